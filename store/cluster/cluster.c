@@ -1,10 +1,10 @@
 /* What the cluster keeps about itself: one object for each name CLUSTER_* in proto/command/objects.h. */
-#include "base/check.h"
-#include "proto/command/command_internal.h"
-#include "proto/command/epoch.h"
+#include "store/cluster/cluster.h"
+
 #include "proto/model.h"
-#include "store/changes/governance.h"
-#include "store/policy/power.h"
+#include "store/cluster/cluster_time.h"
+#include "store/cluster/epochs.h"
+#include "store/lifecycle/lifecycle_settings.h"
 
 static const char *key_check(const struct store *store, struct slice value)
 {
@@ -53,38 +53,19 @@ static const char *check(const struct store *store, const struct object *object)
     return "bad object of the cluster";
 }
 
-static void on_put(struct store *store, const struct object *object)
-{
-    if (slice_equal(object->name, slice_str(CLUSTER_TIME)))
-        cluster_time_on_put(store, object->value);
-}
-
-const struct object_module cluster_module = {.check = check, .on_put = on_put};
+const struct object_module cluster_module = {.check = check};
 
 /* --- far nodes ---------------------------------------------------------------------------------------------------- */
-
-bool store_has_far_nodes(const struct store *store)
-{
-    return object_find(&store->objects, OBJECT_CLUSTER, slice_str(CLUSTER_FAR_NODES)) != NULL;
-}
 
 lapse_result far_nodes_apply(struct apply *apply)
 {
     /* A repetition changes nothing: a leader may not know whether its first try succeeded. */
     if (apply_acts(apply, lapse_ok()))
-        governance_touch(apply->store, &(struct object){.kind = OBJECT_CLUSTER, .name = slice_str(CLUSTER_FAR_NODES)});
+        objects_write(apply->store, &(struct object){.kind = OBJECT_CLUSTER, .name = slice_str(CLUSTER_FAR_NODES)});
     return lapse_ok();
 }
 
 /* --- where the leader should be ----------------------------------------------------------------------------------- */
-
-struct leader_preference store_preference(const struct store *store)
-{
-    const struct object *object = object_find(&store->objects, OBJECT_CLUSTER, slice_str(CLUSTER_PREFERENCE));
-    struct leader_preference preference = {0};
-    CHECK(object == NULL || leader_preference_read(object->value, &preference));
-    return preference;
-}
 
 lapse_result preference_validate(const struct command *command, struct lapse_error *error)
 {
@@ -108,7 +89,7 @@ lapse_result preference_apply(struct apply *apply)
     struct wire_writer writer = wire_writer(scratch);
     leader_preference_write(&writer, &preference);
     CHECK(!writer.failed);
-    governance_put(apply, STORE_EVENT_LEADER_PREFERRED,
-                   &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_PREFERENCE), buf_slice(scratch), 0});
+    objects_publish(apply, STORE_EVENT_LEADER_PREFERRED,
+                    &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_PREFERENCE), buf_slice(scratch), 0});
     return result;
 }

@@ -8,35 +8,16 @@
  * nothing is allowed and no point has a promise, so no point does.
  *
  * While it runs slowly, durations are shortened, so that they last as long in real time as the caller meant. */
+#include "store/cluster/cluster_time.h"
+
 #include <stdlib.h>
 
-#include "base/check.h"
-#include "base/minmax.h"
-#include "proto/command/command_internal.h"
 #include "proto/model.h"
+#include "store/changes/objects.h"
 #include "store/grants/bulk_revocations.h"
-#include "store/changes/governance.h"
 
 /* Nobody types the time more exactly. */
 #define RIGHT_MS 2000
-
-const struct cluster_time *store_cluster_time(const struct store *store)
-{
-    return &store->cluster_time;
-}
-
-int64_t cluster_time_after(const struct store *store, int64_t from_ms, int64_t duration_ms)
-{
-    int64_t slow_ms = store->cluster_time.slow_until_ms - from_ms;
-    int64_t half_ms = duration_ms / 2;
-    return from_ms + duration_ms - (slow_ms <= 0 ? 0 : min_i64(slow_ms, half_ms));
-}
-
-int64_t cluster_time_of_caller(const struct apply *apply, int64_t asked_ms)
-{
-    int64_t time_ms = time_of_caller(asked_ms, apply->now_ms);
-    return asked_ms < 0 ? cluster_time_after(apply->store, apply->now_ms, time_ms - apply->now_ms) : time_ms;
-}
 
 /* --- the object --------------------------------------------------------------------------------------------------- */
 
@@ -47,12 +28,6 @@ const char *cluster_time_check(const struct store *store, struct slice value)
     return cluster_time_read(value, &time) ? NULL : "bad state of the clock";
 }
 
-void cluster_time_on_put(struct store *store, struct slice value)
-{
-    store->cluster_time = (struct cluster_time){0};
-    CHECK(cluster_time_read(value, &store->cluster_time));
-}
-
 static void change(struct apply *apply, enum store_event_type type, const struct cluster_time *time)
 {
     struct buf *scratch = &apply->store->scratch;
@@ -60,7 +35,7 @@ static void change(struct apply *apply, enum store_event_type type, const struct
     buf_clear(scratch);
     cluster_time_write(&writer, time);
     CHECK(!writer.failed);
-    governance_put(apply, type, &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_TIME), buf_slice(scratch), 0});
+    objects_publish(apply, type, &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_TIME), buf_slice(scratch), 0});
     apply->outcome->revision = apply->store->revision;
 }
 

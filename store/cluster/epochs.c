@@ -7,43 +7,14 @@
  * have registered, with promises from nodes that aren't in this cluster any more: one point stands for all of them, and
  * nothing is confirmed before it has been waited out. That begins when an operator opens the cluster, and so says that
  * the old nodes are off (node/leases/lease_table.c). */
-#include "base/check.h"
-#include "proto/command/command_internal.h"
-#include "proto/command/epoch.h"
-#include "proto/grant/identifiers.h"
+#include "store/cluster/epochs.h"
+
 #include "proto/model.h"
+#include "store/changes/objects.h"
 #include "store/enforcement/apply_points.h"
 #include "store/grants/bulk_revocations.h"
-#include "store/changes/governance.h"
-#include "store/policy/power.h"
+#include "store/policy/role_expiry.h"
 #include "store/tasks/tasks.h"
-
-static const struct object *object_of(const struct store *store)
-{
-    return object_find(&store->objects, OBJECT_CLUSTER, slice_str(CLUSTER_EPOCH));
-}
-
-static struct epoch_start read_start(const struct object *object)
-{
-    struct epoch_start start = {0};
-    bool is_read = epoch_start_read(object->value, &start);
-    CHECK(is_read);
-    return start;
-}
-
-bool store_epoch_start(const struct store *store, struct epoch_start *start)
-{
-    const struct object *object = object_of(store);
-    if (object != NULL)
-        *start = read_start(object);
-    return object != NULL;
-}
-
-bool store_is_closed(const struct store *store)
-{
-    const struct object *object = object_of(store);
-    return object != NULL && read_start(object).opened_ms == 0;
-}
 
 const char *epoch_check(const struct store *store, struct slice value)
 {
@@ -54,15 +25,6 @@ const char *epoch_check(const struct store *store, struct slice value)
                    start.opened_ms <= store->time_ms &&
                    (start.signature.len == 0 || start.signature.len == EPOCH_SIGNATURE_BYTES);
     return is_good ? NULL : "bad beginning of the epoch";
-}
-
-bool store_serves(const struct store *store, struct slice principal)
-{
-    struct epoch_start start = {0};
-    if (!store_epoch_start(store, &start) || start.opened_ms != 0)
-        return true;
-    return (store_roles_of(store, principal) & ROLE_OPERATOR) != 0 &&
-           (start.opened_by.len == 0 || slice_equal(start.opened_by, principal));
 }
 
 lapse_result epochs_permit(struct apply *apply)
@@ -106,7 +68,7 @@ static void put_start(struct apply *apply, enum store_event_type type, const str
     buf_clear(scratch);
     epoch_start_write(&writer, start);
     CHECK(!writer.failed);
-    governance_put(apply, type, &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_EPOCH), buf_slice(scratch), 0});
+    objects_publish(apply, type, &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_EPOCH), buf_slice(scratch), 0});
 }
 
 static lapse_result begin(struct apply *apply)

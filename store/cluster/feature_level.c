@@ -3,14 +3,14 @@
  * It only rises. Enforcement points that know a lower level would not understand a higher one. They keep the level from
  * rising, unless they are left behind: fenced, and refused until they are upgraded. Whether the nodes can follow is
  * checked by the leader (node/core/core_upgrade.c). */
+#include "store/cluster/feature_level.h"
+
 #include <stdio.h>
 
-#include "base/check.h"
-#include "proto/command/command_internal.h"
 #include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
+#include "store/changes/events.h"
 #include "store/enforcement/apply_points.h"
-#include "store/changes/governance.h"
 
 /* How many ids a refusal names. */
 #define NAMED_MAX 5u
@@ -116,17 +116,7 @@ lapse_result level_apply(struct apply *apply)
     if (!apply_acts(apply, result))
         return result;
     level_set(apply->store, command->count);
-    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_LEVEL_RAISED});
+    events_emit(apply, &(struct store_event){.type = STORE_EVENT_LEVEL_RAISED});
     leave_behind(apply);
     return lapse_ok();
-}
-
-lapse_result level_permits_point(struct apply *apply)
-{
-    uint32_t known = apply->command->count > 0 ? apply->command->count : LEVEL_FIRST;
-    if (known >= apply->store->level)
-        return lapse_ok();
-    return lapse_fail(&apply->outcome->error, LAPSE_PERMISSION_DENIED,
-                      "this point knows feature level %u, and the cluster is at %u: upgrade the point", known,
-                      apply->store->level);
 }

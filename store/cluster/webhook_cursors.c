@@ -1,9 +1,8 @@
 /* Webhooks: up to which event each one's deliveries have been accepted. The leader delivers (node/core/core_hooks.h);
  * from this revision on its successor continues. */
-#include "base/check.h"
-#include "proto/command/command_internal.h"
+#include "store/cluster/webhook_cursors.h"
+
 #include "proto/grant/identifiers.h"
-#include "store/changes/governance.h"
 
 static const char *check(const struct store *store, const struct object *object)
 {
@@ -38,7 +37,7 @@ lapse_result hooks_apply(struct apply *apply)
         return lapse_ok();
     for (int i = 0; i < OBJECT_HOOK_BYTES; i++)
         bytes[i] = (uint8_t)(command->revision >> (56 - 8 * i));
-    governance_touch(
-        store, &(struct object){.kind = OBJECT_HOOK, .name = command->name, .value = slice_of(bytes, sizeof bytes)});
+    objects_write(store,
+                  &(struct object){.kind = OBJECT_HOOK, .name = command->name, .value = slice_of(bytes, sizeof bytes)});
     return lapse_ok();
 }

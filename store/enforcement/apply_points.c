@@ -7,14 +7,18 @@
  * A point repeats itself after each loss of its connection: what is so already is a success without an event. */
 #include "store/enforcement/apply_points.h"
 
-#include "base/check.h"
-#include "base/minmax.h"
-#include "proto/command/command_internal.h"
+#include "proto/command/levels.h"
+#include "store/changes/events.h"
 #include "store/enforcement/barrier_steps.h"
+#include "store/enforcement/exposure_evidence.h"
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
-#include "store/changes/governance.h"
-#include "store/limits.h"
+#include "store/enforcement/point_owners.h"
+#include "store/lookup/grant_state.h"
+#include "store/lookup/lock_lookup.h"
+#include "store/lookup/permissions.h"
+#include "store/lookup/point_lookup.h"
+#include "store/lookup/rules.h"
 
 /* The state that the command asks for has been there since `revision`. */
 static lapse_result unchanged(struct apply *apply, uint64_t revision)
@@ -22,11 +26,6 @@ static lapse_result unchanged(struct apply *apply, uint64_t revision)
     apply->outcome->repeated = true;
     apply->outcome->revision = revision;
     return lapse_ok();
-}
-
-static bool is_registered(const struct store *store, uint32_t item)
-{
-    return item != 0 && point_is_registered(points_at(&store->points, item));
 }
 
 static void tell_point(struct apply *apply, enum store_event_type type, uint32_t item, enum point_end ended)
@@ -39,7 +38,7 @@ static void tell_point(struct apply *apply, enum store_event_type type, uint32_t
     else
         points_note_change(&apply->store->points, item);
     const struct store_event event = {.type = type, .point = &point};
-    transition_tell(apply, &event);
+    events_emit(apply, &event);
 }
 
 /* Going away */
@@ -92,13 +91,6 @@ static lapse_result check_known(struct apply *apply, uint32_t item)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
                           "this instance is registered with other terms; draw a new instance to change them");
     return unchanged(apply, u48_get(point->revision));
-}
-
-bool points_has_registered(const struct store *store, struct slice id)
-{
-    const struct points *points = &store->points;
-    uint8_t *const *chunks = store->strings.chunks;
-    return points_with_id(points, chunks, id, points_behind(points, chunks, id, 0)) != 0;
 }
 
 /* The id must be free, or the caller's. */
@@ -188,6 +180,16 @@ static void insert_point(struct apply *apply, const struct command *command)
     tell_point(apply, STORE_EVENT_POINT_REGISTERED, item, 0);
 }
 
+static lapse_result level_permits_point(struct apply *apply)
+{
+    uint32_t known = apply->command->count > 0 ? apply->command->count : LEVEL_FIRST;
+    if (known >= apply->store->level)
+        return lapse_ok();
+    return lapse_fail(&apply->outcome->error, LAPSE_PERMISSION_DENIED,
+                      "this point knows feature level %u, and the cluster is at %u: upgrade the point", known,
+                      apply->store->level);
+}
+
 lapse_result apply_register(struct apply *apply)
 {
     struct store *store = apply->store;
@@ -253,7 +255,7 @@ void points_register_unknown(struct apply *apply, struct slice principal)
 static void take_receipt(struct apply *apply, const struct receipt *receipt)
 {
     uint32_t item = points_find(&apply->store->points, &receipt->instance);
-    if (is_registered(apply->store, item))
+    if (points_is_registered(apply->store, item))
         barrier_receive(apply, receipt, item);
 }
 
@@ -276,7 +278,7 @@ lapse_result apply_end_point(struct apply *apply)
     if (!lapse_is_ok(result))
         return result;
     uint32_t item = points_find(&apply->store->points, &apply->command->instance);
-    if (!is_registered(apply->store, item))
+    if (!points_is_registered(apply->store, item))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
                           "no such instance is registered; there is nothing to end");
     struct store *store = apply->store;
@@ -293,22 +295,6 @@ lapse_result apply_end_point(struct apply *apply)
 }
 
 /* SESSION_BEGIN, SESSION_END */
-
-lapse_result points_find_reporter(struct apply *apply, uint32_t *point)
-{
-    const struct store *store = apply->store;
-    lapse_result result = apply_permit(apply);
-    if (!lapse_is_ok(result))
-        return result;
-    *point = points_find(&store->points, &apply->command->instance);
-    if (!is_registered(store, *point))
-        return lapse_fail(apply_error(apply), LAPSE_ABORTED,
-                          "this instance is not registered; register a new instance and send the report again");
-    if (!slice_equal(store_string(store, points_at(&store->points, *point)->principal), apply->command->principal))
-        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "another principal registered this instance; only it reports its sessions");
-    return lapse_ok();
-}
 
 static lapse_result check_session_grant(struct apply *apply, uint32_t point)
 {
@@ -384,7 +370,7 @@ static void emit_session(struct apply *apply, enum store_event_type type, struct
         session.advisory = command->advisory;
         session.failure = command->failure;
     }
-    transition_tell(apply, &(struct store_event){.type = type, .session = &session});
+    events_emit(apply, &(struct store_event){.type = type, .session = &session});
 }
 
 /* `other`: the grant that the session came from, or continues under; zero: there is none. */

@@ -3,16 +3,18 @@
  * Opening is on the path of every revocation. Without points it is one small item; with points it is a search for those
  * in scope, and one block of receipts to be. The receipts become events 256 at a time, so that the last one is no large
  * step. */
+#include "store/enforcement/barrier_steps.h"
+
 #include <stdlib.h>
 
-#include "base/check.h"
 #include "proto/model.h"
-#include "store/enforcement/barrier_steps.h"
+#include "store/changes/events.h"
+#include "store/enforcement/exposure_evidence.h"
+#include "store/enforcement/exposure_match.h"
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
+#include "store/exposures.h"
 #include "store/tasks/tasks.h"
-#include "store/grants/transition.h"
-#include "store/limits.h"
 
 static struct store_digest digest_of_barrier(const struct store *store, uint32_t item)
 {
@@ -271,9 +273,8 @@ static void tell_some_receipts(struct apply *apply, const struct barrier *barrie
                     });
     }
     CHECK(!writer.failed);
-    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_RECEIPTS,
-                                                 .barrier = barrier,
-                                                 .receipts = buf_slice(&store->receipts)});
+    events_emit(apply, &(struct store_event){
+                           .type = STORE_EVENT_RECEIPTS, .barrier = barrier, .receipts = buf_slice(&store->receipts)});
 }
 
 static int compare_places(const void *a, const void *b)
@@ -301,10 +302,10 @@ static void complete(struct apply *apply, uint32_t item)
         return;
     struct grant grant;
     bool is_here = !grant_id_is_zero(barrier.grant) && store_get(store, barrier.grant, &grant);
-    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_ENFORCED,
-                                                 .barrier = &barrier,
-                                                 .grant = is_here ? &grant : NULL,
-                                                 .exposures = buf_slice(&store->receipts)});
+    events_emit(apply, &(struct store_event){.type = STORE_EVENT_ENFORCED,
+                                             .barrier = &barrier,
+                                             .grant = is_here ? &grant : NULL,
+                                             .exposures = buf_slice(&store->receipts)});
 }
 
 /* Called when a barrier was opened or has received a receipt, and is off the digest. Emits the receipts that are due,

@@ -2,11 +2,11 @@
  * event. store/operations/offers.c reads them.
  *
  *   SET_CATALOG --> kept under the point's id, through restarts --the id is free, or another's (point_owners.c)--> gone */
+#include "store/enforcement/catalogs.h"
+
 #include "proto/grant/catalog.h"
-#include "store/enforcement/apply_points.h"
 #include "store/enforcement/limits.h"
-#include "store/changes/governance.h"
-#include "store/limits.h"
+#include "store/lookup/point_lookup.h"
 
 /* A principal with many ids makes room among its own: `*former` is that of the id which is longest without an instance. */
 static lapse_result check_room(struct apply *apply, const struct object **former)
@@ -66,7 +66,7 @@ lapse_result catalogs_apply(struct apply *apply)
         return result;
     if (former != NULL)
         catalogs_forget(store, former->name);
-    governance_touch(store, &(struct object){.kind = OBJECT_CATALOG, .name = catalog.point, .value = command->value});
+    objects_write(store, &(struct object){.kind = OBJECT_CATALOG, .name = catalog.point, .value = command->value});
     return result;
 }
 

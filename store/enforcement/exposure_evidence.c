@@ -1,11 +1,12 @@
 /* Opens and resolves exposures according to the reports, confirmations and departures of enforcement points. */
-#include "base/check.h"
-#include "base/minmax.h"
-#include "proto/grant/identifiers.h"
+#include "store/enforcement/exposure_evidence.h"
+
 #include "proto/model.h"
-#include "store/enforcement/apply_points.h"
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
+#include "store/lookup/cluster_lookup.h"
+#include "store/lookup/lock_lookup.h"
+#include "store/lookup/point_lookup.h"
 
 /* A registered instance. The slices are valid until it ends. */
 struct reporter {

@@ -1,12 +1,14 @@
 /* Compares selectors with exposures (E7). These functions only read the store. The table of selectors is in
  * docs/decisions/0081-exposures.md. */
-#include "base/check.h"
+#include "store/enforcement/exposure_match.h"
+
 #include "proto/command/filter.h"
 #include "proto/model.h"
-#include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
+#include "store/lookup/account_lookup.h"
 #include "store/lookup/extensions.h"
-#include "store/lifecycle/leavers.h"
+#include "store/lookup/leaver_lookup.h"
+#include "store/lookup/policy_index.h"
 #include "store/tasks/tasks.h"
 
 /* --- Preparing a selection --- */
@@ -23,7 +25,7 @@ void selector_record_names(const struct store *store, struct selector *selector)
     selector->responsible_names = accounts_names(store, selector->filter.responsible);
 }
 
-static void prepare_selection(struct selection *selection)
+void selection_prepare(struct selection *selection)
 {
     const struct store *store = selection->store;
     const struct selector *selector = &selection->selector;
@@ -57,39 +59,7 @@ void selection_of_barrier(const struct store *store, uint32_t item, struct selec
         selection->revision = store->revision;
     if (track != NULL && track->selector != 0)
         CHECK(selector_read(store_string(store, track->selector), &selection->selector));
-    prepare_selection(selection);
-}
-
-void selection_of_operator(const struct store *store, const struct exposure_selector *selector,
-                           struct selection *selection)
-{
-    struct task task;
-    struct grant terms;
-    *selection = (struct selection){.store = store, .scope = slice_str("*"), .id = UINT64_MAX, .revision = UINT64_MAX};
-    if (selector->subject.len > 0) {
-        selection->selector = (struct selector){.kind = SELECT_FILTER, .filter.person = selector->subject};
-        selector_record_names(store, &selection->selector);
-    } else if (selector->resource.len > 0) {
-        selection->selector.kind = SELECT_RESOURCE_LOCK;
-        selection->scope = selector->resource;
-    } else if (!grant_id_is_zero(selector->grant)) {
-        /* As in REVOKE, the ID of a task or of one of its roots selects the task. */
-        const uint32_t slot = slot_find(store, selector->grant);
-        if (slot != 0)
-            slot_read_shared(store, slot, &terms);
-        if (tasks_find(store, slot != 0 && terms.task_root ? terms.task_id : selector->grant, &task)) {
-            selection->selector = (struct selector){.kind = SELECT_FILTER, .filter.task_id = task.id};
-            selection->scope = task.scope;
-        } else {
-            struct barrier barrier;
-            selection->selector = (struct selector){.kind = SELECT_GRANT, .grant = selector->grant};
-            if (slot != 0)
-                selection->scope = store_string(store, store_record(store, slot)->resource);
-            if (store_barrier_of(store, selector->grant, &barrier) && barrier.revision > barrier.id)
-                selection->scope = barrier.scope; /* the revocation also ended tasks */
-        }
-    }
-    prepare_selection(selection);
+    selection_prepare(selection);
 }
 
 /* --- Grants --- */

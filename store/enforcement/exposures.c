@@ -3,13 +3,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/check.h"
-#include "base/minmax.h"
 #include "proto/grant/hash.h"
 #include "proto/grant/identifiers.h"
 #include "proto/grant/patterns.h"
 #include "proto/model.h"
+#include "store/changes/events.h"
 #include "store/enforcement/limits.h"
+#include "store/exposures.h"
 
 /* The principal of the exposures that no enforcement point's principal owns. */
 #define CLUSTER_PRINCIPAL "lapse:cluster"
@@ -82,10 +82,10 @@ void exposure_update(struct store *store, const struct exposure *exposure)
 {
     char name[LIMIT_OBJECT_NAME];
     const struct object object = encode_exposure(store, exposure, name);
-    governance_touch(store, &object);
+    objects_write(store, &object);
 }
 
-static void insert_exposure(struct apply *apply, struct exposure exposure)
+void exposure_insert(struct apply *apply, struct exposure exposure)
 {
     char name[LIMIT_OBJECT_NAME];
     const bool is_open = exposure_is_open(&exposure);
@@ -95,22 +95,22 @@ static void insert_exposure(struct apply *apply, struct exposure exposure)
         exposure.grants = (struct slice){0};
     const struct object object = encode_exposure(apply->store, &exposure, name);
     if (is_open)
-        governance_put(apply, STORE_EVENT_EXPOSURE_OPENED, &object);
+        objects_publish(apply, STORE_EVENT_EXPOSURE_OPENED, &object);
     else
-        governance_touch(apply->store, &object);
+        objects_write(apply->store, &object);
 }
 
-static void emit_resolved(struct apply *apply, struct exposure resolved, enum resolution resolution,
-                          struct slice reason)
+void exposure_emit_resolved(struct apply *apply, struct exposure resolved, enum resolution resolution,
+                            struct slice reason)
 {
     char name[LIMIT_OBJECT_NAME];
     resolved.resolution = resolution;
     resolved.resolution_reason = reason;
     const struct object object = encode_exposure(apply->store, &resolved, name);
-    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_EXPOSURE_RESOLVED, .object = &object});
+    events_emit(apply, &(struct store_event){.type = STORE_EVENT_EXPOSURE_RESOLVED, .object = &object});
 }
 
-static void remove_exposure(struct store *store, uint32_t i)
+void exposure_remove(struct store *store, uint32_t i)
 {
     const struct object *object = object_at(&store->objects, OBJECT_EXPOSURE, i);
     exposure_index_remove(store, object);
@@ -120,14 +120,14 @@ static void remove_exposure(struct store *store, uint32_t i)
 void exposure_resolve(struct apply *apply, uint32_t i, enum resolution resolution, const char *reason)
 {
     if (exposure_is_open(exposure_at(apply->store, i)))
-        emit_resolved(apply, *exposure_at(apply->store, i), resolution, slice_str(reason));
-    remove_exposure(apply->store, i);
+        exposure_emit_resolved(apply, *exposure_at(apply->store, i), resolution, slice_str(reason));
+    exposure_remove(apply->store, i);
 }
 
 /* The successor has the same principal and point and a higher ID, so it does not move position `i`. */
 void exposure_replace(struct apply *apply, uint32_t i, const struct exposure *successor, const char *reason)
 {
-    insert_exposure(apply, *successor);
+    exposure_insert(apply, *successor);
     exposure_resolve(apply, i, RESOLUTION_REPLACED, reason);
 }
 
@@ -216,7 +216,7 @@ static void merge_exposure(struct apply *apply, const struct exposure *exposure)
         exists = find_merged(store, merged.principal, merged.kind, &i);
     }
     if (!exists) {
-        insert_exposure(apply, merged);
+        exposure_insert(apply, merged);
         return;
     }
 
@@ -242,129 +242,9 @@ void exposure_open(struct apply *apply, const struct exposure *exposure)
 {
     const struct exposure_range own = exposures_of_principal(apply->store, exposure->principal);
     if (apply->store->exposures.decoded.n < LIMIT_EXPOSURES && own.end - own.first < LIMIT_EXPOSURES_PER_PRINCIPAL)
-        insert_exposure(apply, *exposure);
+        exposure_insert(apply, *exposure);
     else
         merge_exposure(apply, exposure);
-}
-
-/* --- Attestations --- */
-
-lapse_result exposures_validate_attestation(const struct command *command, struct lapse_error *error)
-{
-    struct exposure_selector selector;
-    if (command->revision == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "id is missing; `lapse exposures` lists the IDs");
-    if (command->text.len == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "reason is missing; state how you verified that the access has ended");
-    return exposure_selector_decode(command->value, &selector, error);
-}
-
-/* Returns true if the selector leaves nothing of the exposure unselected, whatever grants the exposure lists. */
-static bool selects_whole(const struct exposure_selector *selector, const struct exposure *exposure)
-{
-    const struct unverified_session *session = &exposure->session;
-    if (selector->resource.len > 0)
-        return scope_covers(selector->resource, session->resource.len > 0 ? session->resource : exposure->scope);
-    if (selector->subject.len == 0 && grant_id_is_zero(selector->grant))
-        return true;
-    return !random_id_is_zero(&session->id) && (!exposure->widened || session->subject.len > 0);
-}
-
-/* Divides the exposure's grants into those that the selector covers, and the rest. */
-static void divide_grants(const struct selection *selection, const struct exposure *exposure, struct buf *covered,
-                          struct buf *rest)
-{
-    const struct store *store = selection->store;
-    struct exposed_grant exposed;
-    for (struct slice list = exposure->grants; exposed_grant_next(&list, &exposed);) {
-        const uint32_t slot = slot_find(store, exposed.grant);
-        const bool is_covered =
-            selection->selector.kind == SELECT_RESOURCE_LOCK
-                ? resource_covers(selection->scope, store_string(store, store_record(store, slot)->resource))
-                : selection_covers(selection, slot);
-        struct wire_writer writer = wire_writer(is_covered ? covered : rest);
-        exposed_grant_put(&writer, FIELD_EXPOSURE_GRANTS, &exposed);
-        CHECK(!writer.failed);
-    }
-}
-
-static void attest_whole(struct apply *apply, uint32_t i)
-{
-    struct exposure exposure = *exposure_at(apply->store, i);
-    emit_resolved(apply, exposure, RESOLUTION_ATTESTED, apply->command->text);
-    const bool is_reported =
-        exposure.revision == 0 && !random_id_is_zero(&exposure.instance) && !exposure.session.abandoned;
-    if (!is_reported) {
-        remove_exposure(apply->store, i);
-        return;
-    }
-    /* The record keeps the point's next report from opening the exposure again. It is also needed if the instance ends
-     * with a truncated report. */
-    exposure.resolution = RESOLUTION_ATTESTED;
-    exposure.grants = (struct slice){0};
-    exposure_update(apply->store, &exposure);
-}
-
-static lapse_result attest_part(struct apply *apply, uint32_t i, const struct selection *selection)
-{
-    struct exposure part = *exposure_at(apply->store, i);
-    struct buf covered, rest;
-    buf_init(&covered, LIMIT_OBJECT_BYTES);
-    buf_init(&rest, LIMIT_OBJECT_BYTES);
-    divide_grants(selection, &part, &covered, &rest);
-    lapse_result result = lapse_ok();
-    if (covered.len == 0 || !random_id_is_zero(&part.session.id))
-        result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                            "exposure %" PRIu64 " also concerns access that the selector does not cover, and cannot be "
-                            "divided. Verify its whole scope, and attest it by its ID",
-                            part.id);
-    if (apply_acts(apply, result)) {
-        part.grants = buf_slice(&covered);
-        emit_resolved(apply, part, RESOLUTION_ATTESTED, apply->command->text);
-        apply->outcome->revision = apply->store->revision;
-        part.grants = buf_slice(&rest);
-        if (rest.len > 0)
-            insert_exposure(apply, part);
-        remove_exposure(apply->store, i);
-    }
-    buf_free(&covered);
-    buf_free(&rest);
-    return result;
-}
-
-static bool is_selected(const struct exposure_selector *selector, const struct selection *selection,
-                        const struct exposure *exposure)
-{
-    return exposure_is_open(exposure) && (selector->point.len == 0 || slice_equal(selector->point, exposure->point)) &&
-           (selection->selector.kind == 0 || exposure_matches(selection, exposure));
-}
-
-lapse_result exposures_apply_attestation(struct apply *apply)
-{
-    const struct store *store = apply->store;
-    const uint64_t id = apply->command->revision;
-    const struct exposure *exposure;
-    uint32_t i = 0;
-    while ((exposure = exposure_at(store, i)) != NULL && (exposure->id != id || !exposure_is_open(exposure)))
-        i++;
-    if (exposure == NULL)
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "no open exposure has the ID %" PRIu64 ". It may have been resolved or replaced; `lapse "
-                          "exposures` lists the open ones",
-                          id);
-    struct exposure_selector selector;
-    struct selection selection;
-    CHECK(lapse_is_ok(exposure_selector_decode(apply->command->value, &selector, NULL)));
-    selection_of_operator(store, &selector, &selection);
-    if (!is_selected(&selector, &selection, exposure))
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "the selector does not match exposure %" PRIu64, id);
-    if (!selects_whole(&selector, exposure))
-        return attest_part(apply, i, &selection);
-    if (apply_acts(apply, lapse_ok()))
-        attest_whole(apply, i);
-    return lapse_ok();
 }
 
 /* --- Queries --- */
@@ -372,22 +252,6 @@ lapse_result exposures_apply_attestation(struct apply *apply)
 uint32_t store_exposures_open(const struct store *store)
 {
     return store->exposures.n_open;
-}
-
-void store_exposure_list(const struct store *store, const struct exposure_selector *selector, struct slice after,
-                         store_exposure_cb visit, void *arg)
-{
-    struct selection selection;
-    const struct object *object;
-    selection_of_operator(store, selector, &selection);
-    for (uint32_t i = store_object_from(store, OBJECT_EXPOSURE, after);
-         (object = store_object_at(store, OBJECT_EXPOSURE, i)) != NULL; i++) {
-        struct exposure exposure = *exposure_at(store, i);
-        exposure.grants_dropped = exposure_may_have_lost_grants(store, &exposure);
-        if (!slice_equal(object->name, after) && is_selected(selector, &selection, &exposure) &&
-            !visit(arg, &exposure, object->name))
-            return;
-    }
 }
 
 bool store_session_exposure(const struct store *store, struct random_id session, const struct exposure **exposure)
@@ -425,5 +289,4 @@ static const char *check_exposure(const struct store *store, const struct object
     return NULL;
 }
 
-const struct object_module exposure_module = {
-    .check = check_exposure, .on_put = exposure_index_add, .on_remove = exposure_index_remove, .due = expire_exposure};
+const struct object_module exposure_module = {.check = check_exposure, .due = expire_exposure};

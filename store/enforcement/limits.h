@@ -36,5 +36,19 @@
 #define LIMIT_USE_ADVANCE_MS 2000
 /* Maximum number of live grants that one slice of a bulk revocation scans in memory order (1 ms). */
 #define LIMIT_BULK_REVOCATION_SCAN 25000u
+/* One prober's share of LIMIT_DOORS, so that it cannot exhaust the capacity. */
+#define LIMIT_DOORS_PER_PROBER 128u
+/* How long a probe target is kept after its last report. */
+#define LIMIT_DOOR_KEPT_MS (24LL * 3600 * 1000)
+/* One principal's share of LIMIT_STANDING_FINDINGS, so that it cannot exhaust the capacity. */
+#define LIMIT_STANDING_FINDINGS_PER_PRINCIPAL 32768u
+/* Cost of one standing access report. Log writes about a database are rate-limited by a budget of time. */
+#define LIMIT_STANDING_REPORT_COST_MS 60000
+/* Additional cost of each finding in a standing access report. */
+#define LIMIT_STANDING_FINDING_COST_MS 10000
+/* Maximum accumulated cost of one database's reports. It is enough to replace a full list of findings at once. */
+#define LIMIT_STANDING_DEBT_MS (14LL * 3600 * 1000)
+/* Additional budget for reports without findings, so that an enforcement point can always report why it is behind. */
+#define LIMIT_STANDING_DEBT_RESERVE_MS (3600LL * 1000)
 
 #endif

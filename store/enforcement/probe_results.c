@@ -4,12 +4,10 @@
  *   REPORT_DOOR --> DOOR_TESTED, "PROBER DOOR" --a day without another one--> forgotten
  *
  * Each prober's reports stand for themselves: nobody else's replaces them, or stops them. */
-#include "base/check.h"
+#include "store/enforcement/probe_results.h"
+
 #include "proto/grant/door_report.h"
-#include "proto/grant/identifiers.h"
-#include "store/changes/governance.h"
-#include "store/lookup/limits.h"
-#include "store/limits.h"
+#include "store/enforcement/limits.h"
 
 #define DOOR_NAME_SIZE (LIMIT_PRINCIPAL + 1 + LIMIT_POLICY)
 _Static_assert(DOOR_NAME_SIZE <= LIMIT_OBJECT_NAME, "each name fits");
@@ -72,7 +70,7 @@ lapse_result doors_apply(struct apply *apply)
                             .due_ms = apply->now_ms + LIMIT_DOOR_KEPT_MS};
     result = check_room(apply, object_find(&apply->store->objects, OBJECT_DOOR, object.name));
     if (apply_acts(apply, result))
-        governance_put(apply, STORE_EVENT_DOOR_TESTED, &object);
+        objects_publish(apply, STORE_EVENT_DOOR_TESTED, &object);
     return result;
 }
 

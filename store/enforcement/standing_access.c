@@ -4,14 +4,12 @@
  *   REPORT_STANDING --> STANDING_SCANNED with its changes --30 days without another one--> forgotten, findings too
  *
  * Each reporter's lists stand for themselves: nobody else's report changes them. Names: proto/grant/standing.h. */
-#include "proto/grant/standing.h"
-#include "base/check.h"
-#include "base/minmax.h"
-#include "proto/grant/lock.h"
+#include "store/enforcement/standing_access.h"
+
 #include "proto/model.h"
-#include "store/changes/governance.h"
-#include "store/lookup/limits.h"
-#include "store/limits.h"
+#include "store/changes/events.h"
+#include "store/enforcement/limits.h"
+#include "store/lookup/lock_lookup.h"
 
 /* The place behind all names that begin with `prefix`. */
 static uint32_t end_of(const struct store *store, enum object_kind kind, struct slice prefix)
@@ -82,7 +80,7 @@ static void change_finding(struct apply *apply, struct slice scan, struct standi
     struct wire_writer writer = wire_writer(&store->scratch);
     standing_finding_write(&writer, &kept);
     CHECK(!writer.failed);
-    governance_touch(store, &(struct object){OBJECT_STANDING_FINDING, name, buf_slice(&store->scratch), 0});
+    objects_write(store, &(struct object){OBJECT_STANDING_FINDING, name, buf_slice(&store->scratch), 0});
 }
 
 static struct object scan_object(struct store *store, const struct standing_scan *scan)
@@ -109,10 +107,10 @@ static void record(struct apply *apply, struct standing_scan *scan)
     CHECK(!writer.failed);
     scan->findings = count(apply->store, OBJECT_STANDING_FINDING, scan->name);
     struct object object = scan_object(apply->store, scan);
-    governance_touch(apply->store, &object);
+    objects_write(apply->store, &object);
     scan->changes = buf_slice(&changes);
     object = scan_object(apply->store, scan);
-    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_STANDING_SCANNED, .object = &object});
+    events_emit(apply, &(struct store_event){.type = STORE_EVENT_STANDING_SCANNED, .object = &object});
     buf_free(&changes);
 }
 
@@ -206,7 +204,7 @@ static void due(struct apply *apply, const struct object *object)
     struct object rest = scan_object(store, &scan);
     rest.name = slice_of(memcpy(name, object->name.data, sizeof name), sizeof name);
     rest.due_ms = apply->now_ms + 1;
-    governance_touch(store, &rest);
+    objects_write(store, &rest);
 }
 
 const struct object_module standing_scan_module = {.check = check_scan, .due = due};

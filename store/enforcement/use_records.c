@@ -5,11 +5,12 @@
  *
  * A point's batches are numbered, so a repetition changes nothing; a node's have a request key. A grant that has ended
  * takes its last uses for as long as it is kept. Its revision stays: nobody who enforces it has to hear of this. */
-#include "base/check.h"
-#include "base/minmax.h"
+#include "store/enforcement/use_records.h"
+
 #include "proto/model.h"
-#include "store/enforcement/apply_points.h"
+#include "store/changes/events.h"
 #include "store/enforcement/limits.h"
+#include "store/lookup/point_lookup.h"
 
 /* 0: the grant isn't kept any more, or has never allowed anything. */
 static uint32_t slot_of(const struct store *store, const struct grant_use *use)
@@ -71,7 +72,7 @@ static void record_use(struct apply *apply, uint32_t slot, struct grant_use use,
     use.point = point;
     use.subject = store_string(store, record->subject);
     use.resource = store_string(store, record->resource);
-    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_USE_RECORDED, .use = &use});
+    events_emit(apply, &(struct store_event){.type = STORE_EVENT_USE_RECORDED, .use = &use});
 }
 
 /* A use that has no grant to go to is lost. */

@@ -10,15 +10,16 @@
  *
  * A restored store has no runs: it collects the remaining grants at once, off the loop. A grant that reached its own
  * deadline meanwhile may be in one node's runs and not in another's: it is passed over and not counted. */
-#include "store/grants/bulk_revocations.h"
-#include "store/enforcement/limits.h"
-#include "store/limits.h"
+#include "store/grants/bulk_revocation_walk.h"
 
 #include <stdlib.h>
 
-#include "base/check.h"
-#include "store/changes/governance.h"
+#include "store/enforcement/limits.h"
 #include "store/grants/transition.h"
+#include "store/lookup/account_lookup.h"
+#include "store/lookup/bulk_revocation_match.h"
+#include "store/lookup/grant_state.h"
+#include "store/lookup/rules.h"
 
 struct bulk_revocation_match {
     uint64_t revision; /* of the request */

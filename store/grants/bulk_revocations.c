@@ -2,56 +2,23 @@
  * they get to them: bulk_revocation_walk.c. */
 #include "store/grants/bulk_revocations.h"
 
-#include "base/check.h"
 #include "proto/command/filter.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
+#include "store/changes/events.h"
 #include "store/enforcement/barrier_steps.h"
 #include "store/enforcement/limits.h"
-#include "store/tasks/tasks.h"
+#include "store/grants/bulk_revocation_walk.h"
+#include "store/grants/task_end.h"
 #include "store/grants/transition.h"
-#include "store/limits.h"
-
-/* The index of the first bulk revocation that takes the grant; their number when there is none. */
-static uint32_t first_taking(const struct store *store, uint32_t slot)
-{
-    uint32_t i = 0;
-    while (i < store->bulk_revocations.n && !bulk_revocation_takes(store, &store->bulk_revocations.entries[i], slot))
-        i++;
-    return i;
-}
-
-bool bulk_revocations_take(const struct store *store, uint32_t slot)
-{
-    return first_taking(store, slot) < store->bulk_revocations.n;
-}
+#include "store/lookup/account_lookup.h"
+#include "store/lookup/bulk_revocation_match.h"
+#include "store/lookup/grant_state.h"
+#include "store/lookup/permissions.h"
+#include "store/lookup/rules.h"
+#include "store/tasks/tasks.h"
 
 /* Entries */
-
-void bulk_revocation_show(const struct store *store, const struct bulk_revocation_entry *entry,
-                          struct bulk_revocation *bulk_revocation)
-{
-    *bulk_revocation = (struct bulk_revocation){
-        .id = entry->id,
-        .filter = {.subject = store_string(store, entry->subject),
-                   .resource = store_string(store, entry->resource),
-                   .requester = store_string(store, entry->requester),
-                   .approver = store_string(store, entry->approver),
-                   .ticket = store_string(store, entry->ticket),
-                   .policy = store_string(store, entry->policy),
-                   .parent = entry->parent,
-                   .task_id = entry->task_id,
-                   .states = entry->states,
-                   .policy_version = entry->policy_version,
-                   .binding = store_string(store, entry->binding),
-                   .label = store_string(store, entry->label),
-                   .person = store_string(store, entry->person),
-                   .responsible = store_string(store, entry->responsible)},
-        .by = store_string(store, entry->by),
-        .reason = store_string(store, entry->reason),
-        .grants = entry->grants,
-    };
-}
 
 _Static_assert(BULK_REVOCATION_NAMES_MAX == 1 + LIMIT_ACCOUNTS_PER_PERSON, "an entry holds all names of a person");
 
@@ -158,7 +125,7 @@ static void tell(struct apply *apply, enum store_event_type type, const struct b
 {
     struct bulk_revocation bulk_revocation;
     bulk_revocation_show(apply->store, entry, &bulk_revocation);
-    transition_tell(apply, &(struct store_event){.type = type, .bulk_revocation = &bulk_revocation});
+    events_emit(apply, &(struct store_event){.type = type, .bulk_revocation = &bulk_revocation});
 }
 
 /* Beginning, work, end */
@@ -273,7 +240,7 @@ bool bulk_revocations_end(struct apply *apply, uint32_t slot)
     uint32_t taken = slot, i = 0;
     if (grant_state_is_ended(own_state_at(store, slot, apply->now_ms)))
         return false;
-    while (taken != 0 && (i = first_taking(store, taken)) == store->bulk_revocations.n)
+    while (taken != 0 && (i = bulk_revocations_find_taker(store, taken)) == store->bulk_revocations.n)
         taken = parent_index_parent(store, taken);
     if (taken == 0)
         return false;

@@ -6,91 +6,12 @@
  * A review has all that is needed to close it, since the grant may have left memory by then. Each request asks who is
  * barred: so the overdue reviews stand in an index, in the order of their names. There are few, and at most
  * LIMIT_REVIEWS (0.2 ms). */
-#include "proto/policy/review.h"
-#include "store/lookup/limits.h"
-#include "store/limits.h"
+#include "store/grants/reviews.h"
 
-#include <stdlib.h>
-
-#include "base/check.h"
-#include "proto/policy/policy.h"
-#include "store/changes/governance.h"
-
-struct barred {
-    const struct object *object;
-    struct slice requester, subject;
-};
-
-struct review_index {
-    struct barred *overdue;
-    uint32_t n, capacity;
-};
-
-/* --- the index ---------------------------------------------------------------------------------------------------- */
-
-static struct review_index *index_of(struct store *store)
-{
-    if (store->reviews == NULL)
-        store->reviews = mem_calloc(1, sizeof *store->reviews);
-    return store->reviews;
-}
-
-void reviews_free(struct store *store)
-{
-    if (store->reviews != NULL)
-        free(store->reviews->overdue);
-    free(store->reviews);
-    store->reviews = NULL;
-}
-
-/* The review that an object in the table holds; it was checked before it was put. */
-static void read_review(const struct object *object, struct review *review)
-{
-    const char *why = review_decode(object->value, review);
-    CHECK(why == NULL);
-}
-
-static uint32_t index_place(const struct review_index *index, struct slice name)
-{
-    uint32_t i = 0;
-    while (i < index->n && slice_compare(index->overdue[i].object->name, name) < 0)
-        i++;
-    return i;
-}
-
-static void on_put(struct store *store, const struct object *object)
-{
-    struct review review;
-    struct review_index *index = index_of(store);
-    read_review(object, &review);
-    if (!review.overdue)
-        return;
-    ARRAY_GROW(index->overdue, index->n, index->capacity);
-    uint32_t i = index_place(index, object->name);
-    memmove(&index->overdue[i + 1], &index->overdue[i], (index->n - i) * sizeof index->overdue[0]);
-    index->overdue[i] = (struct barred){object, review.requester, review.subject};
-    index->n++;
-}
-
-static void on_remove(struct store *store, const struct object *object)
-{
-    struct review_index *index = index_of(store);
-    uint32_t i = index_place(index, object->name);
-    if (i == index->n || index->overdue[i].object != object)
-        return;
-    index->n--;
-    memmove(&index->overdue[i], &index->overdue[i + 1], (index->n - i) * sizeof index->overdue[0]);
-}
-
-const struct object *reviews_bar(const struct store *store, struct slice principal)
-{
-    const struct review_index *index = store->reviews;
-    for (uint32_t i = 0; index != NULL && i < index->n; i++)
-        if (accounts_same(store, index->overdue[i].requester, principal) ||
-            accounts_same(store, index->overdue[i].subject, principal))
-            return index->overdue[i].object;
-    return NULL;
-}
+#include "store/grants/limits.h"
+#include "store/lookup/account_lookup.h"
+#include "store/lookup/groups.h"
+#include "store/lookup/review_index.h"
 
 bool reviews_have_room(const struct store *store)
 {
@@ -104,7 +25,7 @@ uint32_t reviews_of_requester(const struct store *store, struct slice principal)
     const struct object *object;
     for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_REVIEW, i)) != NULL; i++) {
         struct review review;
-        read_review(object, &review);
+        reviews_read(object, &review);
         n += accounts_same(store, review.requester, principal);
     }
     return n;
@@ -168,19 +89,19 @@ void reviews_open(struct apply *apply, uint32_t slot)
                             .due_ms = apply->now_ms + within_ms,
                             .approvers = join_approvers(&grant, approvers)};
     const struct object object = object_of(apply, &review);
-    governance_put(apply, STORE_EVENT_REVIEW_OPENED, &object);
+    objects_publish(apply, STORE_EVENT_REVIEW_OPENED, &object);
 }
 
 static void due(struct apply *apply, const struct object *object)
 {
     struct review review;
-    read_review(object, &review);
+    reviews_read(object, &review);
     review.overdue = true;
     const struct object overdue = object_of(apply, &review);
-    governance_put(apply, STORE_EVENT_REVIEW_OVERDUE, &overdue);
+    objects_publish(apply, STORE_EVENT_REVIEW_OVERDUE, &overdue);
 }
 
-const struct object_module review_module = {.check = check, .on_put = on_put, .on_remove = on_remove, .due = due};
+const struct object_module review_module = {.check = check, .due = due};
 
 /* --- CLOSE_REVIEW ------------------------------------------------------------------------------------------------- */
 
@@ -230,7 +151,7 @@ lapse_result reviews_apply(struct apply *apply)
     if (object == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
                           "no review of grant %s is open; look at the list of open reviews", id);
-    read_review(object, &review);
+    reviews_read(object, &review);
     lapse_result result = check_reviewer(apply, &review);
     if (!apply_acts(apply, result))
         return result;
@@ -239,6 +160,6 @@ lapse_result reviews_apply(struct apply *apply)
     review.closed_by = command->principal;
     review.closed_ms = apply->now_ms;
     const struct object closed = object_of(apply, &review);
-    governance_remove(apply, STORE_EVENT_REVIEW_CLOSED, OBJECT_REVIEW, object->name, &closed);
+    objects_delete(apply, STORE_EVENT_REVIEW_CLOSED, OBJECT_REVIEW, object->name, &closed);
     return lapse_ok();
 }

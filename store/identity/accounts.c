@@ -6,124 +6,29 @@
  *      '--LOG_IN with that key in time ----------'
  *
  * The name that a provider gives a person counts once, for a new account, and only if nothing here is for that name. */
-#include "proto/policy/account.h"
-#include "store/lookup/limits.h"
-#include "store/limits.h"
+#include "store/identity/accounts.h"
 
-#include <stdlib.h>
-
-#include "base/check.h"
 #include "base/text.h"
 #include "proto/grant/identifiers.h"
-#include "proto/model.h"
-#include "proto/policy/policy.h"
+#include "store/grants/mover_queue.h"
+#include "store/identity/leaver_records.h"
+#include "store/identity/limits.h"
+#include "store/identity/lock_records.h"
+#include "store/identity/login_records.h"
+#include "store/lookup/account_lookup.h"
 #include "store/lookup/accounts_index.h"
+#include "store/lookup/cluster_lookup.h"
 #include "store/lookup/eligibility_index.h"
-#include "store/lifecycle/leavers.h"
-
-static struct account read_account(const struct object *object)
-{
-    struct account account;
-    lapse_result result = account_decode(object->value, true, &account, NULL);
-    CHECK(lapse_is_ok(result));
-    return account;
-}
-
-static const struct object *find(const struct store *store, struct slice issuer, struct slice id)
-{
-    char name[ACCOUNT_NAME_SIZE];
-    return object_find(&store->objects, OBJECT_ACCOUNT, account_name(issuer, id, name));
-}
+#include "store/lookup/groups.h"
+#include "store/lookup/lock_lookup.h"
+#include "store/lookup/login_lookup.h"
+#include "store/lookup/permissions.h"
+#include "store/lookup/policy_index.h"
 
 static const struct object *find_expected(const struct store *store, struct slice key)
 {
     char name[ACCOUNT_NAME_SIZE];
     return object_find(&store->objects, OBJECT_ACCOUNT, account_expected_name(key, name));
-}
-
-/* --- asking ------------------------------------------------------------------------------------------------------- */
-
-bool store_account_of(const struct store *store, struct slice person, struct account *latest)
-{
-    const struct object *object = NULL;
-    bool found = false;
-    while ((object = accounts_index_next(store, person, object)) != NULL) {
-        struct account account = read_account(object);
-        if (account.confirmed_ms > (found ? latest->confirmed_ms : 0)) {
-            *latest = account;
-            found = true;
-        }
-    }
-    return found;
-}
-
-bool accounts_by(const struct store *store, struct slice issuer)
-{
-    char name[ACCOUNT_NAME_SIZE];
-    struct slice start = account_name(issuer, (struct slice){0}, name);
-    const struct object *object =
-        object_at(&store->objects, OBJECT_ACCOUNT, object_lower_bound(&store->objects, OBJECT_ACCOUNT, start));
-    return object != NULL && slice_starts_with(object->name, start);
-}
-
-struct slice accounts_person(const struct store *store, struct slice principal)
-{
-    const struct object *object = store->other_names == 0 || principal.len > LIMIT_PRINCIPAL
-                                      ? NULL
-                                      : find(store, slice_str(CERTIFICATE_ISSUER), principal);
-    return object == NULL ? principal : read_account(object).person;
-}
-
-bool accounts_same(const struct store *store, struct slice a, struct slice b)
-{
-    return slice_equal(a, b) || slice_equal(accounts_person(store, a), accounts_person(store, b));
-}
-
-static bool is_certificate(const struct object *object)
-{
-    const struct account account = read_account(object);
-    return account_is_certificate(&account);
-}
-
-bool accounts_next_name(const struct store *store, struct slice person, const struct object **at, struct slice *name)
-{
-    while ((*at = accounts_index_next(store, person, *at)) != NULL && !is_certificate(*at))
-        ;
-    *name = *at == NULL ? (struct slice){0} : read_account(*at).id;
-    return *at != NULL;
-}
-
-struct person_names accounts_names(const struct store *store, struct slice principal)
-{
-    struct person_names person = {.names = {accounts_person(store, principal)}, .n = principal.len > 0};
-    const struct object *at = NULL;
-    while (store->other_names > 0 && person.n < ARRAY_LEN(person.names) &&
-           accounts_next_name(store, person.names[0], &at, &person.names[person.n]))
-        person.n++;
-    return person;
-}
-
-/* Whether the issuer's document told people apart by `sub` when this account was last confirmed. */
-static bool is_known_by_sub(const struct account *account)
-{
-    return account->sub.len == 0 && account->confirmed_ms != 0;
-}
-
-/* The issuer's document may name another claim by now: then the token's `sub` leads from the old id to the new one. An
- * id that merely equals somebody's `sub` doesn't. */
-bool store_account_by(const struct store *store, const struct login *login, struct account *account)
-{
-    const struct object *object = find(store, login->issuer, login->issuer_subject);
-    if (object != NULL) {
-        *account = read_account(object);
-        if (login->sub.len == 0 || !is_known_by_sub(account))
-            return true;
-    }
-    object = login->sub.len == 0 ? NULL : find(store, login->issuer, login->sub);
-    if (object == NULL)
-        return false;
-    *account = read_account(object);
-    return is_known_by_sub(account);
 }
 
 /* --- whose a name is ---------------------------------------------------------------------------------------------- */
@@ -221,7 +126,7 @@ lapse_result accounts_identify(struct apply *apply, const struct login *login, s
     const struct object *object = find_expected(apply->store, login->key);
     struct account expected;
     bool known = store_account_by(apply->store, login, account);
-    if (!known && find(apply->store, login->issuer, login->issuer_subject) != NULL)
+    if (!known && accounts_find(apply->store, login->issuer, login->issuer_subject) != NULL)
         return lapse_fail(
             apply_error(apply), LAPSE_PERMISSION_DENIED,
             "your id at %.*s is another account's sub: an operator must look at person.id in the issuer's "
@@ -229,7 +134,7 @@ lapse_result accounts_identify(struct apply *apply, const struct login *login, s
             SHOWN(login->issuer));
     if (object == NULL)
         return known ? lapse_ok() : identify_new(apply, login, account);
-    expected = read_account(object);
+    expected = accounts_read(object);
     if (known && !slice_equal(account->person, expected.person))
         return lapse_fail(
             apply_error(apply), LAPSE_PERMISSION_DENIED,
@@ -273,7 +178,7 @@ static void bind(struct apply *apply, struct account *account)
     account->since_ms = account->since_ms != 0 ? account->since_ms : apply->now_ms;
     account->revision = apply->store->revision + 1;
     const struct object object = encode(apply->store, account);
-    governance_put(apply, STORE_EVENT_ACCOUNT_BOUND, &object);
+    objects_publish(apply, STORE_EVENT_ACCOUNT_BOUND, &object);
     if (account_is_certificate(account))
         locks_update_names(apply, account->person);
 }
@@ -287,12 +192,12 @@ static void forget(struct apply *apply, const struct object *object)
 {
     if (object == NULL)
         return;
-    const struct account account = read_account(object);
+    const struct account account = accounts_read(object);
     char person_buf[LIMIT_PRINCIPAL], id_buf[LIMIT_PRINCIPAL];
     const struct slice person = copy(account.person, person_buf), id = copy(account.id, id_buf);
     const bool is_name = account_is_certificate(&account);
     tell_movers(apply, &account);
-    governance_remove(apply, STORE_EVENT_ACCOUNT_REMOVED, OBJECT_ACCOUNT, object->name, NULL);
+    objects_delete(apply, STORE_EVENT_ACCOUNT_REMOVED, OBJECT_ACCOUNT, object->name, NULL);
     locks_update_leaver(apply, person); /* The name of a retired person is free without accounts. */
     if (is_name) {
         locks_update_names(apply, person);
@@ -320,7 +225,7 @@ void accounts_confirm(struct apply *apply, const struct login *login, struct acc
     account->confirmed_ms = apply->now_ms;
     if (was != NULL && slice_equal(was->name, account->name)) {
         const struct object object = encode(store, account);
-        governance_touch(store, &object);
+        objects_write(store, &object);
     } else {
         bind(apply, account);
         forget(apply, was);
@@ -333,7 +238,7 @@ struct slice accounts_leave_group(struct apply *apply, struct slice name, struct
     const struct object *object = object_find(&apply->store->objects, OBJECT_ACCOUNT, name);
     if (object == NULL)
         return (struct slice){0};
-    struct account account = read_account(object);
+    struct account account = accounts_read(object);
     /* A login has the groups of its own last renewal, which may be older than the account's. */
     bool had_login = logins_leave_group(apply, &account, group);
     if (!groups_take(account.groups, &account.n_groups, group) && !had_login)
@@ -342,8 +247,8 @@ struct slice accounts_leave_group(struct apply *apply, struct slice name, struct
     if (account.n_groups + account.n_left_groups < LIMIT_LOGIN_GROUPS)
         account.left_groups[account.n_left_groups++] = group;
     const struct object changed = encode(apply->store, &account);
-    governance_put(apply, STORE_EVENT_GROUP_LEFT, &changed);
-    return read_account(object_find(&apply->store->objects, OBJECT_ACCOUNT, name)).person;
+    objects_publish(apply, STORE_EVENT_GROUP_LEFT, &changed);
+    return accounts_read(object_find(&apply->store->objects, OBJECT_ACCOUNT, name)).person;
 }
 
 /* --- ADD_ACCOUNT, REMOVE_ACCOUNT ---------------------------------------------------------------------------------- */
@@ -378,7 +283,7 @@ static lapse_result check_names(struct apply *apply, const struct account *accou
 
 static lapse_result check_added(struct apply *apply, const struct account *account)
 {
-    const struct object *object = find(apply->store, account->issuer, account->id);
+    const struct object *object = accounts_find(apply->store, account->issuer, account->id);
     lapse_result result = check_names(apply, account);
     if (!lapse_is_ok(result))
         return result;
@@ -389,7 +294,7 @@ static lapse_result check_added(struct apply *apply, const struct account *accou
         result = leavers_permit_account(apply, account->issuer, account->id);
         return lapse_is_ok(result) ? check_room(apply, account->person) : result;
     }
-    struct slice person = read_account(object).person;
+    struct slice person = accounts_read(object).person;
     if (slice_equal(person, account->person))
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this account is %.*s already", SHOWN(person));
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
@@ -441,7 +346,7 @@ static void forget_expected_of(struct apply *apply, struct slice person)
 {
     const struct object *object = NULL;
     while ((object = accounts_index_next(apply->store, person, object)) != NULL)
-        if (read_account(object).key.len > 0) {
+        if (accounts_read(object).key.len > 0) {
             forget(apply, object);
             return;
         }
@@ -465,7 +370,7 @@ static lapse_result expect(struct apply *apply, struct account *account)
 /* The logins last: callers are told of the barrier that the command's last event opens. */
 static void remove_with_logins(struct apply *apply, const struct object *object)
 {
-    struct account account = read_account(object);
+    struct account account = accounts_read(object);
     struct slice name = apply->command->name;
     char person[LIMIT_PRINCIPAL], sub[LIMIT_PRINCIPAL];
     account.person = copy(account.person, person);
@@ -520,7 +425,7 @@ static lapse_result remove_one(struct apply *apply)
     const struct object *object = object_find(&apply->store->objects, OBJECT_ACCOUNT, apply->command->name);
     if (object == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no such account; look at `lapse account list`");
-    const struct account account = read_account(object);
+    const struct account account = accounts_read(object);
     lapse_result result = check_removed(apply, &account);
     if (apply_acts(apply, result))
         remove_with_logins(apply, object);
@@ -563,18 +468,4 @@ static const char *check(const struct store *store, const struct object *object)
                : "an account that can't be";
 }
 
-static void on_put(struct store *store, const struct object *object)
-{
-    const struct account account = read_account(object);
-    store->other_names += account_is_certificate(&account);
-    accounts_index_add(store, object, account.person);
-}
-
-static void on_remove(struct store *store, const struct object *object)
-{
-    const struct account account = read_account(object);
-    store->other_names -= account_is_certificate(&account);
-    accounts_index_remove(store, object, account.person);
-}
-
-const struct object_module account_module = {.check = check, .on_put = on_put, .on_remove = on_remove, .due = forget};
+const struct object_module account_module = {.check = check, .due = forget};

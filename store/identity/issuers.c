@@ -1,9 +1,11 @@
 /* Issuers in the store: their documents as bytes. Nodes verify the issuers' tokens. */
-#include "proto/policy/issuer.h"
+#include "store/identity/issuers.h"
 
-#include "base/check.h"
 #include "proto/grant/identifiers.h"
-#include "store/lifecycle/leavers.h"
+#include "proto/policy/issuer.h"
+#include "store/lookup/account_lookup.h"
+#include "store/lookup/login_lookup.h"
+#include "store/lookup/scim_lookup.h"
 
 lapse_result issuers_validate(const struct command *command, struct lapse_error *error)
 {
@@ -105,7 +107,7 @@ static lapse_result put(struct apply *apply)
     if (lapse_is_ok(result))
         result = object_of(apply, issuer, &object);
     if (apply_acts(apply, result))
-        governance_put(apply, STORE_EVENT_ISSUER_PUT, &object);
+        objects_publish(apply, STORE_EVENT_ISSUER_PUT, &object);
     issuer_free(issuer);
     return result;
 }
@@ -140,7 +142,7 @@ static lapse_result remove_one(struct apply *apply)
     CHECK(lapse_is_ok(result));
     issuer->removed = command->text;
     result = object_of(apply, issuer, &last);
-    governance_remove(apply, STORE_EVENT_ISSUER_REMOVED, OBJECT_ISSUER, was->name, lapse_is_ok(result) ? &last : NULL);
+    objects_delete(apply, STORE_EVENT_ISSUER_REMOVED, OBJECT_ISSUER, was->name, lapse_is_ok(result) ? &last : NULL);
     issuer_free(issuer);
     return lapse_ok();
 }

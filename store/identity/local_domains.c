@@ -3,12 +3,13 @@
  * A node gives names their one form before it writes a command, by the list that it knows. The command says which list
  * that was (`names`); one made by an older list is refused, and made again. A domain becomes an own one only while
  * nothing here names anybody under it: so no name that is kept ever changes its meaning. */
+#include "store/identity/local_domains.h"
+
 #include <stdlib.h>
 
-#include "base/check.h"
-#include "proto/grant/principal.h"
 #include "proto/policy/names.h"
-#include "store/changes/governance.h"
+#include "store/changes/events.h"
+#include "store/lookup/rules.h"
 
 lapse_result domains_validate(const struct command *command, struct lapse_error *error)
 {
@@ -190,6 +191,6 @@ lapse_result domains_apply(struct apply *apply)
     else
         insert(own, at, command->name);
     own->revision = apply->store->revision + 1;
-    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_DOMAINS_CHANGED});
+    events_emit(apply, &(struct store_event){.type = STORE_EVENT_DOMAINS_CHANGED});
     return lapse_ok();
 }

@@ -1,6 +1,9 @@
 /* The certificates that operators keep offline, for the day when nobody can log in. The cluster knows neither them nor
  * their keys, only who has one and when it ends: that is kept with the operator's own role binding. */
-#include "store/changes/governance.h"
+#include "store/identity/offline_certificates.h"
+
+#include "store/changes/events.h"
+#include "store/lookup/groups.h"
 
 lapse_result certificates_validate(const struct command *command, struct lapse_error *error)
 {
@@ -34,10 +37,10 @@ lapse_result certificates_apply(struct apply *apply)
         return result;
     groups_arrive(apply, command->principal);
     roles_set_certificate(&store->roles, command->principal, command->until_ms, &store->sum);
-    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_ROLES_CHANGED,
-                                                 .member = command->principal,
-                                                 .roles = roles_bound(&store->roles, command->principal),
-                                                 .scope = roles_scope(&store->roles, command->principal),
-                                                 .object = store_object(store, OBJECT_ROLE_TERM, command->principal)});
+    events_emit(apply, &(struct store_event){.type = STORE_EVENT_ROLES_CHANGED,
+                                             .member = command->principal,
+                                             .roles = roles_bound(&store->roles, command->principal),
+                                             .scope = roles_scope(&store->roles, command->principal),
+                                             .object = store_object(store, OBJECT_ROLE_TERM, command->principal)});
     return lapse_ok();
 }

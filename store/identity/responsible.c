@@ -9,8 +9,9 @@
  * So a workload can't get rid of the person who answers for it by naming another. */
 #include "store/identity/responsible.h"
 
-#include "proto/policy/policy.h"
-#include "store/lifecycle/leavers.h"
+#include "store/lookup/account_lookup.h"
+#include "store/lookup/groups.h"
+#include "store/lookup/lock_lookup.h"
 #include "store/tasks/tasks.h"
 
 /* Who answers for what comes from a grant or task of `holder`. A person answers for what a workload gets from theirs. */

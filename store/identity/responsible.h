@@ -1,17 +1,16 @@
-/* Who answers for a workload's grant, and what its requester's login said (docs/decisions/0068-responsible.md).
- * Internal to store/.
+/* Determines the person who is responsible for a workload's grant. See docs/decisions/0068-responsible.md.
  *
- *   responsible_propose() --> policies_decide(): does the rule take these claims, and this person? --> responsible_check()
- */
+ * A request calls responsible_propose(), then policies_decide(), then responsible_check(). */
 #ifndef LAPSE_STORE_IDENTITY_RESPONSIBLE_H
 #define LAPSE_STORE_IDENTITY_RESPONSIBLE_H
 
-#include "store/changes/governance.h"
+#include "store/state/apply.h"
 
-/* REQUEST: fills `claims`, `responsible` and `responsible_by`. `parent`: its slot, or 0. PERMISSION_DENIED when the
- * request names another person than the one who answers for it anyway. */
+/* Sets `claims`, `responsible` and `responsible_by` in a request. `parent` is the parent's slot, or 0. Returns
+ * PERMISSION_DENIED if the request names a person other than the one who is already responsible. */
 lapse_result responsible_propose(struct apply *apply, struct grant *terms, uint32_t parent) LAPSE_MUST_USE;
-/* REQUEST, once its rule is known: FAILED_PRECONDITION when the person has left, or nobody here knows them. */
+/* Returns FAILED_PRECONDITION if the responsible person has left or is unknown. Call it once the request's rule is
+ * known. */
 lapse_result responsible_check(struct apply *apply, const struct grant *terms) LAPSE_MUST_USE;
 /* Returns true if any of the person's names is responsible for a live grant or for a task that has not ended. */
 bool responsible_for_any(const struct store *store, struct slice person);

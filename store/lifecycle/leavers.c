@@ -19,51 +19,30 @@
  *   @ * BARRIER         all such names of that hold are recorded */
 #include "store/lifecycle/leavers.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/check.h"
-#include "base/sha256.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
+#include "store/changes/events.h"
 #include "store/enforcement/barrier_steps.h"
 #include "store/grants/bulk_revocations.h"
+#include "store/identity/leaver_records.h"
+#include "store/identity/locks.h"
+#include "store/identity/login_records.h"
+#include "store/lookup/account_lookup.h"
 #include "store/lookup/accounts_index.h"
-#include "store/lifecycle/holds.h"
-#include "store/lookup/limits.h"
-#include "store/policy/power.h"
-#include "store/limits.h"
+#include "store/lookup/cluster_lookup.h"
+#include "store/lookup/leaver_lookup.h"
+#include "store/lookup/role_expiry_lookup.h"
+#include "store/lookup/scim_lookup.h"
 
 #define HOLD_PREFIX "leavers:"
 _Static_assert(sizeof HOLD_PREFIX - 1 + LIMIT_SCIM_SENDER_NAME <= LIMIT_HOLD_NAME, "each sender can have a hold");
 
 #define HOUR_MS (3600LL * 1000)
-/* How soon the store looks again for another operator, and for room among the bulk revocations. */
-#define OPERATOR_AGAIN_MS 10000
-#define ROOM_AGAIN_MS 10
 /* Leavers of a hold that are dealt with in one millisecond. */
 #define RELEASED_AT_ONCE 8u
-#define REVISION_DIGITS 16
-#define ALL_RECORDED slice_str("*")
-
-static struct leaver read_leaver(const struct object *object)
-{
-    struct leaver leaver = {0};
-    CHECK(leaver_read(object->value, &leaver));
-    return leaver;
-}
-
-static const struct object *find(const struct store *store, struct slice issuer, struct slice id)
-{
-    char name[ACCOUNT_NAME_SIZE];
-    return id.len == 0 ? NULL : store_object(store, OBJECT_LEAVER, account_name(issuer, id, name));
-}
-
-static bool is_shut_out(const struct leaver *leaver)
-{
-    return leaver->state >= LEAVER_DISABLED;
-}
 
 /* Empty: the account has never logged in, and no operator has added it. */
 static struct slice person_of(const struct store *store, struct slice account_name)
@@ -78,138 +57,31 @@ static struct slice person_of(const struct store *store, struct slice account_na
 
 /* --- keys --------------------------------------------------------------------------------------------------------- */
 
-/* "MARK OWNER REST"; with an empty `rest` the beginning of all that the owner has. */
-static struct slice key_name(char mark, struct slice owner, const char *rest, char room[LIMIT_OBJECT_NAME])
-{
-    size_t len = strlen(rest);
-    CHECK(owner.len > 0 && 3 + owner.len + len <= LIMIT_OBJECT_NAME);
-    room[0] = mark;
-    room[1] = room[2 + owner.len] = ' ';
-    memcpy(room + 2, owner.data, owner.len);
-    memcpy(room + 3 + owner.len, rest, len);
-    return slice_of(room, 3 + owner.len + len);
-}
-
-static struct slice key_at_revision(char mark, struct slice sender, uint64_t revision, char room[LIMIT_OBJECT_NAME])
-{
-    char digits[REVISION_DIGITS + 1];
-    (void)snprintf(digits, sizeof digits, "%016" PRIx64, revision);
-    return key_name(mark, sender, digits, room);
-}
-
 static uint64_t revision_of(const struct object *key)
 {
-    char digits[REVISION_DIGITS + 1] = "";
-    if (key->name.len > REVISION_DIGITS)
-        memcpy(digits, key->name.data + key->name.len - REVISION_DIGITS, REVISION_DIGITS);
+    char digits[LEAVER_REVISION_DIGITS + 1] = "";
+    if (key->name.len > LEAVER_REVISION_DIGITS)
+        memcpy(digits, key->name.data + key->name.len - LEAVER_REVISION_DIGITS, LEAVER_REVISION_DIGITS);
     return strtoull(digits, NULL, 16);
-}
-
-/* Empty: it needs none. */
-static struct slice key_of(const struct leaver *leaver, char room[LIMIT_OBJECT_NAME])
-{
-    uint8_t hash[SHA256_BYTES];
-    char hex[SHA256_BYTES + 1];
-    if (leaver->person.len == 0)
-        return (struct slice){0};
-    if (leaver->state == LEAVER_HELD)
-        return key_at_revision('?', leaver->sender, leaver->revision, room);
-    sha256_of(&leaver->name, 1, hash);
-    slice_to_hex(slice_of(hash, sizeof hash / 2), hex);
-    return key_name(is_shut_out(leaver) ? '=' : '!', leaver->person, hex, room);
 }
 
 static uint32_t count_keys(const struct store *store, char mark, struct slice owner)
 {
     char room[LIMIT_OBJECT_NAME];
-    return store_objects_count(store, OBJECT_SCIM_KEY, key_name(mark, owner, "", room));
+    return store_objects_count(store, OBJECT_SCIM_KEY, leavers_key_name(mark, owner, "", room));
 }
 
 static const struct object *first_key(const struct store *store, char mark, struct slice owner)
 {
     char room[LIMIT_OBJECT_NAME];
-    return scim_first(store, OBJECT_SCIM_KEY, key_name(mark, owner, "", room));
+    return scim_first(store, OBJECT_SCIM_KEY, leavers_key_name(mark, owner, "", room));
 }
 
 /* --- asking ------------------------------------------------------------------------------------------------------- */
 
-/* The name of somebody who is retired may be given to another person, once all of their accounts are removed. */
-static bool name_is_free(const struct store *store, const struct leaver *leaver)
-{
-    const struct object *object = NULL;
-    struct account account;
-    if (leaver->state != LEAVER_RETIRED)
-        return false;
-    while ((object = accounts_index_next(store, leaver->person, object)) != NULL) {
-        CHECK(lapse_is_ok(account_decode(object->value, true, &account, NULL)));
-        if (account.revision < leaver->revision)
-            return false;
-    }
-    return true;
-}
-
-/* One that isn't returning comes first. */
-const struct object *leavers_of(const struct store *store, struct slice person)
-{
-    const struct object *found = NULL, *key;
-    char room[LIMIT_OBJECT_NAME];
-    if (store->objects.kinds[OBJECT_LEAVER].n == 0 || !principal_is_person(person) || person.len > LIMIT_PRINCIPAL)
-        return NULL;
-    const struct slice start = key_name('=', person, "", room);
-    for (uint32_t i = store_object_from(store, OBJECT_SCIM_KEY, start);
-         (key = store_object_at(store, OBJECT_SCIM_KEY, i)) != NULL && slice_starts_with(key->name, start); i++) {
-        const struct object *object = store_object(store, OBJECT_LEAVER, key->value);
-        if (object == NULL)
-            continue;
-        const struct leaver leaver = read_leaver(object);
-        if (name_is_free(store, &leaver))
-            continue;
-        if (leaver.state != LEAVER_RETURNING || leaver.ending)
-            return object;
-        found = object;
-    }
-    return found;
-}
-
-bool leavers_is_disabled(const struct store *store, struct slice name)
-{
-    return leavers_of(store, accounts_person(store, name)) != NULL;
-}
-
-lapse_result leavers_refuse(const struct object *object, enum lapse_code code, struct lapse_error *error)
-{
-    const struct leaver leaver = read_leaver(object);
-    const struct slice who = leaver.person.len > 0 ? leaver.person : slice_str("this account");
-    if (leaver.state == LEAVER_RETURNING)
-        return lapse_fail(error, code, "%.*s was disabled, and is enabled with their next login at %.*s (lapse login)",
-                          SHOWN(who), SHOWN(leaver.issuer));
-    return lapse_fail(error, code,
-                      "%.*s is disabled (by SCIM sender %.*s): ask those who keep your company's accounts, or an "
-                      "operator (lapse scim leavers)",
-                      SHOWN(who), SHOWN(leaver.sender));
-}
-
-lapse_result store_is_enabled(const struct store *store, struct slice principal, struct lapse_error *error)
-{
-    const struct object *object = leavers_of(store, accounts_person(store, principal));
-    return object == NULL ? lapse_ok() : leavers_refuse(object, LAPSE_PERMISSION_DENIED, error);
-}
-
 uint32_t store_operators_spared(const struct store *store)
 {
     return store_objects_count(store, OBJECT_SCIM_KEY, slice_str("! "));
-}
-
-static bool has_covered_key(const struct store *store, struct slice name, uint64_t barrier)
-{
-    char buf[LIMIT_OBJECT_NAME];
-    return store_object(store, OBJECT_SCIM_KEY, key_at_revision('@', name, barrier, buf)) != NULL;
-}
-
-bool leavers_hold_covers(const struct store *store, uint64_t barrier, struct slice name)
-{
-    return name.len > 0 && (!has_covered_key(store, ALL_RECORDED, barrier) ||
-                            (name.len <= LIMIT_PRINCIPAL && has_covered_key(store, name, barrier)));
 }
 
 bool leavers_are_held(const struct store *store, struct slice sender)
@@ -217,86 +89,7 @@ bool leavers_are_held(const struct store *store, struct slice sender)
     return first_key(store, '?', sender) != NULL;
 }
 
-lapse_result leavers_permit_account(struct apply *apply, struct slice issuer, struct slice id)
-{
-    const struct object *object = find(apply->store, issuer, id);
-    if (object == NULL)
-        return lapse_ok();
-    const struct leaver leaver = read_leaver(object);
-    return is_shut_out(&leaver) ? leavers_refuse(object, LAPSE_PERMISSION_DENIED, apply_error(apply)) : lapse_ok();
-}
-
-lapse_result leavers_permit_login(struct apply *apply, const struct login *login)
-{
-    const struct store *store = apply->store;
-    const struct object *own = find(store, login->issuer, login->issuer_subject);
-    if (own == NULL) /* it was disabled when the issuer's document told people apart by `sub` */
-        own = find(store, login->issuer, login->sub);
-    if (own != NULL && principal_is_person(login->subject)) {
-        const struct leaver leaver = read_leaver(own);
-        const struct object *bar = locks_of_principal(store, login->subject, apply->now_ms);
-        bool only_returns = bar != NULL && bar->kind == OBJECT_LEAVER && read_leaver(bar).state == LEAVER_RETURNING &&
-                            !read_leaver(bar).ending;
-        if (leaver.state == LEAVER_RETURNING && only_returns)
-            return locks_permit(apply, (struct slice){0}, (struct slice){0});
-        if (is_shut_out(&leaver) && leaver.state != LEAVER_RETURNING)
-            return leavers_refuse(own, LAPSE_PERMISSION_DENIED, apply_error(apply));
-    }
-    return locks_permit(apply, login->subject, (struct slice){0});
-}
-
 /* --- writing ------------------------------------------------------------------------------------------------------ */
-
-static struct object encode(struct apply *apply, const struct leaver *leaver)
-{
-    struct buf *scratch = &apply->store->scratch;
-    struct wire_writer writer = wire_writer(scratch);
-    buf_clear(scratch);
-    leaver_write(&writer, leaver);
-    CHECK(!writer.failed);
-    int64_t due_ms = leaver->ending                          ? apply->now_ms + ROOM_AGAIN_MS
-                     : leaver->state == LEAVER_LAST_OPERATOR ? apply->now_ms + OPERATOR_AGAIN_MS
-                                                             : leaver->retires_ms;
-    return (struct object){OBJECT_LEAVER, leaver->name, buf_slice(scratch), due_ms};
-}
-
-static void forget_key(struct store *store, struct slice name)
-{
-    const struct object *object = store_object(store, OBJECT_LEAVER, name);
-    char room[LIMIT_OBJECT_NAME];
-    if (object == NULL)
-        return;
-    const struct leaver leaver = read_leaver(object);
-    scim_forget(store, OBJECT_SCIM_KEY, key_of(&leaver, room));
-}
-
-/* Returns a copy of the stored leaver's person, or an empty slice. */
-static struct slice copy_person(const struct store *store, struct slice name, char buf[LIMIT_PRINCIPAL + 1])
-{
-    const struct object *object = store_object(store, OBJECT_LEAVER, name);
-    CHECK(slice_to_cstr(object == NULL ? slice_str("") : read_leaver(object).person, buf, LIMIT_PRINCIPAL + 1));
-    return slice_str(buf);
-}
-
-/* With an event of that type, or with 0 without one. Afterwards `leaver` borrows from the new object. */
-static void put(struct apply *apply, enum store_event_type type, struct leaver *leaver)
-{
-    struct store *store = apply->store;
-    char room[LIMIT_OBJECT_NAME], person[LIMIT_PRINCIPAL + 1];
-    const struct slice previous_person = copy_person(store, leaver->name, person);
-    forget_key(store, leaver->name);
-    if (type != 0)
-        leaver->revision = store->revision + 1;
-    const struct object object = encode(apply, leaver), *now = object_put(&store->objects, &store->sum, &object);
-    *leaver = read_leaver(now);
-    const struct slice key = key_of(leaver, room);
-    if (key.len > 0)
-        governance_touch(store, &(struct object){OBJECT_SCIM_KEY, key, leaver->name});
-    if (type != 0)
-        transition_tell(apply, &(struct store_event){.type = type, .object = now});
-    locks_update_leaver(apply, previous_person);
-    locks_update_leaver(apply, leaver->person);
-}
 
 static struct slice hold_of(struct slice sender, char room[LIMIT_HOLD_NAME + 1])
 {
@@ -311,8 +104,8 @@ static void leave_hold(struct apply *apply, const struct leaver *leaver)
     char room[LIMIT_HOLD_NAME + 1];
     while ((account = accounts_index_next(apply->store, leaver->person, account)) != NULL) {
         const struct object *other = store_object(apply->store, OBJECT_LEAVER, account->name);
-        if (other != NULL && !slice_equal(other->name, leaver->name) && read_leaver(other).state == LEAVER_HELD &&
-            slice_equal(read_leaver(other).sender, leaver->sender))
+        if (other != NULL && !slice_equal(other->name, leaver->name) && leavers_read(other).state == LEAVER_HELD &&
+            slice_equal(leavers_read(other).sender, leaver->sender))
             return;
     }
     holds_remove_person(apply, hold_of(leaver->sender, room), leaver->person);
@@ -321,31 +114,13 @@ static void leave_hold(struct apply *apply, const struct leaver *leaver)
 
 static void remove_one(struct apply *apply, const struct object *object, struct slice why)
 {
-    struct leaver leaver = read_leaver(object);
-    char buf[LIMIT_PRINCIPAL + 1];
-    const struct slice person = copy_person(apply->store, object->name, buf);
+    const struct leaver leaver = leavers_read(object);
     if (leaver.state == LEAVER_HELD)
         leave_hold(apply, &leaver);
-    forget_key(apply->store, object->name);
-    leaver.reason = why;
-    const struct object last = encode(apply, &leaver);
-    governance_remove(apply, STORE_EVENT_ENABLED, OBJECT_LEAVER, object->name, &last);
-    locks_update_leaver(apply, person);
+    leavers_remove(apply, object, why);
 }
 
 /* --- disabling ---------------------------------------------------------------------------------------------------- */
-
-static struct slice reason_of(const struct leaver *leaver, char room[LIMIT_REASON])
-{
-    (void)snprintf(room, LIMIT_REASON, "disabled by SCIM sender %.*s", SHOWN(leaver->sender));
-    return slice_str(room);
-}
-
-struct slice leavers_format_reason(const struct object *object, char buf[LIMIT_REASON])
-{
-    const struct leaver leaver = read_leaver(object);
-    return reason_of(&leaver, buf);
-}
 
 /* Does the same to each of the person's names. What it ends takes its reason from the command, which may be an ADVANCE. */
 static void end_each(struct apply *apply, const struct leaver *leaver, void (*end)(struct apply *, struct slice))
@@ -354,7 +129,7 @@ static void end_each(struct apply *apply, const struct leaver *leaver, void (*en
     const struct person_names person = accounts_names(apply->store, leaver->person);
     char reason[LIMIT_REASON];
     const struct command with_reason = {
-        .type = command->type, .principal = slice_str(SCIM_PRINCIPAL), .text = reason_of(leaver, reason)};
+        .type = command->type, .principal = slice_str(SCIM_PRINCIPAL), .text = leavers_reason(leaver, reason)};
     apply->command = &with_reason;
     for (uint32_t i = 0; i < person.n; i++)
         end(apply, person.names[i]);
@@ -372,15 +147,16 @@ static void end_grants(struct apply *apply, struct leaver *leaver)
 {
     char reason[LIMIT_REASON];
     uint64_t outcome = apply->outcome->revision;
-    const struct bulk_revocation revocation = {
-        .filter = {.person = leaver->person}, .by = slice_str(SCIM_PRINCIPAL), .reason = reason_of(leaver, reason)};
+    const struct bulk_revocation revocation = {.filter = {.person = leaver->person},
+                                               .by = slice_str(SCIM_PRINCIPAL),
+                                               .reason = leavers_reason(leaver, reason)};
     leaver->ending = !has_room_to_revoke(apply->store);
     if (!leaver->ending) {
         leaver->barrier = apply->store->revision + 1;
         bulk_revocations_begin(apply, &revocation, false);
     }
     apply->outcome->revision = outcome;
-    put(apply, 0, leaver);
+    leavers_put(apply, 0, leaver);
 }
 
 static bool is_last_operator(const struct apply *apply, struct slice person)
@@ -397,14 +173,14 @@ static void disable(struct apply *apply, struct leaver *leaver)
     if (leaver->person.len > 0 && is_last_operator(apply, leaver->person)) {
         bool is_news = leaver->state != LEAVER_LAST_OPERATOR;
         leaver->state = LEAVER_LAST_OPERATOR;
-        put(apply, is_news ? STORE_EVENT_NOT_DISABLED : 0, leaver);
+        leavers_put(apply, is_news ? STORE_EVENT_NOT_DISABLED : 0, leaver);
         return;
     }
     leaver->state = LEAVER_DISABLED;
     leaver->since_ms = apply->now_ms;
     if (leaver->person.len > 0)
         leaver->retires_ms = cluster_time_after(store, apply->now_ms, store_lifecycle(store).leavers_kept_ms);
-    put(apply, STORE_EVENT_DISABLED, leaver);
+    leavers_put(apply, STORE_EVENT_DISABLED, leaver);
     if (leaver->person.len == 0)
         return;
     end_each(apply, leaver, logins_end_all);
@@ -420,7 +196,7 @@ lapse_result leavers_have_room(struct apply *apply, const struct scim_sender *se
 {
     const struct store *store = apply->store;
     char name[ACCOUNT_NAME_SIZE], hold[LIMIT_HOLD_NAME + 1];
-    if (id.len == 0 || find(store, sender->issuer, id) != NULL)
+    if (id.len == 0 || leavers_find(store, sender->issuer, id) != NULL)
         return lapse_ok();
     /* One command makes two leavers at most. */
     uint32_t n = store->objects.kinds[OBJECT_LEAVER].n + 2;
@@ -440,13 +216,13 @@ static void hold(struct apply *apply, struct leaver *leaver)
 {
     char name[LIMIT_HOLD_NAME + 1], reason[LIMIT_REASON];
     leaver->state = LEAVER_HELD;
-    put(apply, STORE_EVENT_NOT_DISABLED, leaver);
+    leavers_put(apply, STORE_EVENT_NOT_DISABLED, leaver);
     if (!holds_have_room(apply->store, hold_of(leaver->sender, name)))
         return;
-    holds_put_person(
-        apply, slice_str(name),
-        &(struct held_person){.person = leaver->person, .reason = reason_of(leaver, reason), .since_ms = apply->now_ms},
-        0);
+    holds_put_person(apply, slice_str(name),
+                     &(struct held_person){
+                         .person = leaver->person, .reason = leavers_reason(leaver, reason), .since_ms = apply->now_ms},
+                     0);
     (void)snprintf(reason, sizeof reason, "SCIM sender %.*s wants more than %u people disabled within an hour",
                    SHOWN(leaver->sender), store_lifecycle(apply->store).leavers_max);
     holds_update(apply, HOLD_LEAVERS, slice_str(name), slice_str(reason));
@@ -456,9 +232,9 @@ static void hold(struct apply *apply, struct leaver *leaver)
 void leavers_disable(struct apply *apply, const struct scim_sender *sender, struct slice id, struct slice called)
 {
     struct store *store = apply->store;
-    const struct object *was = find(store, sender->issuer, id);
+    const struct object *was = leavers_find(store, sender->issuer, id);
     char name[ACCOUNT_NAME_SIZE], room[LIMIT_OBJECT_NAME];
-    if (id.len == 0 || (was != NULL && read_leaver(was).state != LEAVER_RETURNING))
+    if (id.len == 0 || (was != NULL && leavers_read(was).state != LEAVER_RETURNING))
         return;
     struct leaver leaver = {.name = account_name(sender->issuer, id, name),
                             .issuer = sender->issuer,
@@ -466,16 +242,16 @@ void leavers_disable(struct apply *apply, const struct scim_sender *sender, stru
                             .sender = sender->name,
                             .called = called,
                             .since_ms = apply->now_ms};
-    leaver.person = was != NULL ? read_leaver(was).person : person_of(store, leaver.name);
+    leaver.person = was != NULL ? leavers_read(was).person : person_of(store, leaver.name);
     bool counts = was == NULL && leaver.person.len > 0;
     if (counts && has_had_enough(store, sender->name)) {
         hold(apply, &leaver);
         return;
     }
     if (counts)
-        governance_touch(store,
-                         &(struct object){OBJECT_SCIM_KEY, key_at_revision('#', sender->name, store->revision, room),
-                                          .due_ms = cluster_time_after(store, apply->now_ms, HOUR_MS)});
+        objects_write(store, &(struct object){OBJECT_SCIM_KEY,
+                                              leavers_key_at_revision('#', sender->name, store->revision, room),
+                                              .due_ms = cluster_time_after(store, apply->now_ms, HOUR_MS)});
     disable(apply, &leaver);
 }
 
@@ -484,24 +260,17 @@ void leavers_disable(struct apply *apply, const struct scim_sender *sender, stru
 /* A sender's word alone gives nobody anything, not even who has a certificate: the issuer has to agree, by a login. */
 void leavers_enable(struct apply *apply, const struct scim_sender *sender, struct slice id)
 {
-    const struct object *object = find(apply->store, sender->issuer, id);
+    const struct object *object = leavers_find(apply->store, sender->issuer, id);
     if (object == NULL)
         return;
-    struct leaver leaver = read_leaver(object);
-    if (!is_shut_out(&leaver) || leaver.person.len == 0 || name_is_free(apply->store, &leaver)) {
+    struct leaver leaver = leavers_read(object);
+    if (!leavers_is_shut_out(&leaver) || leaver.person.len == 0 || leavers_name_is_free(apply->store, &leaver)) {
         remove_one(apply, object, slice_str("enabled by its sender"));
     } else if (leaver.state != LEAVER_RETURNING) {
         leaver.state = LEAVER_RETURNING;
         leaver.retires_ms = 0;
-        put(apply, STORE_EVENT_ENABLED, &leaver);
+        leavers_put(apply, STORE_EVENT_ENABLED, &leaver);
     }
-}
-
-void leavers_return(struct apply *apply, struct slice person)
-{
-    const struct object *object;
-    while ((object = leavers_of(apply->store, person)) != NULL)
-        remove_one(apply, object, slice_str("logged in"));
 }
 
 lapse_result leavers_validate(const struct command *command, struct lapse_error *error)
@@ -517,7 +286,7 @@ lapse_result leavers_apply(struct apply *apply)
     if (object == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
                           "this account is not disabled; look at `lapse scim leavers`");
-    if (read_leaver(object).ending)
+    if (leavers_read(object).ending)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "their grants are still being revoked; try again in a moment");
     if (apply_acts(apply, lapse_ok()))
@@ -533,10 +302,10 @@ static void record_covered(struct apply *apply, struct slice name, uint64_t barr
     struct store *store = apply->store;
     char buf[LIMIT_OBJECT_NAME];
     if (store_objects_count(store, OBJECT_SCIM_KEY, slice_str("@ ")) < LIMIT_LEAVERS)
-        governance_touch(store, &(struct object){OBJECT_SCIM_KEY, key_at_revision('@', name, barrier, buf),
-                                                 .due_ms = cluster_time_after(store, apply->now_ms, HOUR_MS)});
+        objects_write(store, &(struct object){OBJECT_SCIM_KEY, leavers_key_at_revision('@', name, barrier, buf),
+                                              .due_ms = cluster_time_after(store, apply->now_ms, HOUR_MS)});
     else
-        scim_forget(store, OBJECT_SCIM_KEY, key_at_revision('@', ALL_RECORDED, barrier, buf));
+        objects_discard(store, OBJECT_SCIM_KEY, leavers_key_at_revision('@', LEAVER_ALL_RECORDED, barrier, buf));
 }
 
 /* Disables a leaver of the confirmed hold with this barrier. */
@@ -544,7 +313,7 @@ static void disable_held(struct apply *apply, struct leaver *leaver, uint64_t ba
 {
     disable(apply, leaver);
     const struct person_names person = accounts_names(apply->store, leaver->person);
-    for (uint32_t i = 0; i < person.n && is_shut_out(leaver); i++)
+    for (uint32_t i = 0; i < person.n && leavers_is_shut_out(leaver); i++)
         record_covered(apply, person.names[i], barrier);
 }
 
@@ -552,9 +321,9 @@ static void begin_release(struct apply *apply, struct slice hold, struct slice b
 {
     const struct slice sender = slice_of(hold.data + strlen(HOLD_PREFIX), hold.len - strlen(HOLD_PREFIX));
     char room[LIMIT_OBJECT_NAME];
-    governance_touch(apply->store,
-                     &(struct object){OBJECT_SCIM_KEY, key_at_revision('>', sender, apply->store->revision, room), by,
-                                      apply->now_ms});
+    objects_write(apply->store,
+                  &(struct object){OBJECT_SCIM_KEY, leavers_key_at_revision('>', sender, apply->store->revision, room),
+                                   by, apply->now_ms});
 }
 
 static lapse_result check_hold(struct apply *apply, const struct hold *hold)
@@ -575,10 +344,10 @@ static void confirm(struct apply *apply, struct slice hold)
                                         .by = apply->command->principal,
                                         .reason = apply->command->text,
                                         .hold = hold};
-    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_SWEEP_BEGAN, .bulk_revocation = &all});
+    events_emit(apply, &(struct store_event){.type = STORE_EVENT_SWEEP_BEGAN, .bulk_revocation = &all});
     apply->outcome->revision = all.id;
     barrier_begin(apply, slice_str("*"), &(struct selector){.kind = SELECT_LEAVERS});
-    record_covered(apply, ALL_RECORDED, all.id);
+    record_covered(apply, LEAVER_ALL_RECORDED, all.id);
     begin_release(apply, hold, all.by);
 }
 
@@ -611,8 +380,8 @@ static bool release_some(struct apply *apply, const struct object *work, struct 
         if (key == NULL || revision_of(key) > revision_of(work))
             return true;
         const struct object *object = store_object(store, OBJECT_LEAVER, key->value);
-        struct leaver leaver = object == NULL ? (struct leaver){0} : read_leaver(object);
-        scim_forget(store, OBJECT_SCIM_KEY, key->name);
+        struct leaver leaver = object == NULL ? (struct leaver){0} : leavers_read(object);
+        objects_discard(store, OBJECT_SCIM_KEY, key->name);
         if (leaver.state == LEAVER_HELD && confirmed)
             disable_held(apply, &leaver, revision_of(work));
         else if (leaver.state == LEAVER_HELD)
@@ -624,20 +393,20 @@ static bool release_some(struct apply *apply, const struct object *work, struct 
 static void release(struct apply *apply, const struct object *work)
 {
     struct store *store = apply->store;
-    const struct slice sender = slice_of(work->name.data + 2, work->name.len - 3 - REVISION_DIGITS);
+    const struct slice sender = slice_of(work->name.data + 2, work->name.len - 3 - LEAVER_REVISION_DIGITS);
     bool confirmed = work->value.len > 0;
     char hold[LIMIT_HOLD_NAME + 1];
     if (!release_some(apply, work, sender) || (confirmed && store->bulk_revocations.n > 0)) {
-        governance_touch(store, &(struct object){work->kind, work->name, work->value, apply->now_ms + 1});
+        objects_write(store, &(struct object){work->kind, work->name, work->value, apply->now_ms + 1});
         return;
     }
     if (confirmed) {
         const struct bulk_revocation all = {.id = revision_of(work), .by = work->value, .hold = hold_of(sender, hold)};
         barrier_announce(apply, all.id, slice_str("*"));
-        transition_tell(apply, &(struct store_event){.type = STORE_EVENT_SWEEP_ENDED, .bulk_revocation = &all});
+        events_emit(apply, &(struct store_event){.type = STORE_EVENT_SWEEP_ENDED, .bulk_revocation = &all});
         barrier_finish(apply, all.id, 0);
     }
-    scim_forget(store, OBJECT_SCIM_KEY, work->name);
+    objects_discard(store, OBJECT_SCIM_KEY, work->name);
 }
 
 /* --- the modules -------------------------------------------------------------------------------------------------- */
@@ -647,9 +416,10 @@ static const char *check_key(const struct store *store, const struct object *key
     bool is_work = key->name.data[0] == '>';
     (void)store;
     if (is_work)
-        return key->name.len > 3 + REVISION_DIGITS && key->name.len <= 3 + LIMIT_POLICY + REVISION_DIGITS &&
-                       key->name.data[1] == ' ' && key->name.data[key->name.len - REVISION_DIGITS - 1] == ' ' &&
-                       key->due_ms > 0 && revision_of(key) > 0 && key->value.len <= LIMIT_PRINCIPAL
+        return key->name.len > 3 + LEAVER_REVISION_DIGITS &&
+                       key->name.len <= 3 + LIMIT_POLICY + LEAVER_REVISION_DIGITS && key->name.data[1] == ' ' &&
+                       key->name.data[key->name.len - LEAVER_REVISION_DIGITS - 1] == ' ' && key->due_ms > 0 &&
+                       revision_of(key) > 0 && key->value.len <= LIMIT_PRINCIPAL
                    ? NULL
                    : "bad work on a hold of leavers";
     bool is_leavers = memchr("=?!#@", key->name.data[0], 5) != NULL;
@@ -663,10 +433,10 @@ static void key_due(struct apply *apply, const struct object *key)
     if (key->name.data[0] == '>')
         release(apply, key);
     else if (key->name.data[0] == '@' && barriers_find(&store->barriers, revision_of(key)) != 0)
-        governance_touch(
+        objects_write(
             store, &(struct object){key->kind, key->name, .due_ms = cluster_time_after(store, apply->now_ms, HOUR_MS)});
     else
-        scim_forget(store, OBJECT_SCIM_KEY, key->name);
+        objects_discard(store, OBJECT_SCIM_KEY, key->name);
 }
 
 const struct object_module scim_key_module = {.check = check_key, .due = key_due};
@@ -690,7 +460,7 @@ static const char *check_leaver(const struct store *store, const struct object *
 
 static void leaver_due(struct apply *apply, const struct object *object)
 {
-    struct leaver leaver = read_leaver(object);
+    struct leaver leaver = leavers_read(object);
     if (leaver.ending) {
         end_grants(apply, &leaver);
     } else if (leaver.state == LEAVER_LAST_OPERATOR) {
@@ -698,7 +468,7 @@ static void leaver_due(struct apply *apply, const struct object *object)
     } else {
         leaver.state = LEAVER_RETIRED;
         leaver.retires_ms = 0;
-        put(apply, STORE_EVENT_RETIRED, &leaver);
+        leavers_put(apply, STORE_EVENT_RETIRED, &leaver);
         end_each(apply, &leaver, locks_strip);
     }
 }

@@ -1,21 +1,9 @@
 /* The cluster's lifecycle settings: one object of the cluster, which is there once an operator has set something. */
-#include "base/check.h"
-#include "proto/model.h"
-#include "store/changes/governance.h"
-#include "store/lookup/limits.h"
-#include "store/limits.h"
+#include "store/lifecycle/lifecycle_settings.h"
 
-struct lifecycle_settings store_lifecycle(const struct store *store)
-{
-    const struct object *object = object_find(&store->objects, OBJECT_CLUSTER, slice_str(CLUSTER_LIFECYCLE));
-    struct lifecycle_settings settings = {0};
-    if (object == NULL)
-        return (struct lifecycle_settings){.movers_max = LIMIT_MOVERS_DEFAULT,
-                                           .leavers_max = LIMIT_LEAVERS_DEFAULT,
-                                           .leavers_kept_ms = LIMIT_LEAVERS_KEPT_MS_DEFAULT};
-    CHECK(lifecycle_settings_read(object->value, &settings));
-    return settings;
-}
+#include "proto/model.h"
+#include "store/changes/objects.h"
+#include "store/lifecycle/limits.h"
 
 static lapse_result decode(struct slice bytes, struct lifecycle_settings *settings, struct lapse_error *error)
 {
@@ -57,8 +45,8 @@ lapse_result lifecycle_apply(struct apply *apply)
     struct wire_writer writer = wire_writer(&store->scratch);
     lifecycle_settings_write(&writer, &settings);
     CHECK(!writer.failed);
-    governance_put(apply, STORE_EVENT_LIFECYCLE_SET,
-                   &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_LIFECYCLE), buf_slice(&store->scratch), 0});
+    objects_publish(apply, STORE_EVENT_LIFECYCLE_SET,
+                    &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_LIFECYCLE), buf_slice(&store->scratch), 0});
     return result;
 }
 

@@ -21,20 +21,21 @@
  *
  * A round over all grants goes along the lists of the policies, by name, and in each by revision. That order is the same
  * on every node, which the order of slots isn't. */
-#include "base/check.h"
-#include "base/minmax.h"
-#include "proto/grant/identifiers.h"
-#include "proto/model.h"
-#include "store/enforcement/barrier_steps.h"
-#include "store/policy/basis.h"
-#include "store/lifecycle/holds.h"
-#include "store/lookup/limits.h"
-#include "store/tasks/tasks.h"
-#include "store/limits.h"
+#include "store/lifecycle/movers.h"
 
-#define WORK slice_str("work")
-#define AGAIN slice_str("again") /* when it is due, a round is wanted */
-#define QUEUED slice_str("queued")
+#include "store/changes/events.h"
+#include "store/enforcement/barrier_steps.h"
+#include "store/grants/families.h"
+#include "store/grants/mover_queue.h"
+#include "store/grants/task_end.h"
+#include "store/grants/transition.h"
+#include "store/lifecycle/limits.h"
+#include "store/lookup/account_lookup.h"
+#include "store/lookup/grant_state.h"
+#include "store/lookup/hold_lookup.h"
+#include "store/lookup/rules.h"
+#include "store/policy/basis.h"
+
 #define ADMITTED slice_str("admit")
 #define MOVED slice_str("moved") /* admitted, for whichever causes */
 #define SPARED slice_str("spared")
@@ -61,128 +62,26 @@ struct run {
 
 /* --- state -------------------------------------------------------------------------------------------------------- */
 
-struct name {
-    char room[LIMIT_OBJECT_NAME];
-};
-
-static struct slice name_of(struct name *name, struct slice word, struct slice first, struct slice second)
-{
-    char rest[LIMIT_OBJECT_NAME];
-    return holds_join(word, second.len == 0 ? first : holds_join(first, second, rest), name->room);
-}
-
 static struct slice behind(struct slice name, struct slice word)
 {
     return slice_of(name.data + word.len + 1, name.len - word.len - 1);
 }
 
-/* False, and all zero: there is none. */
-static bool get(const struct store *store, struct slice name, struct movers_work *value)
-{
-    const struct object *object = object_find(&store->objects, OBJECT_MOVER, name);
-    *value = (struct movers_work){0};
-    return object != NULL && movers_work_read(object->value, value);
-}
-
-static void put(struct store *store, struct slice name, const struct movers_work *value, int64_t due_ms)
-{
-    struct buf bytes;
-    buf_init(&bytes, LIMIT_OBJECT_BYTES);
-    struct wire_writer writer = wire_writer(&bytes);
-    movers_work_write(&writer, value);
-    CHECK(!writer.failed);
-    governance_touch(store, &(struct object){OBJECT_MOVER, name, buf_slice(&bytes), due_ms});
-    buf_free(&bytes);
-}
-
-static void remove_at(struct store *store, enum object_kind kind, uint32_t i)
-{
-    object_remove(&store->objects, &store->sum, kind, object_at(&store->objects, kind, i)->name);
-}
-
-static void remove_all(struct store *store, struct slice word)
-{
-    uint32_t first, n = holds_range(store, OBJECT_MOVER, word, &first);
-    while (n > 0)
-        remove_at(store, OBJECT_MOVER, first + --n);
-}
-
 static void note_work(struct store *store, const struct movers_work *work)
 {
-    store->movers.at_work = work->wanted || work->walk != 0 || holds_range(store, OBJECT_MOVER, QUEUED, NULL) > 0;
+    store->movers.at_work =
+        work->wanted || work->walk != 0 || holds_range(store, OBJECT_MOVER, MOVERS_QUEUED, NULL) > 0;
 }
 
 static bool has(const struct store *store, struct slice word, struct slice first, struct slice second)
 {
-    struct name room;
-    return object_find(&store->objects, OBJECT_MOVER, name_of(&room, word, first, second)) != NULL;
-}
-
-static bool is_of_movers(struct slice cause)
-{
-    return !slice_starts_with(cause, slice_str("leavers"));
+    struct mover_name room;
+    return object_find(&store->objects, OBJECT_MOVER, movers_name(&room, word, first, second)) != NULL;
 }
 
 static uint64_t requested(const struct store *store, uint32_t slot)
 {
     return u48_get(store_record(store, slot)->requested_revision);
-}
-
-/* --- what has changed --------------------------------------------------------------------------------------------- */
-
-static void want_round(struct store *store)
-{
-    struct movers_work work;
-    (void)get(store, WORK, &work);
-    work.wanted = store->movers.at_work = true;
-    put(store, WORK, &work, 0);
-}
-
-/* No index has the grants that somebody has requested for others. */
-static bool requests_for_others(const struct store *store, struct slice person)
-{
-    const struct requester *requester = requesters_find(store, person);
-    return requester != NULL && requester->for_others > 0;
-}
-
-void movers_lost(struct apply *apply, struct slice member)
-{
-    struct store *store = apply->store;
-    struct movers_work work;
-    struct name name;
-    if (store_live(store) + store->objects.kinds[OBJECT_HELD].n == 0)
-        return;
-    if (principal_is_group(member) || member.data[member.len - 1] == '*') {
-        want_round(store);
-        return;
-    }
-    if ((index_find(store, INDEX_SUBJECT, member) == NULL && !requests_for_others(store, member)) ||
-        (get(store, WORK, &work) && work.wanted && work.walk == 0))
-        return;
-    put(store, name_of(&name, QUEUED, member, (struct slice){0}), &(struct movers_work){0}, 0);
-    store->movers.at_work = true;
-    /* So many at once are one change: they are counted together, before anybody's access ends. */
-    uint32_t queued = holds_range(store, OBJECT_MOVER, QUEUED, NULL);
-    if (queued > store_lifecycle(store).movers_max || queued >= LIMIT_MOVERS_QUEUED) {
-        remove_all(store, QUEUED);
-        want_round(store);
-    }
-}
-
-/* Not want_round(): a slice of our own may be at work, and has its copy of WORK. */
-void movers_ended(struct apply *apply, uint32_t slot)
-{
-    struct store *store = apply->store;
-    const struct record *record = store_record(store, slot);
-    for (uint32_t i = 0; i < store->objects.kinds[OBJECT_HELD].n;) {
-        const struct slice cause = holds_first_word(object_at(&store->objects, OBJECT_HELD, i)->name);
-        if (is_of_movers(cause) && (holds_find_person(store, cause, store_string(store, record->subject)) != NULL ||
-                                    holds_find_person(store, cause, store_string(store, record->requester)) != NULL)) {
-            put(store, AGAIN, &(struct movers_work){0}, apply->now_ms);
-            return;
-        }
-        i += holds_people(store, cause, NULL);
-    }
 }
 
 /* --- one grant ---------------------------------------------------------------------------------------------------- */
@@ -231,13 +130,13 @@ static bool is_spared(struct run *run, const struct grant *grant, const struct b
 {
     struct store *store = run->apply->store;
     struct movers_work spared;
-    struct name room;
-    const struct slice name = name_of(&room, SPARED, loss->person, slice_str(loss->cause));
-    if (!get(store, name, &spared) || grant->requested_revision > spared.revision)
+    struct mover_name room;
+    const struct slice name = movers_name(&room, SPARED, loss->person, slice_str(loss->cause));
+    if (!movers_get(store, name, &spared) || grant->requested_revision > spared.revision)
         return false;
     if (spared.round < run->round) {
         spared.round = run->round;
-        put(store, name, &spared, object_find(&store->objects, OBJECT_MOVER, name)->due_ms);
+        movers_put(store, name, &spared, object_find(&store->objects, OBJECT_MOVER, name)->due_ms);
     }
     return true;
 }
@@ -247,12 +146,12 @@ static bool end_for(struct run *run, uint32_t slot, const struct grant *grant, c
 {
     struct apply *apply = run->apply;
     struct movers_work value;
-    struct name room;
+    struct mover_name room;
     const struct slice cause = slice_str(loss->cause), reason = slice_str(loss->reason);
-    const struct slice confirmed = name_of(&room, CONFIRMED, cause, (struct slice){0});
-    if (get(apply->store, confirmed, &value)) {
+    const struct slice confirmed = movers_name(&room, CONFIRMED, cause, (struct slice){0});
+    if (movers_get(apply->store, confirmed, &value)) {
         end_confirmed(apply, slot, grant, reason, &value);
-        put(apply->store, confirmed, &value, 0);
+        movers_put(apply->store, confirmed, &value, 0);
         return true;
     }
     if (!has(apply->store, ADMITTED, cause, loss->person))
@@ -338,7 +237,7 @@ static bool settle_cause(struct run *run, struct slice cause)
 {
     struct apply *apply = run->apply;
     struct store *store = apply->store;
-    struct name room;
+    struct mover_name room;
     struct hold hold;
     uint32_t first, n = holds_people(store, cause, &first), most = store_lifecycle(store).movers_max;
     if (run->person.len > 0) {
@@ -350,11 +249,11 @@ static bool settle_cause(struct run *run, struct slice cause)
     }
     for (uint32_t i = n; i-- > 0;)
         if (holds_read_person(object_at(&store->objects, OBJECT_HELD, first + i)).round < run->round) {
-            remove_at(store, OBJECT_HELD, first + i);
+            movers_remove_at(store, OBJECT_HELD, first + i);
             n--;
         }
     uint32_t people = holds_people(store, cause, NULL);
-    const struct slice admitted = name_of(&room, ADMITTED, cause, (struct slice){0});
+    const struct slice admitted = movers_name(&room, ADMITTED, cause, (struct slice){0});
     if (holds_find(store, cause, &hold) || people + holds_range(store, OBJECT_MOVER, admitted, NULL) > most ||
         people + holds_range(store, OBJECT_MOVER, MOVED, NULL) > most * LIMIT_MOVERS_CAUSES ||
         people + holds_range(store, OBJECT_MOVER, ADMITTED, NULL) > ADMITTED_MAX) {
@@ -364,9 +263,10 @@ static bool settle_cause(struct run *run, struct slice cause)
     for (uint32_t i = n; i-- > 0;) {
         const struct held_person person = holds_read_person(object_at(&store->objects, OBJECT_HELD, first + i));
         const int64_t until_ms = apply->now_ms + LIMIT_MOVERS_WINDOW_MS;
-        put(store, name_of(&room, ADMITTED, cause, person.person), &(struct movers_work){0}, until_ms);
-        put(store, name_of(&room, MOVED, person.person, (struct slice){0}), &(struct movers_work){0}, until_ms);
-        remove_at(store, OBJECT_HELD, first + i);
+        movers_put(store, movers_name(&room, ADMITTED, cause, person.person), &(struct movers_work){0}, until_ms);
+        movers_put(store, movers_name(&room, MOVED, person.person, (struct slice){0}), &(struct movers_work){0},
+                   until_ms);
+        movers_remove_at(store, OBJECT_HELD, first + i);
     }
     return n > 0;
 }
@@ -375,20 +275,22 @@ static bool settle_cause(struct run *run, struct slice cause)
 static bool settle(struct run *run)
 {
     struct store *store = run->apply->store;
-    struct name room;
+    struct mover_name room;
     struct movers_work spared;
     bool admitted = false;
     /* Who has got back what they had lost is spared no longer: the next loss counts. */
-    const struct slice word = run->person.len == 0 ? SPARED : name_of(&room, SPARED, run->person, (struct slice){0});
+    const struct slice word =
+        run->person.len == 0 ? SPARED : movers_name(&room, SPARED, run->person, (struct slice){0});
     uint32_t first, n = holds_range(store, OBJECT_MOVER, word, &first);
     while (n-- > 0)
-        if (get(store, object_at(&store->objects, OBJECT_MOVER, first + n)->name, &spared) && spared.round < run->round)
-            remove_at(store, OBJECT_MOVER, first + n);
+        if (movers_get(store, object_at(&store->objects, OBJECT_MOVER, first + n)->name, &spared) &&
+            spared.round < run->round)
+            movers_remove_at(store, OBJECT_MOVER, first + n);
     for (first = store->objects.kinds[OBJECT_HELD].n; first > 0;) {
         struct slice cause = holds_first_word(object_at(&store->objects, OBJECT_HELD, first - 1)->name);
         cause = slice_of(memcpy(room.room, cause.data, cause.len), cause.len);
         (void)holds_people(store, cause, &first);
-        if (is_of_movers(cause))
+        if (movers_is_own_hold(cause))
             admitted = settle_cause(run, cause) || admitted;
     }
     return admitted;
@@ -402,7 +304,7 @@ static void tell_confirmed(struct apply *apply, enum store_event_type type, stru
                                          .by = confirmed->by,
                                          .reason = confirmed->reason,
                                          .grants = confirmed->grants};
-    transition_tell(apply, &(struct store_event){.type = type, .bulk_revocation = &told});
+    events_emit(apply, &(struct store_event){.type = type, .bulk_revocation = &told});
 }
 
 /* A confirmation is carried out by the first whole round that began after it. */
@@ -414,12 +316,12 @@ static void finish_confirmed(struct run *run)
     uint32_t first, n = holds_range(store, OBJECT_MOVER, CONFIRMED, &first);
     while (n-- > 0) {
         const struct slice name = object_at(&store->objects, OBJECT_MOVER, first + n)->name;
-        if (!get(store, name, &confirmed) || confirmed.round > run->round)
+        if (!movers_get(store, name, &confirmed) || confirmed.round > run->round)
             continue;
         barrier_announce(apply, confirmed.revision, slice_str("*"));
         tell_confirmed(apply, STORE_EVENT_SWEEP_ENDED, behind(name, CONFIRMED), &confirmed);
         barrier_finish(apply, confirmed.revision, confirmed.grants);
-        remove_at(store, OBJECT_MOVER, first + n);
+        movers_remove_at(store, OBJECT_MOVER, first + n);
     }
 }
 
@@ -431,7 +333,7 @@ static bool look_at_person(struct run *run)
 {
     const struct store *store = run->apply->store;
     const struct index_list *own = index_find(store, INDEX_SUBJECT, run->person);
-    if (requests_for_others(store, run->person) || (own != NULL && own->count > LIMIT_BULK_REVOCATION_JUDGED)) {
+    if (movers_requests_for_others(store, run->person) || (own != NULL && own->count > LIMIT_BULK_REVOCATION_JUDGED)) {
         run->work.wanted = true;
         return true;
     }
@@ -494,11 +396,11 @@ void movers_advance(struct apply *apply, uint32_t count)
     uint32_t first;
     if (!store->movers.at_work)
         return;
-    (void)get(store, WORK, work);
+    (void)movers_get(store, MOVERS_WORK, work);
     /* One person doesn't wait until a round over a million grants is done. */
-    if (holds_range(store, OBJECT_MOVER, QUEUED, &first) > 0) {
+    if (holds_range(store, OBJECT_MOVER, MOVERS_QUEUED, &first) > 0) {
         const struct slice name = object_at(&store->objects, OBJECT_MOVER, first)->name;
-        run.person = behind(name, QUEUED);
+        run.person = behind(name, MOVERS_QUEUED);
         if (look_at_person(&run))
             object_remove(&store->objects, &store->sum, OBJECT_MOVER, name);
     }
@@ -515,20 +417,14 @@ void movers_advance(struct apply *apply, uint32_t count)
         *work = (struct movers_work){.round = work->round, .wanted = settle(&run) || work->wanted};
     }
     note_work(store, work);
-    put(store, WORK, work, 0);
+    movers_put(store, MOVERS_WORK, work, 0);
     apply->outcome->revision = 0; /* that of the last event */
-}
-
-void movers_forget(struct store *store, uint32_t slot)
-{
-    if (store->movers.next == slot)
-        store->movers.next = index_next(store, INDEX_POLICY, store_record(store, slot)->policy, slot);
 }
 
 void movers_link(struct store *store)
 {
     struct movers_work work;
-    (void)get(store, WORK, &work);
+    (void)movers_get(store, MOVERS_WORK, &work);
     note_work(store, &work);
     const struct index_list *policy = work.walk == 0 ? NULL : index_policy_from(store, work.policy, false);
     if (policy != NULL && slice_equal(store_string(store, policy->string), work.policy))
@@ -540,8 +436,9 @@ uint32_t movers_confirmed(const struct store *store, uint64_t barrier)
     struct movers_work confirmed;
     uint32_t first, found = 0, n = holds_range(store, OBJECT_MOVER, CONFIRMED, &first);
     while (n-- > 0)
-        found += barrier == 0 || (get(store, object_at(&store->objects, OBJECT_MOVER, first + n)->name, &confirmed) &&
-                                  confirmed.revision == barrier);
+        found +=
+            barrier == 0 || (movers_get(store, object_at(&store->objects, OBJECT_MOVER, first + n)->name, &confirmed) &&
+                             confirmed.revision == barrier);
     return found;
 }
 
@@ -567,18 +464,18 @@ static void confirm(struct apply *apply, struct slice hold)
 {
     struct store *store = apply->store;
     struct movers_work work;
-    struct name room;
-    (void)get(store, WORK, &work);
+    struct mover_name room;
+    (void)movers_get(store, MOVERS_WORK, &work);
     const struct movers_work confirmed = {.round = work.round + 1,
                                           .revision = store->revision + 1,
                                           .by = apply->command->principal,
                                           .reason = apply->command->text};
-    put(store, name_of(&room, CONFIRMED, hold, (struct slice){0}), &confirmed, 0);
-    remove_all(store, name_of(&room, ADMITTED, hold, (struct slice){0}));
+    movers_put(store, movers_name(&room, CONFIRMED, hold, (struct slice){0}), &confirmed, 0);
+    movers_remove_all(store, movers_name(&room, ADMITTED, hold, (struct slice){0}));
     tell_confirmed(apply, STORE_EVENT_SWEEP_BEGAN, hold, &confirmed);
     apply->outcome->revision = confirmed.revision;
     barrier_begin(apply, slice_str("*"), &(struct selector){.kind = SELECT_HOLD, .by = confirmed.by});
-    want_round(store);
+    movers_request_round(store);
 }
 
 /* Only those who are listed are spared, and only the grants that they have now. */
@@ -586,17 +483,17 @@ static void dismiss(struct apply *apply, struct slice hold)
 {
     struct store *store = apply->store;
     struct movers_work work;
-    struct name room;
+    struct mover_name room;
     uint32_t first, n = holds_people(store, hold, &first);
-    (void)get(store, WORK, &work);
+    (void)movers_get(store, MOVERS_WORK, &work);
     const struct movers_work spared = {.round = work.round, .revision = store->revision};
     for (uint32_t i = 0; i < n; i++) {
         const struct object *person = object_at(&store->objects, OBJECT_HELD, first + i);
-        const struct slice name = name_of(&room, SPARED, holds_read_person(person).person, hold);
+        const struct slice name = movers_name(&room, SPARED, holds_read_person(person).person, hold);
         const struct object *was = object_find(&store->objects, OBJECT_MOVER, name);
-        put(store, name, &spared, max_i64(person->due_ms, was == NULL ? 0 : was->due_ms));
+        movers_put(store, name, &spared, max_i64(person->due_ms, was == NULL ? 0 : was->due_ms));
     }
-    want_round(store);
+    movers_request_round(store);
 }
 
 const struct hold_module movers_hold_module = {.check = check_hold, .confirm = confirm, .dismiss = dismiss};
@@ -610,21 +507,21 @@ static const char *check(const struct store *store, const struct object *object)
     const struct slice rest = word.len < object->name.len ? behind(object->name, word) : (struct slice){0};
     bool good = movers_work_read(object->value, &value) && value.revision <= store->revision;
     if (slice_equal(word, ADMITTED) || slice_equal(word, MOVED) || slice_equal(word, SPARED) ||
-        slice_equal(object->name, AGAIN))
+        slice_equal(object->name, MOVERS_AGAIN))
         good = good && object->due_ms > 0;
-    else if (slice_equal(word, QUEUED))
+    else if (slice_equal(word, MOVERS_QUEUED))
         good = good && object->due_ms == 0 && lapse_is_ok(principal_validate(rest, "person", NULL));
     else if (slice_equal(word, CONFIRMED))
         good = good && object->due_ms == 0 && lapse_is_ok(principal_validate(value.by, "by", NULL));
     else
-        good = good && object->due_ms == 0 && slice_equal(object->name, WORK);
+        good = good && object->due_ms == 0 && slice_equal(object->name, MOVERS_WORK);
     return good ? NULL : "bad work of movers";
 }
 
 static void due(struct apply *apply, const struct object *object)
 {
-    if (slice_equal(object->name, AGAIN))
-        want_round(apply->store);
+    if (slice_equal(object->name, MOVERS_AGAIN))
+        movers_request_round(apply->store);
     object_remove(&apply->store->objects, &apply->store->sum, OBJECT_MOVER, object->name);
 }
 

@@ -2,45 +2,16 @@
  *
  *   PUT_SCIM_SENDER --> it has a token --PUT_SCIM_SENDER--> a new one, and for a while the old one
  *                            '--REMOVE_SCIM_SENDER--> removed: no token --all its users and groups are forgotten--> gone */
-#include "base/check.h"
+#include "store/lifecycle/scim_clients.h"
+
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 #include "store/lifecycle/leavers.h"
+#include "store/lookup/cluster_lookup.h"
+#include "store/lookup/scim_lookup.h"
 
 /* How many objects of a removed sender are forgotten in one millisecond. */
 #define FORGOTTEN_AT_ONCE 256u
-
-static struct scim_sender read_sender(const struct object *object)
-{
-    struct scim_sender sender = {0};
-    CHECK(scim_sender_read(object->value, &sender));
-    return sender;
-}
-
-bool scim_senders_find(const struct store *store, struct slice name, struct scim_sender *sender)
-{
-    const struct object *object = object_find(&store->objects, OBJECT_SCIM_SENDER, name);
-    if (object != NULL)
-        *sender = read_sender(object);
-    return object != NULL && !sender->removed;
-}
-
-bool scim_senders_next(const struct store *store, struct slice issuer, uint32_t *at, struct scim_sender *sender)
-{
-    const struct object *object;
-    while ((object = object_at(&store->objects, OBJECT_SCIM_SENDER, (*at)++)) != NULL) {
-        *sender = read_sender(object);
-        if (!sender->removed && slice_equal(sender->issuer, issuer))
-            return true;
-    }
-    return false;
-}
-
-bool scim_senders_of(const struct store *store, struct slice issuer)
-{
-    struct scim_sender sender;
-    return scim_senders_next(store, issuer, &(uint32_t){0}, &sender);
-}
 
 lapse_result scim_senders_validate(const struct command *command, struct lapse_error *error)
 {
@@ -65,7 +36,7 @@ static void put(struct apply *apply, struct scim_sender *sender)
     buf_clear(scratch);
     scim_sender_write(&writer, sender);
     CHECK(!writer.failed);
-    governance_put(
+    objects_publish(
         apply, STORE_EVENT_SCIM_SENDER_CHANGED,
         &(struct object){OBJECT_SCIM_SENDER, sender->name, buf_slice(scratch), sender->removed ? apply->now_ms : 0});
 }
@@ -75,7 +46,7 @@ static lapse_result check_token(struct apply *apply, struct slice sha256)
 {
     const struct object *object;
     for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_SCIM_SENDER, i)) != NULL; i++) {
-        const struct scim_sender other = read_sender(object);
+        const struct scim_sender other = scim_senders_read(object);
         if (scim_sender_has_token(&other, sha256, apply->now_ms))
             return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this token is in use; draw a new one");
     }
@@ -88,8 +59,9 @@ static lapse_result add(struct apply *apply, struct scim_sender *sender)
     const struct object *was = object_find(objects, OBJECT_SCIM_SENDER, sender->name);
     if (was != NULL)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
-                          read_sender(was).removed ? "sender %.*s is still being removed; try again in a moment"
-                                                   : "sender %.*s exists; `lapse scim rotate` gives it a new token",
+                          scim_senders_read(was).removed
+                              ? "sender %.*s is still being removed; try again in a moment"
+                              : "sender %.*s exists; `lapse scim rotate` gives it a new token",
                           SHOWN(sender->name));
     if (object_find(objects, OBJECT_ISSUER, sender->issuer) == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no issuer %.*s; look at `lapse issuer list`",
@@ -158,12 +130,12 @@ static void due(struct apply *apply, const struct object *object)
         uint32_t first = store_object_from(apply->store, kinds[i], start);
         /* From the last one on: that moves the fewest in the table. */
         for (uint32_t n = store_objects_count(apply->store, kinds[i], start); n > 0 && left > 0; n--, left--)
-            scim_forget(apply->store, kinds[i], store_object_at(apply->store, kinds[i], first + n - 1)->name);
+            objects_discard(apply->store, kinds[i], store_object_at(apply->store, kinds[i], first + n - 1)->name);
     }
     if (left > 0)
-        scim_forget(apply->store, OBJECT_SCIM_SENDER, object->name);
+        objects_discard(apply->store, OBJECT_SCIM_SENDER, object->name);
     else
-        governance_touch(apply->store, &(struct object){object->kind, object->name, object->value, apply->now_ms + 1});
+        objects_write(apply->store, &(struct object){object->kind, object->name, object->value, apply->now_ms + 1});
 }
 
 const struct object_module scim_sender_module = {.check = check, .due = due};

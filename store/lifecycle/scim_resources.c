@@ -8,26 +8,17 @@
  *   a member leaves a group                   the account and its logins lose the group
  *   a group is renamed                        nothing; who leaves it later loses it under its former names, too
  *   a member joins                            nothing: groups come with a login */
-#include "base/check.h"
-#include "proto/grant/principal.h"
-#include "proto/model.h"
+#include "store/lifecycle/scim_resources.h"
+
+#include "store/changes/events.h"
+#include "store/grants/mover_queue.h"
+#include "store/identity/accounts.h"
 #include "store/lifecycle/leavers.h"
-#include "store/lookup/limits.h"
+#include "store/lifecycle/limits.h"
+#include "store/lookup/scim_lookup.h"
 
 /* How many former names of a group are remembered: the latest. */
 #define FORMER_NAMES 8u
-
-const struct object *scim_first(const struct store *store, enum object_kind kind, struct slice start)
-{
-    const struct object *object = store_object_at(store, kind, store_object_from(store, kind, start));
-    return object != NULL && slice_starts_with(object->name, start) ? object : NULL;
-}
-
-void scim_forget(struct store *store, enum object_kind kind, struct slice name)
-{
-    if (store_object(store, kind, name) != NULL)
-        object_remove(&store->objects, &store->sum, kind, name);
-}
 
 static bool find(const struct store *store, const struct scim_place *place, struct scim_resource *resource)
 {
@@ -62,10 +53,9 @@ static void change_keys(struct store *store, const struct scim_place *place, con
     for (enum scim_key by = SCIM_BY_NAME; by <= SCIM_BY_EXTERNAL_ID; by++) {
         if (slice_equal(value_of(was, by), value_of(now, by)))
             continue;
-        scim_forget(store, OBJECT_SCIM_KEY, scim_key_name(place, by, value_of(was, by), room));
+        objects_discard(store, OBJECT_SCIM_KEY, scim_key_name(place, by, value_of(was, by), room));
         if (value_of(now, by).len > 0)
-            governance_touch(store,
-                             &(struct object){OBJECT_SCIM_KEY, scim_key_name(place, by, value_of(now, by), room)});
+            objects_write(store, &(struct object){OBJECT_SCIM_KEY, scim_key_name(place, by, value_of(now, by), room)});
     }
 }
 
@@ -106,7 +96,7 @@ static void remember_name(struct store *store, const struct scim_place *group, s
         names[len++] = '\n';
         n++;
     } while (n < FORMER_NAMES && take_name(&earlier, &name));
-    governance_touch(store, &(struct object){OBJECT_SCIM_KEY, former_key(group, room), slice_of(names, len)});
+    objects_write(store, &(struct object){OBJECT_SCIM_KEY, former_key(group, room), slice_of(names, len)});
 }
 
 /* Whether any sender of the issuer has an inactive user with this externalId. */
@@ -193,7 +183,7 @@ static void tell(struct apply *apply, struct scim_resource resource)
 {
     resource.attributes = (struct slice){0};
     const struct object object = encode(apply->store, &resource);
-    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_SCIM_CHANGED, .object = &object});
+    events_emit(apply, &(struct store_event){.type = STORE_EVENT_SCIM_CHANGED, .object = &object});
 }
 
 static lapse_result put(struct apply *apply, const struct change *change, struct scim_resource *now)
@@ -221,7 +211,7 @@ static lapse_result put(struct apply *apply, const struct change *change, struct
     if (disables_former)
         leavers_disable(apply, &change->sender, was->external_id, was->called);
     const struct object object = encode(store, now);
-    governance_touch(store, &object); /* `was` is gone from here on */
+    objects_write(store, &object); /* `was` is gone from here on */
     if (disables)
         leavers_disable(apply, &change->sender, now->external_id, now->called);
     if (enables && !is_inactive_anywhere(store, change->sender.issuer, now->external_id))
@@ -291,9 +281,9 @@ static lapse_result change_members(struct apply *apply, const struct change *cha
         if (!find(store, &place, &user))
             continue;
         if (join) {
-            governance_touch(store, &(struct object){OBJECT_SCIM_MEMBER, name});
+            objects_write(store, &(struct object){OBJECT_SCIM_MEMBER, name});
         } else {
-            scim_forget(store, OBJECT_SCIM_MEMBER, name);
+            objects_discard(store, OBJECT_SCIM_MEMBER, name);
             leave(apply, change, &user);
         }
     }
@@ -323,14 +313,14 @@ static lapse_result delete_one(struct apply *apply, const struct change *change)
         uint32_t first = store_object_from(store, OBJECT_SCIM_RESOURCE, groups);
         for (uint32_t n = store_objects_count(store, OBJECT_SCIM_RESOURCE, groups); n > 0; n--) {
             struct slice group = scim_id_of(store_object_at(store, OBJECT_SCIM_RESOURCE, first + n - 1)->name);
-            scim_forget(store, OBJECT_SCIM_MEMBER, scim_member_name(place->sender, group, place->id, room));
+            objects_discard(store, OBJECT_SCIM_MEMBER, scim_member_name(place->sender, group, place->id, room));
         }
         leavers_disable(apply, &change->sender, last.external_id, last.called);
     }
     change_keys(store, place, &last, &(struct scim_resource){0});
     if (!is_user)
-        scim_forget(store, OBJECT_SCIM_KEY, former_key(place, room));
-    scim_forget(store, OBJECT_SCIM_RESOURCE, apply->command->name);
+        objects_discard(store, OBJECT_SCIM_KEY, former_key(place, room));
+    objects_discard(store, OBJECT_SCIM_RESOURCE, apply->command->name);
     return result;
 }
 
@@ -394,4 +384,5 @@ static const char *check_member(const struct store *store, const struct object *
 }
 
 const struct object_module scim_resource_module = {.check = check_resource};
+
 const struct object_module scim_member_module = {.check = check_member};

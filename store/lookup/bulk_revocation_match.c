@@ -1,8 +1,10 @@
 /* Which grants a bulk revocation takes. The answer for a live grant must be the same at any time after the bulk
  * revocation's own revision: so only the request, which never changes, and what has a revision is looked at. The
  * cheapest questions come first: a collecting slice asks about 25,000 grants. */
-#include "store/grants/bulk_revocations.h"
-#include "store/changes/governance.h"
+#include "store/lookup/bulk_revocation_match.h"
+
+#include "store/lookup/grant_filter.h"
+#include "store/lookup/policy_index.h"
 
 static bool string_matches(string_id wanted, string_id string)
 {
@@ -61,14 +63,6 @@ static bool is_of_person(const struct store *store, const struct bulk_revocation
     return is_responsible(store, person, slot);
 }
 
-bool label_is(const struct grant_label *label, struct slice text)
-{
-    size_t key = label->key.len;
-    return text.len == key + 1 + label->value.len && text.data[key] == '=' &&
-           memcmp(text.data, label->key.data, key) == 0 &&
-           slice_equal(slice_of(text.data + key + 1, label->value.len), label->value);
-}
-
 static bool has_label(const struct grant *terms, struct slice text)
 {
     for (uint32_t i = 0; i < terms->n_labels; i++)
@@ -117,4 +111,42 @@ bool bulk_revocation_takes(const struct store *store, const struct bulk_revocati
         return false;
     return terms_match(store, bulk_revocation, slot) &&
            (!bulk_revocation->disallowed || policies_disallow(store, slot));
+}
+
+uint32_t bulk_revocations_find_taker(const struct store *store, uint32_t slot)
+{
+    uint32_t i = 0;
+    while (i < store->bulk_revocations.n && !bulk_revocation_takes(store, &store->bulk_revocations.entries[i], slot))
+        i++;
+    return i;
+}
+
+bool bulk_revocations_take(const struct store *store, uint32_t slot)
+{
+    return bulk_revocations_find_taker(store, slot) < store->bulk_revocations.n;
+}
+
+void bulk_revocation_show(const struct store *store, const struct bulk_revocation_entry *entry,
+                          struct bulk_revocation *bulk_revocation)
+{
+    *bulk_revocation = (struct bulk_revocation){
+        .id = entry->id,
+        .filter = {.subject = store_string(store, entry->subject),
+                   .resource = store_string(store, entry->resource),
+                   .requester = store_string(store, entry->requester),
+                   .approver = store_string(store, entry->approver),
+                   .ticket = store_string(store, entry->ticket),
+                   .policy = store_string(store, entry->policy),
+                   .parent = entry->parent,
+                   .task_id = entry->task_id,
+                   .states = entry->states,
+                   .policy_version = entry->policy_version,
+                   .binding = store_string(store, entry->binding),
+                   .label = store_string(store, entry->label),
+                   .person = store_string(store, entry->person),
+                   .responsible = store_string(store, entry->responsible)},
+        .by = store_string(store, entry->by),
+        .reason = store_string(store, entry->reason),
+        .grants = entry->grants,
+    };
 }

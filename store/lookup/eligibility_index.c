@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/check.h"
 #include "proto/grant/hash.h"
 #include "proto/policy/policy.h"
 

@@ -1,7 +1,8 @@
 #include "store/lookup/extensions.h"
 
 #include "proto/grant/terms.h"
-#include "store/limits.h"
+#include "store/lookup/grant_state.h"
+#include "store/lookup/rules.h"
 
 /* --- the grants of one access ------------------------------------------------------------------------------------- */
 

@@ -1,30 +1,32 @@
-/* Extensions: grants that go on where others end. Internal to store/.
+/* Extensions: grants that continue the access of an earlier grant.
  *
- *   first grant   |=============|
- *   extension        |==================|        approved while the first is active, for the same subject, resource
- *   the next one              |=================|    and actions; each ends later than the one before
- *                 ^ access_began_ms of both
+ *   first grant   [=============]
+ *   extension        [==================]
+ *   next extension            [=================]
+ *                 ^ access_began_ms of all three
  *
- * Together they are one access: a policy's longest time counts from its beginning, its number of grants at a time counts
- * it once, and whoever revokes or completes one of its grants ends them all. Only the clock ends them one by one. */
+ * An extension is approved while its predecessor is active. It has the same subject, resource and actions, and a
+ * later deadline. Policies treat such a series as one access: the maximum duration counts from its start, and the
+ * limit on concurrent grants counts it once. Revoking or completing one grant affects the whole series, but each
+ * grant expires separately. */
 #ifndef LAPSE_STORE_LOOKUP_EXTENSIONS_H
 #define LAPSE_STORE_LOOKUP_EXTENSIONS_H
 
-#include "store/grants/transition.h"
-#include "store/limits.h"
+#include "store/state/apply.h"
 
-/* Completes a request that names the grant it `extends` with that grant's terms. NOT_FOUND, PERMISSION_DENIED,
- * FAILED_PRECONDITION or OUT_OF_RANGE when the grant can't be extended, or not by this caller or for so long. */
-lapse_result extension_fill(struct apply *apply, struct grant *terms) LAPSE_MUST_USE;
-/* For a new grant: makes it known to the grant that it extends, if there is one. */
-void extension_link(struct store *store, struct grant_id extends, uint32_t slot);
-
-/* The latest request to extend the grant in `slot`, whatever became of it; 0: none, or it has left. */
-uint32_t extension_next(const struct store *store, uint32_t slot);
-/* What the grant in `slot` extends; 0: nothing, or it has left. */
+/* Returns the slot of the grant that the grant in `slot` extends, or 0 if there is none in the store. */
 uint32_t extension_previous(const struct store *store, uint32_t slot);
-
-/* The other grants of the same access that are live, undecided ones included. Returns how many. */
+/* Records that the new grant in `slot` extends the grant `extends`, if that grant exists. */
+void extension_link(struct store *store, struct grant_id extends, uint32_t slot);
+/* Returns the slot of the latest request to extend the grant in `slot`, in any state, or 0 if there is none in the
+ * store. */
+uint32_t extension_next(const struct store *store, uint32_t slot);
+/* Writes the slots of the other live grants of the series, including pending requests, to `others`. Returns their
+ * number. */
 uint32_t extension_others(const struct apply *apply, uint32_t slot, uint32_t others[LIMIT_EXTENSIONS]);
+/* Completes a request for an extension with the parameters of the grant that it extends. Returns NOT_FOUND,
+ * PERMISSION_DENIED, FAILED_PRECONDITION or OUT_OF_RANGE if the caller cannot extend that grant for the requested
+ * time. */
+lapse_result extension_fill(struct apply *apply, struct grant *terms) LAPSE_MUST_USE;
 
 #endif

@@ -9,13 +9,14 @@
  *
  * Earlier groups, of any of a person's accounts, may still deny something: people could otherwise choose their groups
  * by the account they log in with. */
-#include "base/check.h"
-#include "proto/model.h"
+#include "store/lookup/groups.h"
+
 #include "proto/policy/issuer.h"
-#include "proto/policy/policy.h"
+#include "store/lookup/account_lookup.h"
 #include "store/lookup/accounts_index.h"
 #include "store/lookup/eligibility_index.h"
-#include "store/lifecycle/leavers.h"
+#include "store/lookup/login_lookup.h"
+#include "store/lookup/policy_index.h"
 
 /* --- what is known ------------------------------------------------------------------------------------------------ */
 

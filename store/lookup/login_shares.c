@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/check.h"
 #include "proto/grant/hash.h"
 #include "store/lookup/limits.h"
+#include "store/lookup/login_lookup.h"
 
 struct share {
     uint32_t next; /* in the hash chain */

@@ -1,24 +1,27 @@
-/* How many logins each issuer has, and each group of workloads of an issuer. Whoever can make any number of tokens (a
- * namespace of Kubernetes, an organisation at a public CI system) only takes its own places. Derived from the objects.
- * Internal to store/.
+/* Login quotas for each issuer, and for each group of workloads of an issuer. A tenant that can issue any number of
+ * tokens, such as a Kubernetes namespace, can therefore exhaust only its own quota. The counts are derived from the
+ * login objects.
  *
  *   spiffe://example.org/k8s/shop/web    issuer kubernetes, group spiffe://example.org/k8s/shop
- *   user:dev1                            issuer corp: people have a limit each */
+ *   user:dev1                            issuer corp; each person has a separate limit */
 #ifndef LAPSE_STORE_LOOKUP_LOGIN_SHARES_H
 #define LAPSE_STORE_LOOKUP_LOGIN_SHARES_H
 
-#include "proto/grant/lock.h"
-#include "store/changes/governance.h"
+#include "store/state/internal.h"
 
-/* An OBJECT_LOGIN is in the table now, or is about to leave it. */
+/* Counts a login that was put into the object table. */
 void login_shares_add(struct store *store, const struct object *object);
+/* Stops counting a login before it is removed from the object table. */
 void login_shares_remove(struct store *store, const struct object *object);
-/* A lock on a login's key is put or removed: a login that was ended counts only among those that are remembered. */
+/* Updates the counts when a lock on a login's key is added or removed. A locked login counts as stored, but not as
+ * live. */
 void login_shares_lock(struct store *store, const struct lock *lock, bool locked);
-/* Checks whether there is a place for one more login. RESOURCE_EXHAUSTED says whose share is used up. */
+/* Returns RESOURCE_EXHAUSTED, with the name of the exhausted quota, if there is no capacity for this login. */
 lapse_result login_shares_check(const struct store *store, const struct login *login,
                                 struct lapse_error *error) LAPSE_MUST_USE;
+/* Frees the counts. */
 void login_shares_free(struct store *store);
+/* Returns the memory usage of the counts in bytes. */
 size_t login_shares_bytes(const struct store *store);
 
 #endif

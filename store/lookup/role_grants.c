@@ -6,15 +6,16 @@
  *
  * Who has a role this way may do the day's work, but nothing that decides who has power tomorrow. role_grants_permit()
  * lists what they may do: a new command is closed to them until it is named there. */
-#include "base/check.h"
-#include "base/minmax.h"
-#include "proto/grant/lock.h"
+#include "store/lookup/role_grants.h"
+
 #include "proto/model.h"
-#include "proto/policy/policy.h"
-#include "proto/policy/review.h"
+#include "store/lookup/account_lookup.h"
 #include "store/lookup/eligibility_index.h"
+#include "store/lookup/grant_state.h"
+#include "store/lookup/groups.h"
 #include "store/lookup/limits.h"
-#include "store/policy/power.h"
+#include "store/lookup/lock_lookup.h"
+#include "store/lookup/login_lookup.h"
 
 /* --- the list ----------------------------------------------------------------------------------------------------- */
 

@@ -14,18 +14,34 @@
 #include "base/check.h"
 #include "proto/command/command_internal.h"
 #include "proto/command/levels.h"
+#include "store/changes/objects.h"
+#include "store/cluster/cluster_time.h"
+#include "store/cluster/epochs.h"
+#include "store/cluster/feature_level.h"
 #include "store/enforcement/apply_points.h"
 #include "store/enforcement/barrier_steps.h"
+#include "store/enforcement/use_records.h"
 #include "store/grants/bulk_revocations.h"
-#include "store/changes/governance.h"
-#include "store/policy/power.h"
-#include "store/tasks/tasks.h"
+#include "store/grants/families.h"
+#include "store/grants/retention.h"
+#include "store/grants/task_end.h"
 #include "store/grants/transition.h"
-#include "store/limits.h"
-#include "store/operations/apply_grants.h"
+#include "store/identity/local_domains.h"
+#include "store/lifecycle/movers.h"
+#include "store/lookup/lock_lookup.h"
+#include "store/lookup/login_lookup.h"
+#include "store/lookup/permissions.h"
+#include "store/lookup/rules.h"
+#include "store/operations/apply_approve.h"
+#include "store/operations/change_sets.h"
 #include "store/operations/command_validate.h"
+#include "store/operations/dispatch.h"
+#include "store/operations/object_kinds.h"
 #include "store/operations/presenters.h"
 #include "store/operations/waiting.h"
+#include "store/policy/role_expiry.h"
+#include "store/tasks/task_requests.h"
+#include "store/tasks/tasks.h"
 
 /* How much each command cleans up of what views and time have left behind: little, but more than it adds. */
 #define STRINGS_PER_APPLY 32u
@@ -34,37 +50,6 @@
 #define BARRIERS_PER_APPLY 8u
 #define BLOCKS_PER_APPLY 4u
 #define SESSIONS_PER_APPLY 64u
-
-/* Permission is checked before the state, so that nobody learns from a refusal what they may not ask. */
-static lapse_result refuse_state(struct apply *apply, uint32_t slot)
-{
-    const struct command *command = apply->command;
-    const struct transition *authority = NULL;
-    for (int any = GRANT_PENDING; authority == NULL; any++)
-        authority = transitions_find(command->type, any);
-    lapse_result result = transitions_permit_to_know(apply->store, authority, command, slot, apply_error(apply));
-    if (!lapse_is_ok(result))
-        return result;
-    return transitions_wrong_state(apply->store, command->type, slot, apply->now_ms, apply_error(apply));
-}
-
-lapse_result apply_find(struct apply *apply, uint32_t *slot, const struct transition **transition)
-{
-    const struct command *command = apply->command;
-    *slot = slot_find(apply->store, command->grant);
-    if (*slot == 0) {
-        char id[GRANT_ID_TEXT_SIZE];
-        grant_id_format(apply->command->grant, id);
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "no grant %s here; check the id, or look into the audit log if it ended a while ago", id);
-    }
-    slot_prefetch(apply->store, *slot);
-    enum grant_state state = state_at(apply->store, *slot, apply->now_ms);
-    *transition = transitions_find(command->type, (int)state);
-    if (*transition == NULL)
-        return refuse_state(apply, *slot);
-    return transitions_permit(apply->store, *transition, command, *slot, apply_error(apply));
-}
 
 /* DENY, CANCEL, COMPLETE, REVOKE */
 static lapse_result apply_end(struct apply *apply)
@@ -186,7 +171,7 @@ static lapse_result apply_advance(struct apply *apply)
         return result;
     uint32_t bulk_revocations = store->bulk_revocations.n > 0 ? (count + 1) / 2 : 0;
     bulk_revocations_advance(apply, bulk_revocations +
-                                        advance_timers(apply, governance_advance(apply, count - bulk_revocations)));
+                                        advance_timers(apply, object_kinds_advance(apply, count - bulk_revocations)));
     movers_advance(apply, count / 2 + 1);
     return lapse_ok();
 }
@@ -258,8 +243,8 @@ static lapse_result apply_init(struct apply *apply)
     domains_begin(store, command->text);
     level_set(store, command->count > LEVEL_FIRST ? command->count : LEVEL_FIRST);
     if (command->recovery_key.len > 0)
-        governance_touch(store,
-                         &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_RECOVERY_KEY), command->recovery_key, 0});
+        objects_write(store,
+                      &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_RECOVERY_KEY), command->recovery_key, 0});
     role_terms_bind(apply, STORE_EVENT_INITIALIZED, command->member, command->roles | ROLE_OPERATOR, command->scope);
     return lapse_ok();
 }
@@ -308,7 +293,7 @@ static lapse_result dispatch(struct apply *apply)
     if (type == COMMAND_APPLY_CHANGES)
         return change_sets_apply(apply, dispatch);
     bool is_here = (size_t)type < ARRAY_LEN(handlers) && handlers[type] != NULL;
-    result = is_here ? handlers[type](apply) : governance_apply(apply);
+    result = is_here ? handlers[type](apply) : dispatch_apply(apply);
     if (apply->arrived != 0)
         waiting_go_on(apply);
     return result;

@@ -6,18 +6,19 @@
  * A grant's steps are those of its rule when it was requested. An approval counts for the first step that isn't
  * complete; one person's approval counts once. rules.c checks that the caller has the role, and doesn't decide for
  * themselves. */
-#include "base/check.h"
-#include "base/minmax.h"
-#include "proto/policy/policy.h"
-#include "store/policy/basis.h"
+#include "store/operations/apply_approve.h"
+
+#include "store/grants/transition.h"
+#include "store/lookup/account_lookup.h"
 #include "store/lookup/extensions.h"
-#include "store/changes/governance.h"
-#include "store/policy/power.h"
-#include "store/tasks/tasks.h"
-#include "store/limits.h"
-#include "store/operations/apply_grants.h"
-#include "store/operations/limits.h"
+#include "store/lookup/grant_state.h"
+#include "store/lookup/groups.h"
+#include "store/lookup/permissions.h"
+#include "store/lookup/rules.h"
+#include "store/operations/decision.h"
 #include "store/operations/waiting.h"
+#include "store/policy/basis.h"
+#include "store/tasks/task_requests.h"
 
 /* The step whose turn it is, and how many approvals it still needs. */
 struct turn {
@@ -73,124 +74,6 @@ static lapse_result check_turn(struct apply *apply, const struct grant *grant)
     return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                       "step %u of %u takes %u more of %.*s, and %.*s is not one of them; ask one who is", turn.step + 1,
                       grant->n_steps, turn.missing, SHOWN(waits_for), SHOWN(who));
-}
-
-/* Nobody knows who is in a group before they log in. */
-static bool has_group(struct slice patterns)
-{
-    struct slice pattern;
-    while (scope_next(&patterns, &pattern))
-        if (principal_is_group(pattern))
-            return true;
-    return false;
-}
-
-/* Whether enough people could ever approve this step. A prefix or a group that has the role may stand for many. */
-static bool has_approvers(const struct apply *apply, const struct grant *terms, const struct grant_step *step)
-{
-    const struct roles *roles = &apply->store->roles;
-    uint32_t found = 0;
-    for (uint32_t i = 0; i < roles->n && found < step->count; i++) {
-        struct slice member = role_member(&roles->entries[i]);
-        if ((roles->entries[i].roles & ROLE_APPROVER) == 0)
-            continue;
-        if (member.data[member.len - 1] == '*' || principal_is_group(member) || has_group(step->approvers))
-            return true;
-        bool own = slice_equal(member, apply->command->principal) || slice_equal(member, terms->responsible);
-        bool subject = slice_equal(member, terms->subject);
-        found += (terms->self_approval ? own || !subject : !own && !subject) &&
-                 principal_matches_any(step->approvers, member);
-    }
-    /* Somebody may ask for the role, and then approve anything but a role. */
-    return found == step->count ||
-           (power_role_of(terms->resource) == 0 && policies_offer_role(apply->store, ROLE_APPROVER));
-}
-
-lapse_result decision_check_approvers(struct apply *apply, const struct grant *terms)
-{
-    const struct grant_step any = {.count = 1};
-    uint32_t n = grant_approvals_needed(terms) == 0 ? 0 : terms->n_steps == 0 ? 1 : terms->n_steps;
-    for (uint32_t i = 0; i < n; i++) {
-        const struct grant_step *step = terms->n_steps == 0 ? &any : &terms->steps[i];
-        struct slice whom = step->approvers.len > 0 ? step->approvers : slice_str("any other approver");
-        if (!has_approvers(apply, terms, step))
-            return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                              "nobody could approve this: it takes %u of %.*s, and there are not so many with the role "
-                              "approver; an operator gives it with `lapse cluster roles set`",
-                              step->count, SHOWN(whom));
-    }
-    return lapse_ok();
-}
-
-lapse_result decision_make(struct apply *apply, const struct grant *terms, uint32_t parent, struct decision *decision)
-{
-    struct store *store = apply->store;
-    int64_t start_ms = max_i64(terms->not_before_ms, apply->now_ms);
-    int64_t deadline_ms = grant_deadline_is_fixed(terms)
-                              ? terms->deadline_ms
-                              : cluster_time_after(apply->store, start_ms, terms->duration_ms);
-    *decision = (struct decision){start_ms, deadline_ms};
-    lapse_result result = tasks_cut_deadline(apply, terms, start_ms, &decision->deadline_ms);
-    if (!lapse_is_ok(result) || parent == 0)
-        return result;
-    const struct record *record = store_record(store, parent);
-    int64_t parent_deadline_ms = (int64_t)u48_get(record->deadline_ms);
-    if (decision->deadline_ms > parent_deadline_ms)
-        decision->deadline_ms = parent_deadline_ms;
-    if (decision->deadline_ms <= start_ms)
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "its parent ends before it would start; request a new one with an earlier not_before");
-    struct grant above;
-    slot_read_shared(store, parent, &above);
-    if (record->state == GRANT_APPROVED && start_ms < above.not_before_ms)
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "its parent is not active yet; approve it once the parent is");
-    return lapse_ok();
-}
-
-void decision_carry_out(struct apply *apply, uint32_t slot, const struct decision *decision)
-{
-    const struct transition *approved = transitions_find(COMMAND_APPROVE, GRANT_PENDING);
-    record_edit(&apply->store->records, slot)->deadline_ms = u48_of((uint64_t)decision->deadline_ms);
-    tasks_start(apply, slot);
-    if (decision->start_ms > apply->now_ms) {
-        transition_move(apply, slot, approved);
-        return;
-    }
-    transition_pass(apply, slot, approved);
-    transition_activate(apply, slot);
-}
-
-lapse_result decision_check_review(struct apply *apply, const struct grant *terms, struct slice requester)
-{
-    if (!terms->break_glass)
-        return lapse_ok();
-    if (!reviews_have_room(apply->store))
-        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%u break-glass reviews are open, which is the limit; have some closed", LIMIT_REVIEWS);
-    if (reviews_of_requester(apply->store, requester) >= LIMIT_REVIEWS_PER_REQUESTER)
-        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%u break-glass reviews of %.*s are open, which is the limit; have some closed",
-                          LIMIT_REVIEWS_PER_REQUESTER, SHOWN(requester));
-    return lapse_ok();
-}
-
-/* Nobody who is locked helps anybody to access: neither the subject nor the requester may be locked, and an approver's
- * approvals don't count until their lock is lifted. */
-lapse_result decision_check_locks(struct apply *apply, uint32_t slot, const struct grant *grant)
-{
-    struct slice none = {0};
-    lapse_result result = locks_permit_grant(apply, slot);
-    if (lapse_is_ok(result))
-        result = locks_permit(apply, grant->requester, none);
-    for (uint32_t i = 0; i < grant->n_approvals && lapse_is_ok(result); i++) {
-        struct slice approver = grant->approvals[i].approver;
-        if (locks_of_principal(apply->store, approver, apply->now_ms) != NULL)
-            result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                                "%.*s, who approved it before, is locked: request it anew, or have the lock lifted",
-                                SHOWN(approver));
-    }
-    return result;
 }
 
 /* REVOKE withdraws a request to extend the grant along with it; a bulk revocation, which takes what matches, may

@@ -6,19 +6,24 @@
  *
  * A refused request changes nothing but its task's record: so the policy's rule works on a copy of the terms, and an eligibility counts as
  * used only when there is a grant. */
-#include "base/check.h"
-#include "base/minmax.h"
-#include "store/lookup/extensions.h"
-#include "store/changes/governance.h"
-#include "store/policy/power.h"
+#include "store/operations/apply_request.h"
+
+#include "store/grants/transition.h"
 #include "store/identity/responsible.h"
-#include "store/tasks/tasks.h"
-#include "store/limits.h"
-#include "store/operations/apply_grants.h"
+#include "store/lookup/cluster_lookup.h"
+#include "store/lookup/extensions.h"
+#include "store/lookup/grant_state.h"
+#include "store/lookup/lock_lookup.h"
+#include "store/lookup/permissions.h"
+#include "store/lookup/review_index.h"
+#include "store/lookup/role_grants.h"
+#include "store/lookup/rules.h"
 #include "store/operations/binding.h"
+#include "store/operations/decision.h"
 #include "store/operations/limits.h"
-#include "store/operations/presenters.h"
 #include "store/operations/waiting.h"
+#include "store/policy/eligibility.h"
+#include "store/policy/policy_decision.h"
 
 /* --- the requester and the subject -------------------------------------------------------------------------------- */
 
@@ -231,6 +236,15 @@ static uint32_t insert_grant(struct apply *apply, const struct grant *terms, uin
     if (!grant_id_is_zero(terms->task_id))
         task_grants_add(store, terms->task_id, slot);
     return slot;
+}
+
+static void presenters_hold(const struct apply *apply, struct grant *terms)
+{
+    if (apply->stopped_slot == 0 || !terms->automatic)
+        return;
+    terms->automatic = terms->self_approval = false;
+    terms->held = true;
+    terms->held_reason = slice_str("somebody has denied or revoked the same before");
 }
 
 lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t parent, struct task_request *task)

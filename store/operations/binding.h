@@ -1,13 +1,13 @@
-/* A child grant's binding under its parent's. Internal to store/. */
+/* Derives the binding of a child grant from that of its parent. */
 #ifndef LAPSE_STORE_OPERATIONS_BINDING_H
 #define LAPSE_STORE_OPERATIONS_BINDING_H
 
 #include "proto/policy/policy.h"
 
-/* Narrows the binding of `request`'s terms, `child`, to what the parent allows: a member that it leaves empty becomes
- * the parent's. Who somebody is goes with them, though: a grant that is passed on to another subject is bound to that
- * one's SPIFFE ID or certificate where the parent is bound to its holder's. PERMISSION_DENIED when the child's would be
- * wider. What a parent leaves free a child may bind. */
+/* Narrows the binding `child` to what the parent allows. An empty member inherits the parent's value, and a member
+ * that the parent leaves empty may have any value. If the parent is bound to its holder's SPIFFE ID or certificate,
+ * a grant for another subject is bound to that subject's instead. Returns PERMISSION_DENIED if the child's binding
+ * would be wider. */
 lapse_result binding_inherit(const struct grant *parent, const struct policy_request *request,
                              struct grant_binding *child, struct lapse_error *error) LAPSE_MUST_USE;
 

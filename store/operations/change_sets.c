@@ -5,14 +5,19 @@
  * An item may depend on the one before it, so only doing them tells whether all are allowed. The rehearsal does that
  * with the items' own commands, on the store itself, and tells no event. Items change objects, role bindings and own
  * domains, and never a grant: that is what can be taken back. */
+#include "store/operations/change_sets.h"
+
 #include <stdlib.h>
 
-#include "base/check.h"
 #include "proto/model.h"
+#include "store/changes/events.h"
+#include "store/changes/objects.h"
+#include "store/identity/issuers.h"
 #include "store/lookup/eligibility_index.h"
-#include "store/changes/governance.h"
-#include "store/policy/power.h"
-#include "store/limits.h"
+#include "store/lookup/permissions.h"
+#include "store/lookup/policy_index.h"
+#include "store/policy/policies.h"
+#include "store/policy/role_expiry.h"
 
 typedef lapse_result (*dispatch_fn)(struct apply *apply);
 
@@ -142,7 +147,7 @@ static void keep_binding(struct before *before, const struct roles *roles, struc
 static void take_back(struct store *store, struct before *before, struct object_journal *journal)
 {
     store->objects.journal = NULL;
-    governance_take_back(store, journal);
+    objects_roll_back(store, journal);
     object_journal_free(journal);
     while (before->n_bindings > 0) {
         struct role_entry *was = &before->bindings[--before->n_bindings];
@@ -208,7 +213,7 @@ static void finish(struct apply *apply, struct change_set set)
     }
     set.items = buf_slice(&items);
     CHECK(!writer.failed && lapse_is_ok(change_set_encode(&set, &told)));
-    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_CHANGES_APPLIED, .changes = buf_slice(&told)});
+    events_emit(apply, &(struct store_event){.type = STORE_EVENT_CHANGES_APPLIED, .changes = buf_slice(&told)});
     apply->outcome->revision = apply->store->revision;
     buf_free(&told);
     buf_free(&items);

@@ -3,14 +3,13 @@
 
 #include "base/sha256.h"
 #include "proto/command/command_internal.h"
-#include "proto/command/epoch.h"
 #include "proto/command/filter.h"
 #include "proto/command/levels.h"
 #include "proto/command/receipts.h"
 #include "proto/grant/identifiers.h"
 #include "proto/grant/terms.h"
-#include "proto/grant/use.h"
-#include "store/changes/governance.h"
+#include "store/operations/change_sets.h"
+#include "store/operations/dispatch.h"
 
 /* What a policy's rule makes of a request is the store's: no caller sends it. */
 static lapse_result validate_undecided(const struct grant *terms, struct lapse_error *error)
@@ -256,6 +255,6 @@ lapse_result command_validate(const struct command *command, struct lapse_error 
     case COMMAND_REVOKE_MATCHING:
         return filter_validate(&command->filter, error);
     default:
-        return command->type >= COMMAND_APPLY_POLICY ? governance_validate(command, error) : lapse_ok();
+        return command->type >= COMMAND_APPLY_POLICY ? dispatch_validate(command, error) : lapse_ok();
     }
 }

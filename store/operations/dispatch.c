@@ -1,42 +1,32 @@
-#include "store/changes/governance.h"
+#include "store/operations/dispatch.h"
 
-#include "base/check.h"
-#include "base/minmax.h"
-#include "store/enforcement/exposures.h"
+#include "store/cluster/cluster.h"
+#include "store/cluster/cluster_time.h"
+#include "store/cluster/epochs.h"
+#include "store/cluster/feature_level.h"
+#include "store/cluster/webhook_cursors.h"
+#include "store/enforcement/catalogs.h"
+#include "store/enforcement/exposure_evidence.h"
+#include "store/enforcement/exposure_operations.h"
+#include "store/enforcement/probe_results.h"
+#include "store/enforcement/standing_access.h"
+#include "store/grants/reviews.h"
+#include "store/grants/tokens.h"
+#include "store/identity/accounts.h"
+#include "store/identity/issuers.h"
+#include "store/identity/local_domains.h"
+#include "store/identity/locks.h"
+#include "store/identity/logins.h"
+#include "store/identity/offline_certificates.h"
+#include "store/lifecycle/hold_commands.h"
 #include "store/lifecycle/leavers.h"
-#include "store/policy/power.h"
-#include "store/tasks/tasks.h"
-
-static const struct object_module *const modules[OBJECT_KINDS] = {
-    [OBJECT_POLICY] = &policy_module,
-    [OBJECT_LOCK] = &lock_module,
-    [OBJECT_ELIGIBILITY] = &eligibility_module,
-    [OBJECT_CAMPAIGN] = &campaign_module,
-    [OBJECT_REVIEW] = &review_module,
-    [OBJECT_HOOK] = &hook_module,
-    [OBJECT_CLUSTER] = &cluster_module,
-    [OBJECT_ISSUER] = &issuer_module,
-    [OBJECT_LOGIN] = &login_module,
-    [OBJECT_POINT_OWNER] = &point_owner_module,
-    [OBJECT_ACCOUNT] = &account_module,
-    [OBJECT_SCIM_SENDER] = &scim_sender_module,
-    [OBJECT_SCIM_RESOURCE] = &scim_resource_module,
-    [OBJECT_SCIM_MEMBER] = &scim_member_module,
-    [OBJECT_SCIM_KEY] = &scim_key_module,
-    [OBJECT_LEAVER] = &leaver_module,
-    [OBJECT_DOOR] = &door_module,
-    [OBJECT_CATALOG] = &catalog_module,
-    [OBJECT_HOLD] = &hold_module,
-    [OBJECT_HELD] = &held_module,
-    [OBJECT_MOVER] = &mover_module,
-    [OBJECT_STANDING_SCAN] = &standing_scan_module,
-    [OBJECT_STANDING_FINDING] = &standing_finding_module,
-    [OBJECT_ROLE_TERM] = &role_term_module,
-    [OBJECT_TASK] = &task_module,
-    [OBJECT_TASK_MEMBER] = &task_member_module,
-    [OBJECT_TASK_CARRIED] = &task_member_module,
-    [OBJECT_EXPOSURE] = &exposure_module,
-};
+#include "store/lifecycle/lifecycle_settings.h"
+#include "store/lifecycle/scim_clients.h"
+#include "store/lifecycle/scim_resources.h"
+#include "store/lookup/permissions.h"
+#include "store/policy/campaigns.h"
+#include "store/policy/eligibility.h"
+#include "store/policy/policies.h"
 
 /* Which module checks a command's form, and which carries it out. The caller's permission is checked here,
  * but for commands whose module `permits` them itself. */
@@ -54,8 +44,8 @@ static const struct {
     [COMMAND_PUT_ELIGIBILITY] = {eligibility_validate, eligibility_apply},
     [COMMAND_REMOVE_ELIGIBILITY] = {eligibility_validate, eligibility_apply},
     [COMMAND_CERTIFY] = {eligibility_validate, eligibility_apply},
-    [COMMAND_START_CAMPAIGN] = {eligibility_validate, eligibility_apply},
-    [COMMAND_CLOSE_CAMPAIGN] = {eligibility_validate, eligibility_apply},
+    [COMMAND_START_CAMPAIGN] = {eligibility_validate, campaign_start},
+    [COMMAND_CLOSE_CAMPAIGN] = {eligibility_validate, campaign_close},
     [COMMAND_CLOSE_REVIEW] = {reviews_validate, reviews_apply},
     [COMMAND_SET_TOKEN] = {tokens_validate, tokens_apply, true},
     [COMMAND_HOOK_DONE] = {hooks_validate, hooks_apply},
@@ -92,7 +82,7 @@ static const struct {
     [COMMAND_RESOLVE_EXPOSURE] = {exposures_validate_attestation, exposures_apply_attestation},
 };
 
-lapse_result governance_validate(const struct command *command, struct lapse_error *error)
+lapse_result dispatch_validate(const struct command *command, struct lapse_error *error)
 {
     if (command->value.len > LIMIT_OBJECT_BYTES)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%zu bytes: a policy, lock or eligibility has at most %u",
@@ -104,96 +94,9 @@ lapse_result governance_validate(const struct command *command, struct lapse_err
     return commands[command->type].validate == NULL ? lapse_ok() : commands[command->type].validate(command, error);
 }
 
-lapse_result governance_apply(struct apply *apply)
+lapse_result dispatch_apply(struct apply *apply)
 {
     enum command_type type = apply->command->type;
     lapse_result result = commands[type].permits ? lapse_ok() : apply_permit(apply);
     return lapse_is_ok(result) ? commands[type].apply(apply) : result;
-}
-
-/* --- objects ------------------------------------------------------------------------------------------------------ */
-
-static void on_put(struct store *store, const struct object *object)
-{
-    if (modules[object->kind]->on_put != NULL)
-        modules[object->kind]->on_put(store, object);
-}
-
-static void on_remove(struct store *store, const struct object *object)
-{
-    if (modules[object->kind]->on_remove != NULL)
-        modules[object->kind]->on_remove(store, object);
-}
-
-static const struct object *replace(struct store *store, const struct object *object)
-{
-    const struct object *was = object_find(&store->objects, object->kind, object->name);
-    if (was != NULL)
-        on_remove(store, was);
-    const struct object *now = object_put(&store->objects, &store->sum, object);
-    on_put(store, now);
-    return now;
-}
-
-void governance_put(struct apply *apply, enum store_event_type type, const struct object *object)
-{
-    const struct object *now = replace(apply->store, object);
-    transition_tell(apply, &(struct store_event){.type = type, .object = now});
-}
-
-void governance_touch(struct store *store, const struct object *object)
-{
-    (void)replace(store, object);
-}
-
-void governance_remove(struct apply *apply, enum store_event_type type, enum object_kind kind, struct slice name,
-                       const struct object *last)
-{
-    struct store *store = apply->store;
-    const struct object *was = object_find(&store->objects, kind, name);
-    CHECK(was != NULL);
-    on_remove(store, was);
-    transition_tell(apply, &(struct store_event){.type = type, .object = last != NULL ? last : was});
-    object_remove(&store->objects, &store->sum, kind, was->name);
-}
-
-void governance_take_back(struct store *store, const struct object_journal *journal)
-{
-    for (uint32_t i = journal->n; i > 0; i--) {
-        const struct object *object = &journal->changes[i - 1].held->object;
-        if (journal->changes[i - 1].was_there) {
-            (void)replace(store, object);
-        } else {
-            on_remove(store, object_find(&store->objects, object->kind, object->name));
-            object_remove(&store->objects, &store->sum, object->kind, object->name);
-        }
-    }
-}
-
-uint32_t governance_advance(struct apply *apply, uint32_t count)
-{
-    struct object_table *objects = &apply->store->objects;
-    const struct object *object;
-    for (; count > 0 && (object = object_next_due(objects)) != NULL && object->due_ms <= apply->now_ms; count--) {
-        CHECK(modules[object->kind]->due != NULL);
-        const bool is_task = object->kind == OBJECT_TASK;
-        const uint32_t before = apply->outcome->n_events;
-        modules[object->kind]->due(apply, object);
-        if (is_task) /* its end takes its grants along */
-            count -= (uint32_t)min_i64(count - 1, apply->outcome->n_events - before);
-    }
-    return count;
-}
-
-const char *governance_link(struct store *store)
-{
-    for (int kind = OBJECT_POLICY; kind < OBJECT_KINDS; kind++)
-        for (uint32_t i = 0; i < store->objects.kinds[kind].n; i++) {
-            const struct object *object = object_at(&store->objects, (enum object_kind)kind, i);
-            const char *why = modules[kind]->check(store, object);
-            if (why != NULL)
-                return why;
-            on_put(store, object);
-        }
-    return NULL;
 }

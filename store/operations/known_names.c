@@ -1,10 +1,9 @@
 /* The names of people, resources and points that occur in the store: so that a command about an unknown name can say
  * so. */
 #include "base/check.h"
-#include "proto/grant/lock.h"
 #include "proto/policy/names.h"
-#include "proto/policy/policy.h"
-#include "store/changes/governance.h"
+#include "store/lookup/policy_index.h"
+#include "store/lookup/rules.h"
 
 struct visiting {
     store_name_cb visit;

@@ -9,11 +9,8 @@
 
 #include "base/check.h"
 #include "base/suggest.h"
-#include "proto/grant/catalog.h"
 #include "proto/model.h"
-#include "proto/policy/policy.h"
-#include "store/enforcement/apply_points.h"
-#include "store/changes/governance.h"
+#include "store/lookup/point_lookup.h"
 #include "store/operations/limits.h"
 
 /* An entry of a catalog. */

@@ -1,9 +1,5 @@
 /* Questions about points and sessions. About barriers: barrier_steps.c. */
-#include "store/limits.h"
-#include "store/points.h"
-
-#include "store/changes/governance.h"
-#include "store/state/internal.h"
+#include "store/lookup/lock_lookup.h"
 
 bool store_point_is_locked(const struct store *store, struct slice id)
 {
@@ -77,23 +73,6 @@ bool store_points_over(const struct store *store, struct slice resource, store_p
 {
     return points_over(&store->points, store->strings.chunks, resource, POINTS_BY_ID, visit_item,
                        &(struct visiting){store, visit, arg});
-}
-
-bool store_may_guard(const struct store *store, struct slice principal, struct slice scope)
-{
-    struct slice pattern;
-    bool any = false;
-    while (scope_next(&scope, &pattern)) {
-        if (!roles_guard_all(&store->roles, principal, pattern))
-            return false;
-        any = true;
-    }
-    return any;
-}
-
-bool store_guards(const struct store *store, struct slice principal, struct slice resource)
-{
-    return roles_guard_some(&store->roles, principal, resource);
 }
 
 bool store_session_get(const struct store *store, struct random_id id, struct session *session)

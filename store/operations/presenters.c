@@ -7,12 +7,16 @@
  * So there is one way to decide a request, whoever sends it. */
 #include "store/operations/presenters.h"
 
-#include "base/check.h"
-#include "base/minmax.h"
-#include "proto/policy/policy.h"
-#include "store/changes/governance.h"
+#include "store/grants/token_index.h"
+#include "store/lookup/grant_state.h"
+#include "store/lookup/lock_lookup.h"
+#include "store/lookup/login_lookup.h"
+#include "store/lookup/permissions.h"
+#include "store/lookup/rules.h"
+#include "store/operations/apply_request.h"
+#include "store/policy/policy_decision.h"
+#include "store/tasks/task_requests.h"
 #include "store/tasks/tasks.h"
-#include "store/operations/apply_grants.h"
 
 /* A preview asks for this long, so that no limit of time is in its way. */
 #define PREVIEW_MS 1000
@@ -174,15 +178,6 @@ static uint32_t find_holdings(const struct apply *apply, const struct grant_quer
 }
 
 /* --- REQUEST ------------------------------------------------------------------------------------------------------ */
-
-void presenters_hold(const struct apply *apply, struct grant *terms)
-{
-    if (apply->stopped_slot == 0 || !terms->automatic)
-        return;
-    terms->automatic = terms->self_approval = false;
-    terms->held = true;
-    terms->held_reason = slice_str("somebody has denied or revoked the same before");
-}
 
 static lapse_result request_as_presenter(struct apply *apply)
 {

@@ -1,19 +1,11 @@
 /* Reading grants: by id, by filter, and the check whether any grant allows a question. */
-#include "base/check.h"
 #include "proto/grant/patterns.h"
-#include "store/grants/bulk_revocations.h"
+#include "store/grants/token_index.h"
 #include "store/lookup/extensions.h"
-#include "store/changes/governance.h"
-#include "store/tasks/tasks.h"
-
-bool store_get(const struct store *store, struct grant_id id, struct grant *grant)
-{
-    uint32_t slot = slot_find(store, id);
-    if (slot == 0)
-        return false;
-    slot_read(store, slot, grant);
-    return true;
-}
+#include "store/lookup/grant_state.h"
+#include "store/lookup/lock_lookup.h"
+#include "store/lookup/rules.h"
+#include "store/tasks/task_requests.h"
 
 struct grant_id store_extension(const struct store *store, struct grant_id id)
 {
@@ -21,43 +13,6 @@ struct grant_id store_extension(const struct store *store, struct grant_id id)
     /* Requests that came to nothing have the states from DENIED on. */
     return next == 0 || store_record(store, next)->state >= GRANT_DENIED ? (struct grant_id){{0}}
                                                                          : store_record(store, next)->id;
-}
-
-static bool member_matches(struct slice wanted, struct slice text)
-{
-    return wanted.len == 0 || slice_equal(wanted, text);
-}
-
-static bool provenance_matches(const struct store_filter *filter, const struct grant *grant)
-{
-    if (filter->policy_version != 0 && filter->policy_version != grant->policy_version)
-        return false;
-    if (filter->person.len > 0 && !slice_equal(filter->person, grant->subject) &&
-        !slice_equal(filter->person, grant->requester) && !slice_equal(filter->person, grant->responsible))
-        return false;
-    bool labelled = filter->label.len == 0;
-    for (uint32_t i = 0; i < grant->n_labels && !labelled; i++)
-        labelled = label_is(&grant->labels[i], filter->label);
-    return labelled && member_matches(filter->responsible, grant->responsible) &&
-           member_matches(filter->binding, grant->binding.spiffe_id);
-}
-
-bool store_filter_matches(const struct store_filter *filter, const struct grant *grant)
-{
-    if (filter->states != 0 && (filter->states & 1u << grant->state) == 0)
-        return false;
-    if (!grant_id_is_zero(filter->parent) && grant_id_compare(filter->parent, grant->parent) != 0)
-        return false;
-    if (!grant_id_is_zero(filter->task_id) && grant_id_compare(filter->task_id, grant->task_id) != 0)
-        return false;
-    if (filter->resource.len > 0 && !resource_covers(filter->resource, grant->resource))
-        return false;
-    bool approved = filter->approver.len == 0;
-    for (uint32_t i = 0; i < grant->n_approvals && !approved; i++)
-        approved = slice_equal(filter->approver, grant->approvals[i].approver);
-    return approved && member_matches(filter->subject, grant->subject) &&
-           member_matches(filter->requester, grant->requester) && member_matches(filter->ticket, grant->ticket) &&
-           member_matches(filter->policy, grant->policy) && provenance_matches(filter, grant);
 }
 
 /* Listing

@@ -1,20 +1,20 @@
 /* Making and freeing a store, and what can be read from it in O(1). */
-#include "store/grants/bulk_revocations.h"
-#include "store/limits.h"
-#include "store/operations/limits.h"
-#include "store/store.h"
-
 #include <stdlib.h>
 #include <sys/random.h>
 
 #include "base/check.h"
 #include "proto/command/levels.h"
 #include "proto/grant/hash.h"
-#include "store/changes/governance.h"
-#include "store/policy/power.h"
-#include "proto/policy/policy.h"
+#include "store/cluster/feature_level.h"
+#include "store/grants/bulk_revocations.h"
+#include "store/grants/token_index.h"
+#include "store/lookup/accounts_index.h"
+#include "store/lookup/eligibility_index.h"
+#include "store/lookup/lock_lookup.h"
 #include "store/lookup/login_shares.h"
-#include "store/state/internal.h"
+#include "store/lookup/policy_index.h"
+#include "store/lookup/review_index.h"
+#include "store/operations/limits.h"
 
 /* Room for the encoding of one command, or of the terms that grants share. */
 #define SCRATCH_BYTES LIMIT_COMMAND_BYTES
@@ -186,36 +186,6 @@ void store_free(struct store *store)
     free(store);
 }
 
-uint64_t store_revision(const struct store *store)
-{
-    return store->revision;
-}
-
-uint64_t store_epoch(const struct store *store)
-{
-    return store->epoch;
-}
-
-uint32_t store_level(const struct store *store)
-{
-    return store->level;
-}
-
-struct slice store_cluster(const struct store *store)
-{
-    return slice_of(store->cluster, store->cluster_len);
-}
-
-const struct own_domains *store_own_domains(const struct store *store)
-{
-    return &store->own_domains;
-}
-
-int64_t store_time_ms(const struct store *store)
-{
-    return store->time_ms;
-}
-
 int64_t store_next_due_ms(const struct store *store)
 {
     int64_t timers = timers_next_due(store);
@@ -224,26 +194,6 @@ int64_t store_next_due_ms(const struct store *store)
         timers = object->due_ms;
     return (store->bulk_revocations.n > 0 || store->movers.at_work) && store->time_ms < timers ? store->time_ms
                                                                                                : timers;
-}
-
-struct store_digest store_digest_of(const struct store_digest *sum, uint64_t revision, uint64_t epoch, int64_t time_ms,
-                                    struct slice cluster, const struct chain_head *chain)
-{
-    uint8_t bytes[3 * 8 + LIMIT_CLUSTER + CHAIN_HASH_BYTES];
-    uint64_t numbers[3] = {revision, epoch, (uint64_t)time_ms};
-    memcpy(bytes, numbers, sizeof numbers);
-    if (cluster.len > 0)
-        memcpy(bytes + sizeof numbers, cluster.data, cluster.len);
-    memcpy(bytes + sizeof numbers + cluster.len, chain->hash, sizeof chain->hash);
-    struct store_digest digest = digest_of(DIGEST_STORE, bytes, sizeof numbers + cluster.len + sizeof chain->hash);
-    digest_add(&digest, *sum);
-    return digest;
-}
-
-struct store_digest store_digest(const struct store *store)
-{
-    return store_digest_of(&store->sum, store->revision, store->epoch, store->time_ms, store_cluster(store),
-                           &store->chain);
 }
 
 static uint64_t bytes_held(const struct store *store)
@@ -286,114 +236,6 @@ bool store_holds_much(const struct store *store, struct slice requester)
     const struct requester *one = requesters_find(store, requester);
     uint64_t bytes = one == NULL ? 0 : one->live_bytes + one->ended_bytes;
     return bytes > LIMIT_MEMORY_SHARE_MIN && bytes > (all->live_bytes + all->ended_bytes) / LIMIT_MEMORY_SHARE;
-}
-
-uint32_t store_roles_bound(const struct store *store, struct slice principal)
-{
-    return principal.len == 0 ? 0 : roles_of(&store->roles, principal);
-}
-
-uint32_t store_roles_by_choice(const struct store *store, struct slice principal, size_t given)
-{
-    return roles_by_choice(&store->roles, principal, given);
-}
-
-/* Enforcement points and probers are bound by name: nobody gets these roles by a group. */
-static uint32_t roles_of_groups(const struct store *store, const struct login *login)
-{
-    uint32_t roles = 0;
-    for (uint32_t i = 0; i < login->n_groups; i++)
-        roles |= roles_of(&store->roles, login->groups[i]);
-    return roles & ~(uint32_t)(ROLE_ENFORCER | ROLE_PROBER);
-}
-
-/* Binding by binding, for the moment between the end of a term and its ADVANCE. */
-static uint32_t power_in_force(const struct store *store, const struct principal *principal, int64_t now_ms)
-{
-    uint32_t roles = 0;
-    for (const struct role_entry *entry = store->roles.entries; entry < ARRAY_END(store->roles.entries, store->roles.n);
-         entry++)
-        if ((entry->roles & POWER_ROLES) != 0 && principal_is_in(role_member(entry), principal) &&
-            role_terms_hold(store, role_member(entry), now_ms))
-            roles |= entry->roles;
-    return roles;
-}
-
-uint32_t store_standing_roles(const struct store *store, struct slice principal, struct slice key, int64_t now_ms)
-{
-    if (!store_login_lives(store, principal, key) || locks_of_principal(store, principal, store->time_ms) != NULL)
-        return 0;
-    struct login login;
-    bool found = store_login_of_caller(store, principal, key, &login);
-    uint32_t roles = store_roles_bound(store, principal) | (found ? roles_of_groups(store, &login) : 0);
-    const struct object *due = (roles & POWER_ROLES) == 0 ? NULL : object_next_due(&store->objects);
-    if (due == NULL || due->due_ms > now_ms)
-        return roles;
-    const struct principal caller = {principal, found ? login_groups(&login) : (struct groups){0}};
-    return roles & (~POWER_ROLES | power_in_force(store, &caller, now_ms));
-}
-
-uint32_t store_roles_at(const struct store *store, struct slice principal, struct slice key, int64_t now_ms,
-                        int64_t *until_ms)
-{
-    uint32_t roles = store_standing_roles(store, principal, key, now_ms);
-    *until_ms = 0;
-    if (store->role_grants.n == 0 || !store_login_lives(store, principal, key))
-        return roles;
-    return roles | role_grants_roles(store, principal, now_ms, until_ms);
-}
-
-uint32_t store_roles_of_login(const struct store *store, struct slice principal, struct slice key)
-{
-    int64_t until_ms;
-    return store_roles_at(store, principal, key, store->time_ms, &until_ms);
-}
-
-uint32_t store_roles_of(const struct store *store, struct slice principal)
-{
-    struct login login;
-    struct slice key = store_login(store, principal, (struct slice){0}, &login) ? login.key : (struct slice){0};
-    return store_roles_of_login(store, principal, key);
-}
-
-bool store_role_at(const struct store *store, uint32_t i, struct role_binding *binding)
-{
-    if (i >= store->roles.n)
-        return false;
-    binding->member = role_member(&store->roles.entries[i]);
-    binding->roles = store->roles.entries[i].roles;
-    binding->scope = role_scope(&store->roles.entries[i]);
-    binding->certificate_ends_ms = store->roles.entries[i].certificate_ends_ms;
-    return true;
-}
-
-const struct chain_head *store_chain_head(const struct store *store)
-{
-    return &store->chain;
-}
-
-const struct object *store_object(const struct store *store, enum object_kind kind, struct slice name)
-{
-    return object_find(&store->objects, kind, name);
-}
-
-const struct object *store_object_at(const struct store *store, enum object_kind kind, uint32_t i)
-{
-    return object_at(&store->objects, kind, i);
-}
-
-uint32_t store_object_from(const struct store *store, enum object_kind kind, struct slice name)
-{
-    return object_lower_bound(&store->objects, kind, name);
-}
-
-uint32_t store_objects_count(const struct store *store, enum object_kind kind, struct slice start)
-{
-    uint8_t behind[LIMIT_OBJECT_NAME];
-    CHECK(start.len > 0 && start.len <= sizeof behind && start.data[start.len - 1] == ' ');
-    memcpy(behind, start.data, start.len);
-    behind[start.len - 1]++;
-    return store_object_from(store, kind, slice_of(behind, start.len)) - store_object_from(store, kind, start);
 }
 
 bool store_locked(const struct store *store, const struct grant_query *query, int64_t now_ms)

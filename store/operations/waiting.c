@@ -2,11 +2,14 @@
 
 #include <stdio.h>
 
-#include "base/check.h"
-#include "store/policy/basis.h"
-#include "store/changes/governance.h"
-#include "store/operations/apply_grants.h"
+#include "store/grants/transition.h"
+#include "store/lookup/grant_state.h"
+#include "store/lookup/groups.h"
+#include "store/lookup/rules.h"
+#include "store/operations/decision.h"
 #include "store/operations/limits.h"
+#include "store/policy/basis.h"
+#include "store/policy/policy_decision.h"
 
 bool waiting_is_for(const struct store *store, struct slice requester, const struct grant *terms)
 {

@@ -15,7 +15,9 @@
 #include "proto/model.h"
 #include "store/lookup/accounts_index.h"
 #include "store/lookup/eligibility_index.h"
-#include "store/lifecycle/leavers.h"
+#include "store/lookup/groups.h"
+#include "store/lookup/policy_index.h"
+#include "store/policy/eligibility.h"
 
 #define WHOLE(text) (int)(text).len, (const char *)(text).data
 
@@ -209,6 +211,28 @@ static bool lacks_eligibility(const struct store *store, const struct grant *gra
     (void)snprintf(loss->reason, sizeof loss->reason, "eligibility %.*s of %.*s %s", WHOLE(name),
                    WHOLE(requester->name), object == NULL ? "has ended" : "no longer covers this");
     return true;
+}
+
+struct keeping {
+    const struct store *store;
+    struct basis_cost *cost;
+};
+
+static bool is_eligible_today(void *arg, const struct policy_request *request)
+{
+    const struct keeping *keeping = arg;
+    const struct store *store = keeping->store;
+    const struct principal requester = {request->requester, request->groups};
+    return eligibility_find(store, &requester, request->terms, store->time_ms, &keeping->cost->eligibilities).len > 0;
+}
+
+static bool policies_keep(const struct store *store, const struct policy_request *request, struct basis_cost *cost)
+{
+    const struct policy_index *index = store->policies;
+    const struct policy_lookups lookups = {.arg = &(struct keeping){store, cost}, .eligible = is_eligible_today};
+    cost->rules += index == NULL ? 0 : index->n_rules;
+    return index != NULL &&
+           policy_keeps((const struct policy *const *)index->policies, index->n, request, &lookups, true);
 }
 
 bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t now_ms, enum basis_part from,

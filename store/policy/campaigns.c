@@ -10,19 +10,12 @@
  * become one that lapses while the steps go by, and the state needn't say how far they have come. */
 #include "store/policy/campaigns.h"
 
-#include "base/check.h"
+#include "store/lookup/campaign_lookup.h"
 #include "store/lookup/eligibility_index.h"
-#include "store/lookup/limits.h"
-#include "store/policy/power.h"
-#include "store/limits.h"
-
-static struct campaign decoded(const struct object *object)
-{
-    struct campaign campaign;
-    lapse_result result = campaign_decode(object->value, true, &campaign, NULL);
-    CHECK(lapse_is_ok(result));
-    return campaign;
-}
+#include "store/lookup/role_expiry_lookup.h"
+#include "store/policy/eligibility.h"
+#include "store/policy/limits.h"
+#include "store/policy/role_expiry.h"
 
 /* The object that the campaign is kept as; its bytes lie in store->scratch. */
 static struct object object_of(struct store *store, const struct campaign *campaign)
@@ -87,17 +80,17 @@ lapse_result campaign_start(struct apply *apply)
     campaign.revision = store->revision + 1;
     campaign.items = count_items(store, &campaign);
     const struct object object = object_of(store, &campaign);
-    governance_put(apply, STORE_EVENT_CAMPAIGN_STARTED, &object);
+    objects_publish(apply, STORE_EVENT_CAMPAIGN_STARTED, &object);
     return lapse_ok();
 }
 
 static void end_campaign(struct apply *apply, const struct object *object, struct slice reason)
 {
-    struct campaign campaign = decoded(object);
+    struct campaign campaign = campaigns_read(object);
     if (reason.len > 0)
         campaign.reason = reason;
     const struct object last = object_of(apply->store, &campaign);
-    governance_remove(apply, STORE_EVENT_CAMPAIGN_ENDED, OBJECT_CAMPAIGN, object->name, &last);
+    objects_delete(apply, STORE_EVENT_CAMPAIGN_ENDED, OBJECT_CAMPAIGN, object->name, &last);
 }
 
 lapse_result campaign_close(struct apply *apply)
@@ -113,24 +106,6 @@ lapse_result campaign_close(struct apply *apply)
 
 /* --- its end ------------------------------------------------------------------------------------------------------ */
 
-static bool lapses_with(const struct campaign *campaign, const struct eligibility *eligibility)
-{
-    return eligibility->revision < campaign->revision && campaign_takes(campaign, eligibility);
-}
-
-bool campaigns_have_ended(const struct store *store, const struct eligibility *eligibility, int64_t now_ms)
-{
-    const struct object *object;
-    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_CAMPAIGN, i)) != NULL; i++) {
-        if (object->due_ms > now_ms)
-            continue;
-        const struct campaign campaign = decoded(object);
-        if (lapses_with(&campaign, eligibility))
-            return true;
-    }
-    return false;
-}
-
 /* The next eligibility that lapses, from where the last step has stopped; NULL: none is left. From the last name to the
  * first, since removing at the end of the table moves little. */
 static const struct object *next_to_lapse(struct store *store, const struct campaign *campaign)
@@ -145,7 +120,7 @@ static const struct object *next_to_lapse(struct store *store, const struct camp
     while (i > 0) {
         const struct object *object = object_at(objects, OBJECT_ELIGIBILITY, --i);
         const struct eligibility eligibility = eligibility_of(object);
-        if (!lapses_with(campaign, &eligibility))
+        if (!campaigns_covers(campaign, &eligibility))
             continue;
         progress->len = (uint32_t)object->name.len;
         memcpy(progress->name, object->name.data, object->name.len);
@@ -160,7 +135,7 @@ static const struct object *next_term(const struct store *store, const struct ca
     for (uint32_t i = store->objects.kinds[OBJECT_ROLE_TERM].n; i > 0; i--) {
         const struct object *object = object_at(&store->objects, OBJECT_ROLE_TERM, i - 1);
         const struct eligibility term = role_term_as_eligibility(object);
-        if (lapses_with(campaign, &term))
+        if (campaigns_covers(campaign, &term))
             return object;
     }
     return NULL;
@@ -170,7 +145,7 @@ static const struct object *next_term(const struct store *store, const struct ca
 static void due(struct apply *apply, const struct object *object)
 {
     struct store *store = apply->store;
-    struct campaign campaign = decoded(object);
+    struct campaign campaign = campaigns_read(object);
     const struct object *eligibility = next_to_lapse(store, &campaign);
     const struct object *term = eligibility == NULL ? next_term(store, &campaign) : NULL;
     if (eligibility == NULL && term == NULL) {
@@ -183,7 +158,7 @@ static void due(struct apply *apply, const struct object *object)
     if (campaign.items < campaign.lapsed) /* A binding can gain a role in the campaign's scope after it has started. */
         campaign.items = campaign.lapsed;
     const struct object counted = object_of(store, &campaign);
-    governance_touch(store, &counted);
+    objects_write(store, &counted);
 }
 
 static const char *check(const struct store *store, const struct object *object)

@@ -6,17 +6,17 @@
  * Nobody prolongs their own eligibility, neither by CERTIFY nor by putting another in its place. Nobody makes
  * themselves eligible: a prefix may match the operator who put it, but they can't use it until somebody else has
  * certified it. It ends at its time, also while its ADVANCE is still to come. */
+#include "store/policy/eligibility.h"
+
 #include <stdlib.h>
 
-#include "base/check.h"
 #include "proto/grant/identifiers.h"
-#include "proto/policy/policy.h"
-#include "store/policy/campaigns.h"
+#include "store/grants/mover_queue.h"
+#include "store/lookup/account_lookup.h"
+#include "store/lookup/campaign_lookup.h"
 #include "store/lookup/eligibility_index.h"
-#include "store/lookup/limits.h"
-#include "store/policy/power.h"
-#include "store/grants/transition.h"
-#include "store/limits.h"
+#include "store/lookup/groups.h"
+#include "store/policy/limits.h"
 
 /* The object for an eligibility; its bytes lie in store->scratch. */
 static struct object object_of(struct store *store, const struct eligibility *eligibility)
@@ -165,7 +165,7 @@ static lapse_result put(struct apply *apply)
     eligibility.put_ms = apply->now_ms;
     eligibility.revision = store->revision + 1;
     const struct object object = object_of(store, &eligibility);
-    governance_put(apply, STORE_EVENT_ELIGIBILITY_PUT, &object);
+    objects_publish(apply, STORE_EVENT_ELIGIBILITY_PUT, &object);
     return lapse_ok();
 }
 
@@ -208,7 +208,7 @@ static lapse_result certify(struct apply *apply)
     if (command->text.len > 0)
         eligibility.reason = command->text;
     const struct object certified = object_of(store, &eligibility);
-    governance_put(apply, STORE_EVENT_ELIGIBILITY_CERTIFIED, &certified);
+    objects_publish(apply, STORE_EVENT_ELIGIBILITY_CERTIFIED, &certified);
     return lapse_ok();
 }
 
@@ -220,7 +220,7 @@ void eligibility_end(struct apply *apply, const struct object *object, const cha
     if (reason.len > 0)
         eligibility.reason = reason;
     const struct object last = object_of(apply->store, &eligibility);
-    governance_remove(apply, STORE_EVENT_ELIGIBILITY_ENDED, OBJECT_ELIGIBILITY, object->name, &last);
+    objects_delete(apply, STORE_EVENT_ELIGIBILITY_ENDED, OBJECT_ELIGIBILITY, object->name, &last);
 }
 
 static lapse_result remove_one(struct apply *apply)
@@ -239,13 +239,9 @@ lapse_result eligibility_apply(struct apply *apply)
         return put(apply);
     case COMMAND_REMOVE_ELIGIBILITY:
         return remove_one(apply);
-    case COMMAND_CERTIFY:
-        return certify(apply);
-    case COMMAND_START_CAMPAIGN:
-        return campaign_start(apply);
     default:
-        CHECK(apply->command->type == COMMAND_CLOSE_CAMPAIGN);
-        return campaign_close(apply);
+        CHECK(apply->command->type == COMMAND_CERTIFY);
+        return certify(apply);
     }
 }
 
@@ -311,7 +307,7 @@ void eligibility_used(struct apply *apply, struct slice name)
     eligibility.used_ms = apply->now_ms;
     eligibility.uses++;
     const struct object used = object_of(store, &eligibility);
-    governance_touch(store, &used);
+    objects_write(store, &used);
 }
 
 struct collection {
@@ -364,5 +360,4 @@ static void due(struct apply *apply, const struct object *object)
     eligibility_end(apply, object, "EXPIRED", (struct slice){0});
 }
 
-const struct object_module eligibility_module = {
-    .check = check, .on_put = eligibility_index_add, .on_remove = eligibility_index_remove, .due = due};
+const struct object_module eligibility_module = {.check = check, .due = due};

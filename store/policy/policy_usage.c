@@ -9,9 +9,8 @@
 
 #include <stdlib.h>
 
-#include "base/check.h"
 #include "store/lookup/extensions.h"
-#include "store/lookup/rules.h"
+#include "store/lookup/grant_state.h"
 
 struct usage_count {
     const struct store *store;

@@ -9,26 +9,16 @@
  * another one is not over itself: of several that end together nobody knows which one still works.
  *
  * A term is an object with the name of its member. It changes with its binding, and one event tells of both. */
-#include "base/check.h"
-#include "base/minmax.h"
+#include "store/policy/role_expiry.h"
+
 #include "proto/grant/identifiers.h"
-#include "proto/model.h"
-#include "store/lookup/accounts_index.h"
-#include "store/policy/campaigns.h"
-#include "store/lookup/limits.h"
-#include "store/policy/power.h"
-
-static struct role_term term_of(const struct object *object)
-{
-    struct role_term term = {0};
-    CHECK(role_term_read(object->value, &term));
-    return term;
-}
-
-static const struct object *find(const struct store *store, struct slice member)
-{
-    return object_find(&store->objects, OBJECT_ROLE_TERM, member);
-}
+#include "store/changes/events.h"
+#include "store/grants/mover_queue.h"
+#include "store/lookup/cluster_lookup.h"
+#include "store/lookup/grant_state.h"
+#include "store/lookup/role_expiry_lookup.h"
+#include "store/policy/eligibility.h"
+#include "store/policy/limits.h"
 
 static int64_t due_ms_of(const struct role_term *term)
 {
@@ -45,85 +35,7 @@ static struct object object_of(struct store *store, const struct role_term *term
     return (struct object){OBJECT_ROLE_TERM, term->member, buf_slice(&store->scratch), due_ms_of(term)};
 }
 
-struct eligibility role_term_as_eligibility(const struct object *object)
-{
-    const struct role_term term = term_of(object);
-    struct eligibility seen = {.member = term.member, .revision = term.revision};
-    for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1)
-        for (uint32_t i = 0; i < term.n_roles; i++)
-            if (slice_equal(term.roles[i], slice_str(role_name(role))))
-                seen.resources[seen.n_resources++] = power_resource_of(role);
-    return seen;
-}
-
-static bool is_due(const struct store *store, const struct object *object, int64_t now_ms)
-{
-    const struct eligibility seen = role_term_as_eligibility(object);
-    return now_ms >= object->due_ms || campaigns_have_ended(store, &seen, now_ms);
-}
-
 /* --- the last way in ---------------------------------------------------------------------------------------------- */
-
-static bool is_lasting_operator(const struct store *store, struct slice member)
-{
-    const struct object *object = find(store, member);
-    return (roles_bound(&store->roles, member) & ROLE_OPERATOR) != 0 && (object == NULL || !term_of(object).brief);
-}
-
-static bool is_way_in(const struct store *store, struct slice member, int64_t now_ms)
-{
-    return is_lasting_operator(store, member) && member.data[member.len - 1] != '*' && !principal_is_group(member) &&
-           locks_of_principal(store, member, now_ms) == NULL;
-}
-
-/* Whether the way in `name` is reason enough to let `member` lapse, which no operator decides. */
-static bool can_take_over(const struct store *store, struct slice name, struct slice member, int64_t now_ms)
-{
-    const struct object *account = NULL, *term = find(store, name);
-    if (term != NULL && (term_of(term).kept_until_ms != 0 || is_due(store, term, now_ms)))
-        return false;
-    /* An offline certificate is for the day when nobody can log in: only another one can take its place. */
-    if (roles_certificate_ends_ms(&store->roles, member) > now_ms &&
-        roles_certificate_ends_ms(&store->roles, name) <= now_ms)
-        return false;
-    /* A workload, such as the one that makes backups, certifies nobody. */
-    if (principal_is_person(member) && !principal_is_person(name))
-        return false;
-    /* A SCIM sender says that they have left, although they aren't disabled yet. */
-    while ((account = accounts_index_next(store, accounts_person(store, name), account)) != NULL)
-        if (object_find(&store->objects, OBJECT_LEAVER, account->name) != NULL)
-            return false;
-    return true;
-}
-
-enum other { OTHER_BINDING, OTHER_PERSON, OTHER_NOT_OVER };
-
-/* Whether there is a way in beside `member`. An empty member stands for nobody. */
-static bool has_way_in(const struct store *store, struct slice member, enum other other, int64_t now_ms)
-{
-    for (uint32_t i = 0; i < store->roles.n; i++) {
-        const struct slice name = role_member(&store->roles.entries[i]);
-        if ((store->roles.entries[i].roles & ROLE_OPERATOR) == 0 || slice_equal(name, member) ||
-            (other == OTHER_PERSON && slice_equal(accounts_person(store, name), member)) ||
-            !is_way_in(store, name, now_ms))
-            continue;
-        if (other != OTHER_NOT_OVER || can_take_over(store, name, member, now_ms))
-            return true;
-    }
-    return false;
-}
-
-/* If the first operator is a group or a prefix, no named operator may exist. Such bindings are then kept. */
-static bool is_kept(const struct store *store, struct slice member, int64_t now_ms)
-{
-    return is_lasting_operator(store, member) &&
-           !has_way_in(store, member, is_way_in(store, member, now_ms) ? OTHER_NOT_OVER : OTHER_BINDING, now_ms);
-}
-
-bool role_terms_leave_way_in(const struct store *store, struct slice person, int64_t now_ms)
-{
-    return has_way_in(store, person, OTHER_PERSON, now_ms);
-}
 
 static lapse_result refuse_last(struct apply *apply, struct slice member)
 {
@@ -137,15 +49,9 @@ lapse_result role_terms_permit_lock(struct apply *apply, struct slice person)
 {
     const struct store *store = apply->store;
     if (role_terms_leave_way_in(store, person, apply->now_ms) ||
-        !has_way_in(store, (struct slice){0}, OTHER_BINDING, apply->now_ms))
+        !role_terms_has_operator(store, (struct slice){0}, OTHER_BINDING, apply->now_ms))
         return lapse_ok();
     return refuse_last(apply, person);
-}
-
-bool role_terms_hold(const struct store *store, struct slice member, int64_t now_ms)
-{
-    const struct object *object = find(store, member);
-    return object == NULL || !is_due(store, object, now_ms) || is_kept(store, member, now_ms);
 }
 
 /* --- binding ------------------------------------------------------------------------------------------------------ */
@@ -153,7 +59,7 @@ bool role_terms_hold(const struct store *store, struct slice member, int64_t now
 /* The term of a binding that has power; NULL otherwise. */
 static const struct object *find_in_force(const struct store *store, struct slice member)
 {
-    return (roles_bound(&store->roles, member) & POWER_ROLES) != 0 ? find(store, member) : NULL;
+    return (roles_bound(&store->roles, member) & POWER_ROLES) != 0 ? role_terms_find(store, member) : NULL;
 }
 
 /* The end that the command names; 0: none. */
@@ -181,7 +87,7 @@ static lapse_result check_term(struct apply *apply, uint32_t roles, int64_t ends
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE,
                           "the end must be within the next %lld days; certify the roles again when it is near",
                           (long long)(LIMIT_ROLE_TERM_MS_MAX / 86400000));
-    if (was != NULL && ends_ms > term_of(was).ends_ms && eligibility_is_own(apply, member))
+    if (was != NULL && ends_ms > role_terms_read(was).ends_ms && eligibility_is_own(apply, member))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "nobody prolongs or certifies their own roles; ask an operator who isn't among %.*s",
                           SHOWN(member));
@@ -196,8 +102,8 @@ lapse_result role_terms_check(struct apply *apply, uint32_t roles)
     lapse_result result =
         apply->command->type == COMMAND_SET_ROLE_TERM ? check_term(apply, roles, ends_ms) : lapse_ok();
     bool stays = (roles & ROLE_OPERATOR) != 0 && (ends_ms == 0 || !is_brief(apply, ends_ms));
-    if (!lapse_is_ok(result) || stays || !is_lasting_operator(store, member) ||
-        has_way_in(store, member, OTHER_BINDING, apply->now_ms))
+    if (!lapse_is_ok(result) || stays || !role_terms_is_lasting_operator(store, member) ||
+        role_terms_has_operator(store, member, OTHER_BINDING, apply->now_ms))
         return result;
     return refuse_last(apply, member);
 }
@@ -234,7 +140,7 @@ static struct role_term default_term(const struct apply *apply, struct slice mem
 static struct role_term next_term(const struct apply *apply, struct slice member, const struct object *was)
 {
     const struct command *command = apply->command;
-    struct role_term term = was != NULL ? term_of(was) : default_term(apply, member);
+    struct role_term term = was != NULL ? role_terms_read(was) : default_term(apply, member);
     const uint64_t certified = term.revision;
     term.member = member;
     if (command->type != COMMAND_SET_ROLE_TERM)
@@ -251,11 +157,11 @@ static struct role_term next_term(const struct apply *apply, struct slice member
 static void tell(struct apply *apply, enum store_event_type type, struct slice member, const struct object *term)
 {
     const struct roles *roles = &apply->store->roles;
-    transition_tell(apply, &(struct store_event){.type = type,
-                                                 .member = member,
-                                                 .roles = roles_bound(roles, member),
-                                                 .scope = roles_scope(roles, member),
-                                                 .object = term});
+    events_emit(apply, &(struct store_event){.type = type,
+                                             .member = member,
+                                             .roles = roles_bound(roles, member),
+                                             .scope = roles_scope(roles, member),
+                                             .object = term});
 }
 
 static const struct object *put(struct store *store, struct role_term *term)
@@ -265,8 +171,8 @@ static const struct object *put(struct store *store, struct role_term *term)
     term->member = slice_str(room);
     name_roles(term, roles_bound(&store->roles, term->member));
     const struct object object = object_of(store, term);
-    governance_touch(store, &object);
-    return find(store, object.name);
+    objects_write(store, &object);
+    return role_terms_find(store, object.name);
 }
 
 /* Binds; `ended` says why, if the binding loses its power by that. */
@@ -287,8 +193,8 @@ static void bind(struct apply *apply, enum store_event_type type, struct slice n
         if ((roles & ROLE_OPERATOR) == 0) /* Only the last operator's binding is kept past its expiry. */
             term.kept_until_ms = 0;
         tell(apply, type, member, put(store, &term));
-    } else if ((was = find(store, member)) != NULL) {
-        struct role_term term = term_of(was);
+    } else if ((was = role_terms_find(store, member)) != NULL) {
+        struct role_term term = role_terms_read(was);
         term.ended = slice_str(ended);
         const struct object last = object_of(store, &term);
         tell(apply, type, member, &last);
@@ -318,7 +224,7 @@ void role_terms_begin(struct apply *apply, struct slice except)
     for (uint32_t i = 0; i < roles->n; i++) {
         const struct slice member = role_member(&roles->entries[i]);
         if ((roles->entries[i].roles & POWER_ROLES) != 0 && !slice_equal(member, except) &&
-            find(apply->store, member) == NULL)
+            role_terms_find(apply->store, member) == NULL)
             role_terms_renew(apply, member);
     }
 }
@@ -328,8 +234,8 @@ void role_terms_begin(struct apply *apply, struct slice except)
 bool role_term_end(struct apply *apply, const struct object *object, const char *ended)
 {
     struct store *store = apply->store;
-    struct role_term term = term_of(object);
-    if (!is_kept(store, term.member, apply->now_ms)) {
+    struct role_term term = role_terms_read(object);
+    if (!role_terms_is_kept(store, term.member, apply->now_ms)) {
         bind(apply, STORE_EVENT_ROLES_CHANGED, term.member, roles_bound(&store->roles, term.member) & ~POWER_ROLES,
              roles_scope(&store->roles, term.member), ended);
         return true;
@@ -352,10 +258,10 @@ void store_power_counts(const struct store *store, int64_t now_ms, struct store_
     const struct object *object;
     *counts = (struct store_power_counts){0};
     for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_ROLE_TERM, i)) != NULL; i++) {
-        const struct role_term term = term_of(object);
+        const struct role_term term = role_terms_read(object);
         if (term.kept_until_ms != 0)
             counts->kept++;
-        else if (!term.brief && is_due(store, object, now_ms + LIMIT_ROLE_TERM_WARN_MS))
+        else if (!term.brief && role_terms_is_due(store, object, now_ms + LIMIT_ROLE_TERM_WARN_MS))
             counts->ending++;
     }
     for (uint32_t i = 0; i < store->role_grants.n; i++)

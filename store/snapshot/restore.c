@@ -3,18 +3,19 @@
  *
  *   feed: bytes -> whole records -> state (records, roles, keys)
  *   end:  state -> indexes in revision order, parent index, timers -> compare digest */
+#include "store/snapshot/restore.h"
+
 #include <stdlib.h>
 
-#include "base/check.h"
-#include "base/wire.h"
 #include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
+#include "store/cluster/feature_level.h"
 #include "store/grants/bulk_revocations.h"
-#include "store/changes/governance.h"
-#include "store/policy/power.h"
-#include "store/snapshot/restore.h"
-#include "store/state/internal.h"
+#include "store/grants/token_index.h"
+#include "store/lifecycle/movers.h"
+#include "store/lookup/role_grants.h"
+#include "store/operations/object_kinds.h"
 
 /* Input is taken in such pieces, so that a snapshot that is handed over whole isn't copied whole. */
 #define PIECE_BYTES (64u * 1024)
@@ -304,7 +305,7 @@ static lapse_result finish(struct store_restore *restore, struct lapse_error *er
     if (why == NULL)
         why = snapshot_grants_link(restore->store);
     if (why == NULL)
-        why = governance_link(restore->store);
+        why = object_kinds_link(restore->store);
     if (why == NULL)
         why = tokens_link(restore->store);
     if (why != NULL)

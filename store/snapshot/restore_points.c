@@ -1,18 +1,14 @@
 /* Points come before barriers, and barriers before their receipts: so each record can be judged when it comes, but
  * for the sums over a barrier's receipts. A new store hands out its items in order: point `i` of a snapshot is item
  * i + 1. */
-#include "store/limits.h"
-#include "store/snapshot/restore.h"
-
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "base/wire.h"
-#include "proto/command/command_internal.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
-#include "store/changes/governance.h"
 #include "store/lifecycle/leavers.h"
+#include "store/lifecycle/movers.h"
+#include "store/snapshot/restore.h"
 
 static bool is_past(const struct store *store, uint64_t time_ms)
 {

@@ -1,15 +1,11 @@
-#include "store/limits.h"
-#include "store/snapshot/restore.h"
-
 #include <stdlib.h>
 
-#include "base/check.h"
-#include "base/wire.h"
 #include "proto/grant/identifiers.h"
 #include "proto/grant/terms.h"
+#include "proto/grant/token.h"
 #include "proto/model.h"
-#include "proto/policy/login.h"
 #include "store/lookup/extensions.h"
+#include "store/snapshot/restore.h"
 
 static const char *check_texts(const struct grant *grant)
 {

@@ -11,12 +11,10 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "base/wire.h"
 #include "proto/model.h"
 #include "store/grants/bulk_revocations.h"
 #include "store/memory/pair.h"
 #include "store/snapshot/view_points.h"
-#include "store/state/internal.h"
 
 /* In the order in which they are written. */
 enum view_phase {

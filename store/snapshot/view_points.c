@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/check.h"
 #include "proto/model.h"
 
 static void freeze(struct frozen_slabs *frozen, struct slabs *slabs)

@@ -6,15 +6,15 @@
  *   else, under a rule with a budget: a new task
  *
  * Names carry tasks, not keys: an agent can have a new key whenever it likes. */
-#include "store/tasks/tasks.h"
-#include "store/limits.h"
+#include "store/tasks/task_requests.h"
 
 #include <stdio.h>
 
-#include "base/check.h"
-#include "base/minmax.h"
-#include "proto/policy/policy.h"
 #include "proto/policy/power.h"
+#include "store/lookup/account_lookup.h"
+#include "store/lookup/cluster_lookup.h"
+#include "store/lookup/policy_index.h"
+#include "store/tasks/tasks.h"
 
 /* --- which task --------------------------------------------------------------------------------------------------- */
 

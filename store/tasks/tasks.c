@@ -6,17 +6,16 @@
  * (tasks_end_stopped), which therefore waits for those grants too. Otherwise the next ADVANCE does it. */
 #include "store/tasks/tasks.h"
 
-#include "base/check.h"
-#include "base/minmax.h"
 #include "proto/command/filter.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
-#include "store/grants/bulk_revocations.h"
 #include "store/enforcement/limits.h"
+#include "store/lookup/account_lookup.h"
+#include "store/lookup/bulk_revocation_match.h"
 #include "store/lookup/extensions.h"
-#include "store/lookup/limits.h"
-#include "store/limits.h"
+#include "store/lookup/grant_state.h"
 #include "store/memory/pair.h"
+#include "store/tasks/limits.h"
 
 #define ID_LEN (GRANT_ID_TEXT_SIZE - 1)
 #define NAME_SIZE (1 + LIMIT_PRINCIPAL + 1 + GRANT_ID_TEXT_SIZE)
@@ -25,10 +24,14 @@ _Static_assert(NAME_SIZE <= LIMIT_OBJECT_NAME, "each name fits");
 /* The value of an OBJECT_TASK_CARRIED whose member has been given nothing yet. */
 #define ONLY_ASKED "?"
 
-static const char *const state_names[] = {[TASK_ACTIVE] = "is active",
-                                          [TASK_EXPIRED] = "has had its time",
-                                          [TASK_REVOKED] = "was revoked",
-                                          [TASK_COMPLETED] = "was completed"};
+const char *tasks_state_name(enum task_state state)
+{
+    static const char *const names[] = {[TASK_ACTIVE] = "is active",
+                                        [TASK_EXPIRED] = "has had its time",
+                                        [TASK_REVOKED] = "was revoked",
+                                        [TASK_COMPLETED] = "was completed"};
+    return names[state];
+}
 
 /* --- the object --------------------------------------------------------------------------------------------------- */
 
@@ -38,7 +41,7 @@ static struct slice id_text(struct grant_id id, char text[GRANT_ID_TEXT_SIZE])
     return slice_of(text, ID_LEN);
 }
 
-static struct task read_task(const struct object *object)
+struct task tasks_read(const struct object *object)
 {
     struct task task = {.state = 0};
     bool read = task_read(object->value, &task);
@@ -53,7 +56,7 @@ bool tasks_find(const struct store *store, struct grant_id id, struct task *task
         return false;
     const struct object *object = object_find(&store->objects, OBJECT_TASK, id_text(id, text));
     if (object != NULL)
-        *task = read_task(object);
+        *task = tasks_read(object);
     return object != NULL;
 }
 
@@ -78,7 +81,7 @@ lapse_result tasks_find_active(struct apply *apply, struct grant_id id, struct t
     grant_id_format(id, text);
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                       "task %s %s: nothing more is done in it; stop, and tell whoever gave the task", text,
-                      found ? state_names[state] : "is not here");
+                      found ? tasks_state_name(state) : "is not here");
 }
 
 int64_t tasks_paused_until(const struct task *task)
@@ -100,8 +103,7 @@ static int64_t due_of(const struct task *task)
     return task->ended_ms == 0 ? task->began_ms : tasks_paused_until(task);
 }
 
-/* `apply` NULL: without an event. It has a buffer of its own, since its callers' callers use store->scratch. */
-static void put(struct store *store, struct apply *apply, enum store_event_type type, const struct task *task)
+void tasks_put(struct store *store, struct apply *apply, enum store_event_type type, const struct task *task)
 {
     char text[GRANT_ID_TEXT_SIZE];
     struct buf bytes;
@@ -111,15 +113,15 @@ static void put(struct store *store, struct apply *apply, enum store_event_type 
     CHECK(!writer.failed);
     const struct object object = {OBJECT_TASK, id_text(task->id, text), buf_slice(&bytes), due_of(task)};
     if (apply != NULL)
-        governance_put(apply, type, &object);
+        objects_publish(apply, type, &object);
     else
-        governance_touch(store, &object);
+        objects_write(store, &object);
     buf_free(&bytes);
 }
 
 void tasks_update(struct store *store, const struct task *task)
 {
-    put(store, NULL, 0, task);
+    tasks_put(store, NULL, 0, task);
 }
 
 /* --- members ------------------------------------------------------------------------------------------------------ */
@@ -174,7 +176,7 @@ bool tasks_next_carried(const struct store *store, struct slice principal, uint3
     while (store->objects.kinds[OBJECT_TASK].n > 0 &&
            (carried = second_at(store, OBJECT_TASK_CARRIED, principal, (*at)++, &id)) != NULL)
         if (carried->value.len == 0) {
-            *task = read_task(object_find(&store->objects, OBJECT_TASK, id));
+            *task = tasks_read(object_find(&store->objects, OBJECT_TASK, id));
             return true;
         }
     return false;
@@ -182,7 +184,7 @@ bool tasks_next_carried(const struct store *store, struct slice principal, uint3
 
 bool store_task_concerns(const struct store *store, const struct object *object, struct slice principal)
 {
-    const struct task task = read_task(object);
+    const struct task task = tasks_read(object);
     return tasks_involve(store, &task, principal) ||
            (task.responsible.len > 0 && accounts_same(store, task.responsible, principal));
 }
@@ -216,21 +218,20 @@ lapse_result tasks_check_room(struct apply *apply, const struct task *task, stru
 void tasks_put_member(struct store *store, struct grant_id id, struct slice member, bool carries)
 {
     char text[GRANT_ID_TEXT_SIZE], name[NAME_SIZE];
-    governance_touch(store,
-                     &(struct object){.kind = OBJECT_TASK_MEMBER, .name = join(id_text(id, text), member, name)});
-    governance_touch(store, &(struct object){.kind = OBJECT_TASK_CARRIED,
-                                             .name = join(member, id_text(id, text), name),
-                                             .value = slice_str(carries ? "" : ONLY_ASKED)});
+    objects_write(store, &(struct object){.kind = OBJECT_TASK_MEMBER, .name = join(id_text(id, text), member, name)});
+    objects_write(store, &(struct object){.kind = OBJECT_TASK_CARRIED,
+                                          .name = join(member, id_text(id, text), name),
+                                          .value = slice_str(carries ? "" : ONLY_ASKED)});
 }
 
 void tasks_begin(struct apply *apply, const struct task *task)
 {
     char text[GRANT_ID_TEXT_SIZE], name[NAME_SIZE];
-    put(apply->store, apply, STORE_EVENT_TASK_BEGAN, task);
+    tasks_put(apply->store, apply, STORE_EVENT_TASK_BEGAN, task);
     tasks_put_member(apply->store, task->id, task->agent, slice_equal(task->agent, task->requester));
-    governance_touch(apply->store,
-                     &(struct object){.kind = OBJECT_TASK_CARRIED,
-                                      .name = requested_name(task->requester, id_text(task->id, text), name)});
+    objects_write(apply->store,
+                  &(struct object){.kind = OBJECT_TASK_CARRIED,
+                                   .name = requested_name(task->requester, id_text(task->id, text), name)});
 }
 
 /* --- refusals ----------------------------------------------------------------------------------------------------- */
@@ -258,7 +259,7 @@ void tasks_record(struct apply *apply, struct task *task, const struct task_refu
         forgets = forgets && !slice_equal(task->refusals[i].resource, dropped);
     if (++task->refused == LIMIT_TASK_REFUSALS_RECORDED || forgets)
         task->held_reason = slice_str("many requests were refused in its task");
-    put(apply->store, apply, STORE_EVENT_TASK_REFUSED, task);
+    tasks_put(apply->store, apply, STORE_EVENT_TASK_REFUSED, task);
 }
 
 void tasks_note_denial(struct apply *apply, uint32_t slot)
@@ -284,21 +285,6 @@ void tasks_note_denial(struct apply *apply, uint32_t slot)
 
 /* --- the end ------------------------------------------------------------------------------------------------------ */
 
-/* Tells the end of a task that has its last state, and revokes its grants if `revokes`. */
-static void end(struct apply *apply, struct task *task, bool revokes)
-{
-    task->ended_ms = min_i64(apply->now_ms, task->deadline_ms);
-    task->barrier_id = revokes ? apply->store->revision + 2 : 0;
-    put(apply->store, apply, STORE_EVENT_TASK_ENDED, task);
-    struct task ended;
-    if (revokes && tasks_find(apply->store, task->id, &ended))
-        bulk_revocations_begin(apply,
-                               &(struct bulk_revocation){.filter = {.task_id = ended.id, .resource = ended.scope},
-                                                         .by = ended.ended_by,
-                                                         .reason = ended.reason},
-                               false);
-}
-
 bool tasks_named(const struct apply *apply, struct task *task)
 {
     const struct command *command = apply->command;
@@ -311,46 +297,6 @@ bool tasks_named(const struct apply *apply, struct task *task)
         return tasks_find(apply->store, command->grant, task);
     slot_read_shared(apply->store, slot, &terms);
     return terms.task_root && tasks_find(apply->store, terms.task_id, task);
-}
-
-/* Its agent and its requester may; and who answers for it, or may revoke its root, may revoke it. */
-static lapse_result permit_end(struct apply *apply, const struct task *task, uint32_t root)
-{
-    const struct store *store = apply->store;
-    const struct command *command = apply->command;
-    if (accounts_same(store, task->agent, command->principal) ||
-        accounts_same(store, task->requester, command->principal) ||
-        (command->type == COMMAND_REVOKE && task->responsible.len > 0 &&
-         accounts_same(store, task->responsible, command->principal)))
-        return lapse_ok();
-    return transitions_permit(store, transitions_find((int)command->type, GRANT_ACTIVE), command, root,
-                              apply_error(apply));
-}
-
-lapse_result tasks_apply_end(struct apply *apply, struct task *task)
-{
-    const struct command *command = apply->command;
-    const uint32_t root = slot_find(apply->store, command->grant);
-    const enum task_state state = tasks_state_at(apply->store, task, apply->now_ms);
-    char id[GRANT_ID_TEXT_SIZE];
-    grant_id_format(task->id, id);
-    lapse_result result = permit_end(apply, task, root);
-    if (lapse_is_ok(result) && (task->ended_ms > 0 || state == TASK_EXPIRED))
-        result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                            "can't %s: task %s %s already; `lapse task show` says how it ended",
-                            command_name((int)command->type), id, state_names[state]);
-    if (!apply_acts(apply, result))
-        return result;
-    if (task->state == TASK_ACTIVE) {
-        task->state = command->type == COMMAND_COMPLETE && state == TASK_ACTIVE ? TASK_COMPLETED : TASK_REVOKED;
-        task->ended_by = command->principal;
-        task->reason = command->text;
-    }
-    if (task->state == TASK_COMPLETED && root != 0 && state_at(apply->store, root, apply->now_ms) == GRANT_ACTIVE)
-        transition_end(apply, root, transitions_find(COMMAND_COMPLETE, GRANT_ACTIVE), command->principal,
-                       command->text);
-    end(apply, task, true);
-    return lapse_ok();
 }
 
 static void stop(struct store *store, struct task *task, struct slice by, struct slice reason)
@@ -386,7 +332,7 @@ void tasks_stop_all(struct apply *apply, struct slice by, struct slice reason)
 {
     const struct object *object;
     for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_TASK, i)) != NULL; i++) {
-        struct task task = read_task(object);
+        struct task task = tasks_read(object);
         stop(apply->store, &task, by, reason);
     }
 }
@@ -395,7 +341,7 @@ void tasks_stop_orphans(struct apply *apply, struct slice by, struct slice reaso
 {
     const struct object *object;
     for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_TASK, i)) != NULL; i++) {
-        struct task task = read_task(object);
+        struct task task = tasks_read(object);
         if (tasks_state_at(apply->store, &task, apply->now_ms) == TASK_REVOKED)
             stop(apply->store, &task, by, reason);
     }
@@ -405,16 +351,11 @@ bool tasks_have_responsible(const struct store *store, const struct person_names
 {
     const struct object *object;
     for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_TASK, i)) != NULL; i++) {
-        const struct task task = read_task(object);
+        const struct task task = tasks_read(object);
         if (task.ended_ms == 0 && person_has_name(person, task.responsible))
             return true;
     }
     return false;
-}
-
-static bool is_stopped(const struct task *task)
-{
-    return task->state != TASK_ACTIVE && task->ended_ms == 0;
 }
 
 /* Returns true if the grant is a task's root, and its revocation would stop the task. */
@@ -479,7 +420,7 @@ void tasks_widen_scope(const struct apply *apply, uint32_t slot, bool is_revoked
     /* The grant may have more descendants. A derived grant cannot be extended, so a derived root has its task's ID. */
     const struct object *object;
     for (uint32_t i = 0; n == LIMIT_CASCADE && (object = object_at(&store->objects, OBJECT_TASK, i)) != NULL; i++) {
-        const uint32_t root = slot_find(store, read_task(object).id);
+        const uint32_t root = slot_find(store, tasks_read(object).id);
         if (is_below(store, root, slot))
             cover_task(apply, root, resource, scope);
     }
@@ -503,7 +444,7 @@ struct stopped_tasks tasks_stop_covered(struct apply *apply, const struct bulk_r
     struct stopped_tasks stopped = {0};
     const struct object *object;
     for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_TASK, i)) != NULL; i++) {
-        struct task task = read_task(object);
+        struct task task = tasks_read(object);
         if (task.ended_ms > 0 || apply->now_ms >= task.deadline_ms ||
             !(is_of_person(&task, filter, &person) || revokes_root(apply, entry, &task)))
             continue;
@@ -515,58 +456,22 @@ struct stopped_tasks tasks_stop_covered(struct apply *apply, const struct bulk_r
     return stopped;
 }
 
-bool tasks_end_stopped(struct apply *apply, uint32_t count)
-{
-    const uint32_t events_before = apply->outcome->n_events;
-    const uint64_t revision = apply->outcome->revision;
-    const struct object *object;
-    for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_TASK, i)) != NULL; i++) {
-        struct task task = read_task(object);
-        if (!is_stopped(&task))
-            continue;
-        if (apply->outcome->n_events - events_before >= count)
-            return false;
-        end(apply, &task, true);
-        apply->outcome->revision = revision;
-    }
-    return true;
-}
-
 /* --- the modules -------------------------------------------------------------------------------------------------- */
 
-/* What has been decided ends by its own deadline, which is the task's at the latest. Open requests are withdrawn. */
-static void end_by_clock(struct apply *apply, struct task *task)
+void tasks_clean_up(struct apply *apply, const struct object *object)
 {
     struct store *store = apply->store;
-    uint32_t slots[LIMIT_TASK_GRANTS], n = task_grants_live(store, task->id, slots);
-    bool expires = task->state == TASK_ACTIVE;
-    if (expires)
-        task->state = TASK_EXPIRED;
-    /* A stopped task needs a revocation even without live grants, because a call can outlive the grant that allowed it. */
-    end(apply, task, !expires);
-    for (uint32_t i = 0; i < n && expires; i++)
-        if (state_at(store, slots[i], apply->now_ms) == GRANT_PENDING)
-            transition_end(apply, slots[i], transitions_find(TRANSITION_PARENT_ENDED, GRANT_PENDING), (struct slice){0},
-                           slice_str("its task has had its time"));
-}
-
-/* After the pause each step lets one member go; the last one forgets the task. */
-static void due(struct apply *apply, const struct object *object)
-{
-    struct store *store = apply->store;
-    struct task task = read_task(object);
+    struct task task = tasks_read(object);
     struct slice member;
     char name[NAME_SIZE];
-    if (task.ended_ms == 0) {
-        end_by_clock(apply, &task);
-    } else if (second_at(store, OBJECT_TASK_MEMBER, object->name, 0, &member)) {
+    if (second_at(store, OBJECT_TASK_MEMBER, object->name, 0, &member)) {
         object_remove(&store->objects, &store->sum, OBJECT_TASK_CARRIED, join(member, object->name, name));
         object_remove(&store->objects, &store->sum, OBJECT_TASK_MEMBER, join(object->name, member, name));
     } else if (apply->now_ms < kept_until(&task)) {
-        governance_touch(store, &(struct object){OBJECT_TASK, object->name, object->value, kept_until(&task)});
+        objects_write(store, &(struct object){OBJECT_TASK, object->name, object->value, kept_until(&task)});
     } else if (exposure_index_pins(&store->exposures, task.id)) {
-        governance_touch(
-            store, &(struct object){OBJECT_TASK, object->name, object->value, apply->now_ms + LIMIT_PINNED_TASK_MS});
+        objects_write(store,
+                      &(struct object){OBJECT_TASK, object->name, object->value, apply->now_ms + LIMIT_PINNED_TASK_MS});
     } else {
         object_remove(&store->objects, &store->sum, OBJECT_TASK_CARRIED,
                       requested_name(task.requester, object->name, name));
@@ -579,7 +484,7 @@ static bool is_principal(struct slice name)
     return lapse_is_ok(principal_validate(name, "name", NULL));
 }
 
-static const char *check_task(const struct store *store, const struct object *object)
+const char *tasks_check_object(const struct store *store, const struct object *object)
 {
     struct task task = {.state = 0};
     struct slice member;
@@ -616,7 +521,7 @@ static const char *check_member(const struct store *store, const struct object *
     const struct object *task = object_find(&store->objects, OBJECT_TASK, id);
     bool good = task != NULL && object->name.data[is_carried ? len : ID_LEN] == ' ';
     if (good && is_carried && member.data[0] == ' ')
-        good = slice_equal(object->name, requested_name(read_task(task).requester, id, name));
+        good = slice_equal(object->name, requested_name(tasks_read(task).requester, id, name));
     else if (good)
         good = is_principal(member) &&
                (is_carried ? object_find(&store->objects, OBJECT_TASK_MEMBER, join(id, member, name))
@@ -624,5 +529,4 @@ static const char *check_member(const struct store *store, const struct object *
     return good ? NULL : "a member without its task";
 }
 
-const struct object_module task_module = {.check = check_task, .due = due};
 const struct object_module task_member_module = {.check = check_member};

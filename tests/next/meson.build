@@ -7,7 +7,7 @@ next_codecs = custom_target('next codecs',
   input: [codec_generator, next_schema], output: ['next_model.h', 'next_model.c'], command: [python, '@INPUT@', '@OUTPUT@'])
 next_levels = files('next_levels.c')
 next_command = [next_codecs[1], next_levels, files('next_command.c')]
-next_command_args = ['-Wl,--wrap=command_decode', '-Wl,--wrap=command_validate', '-Wl,--wrap=governance_apply']
+next_command_args = ['-Wl,--wrap=command_decode', '-Wl,--wrap=command_validate', '-Wl,--wrap=dispatch_apply']
 lapsed_next = executable('lapsed-next', next_command, files('next_release.c'),
   objects: lapsed.extract_all_objects(recursive: false), link_args: next_command_args + ['-Wl,--wrap=service_cluster_methods'],
   implicit_include_directories: false, dependencies: node_dep)

@@ -1,15 +1,16 @@
 /* The command NOTE: leaves an event behind, and changes nothing else. */
 #include "proto/command/levels.h"
-#include "store/changes/governance.h"
+#include "store/changes/events.h"
 #include "store/operations/command_validate.h"
+#include "store/operations/dispatch.h"
 #include "tests/next/next.h"
 
 lapse_result __real_command_decode(struct slice bytes, struct command *command);
 lapse_result __wrap_command_decode(struct slice bytes, struct command *command);
 lapse_result __real_command_validate(const struct command *command, struct lapse_error *error);
 lapse_result __wrap_command_validate(const struct command *command, struct lapse_error *error);
-lapse_result __real_governance_apply(struct apply *apply);
-lapse_result __wrap_governance_apply(struct apply *apply);
+lapse_result __real_dispatch_apply(struct apply *apply);
+lapse_result __wrap_dispatch_apply(struct apply *apply);
 
 lapse_result __wrap_command_decode(struct slice bytes, struct command *command)
 {
@@ -26,11 +27,11 @@ lapse_result __wrap_command_validate(const struct command *command, struct lapse
 static lapse_result apply_note(struct apply *apply)
 {
     if (apply_acts(apply, lapse_ok()))
-        transition_tell(apply, &(struct store_event){.type = (enum store_event_type)NEXT_NUMBER});
+        events_emit(apply, &(struct store_event){.type = (enum store_event_type)NEXT_NUMBER});
     return lapse_ok();
 }
 
-lapse_result __wrap_governance_apply(struct apply *apply)
+lapse_result __wrap_dispatch_apply(struct apply *apply)
 {
-    return apply->command->type == NEXT_NUMBER ? apply_note(apply) : __real_governance_apply(apply);
+    return apply->command->type == NEXT_NUMBER ? apply_note(apply) : __real_dispatch_apply(apply);
 }

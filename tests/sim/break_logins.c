@@ -1,6 +1,7 @@
 /* --break logout, groups, epoch, account: breaks the nodes' knowledge of logins, in the same way on all. */
 #include "proto/policy/login.h"
-#include "store/changes/governance.h"
+#include "store/identity/accounts.h"
+#include "store/lookup/lock_lookup.h"
 #include "tests/sim/node.h"
 #include "tests/sim/workload/workload_logins.h"
 

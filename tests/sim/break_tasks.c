@@ -1,4 +1,6 @@
 /* --break budget, task-end, held: breaks what tasks do, in the same way on all nodes. */
+#include "store/lookup/policy_index.h"
+#include "store/tasks/task_requests.h"
 #include "store/tasks/tasks.h"
 #include "tests/sim/node.h"
 

@@ -15,7 +15,7 @@
 #include "proto/model.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/issuer.h"
-#include "store/lookup/limits.h"
+#include "store/policy/limits.h"
 #include "tests/fuzz/fuzz_command.h"
 #include "tests/fuzz/seeds/make_corpus.h"
 #include "tests/unit/store/governance/governed_fixture.h"

@@ -1,7 +1,7 @@
 /* Disks that get full: who leads, and whether new access is for anybody. */
 #include <stdio.h>
 
-#include "store/changes/governance.h"
+#include "store/state/internal.h"
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -1,5 +1,5 @@
 /* Nodes take turns with their snapshots, and no node waits for ever. */
-#include "store/changes/governance.h"
+#include "store/state/internal.h"
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
 

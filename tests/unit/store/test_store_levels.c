@@ -3,7 +3,7 @@
 
 #include "base/check.h"
 #include "proto/command/levels.h"
-#include "store/changes/governance.h"
+#include "store/cluster/feature_level.h"
 #include "store/operations/command_validate.h"
 #include "tests/next/next.h"
 #include "tests/unit/store/points_fixture.h"

@@ -4,7 +4,8 @@
 
 #include "base/check.h"
 #include "store/enforcement/limits.h"
-#include "store/changes/governance.h"
+#include "store/state/apply.h"
+#include "store/state/internal.h"
 #include "tests/unit/store/governance/power_fixture.h"
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"

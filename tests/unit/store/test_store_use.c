@@ -3,7 +3,8 @@
 
 #include "proto/model.h"
 #include "store/enforcement/limits.h"
-#include "store/changes/governance.h"
+#include "store/state/apply.h"
+#include "store/state/internal.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 

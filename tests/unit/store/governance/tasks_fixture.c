@@ -1,5 +1,6 @@
 #include "tests/unit/store/governance/tasks_fixture.h"
 
+#include "store/tasks/tasks.h"
 #include "tests/unit/unit.h"
 
 struct store *tasks_store(struct task_budget budget, bool purposes)

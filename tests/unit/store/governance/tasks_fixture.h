@@ -2,7 +2,7 @@
 #ifndef LAPSE_TESTS_UNIT_STORE_GOVERNANCE_TASKS_FIXTURE_H
 #define LAPSE_TESTS_UNIT_STORE_GOVERNANCE_TASKS_FIXTURE_H
 
-#include "store/tasks/tasks.h"
+#include "store/state/internal.h"
 #include "tests/unit/store/governance/logins_fixture.h"
 #include "tests/unit/store/governance/store_policy_fixture.h"
 #include "tests/unit/store/points_fixture.h"

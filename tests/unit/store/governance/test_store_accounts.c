@@ -3,11 +3,11 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "proto/limits.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/issuer.h"
 #include "proto/policy/policy.h"
-#include "proto/limits.h"
-#include "store/lookup/limits.h"
+#include "store/identity/limits.h"
 #include "store/limits.h"
 #include "tests/unit/store/governance/logins_fixture.h"
 #include "tests/unit/store/points_fixture.h"

@@ -2,7 +2,8 @@
  * same. */
 
 #include "base/check.h"
-#include "store/changes/governance.h"
+#include "store/cluster/cluster_time.h"
+#include "store/lookup/cluster_lookup.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 

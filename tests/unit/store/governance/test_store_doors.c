@@ -2,9 +2,9 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "store/changes/governance.h"
-#include "store/lookup/limits.h"
+#include "store/enforcement/limits.h"
 #include "store/limits.h"
+#include "store/state/internal.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -7,9 +7,9 @@
 #include "base/check.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/policy.h"
-#include "store/changes/governance.h"
-#include "store/lookup/limits.h"
 #include "store/limits.h"
+#include "store/policy/eligibility.h"
+#include "store/policy/limits.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -3,10 +3,13 @@
 
 #include "base/check.h"
 #include "proto/model.h"
-#include "store/lifecycle/holds.h"
-#include "store/lifecycle/leavers.h"
-#include "store/lookup/limits.h"
+#include "store/changes/objects.h"
+#include "store/lifecycle/limits.h"
 #include "store/limits.h"
+#include "store/lookup/groups.h"
+#include "store/lookup/hold_lookup.h"
+#include "store/lookup/leaver_lookup.h"
+#include "store/lookup/scim_lookup.h"
 #include "store/state/limits.h"
 #include "tests/unit/store/governance/logins_fixture.h"
 #include "tests/unit/store/points_fixture.h"
@@ -616,7 +619,7 @@ static void fill(struct store *store, enum object_kind kind, uint32_t n)
     char name[SCIM_NAME_SIZE];
     for (uint32_t i = store->objects.kinds[kind].n; i < n; i++) {
         (void)snprintf(name, sizeof name, "other %08x", i);
-        governance_touch(store, &(struct object){kind, slice_str(name)});
+        objects_write(store, &(struct object){kind, slice_str(name)});
     }
 }
 

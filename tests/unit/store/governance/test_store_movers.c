@@ -3,9 +3,10 @@
 
 #include "proto/command/levels.h"
 #include "proto/model.h"
-#include "store/lifecycle/holds.h"
-#include "store/lookup/limits.h"
+#include "store/lifecycle/limits.h"
 #include "store/limits.h"
+#include "store/lookup/hold_lookup.h"
+#include "store/lookup/limits.h"
 #include "tests/unit/store/governance/movers_fixture.h"
 #include "tests/unit/store/governance/store_policy_fixture.h"
 #include "tests/unit/store/points_fixture.h"

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "store/lifecycle/holds.h"
+#include "store/lookup/hold_lookup.h"
 #include "tests/unit/store/governance/movers_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -1,6 +1,7 @@
 /* Locks, offboarding and SCIM deactivation apply to all names of a person, and to the person's tasks. */
 #include "proto/grant/lock.h"
 #include "store/limits.h"
+#include "store/lookup/lock_lookup.h"
 #include "tests/unit/store/governance/tasks_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -3,9 +3,9 @@
 #include <stdio.h>
 
 #include "proto/policy/limits.h"
-#include "store/changes/governance.h"
-#include "store/lookup/limits.h"
 #include "store/limits.h"
+#include "store/policy/limits.h"
+#include "store/policy/policies.h"
 #include "tests/unit/store/governance/store_policy_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 #include "proto/policy/review.h"
-#include "store/lookup/limits.h"
+#include "store/grants/limits.h"
 #include "store/limits.h"
 #include "store/operations/limits.h"
 #include "tests/unit/store/governance/governed_fixture.h"

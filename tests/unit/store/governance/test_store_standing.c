@@ -4,8 +4,8 @@
 #include "base/check.h"
 #include "proto/grant/standing.h"
 #include "proto/model.h"
-#include "store/changes/governance.h"
-#include "store/lookup/limits.h"
+#include "store/enforcement/limits.h"
+#include "store/state/internal.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 

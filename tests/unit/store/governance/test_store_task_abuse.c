@@ -2,8 +2,9 @@
 #include <stdio.h>
 
 #include "proto/policy/limits.h"
-#include "store/lookup/limits.h"
 #include "store/limits.h"
+#include "store/tasks/limits.h"
+#include "store/tasks/tasks.h"
 #include "tests/unit/store/governance/tasks_fixture.h"
 #include "tests/unit/unit.h"
 

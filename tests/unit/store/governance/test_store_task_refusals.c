@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "proto/grant/lock.h"
-#include "store/lookup/limits.h"
+#include "store/tasks/limits.h"
 #include "tests/unit/store/governance/tasks_fixture.h"
 #include "tests/unit/unit.h"
 

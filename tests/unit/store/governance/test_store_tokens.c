@@ -3,7 +3,7 @@
 
 #include "base/check.h"
 #include "proto/grant/lock.h"
-#include "store/changes/governance.h"
+#include "store/grants/token_index.h"
 #include "store/state/extra_approvals.h"
 #include "tests/unit/store/governance/governed_fixture.h"
 #include "tests/unit/store/store_fixture.h"

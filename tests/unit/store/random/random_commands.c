@@ -9,7 +9,7 @@
 #include "proto/policy/eligibility.h"
 #include "proto/policy/policy.h"
 #include "store/exposures.h"
-#include "store/lookup/limits.h"
+#include "store/policy/limits.h"
 #include "tests/unit/store/random/random_logins.h"
 
 static const char *const people[] = {"user:dev0", "user:dev1", "user:dev2",       "user:dev10", "user:app0",

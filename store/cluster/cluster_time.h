@@ -1,0 +1,18 @@
+/* The commands that mark cluster time as unverified and that correct it. */
+#ifndef LAPSE_STORE_CLUSTER_CLUSTER_TIME_H
+#define LAPSE_STORE_CLUSTER_CLUSTER_TIME_H
+
+#include "store/state/apply.h"
+
+/* The latest time at which all new grants still expire within LIMIT_TIME_MS_MAX. Later deadlines could not be
+ * decoded. */
+#define CLUSTER_TIME_MS_MAX (LIMIT_TIME_MS_MAX - LIMIT_NOT_BEFORE_AHEAD_MS_MAX - LIMIT_DURATION_MS_MAX)
+
+/* Validates the clock object in a snapshot. Returns NULL, or a description of the defect. */
+const char *cluster_time_check(const struct store *store, struct slice value);
+/* Validates one of these commands. */
+lapse_result cluster_time_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
+/* Applies one of these commands. */
+lapse_result cluster_time_apply(struct apply *apply) LAPSE_MUST_USE;
+
+#endif

@@ -1,0 +1,33 @@
+/* Determines which exposures a revocation or lock affects (E7). */
+#ifndef LAPSE_STORE_ENFORCEMENT_EXPOSURE_MATCH_H
+#define LAPSE_STORE_ENFORCEMENT_EXPOSURE_MATCH_H
+
+#include "store/state/internal.h"
+
+/* A selector, prepared for comparisons. It is valid until grants, tasks or accounts change. */
+struct selection {
+    const struct store *store;
+    struct selector selector;
+    struct slice scope;    /* covers all resources of the selected access */
+    uint64_t id, revision; /* of the barrier; UINT64_MAX for an operator's selector */
+    /* SELECT_GRANT: the grant's slot, or 0 if the store has dropped it. */
+    uint32_t slot;
+    /* When the selected access began. INT64_MAX: it never did. 0: that is unknown. */
+    int64_t began_ms;
+    bool is_unlisted; /* no exposure lists a selected grant */
+};
+
+/* Records the current names of the filter's people, so that a later change of accounts does not change the selector. */
+void selector_record_names(const struct store *store, struct selector *selector);
+/* Computes the remaining members of a selection whose store, selector, scope, ID and revision are set. */
+void selection_prepare(struct selection *selection);
+/* Prepares the selection of the barrier `item`. */
+void selection_of_barrier(const struct store *store, uint32_t item, struct selection *selection);
+/* Returns true if the selection covers the grant in `slot`, in whatever state it is. */
+bool selection_covers(const struct selection *selection, uint32_t slot);
+/* E7: returns true if the exposure keeps the selected command from succeeding. */
+bool exposure_matches(const struct selection *selection, const struct exposure *exposure);
+/* Returns true if a check-only point with this scope may have admitted selected access within LIMIT_CHECK_ONLY_MS. */
+bool selection_was_checked(const struct selection *selection, struct slice scope);
+
+#endif

@@ -1,0 +1,176 @@
+#include "store/enforcement/exposure_operations.h"
+
+#include <inttypes.h>
+
+#include "proto/model.h"
+#include "store/enforcement/exposure_evidence.h"
+#include "store/enforcement/exposure_match.h"
+#include "store/enforcement/exposures.h"
+#include "store/exposures.h"
+#include "store/tasks/tasks.h"
+
+static void selection_of_operator(const struct store *store, const struct exposure_selector *selector,
+                                  struct selection *selection)
+{
+    struct task task;
+    struct grant terms;
+    *selection = (struct selection){.store = store, .scope = slice_str("*"), .id = UINT64_MAX, .revision = UINT64_MAX};
+    if (selector->subject.len > 0) {
+        selection->selector = (struct selector){.kind = SELECT_FILTER, .filter.person = selector->subject};
+        selector_record_names(store, &selection->selector);
+    } else if (selector->resource.len > 0) {
+        selection->selector.kind = SELECT_RESOURCE_LOCK;
+        selection->scope = selector->resource;
+    } else if (!grant_id_is_zero(selector->grant)) {
+        /* As in REVOKE, the ID of a task or of one of its roots selects the task. */
+        const uint32_t slot = slot_find(store, selector->grant);
+        if (slot != 0)
+            slot_read_shared(store, slot, &terms);
+        if (tasks_find(store, slot != 0 && terms.task_root ? terms.task_id : selector->grant, &task)) {
+            selection->selector = (struct selector){.kind = SELECT_FILTER, .filter.task_id = task.id};
+            selection->scope = task.scope;
+        } else {
+            struct barrier barrier;
+            selection->selector = (struct selector){.kind = SELECT_GRANT, .grant = selector->grant};
+            if (slot != 0)
+                selection->scope = store_string(store, store_record(store, slot)->resource);
+            if (store_barrier_of(store, selector->grant, &barrier) && barrier.revision > barrier.id)
+                selection->scope = barrier.scope; /* the revocation also ended tasks */
+        }
+    }
+    selection_prepare(selection);
+}
+
+lapse_result exposures_validate_attestation(const struct command *command, struct lapse_error *error)
+{
+    struct exposure_selector selector;
+    if (command->revision == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "id is missing; `lapse exposures` lists the IDs");
+    if (command->text.len == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "reason is missing; state how you verified that the access has ended");
+    return exposure_selector_decode(command->value, &selector, error);
+}
+
+/* Returns true if the selector leaves nothing of the exposure unselected, whatever grants the exposure lists. */
+static bool selects_whole(const struct exposure_selector *selector, const struct exposure *exposure)
+{
+    const struct unverified_session *session = &exposure->session;
+    if (selector->resource.len > 0)
+        return scope_covers(selector->resource, session->resource.len > 0 ? session->resource : exposure->scope);
+    if (selector->subject.len == 0 && grant_id_is_zero(selector->grant))
+        return true;
+    return !random_id_is_zero(&session->id) && (!exposure->widened || session->subject.len > 0);
+}
+
+/* Divides the exposure's grants into those that the selector covers, and the rest. */
+static void divide_grants(const struct selection *selection, const struct exposure *exposure, struct buf *covered,
+                          struct buf *rest)
+{
+    const struct store *store = selection->store;
+    struct exposed_grant exposed;
+    for (struct slice list = exposure->grants; exposed_grant_next(&list, &exposed);) {
+        const uint32_t slot = slot_find(store, exposed.grant);
+        const bool is_covered =
+            selection->selector.kind == SELECT_RESOURCE_LOCK
+                ? resource_covers(selection->scope, store_string(store, store_record(store, slot)->resource))
+                : selection_covers(selection, slot);
+        struct wire_writer writer = wire_writer(is_covered ? covered : rest);
+        exposed_grant_put(&writer, FIELD_EXPOSURE_GRANTS, &exposed);
+        CHECK(!writer.failed);
+    }
+}
+
+static void attest_whole(struct apply *apply, uint32_t i)
+{
+    struct exposure exposure = *exposure_at(apply->store, i);
+    exposure_emit_resolved(apply, exposure, RESOLUTION_ATTESTED, apply->command->text);
+    const bool is_reported =
+        exposure.revision == 0 && !random_id_is_zero(&exposure.instance) && !exposure.session.abandoned;
+    if (!is_reported) {
+        exposure_remove(apply->store, i);
+        return;
+    }
+    /* The record keeps the point's next report from opening the exposure again. It is also needed if the instance ends
+     * with a truncated report. */
+    exposure.resolution = RESOLUTION_ATTESTED;
+    exposure.grants = (struct slice){0};
+    exposure_update(apply->store, &exposure);
+}
+
+static lapse_result attest_part(struct apply *apply, uint32_t i, const struct selection *selection)
+{
+    struct exposure part = *exposure_at(apply->store, i);
+    struct buf covered, rest;
+    buf_init(&covered, LIMIT_OBJECT_BYTES);
+    buf_init(&rest, LIMIT_OBJECT_BYTES);
+    divide_grants(selection, &part, &covered, &rest);
+    lapse_result result = lapse_ok();
+    if (covered.len == 0 || !random_id_is_zero(&part.session.id))
+        result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                            "exposure %" PRIu64 " also concerns access that the selector does not cover, and cannot be "
+                            "divided. Verify its whole scope, and attest it by its ID",
+                            part.id);
+    if (apply_acts(apply, result)) {
+        part.grants = buf_slice(&covered);
+        exposure_emit_resolved(apply, part, RESOLUTION_ATTESTED, apply->command->text);
+        apply->outcome->revision = apply->store->revision;
+        part.grants = buf_slice(&rest);
+        if (rest.len > 0)
+            exposure_insert(apply, part);
+        exposure_remove(apply->store, i);
+    }
+    buf_free(&covered);
+    buf_free(&rest);
+    return result;
+}
+
+static bool is_selected(const struct exposure_selector *selector, const struct selection *selection,
+                        const struct exposure *exposure)
+{
+    return exposure_is_open(exposure) && (selector->point.len == 0 || slice_equal(selector->point, exposure->point)) &&
+           (selection->selector.kind == 0 || exposure_matches(selection, exposure));
+}
+
+lapse_result exposures_apply_attestation(struct apply *apply)
+{
+    const struct store *store = apply->store;
+    const uint64_t id = apply->command->revision;
+    const struct exposure *exposure;
+    uint32_t i = 0;
+    while ((exposure = exposure_at(store, i)) != NULL && (exposure->id != id || !exposure_is_open(exposure)))
+        i++;
+    if (exposure == NULL)
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
+                          "no open exposure has the ID %" PRIu64 ". It may have been resolved or replaced; `lapse "
+                          "exposures` lists the open ones",
+                          id);
+    struct exposure_selector selector;
+    struct selection selection;
+    CHECK(lapse_is_ok(exposure_selector_decode(apply->command->value, &selector, NULL)));
+    selection_of_operator(store, &selector, &selection);
+    if (!is_selected(&selector, &selection, exposure))
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "the selector does not match exposure %" PRIu64, id);
+    if (!selects_whole(&selector, exposure))
+        return attest_part(apply, i, &selection);
+    if (apply_acts(apply, lapse_ok()))
+        attest_whole(apply, i);
+    return lapse_ok();
+}
+
+void store_exposure_list(const struct store *store, const struct exposure_selector *selector, struct slice after,
+                         store_exposure_cb visit, void *arg)
+{
+    struct selection selection;
+    const struct object *object;
+    selection_of_operator(store, selector, &selection);
+    for (uint32_t i = store_object_from(store, OBJECT_EXPOSURE, after);
+         (object = store_object_at(store, OBJECT_EXPOSURE, i)) != NULL; i++) {
+        struct exposure exposure = *exposure_at(store, i);
+        exposure.grants_dropped = exposure_may_have_lost_grants(store, &exposure);
+        if (!slice_equal(object->name, after) && is_selected(selector, &selection, &exposure) &&
+            !visit(arg, &exposure, object->name))
+            return;
+    }
+}

@@ -1,0 +1,30 @@
+/* Finds and revokes the grants of a bulk revocation, in slices of bounded cost. */
+#ifndef LAPSE_STORE_GRANTS_BULK_REVOCATION_WALK_H
+#define LAPSE_STORE_GRANTS_BULK_REVOCATION_WALK_H
+
+#include "store/state/apply.h"
+
+/* Returns true if an index yields few enough candidates for the filter to process them in one command. */
+bool bulk_revocation_is_short(const struct store *store, const struct store_filter *filter);
+/* Starts the scan, either along an index or over all live grants. */
+void bulk_revocation_walk_begin(const struct store *store, struct bulk_revocation_entry *entry,
+                                struct bulk_revocation_walk *walk);
+/* Revokes about `count` grants and about as many descendants. Returns true if the scan is complete. */
+bool bulk_revocation_walk_slice(struct apply *apply, struct bulk_revocation_entry *entry,
+                                struct bulk_revocation_walk *walk, uint32_t count);
+/* Revokes all grants of a short bulk revocation. */
+void bulk_revocation_walk_short(struct apply *apply, struct bulk_revocation_entry *entry);
+/* Returns true if the scan method `way` is valid for the filter. */
+bool bulk_revocation_way_fits(const struct store_filter *filter, uint32_t way);
+/* Restores the position of the scan after a restore. */
+void bulk_revocation_walk_resume(const struct store *store, struct bulk_revocation_entry *entry,
+                                 struct bulk_revocation_walk *walk);
+/* Moves the scan past the grant in `slot`, which is about to be removed from the store. */
+void bulk_revocation_walk_forget(const struct store *store, const struct bulk_revocation_entry *entry,
+                                 struct bulk_revocation_walk *walk, uint32_t slot);
+/* Frees the memory of the scan. */
+void bulk_revocation_walk_free(struct bulk_revocation_walk *walk);
+/* Returns the memory usage of the scan in bytes. */
+size_t bulk_revocation_walk_bytes(const struct bulk_revocation_walk *walk);
+
+#endif

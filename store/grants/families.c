@@ -1,0 +1,79 @@
+#include "store/grants/families.h"
+
+#include "store/enforcement/barrier_steps.h"
+#include "store/grants/task_end.h"
+#include "store/grants/transition.h"
+#include "store/lookup/extensions.h"
+#include "store/tasks/tasks.h"
+
+/* A grant that a command ends together with its descendants. */
+struct family {
+    uint32_t slot;
+    const struct transition *transition; /* NULL: the grant is an undecided extension, and is withdrawn */
+    uint64_t barrier;                    /* set if the barrier is still to be finished */
+    uint32_t grants;                     /* how many grants have ended */
+};
+
+/* Ends the family and opens its barrier. With a `task_scope`, the caller must finish the barrier. */
+static void end_family(struct apply *apply, struct family *family, struct slice reason, struct slice task_scope)
+{
+    struct store *store = apply->store;
+    const uint32_t slot = family->slot;
+    if (family->transition == NULL) {
+        transition_end(apply, slot, transitions_find(TRANSITION_PARENT_ENDED, store_record(store, slot)->state),
+                       apply->command->principal, reason);
+        return;
+    }
+    uint32_t below[LIMIT_CASCADE], n = parent_index_live_below(store, slot, below);
+    const bool is_confirmed = n > 0 || family->transition->next == GRANT_REVOKED || task_scope.len > 0;
+    if (is_confirmed)
+        barrier_announce(apply, store->revision + 1 + n,
+                         task_scope.len > 0 ? task_scope : store_string(store, store_record(store, slot)->resource));
+    transition_end(apply, slot, family->transition, apply->command->principal, reason);
+    transition_cascade(apply, below, n);
+    apply->outcome->revision = store->revision;
+    family->grants = 1 + n;
+    if (task_scope.len > 0) {
+        family->barrier = store->revision;
+        barrier_begin_grant(apply, slot, task_scope);
+    } else if (is_confirmed) {
+        barrier_open(apply, slot, family->grants);
+    }
+}
+
+/* Ends the families, which have the same resource, and the tasks that this stops. Each barrier waits for all of these
+ * tasks. */
+static void end_families(struct apply *apply, struct family *families, uint32_t n, struct slice reason)
+{
+    struct slice task_scope = {0};
+    for (uint32_t i = 0; i < n; i++)
+        if (families[i].transition != NULL)
+            tasks_widen_scope(apply, families[i].slot, families[i].transition->next == GRANT_REVOKED, &task_scope);
+    for (uint32_t i = 0; i < n; i++)
+        end_family(apply, &families[i], reason, task_scope);
+    if (task_scope.len > 0)
+        (void)tasks_end_stopped(apply, UINT32_MAX);
+    for (uint32_t i = 0; i < n; i++) {
+        if (families[i].barrier == 0)
+            continue;
+        barrier_announce(apply, families[i].barrier, task_scope);
+        barrier_finish(apply, families[i].barrier, families[i].grants);
+    }
+}
+
+void transition_end_family(struct apply *apply, uint32_t slot, const struct transition *transition, struct slice reason)
+{
+    end_families(apply, &(struct family){.slot = slot, .transition = transition}, 1, reason);
+}
+
+void transition_end_series(struct apply *apply, uint32_t slot, const struct transition *transition, struct slice reason)
+{
+    struct family families[LIMIT_EXTENSIONS + 1];
+    uint32_t others[LIMIT_EXTENSIONS], n = extension_others(apply, slot, others);
+    for (uint32_t i = 0; i < n; i++)
+        families[i] = (struct family){
+            .slot = others[i],
+            .transition = transitions_find((int)apply->command->type, store_record(apply->store, others[i])->state)};
+    families[n] = (struct family){.slot = slot, .transition = transition};
+    end_families(apply, families, n + 1, reason);
+}

@@ -1,0 +1,10 @@
+/* Limits of store/grants/. docs/limits.md lists all limits. */
+#ifndef LAPSE_STORE_GRANTS_LIMITS_H
+#define LAPSE_STORE_GRANTS_LIMITS_H
+
+#include "store/limits.h"
+
+/* Default time after which a break-glass review is overdue. */
+#define LIMIT_REVIEW_MS_DEFAULT (24LL * 3600 * 1000)
+
+#endif

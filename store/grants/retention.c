@@ -1,0 +1,34 @@
+#include "store/grants/retention.h"
+
+#include "store/grants/bulk_revocations.h"
+#include "store/grants/mover_queue.h"
+
+void transition_drop(struct store *store, uint32_t slot)
+{
+    const struct record *record = store_record(store, slot);
+    digest_sub(&store->sum, digest_grant(record, store->strings.chunks));
+    store->states[record->state]--;
+    timers_disarm(store, slot);
+    bulk_revocations_forget(store, slot);
+    movers_forget(store, slot);
+    index_remove_all(store, slot);
+    requesters_drop(store, slot);
+    uint32_t parent = parent_index_leave(store, slot);
+    slot_give(store, slot);
+    if (parent != 0)
+        timers_arm(store, parent);
+}
+
+uint32_t transition_trim(struct store *store)
+{
+    uint32_t n = 0;
+    for (; n < LIMIT_ADVANCE_BATCH &&
+           (store_ended(store) > store->ended_max || store->requesters.ended_bytes > store->ended_bytes_max);
+         n++) {
+        uint32_t oldest = timers_oldest_ended(store);
+        if (oldest == 0)
+            break;
+        transition_drop(store, oldest);
+    }
+    return n;
+}

@@ -1,0 +1,113 @@
+#include "store/grants/task_end.h"
+
+#include "store/grants/bulk_revocations.h"
+#include "store/grants/transition.h"
+#include "store/lookup/account_lookup.h"
+#include "store/lookup/grant_state.h"
+#include "store/lookup/permissions.h"
+#include "store/lookup/rules.h"
+#include "store/tasks/tasks.h"
+
+/* Tells the end of a task that has its last state, and revokes its grants if `revokes`. */
+static void end(struct apply *apply, struct task *task, bool revokes)
+{
+    task->ended_ms = min_i64(apply->now_ms, task->deadline_ms);
+    task->barrier_id = revokes ? apply->store->revision + 2 : 0;
+    tasks_put(apply->store, apply, STORE_EVENT_TASK_ENDED, task);
+    struct task ended;
+    if (revokes && tasks_find(apply->store, task->id, &ended))
+        bulk_revocations_begin(apply,
+                               &(struct bulk_revocation){.filter = {.task_id = ended.id, .resource = ended.scope},
+                                                         .by = ended.ended_by,
+                                                         .reason = ended.reason},
+                               false);
+}
+
+/* Its agent and its requester may; and who answers for it, or may revoke its root, may revoke it. */
+static lapse_result permit_end(struct apply *apply, const struct task *task, uint32_t root)
+{
+    const struct store *store = apply->store;
+    const struct command *command = apply->command;
+    if (accounts_same(store, task->agent, command->principal) ||
+        accounts_same(store, task->requester, command->principal) ||
+        (command->type == COMMAND_REVOKE && task->responsible.len > 0 &&
+         accounts_same(store, task->responsible, command->principal)))
+        return lapse_ok();
+    return transitions_permit(store, transitions_find((int)command->type, GRANT_ACTIVE), command, root,
+                              apply_error(apply));
+}
+
+lapse_result tasks_apply_end(struct apply *apply, struct task *task)
+{
+    const struct command *command = apply->command;
+    const uint32_t root = slot_find(apply->store, command->grant);
+    const enum task_state state = tasks_state_at(apply->store, task, apply->now_ms);
+    char id[GRANT_ID_TEXT_SIZE];
+    grant_id_format(task->id, id);
+    lapse_result result = permit_end(apply, task, root);
+    if (lapse_is_ok(result) && (task->ended_ms > 0 || state == TASK_EXPIRED))
+        result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                            "can't %s: task %s %s already; `lapse task show` says how it ended",
+                            command_name((int)command->type), id, tasks_state_name(state));
+    if (!apply_acts(apply, result))
+        return result;
+    if (task->state == TASK_ACTIVE) {
+        task->state = command->type == COMMAND_COMPLETE && state == TASK_ACTIVE ? TASK_COMPLETED : TASK_REVOKED;
+        task->ended_by = command->principal;
+        task->reason = command->text;
+    }
+    if (task->state == TASK_COMPLETED && root != 0 && state_at(apply->store, root, apply->now_ms) == GRANT_ACTIVE)
+        transition_end(apply, root, transitions_find(COMMAND_COMPLETE, GRANT_ACTIVE), command->principal,
+                       command->text);
+    end(apply, task, true);
+    return lapse_ok();
+}
+
+static bool is_stopped(const struct task *task)
+{
+    return task->state != TASK_ACTIVE && task->ended_ms == 0;
+}
+
+bool tasks_end_stopped(struct apply *apply, uint32_t count)
+{
+    const uint32_t events_before = apply->outcome->n_events;
+    const uint64_t revision = apply->outcome->revision;
+    const struct object *object;
+    for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_TASK, i)) != NULL; i++) {
+        struct task task = tasks_read(object);
+        if (!is_stopped(&task))
+            continue;
+        if (apply->outcome->n_events - events_before >= count)
+            return false;
+        end(apply, &task, true);
+        apply->outcome->revision = revision;
+    }
+    return true;
+}
+
+/* What has been decided ends by its own deadline, which is the task's at the latest. Open requests are withdrawn. */
+static void end_by_clock(struct apply *apply, struct task *task)
+{
+    struct store *store = apply->store;
+    uint32_t slots[LIMIT_TASK_GRANTS], n = task_grants_live(store, task->id, slots);
+    bool expires = task->state == TASK_ACTIVE;
+    if (expires)
+        task->state = TASK_EXPIRED;
+    /* A stopped task needs a revocation even without live grants, because a call can outlive the grant that allowed it. */
+    end(apply, task, !expires);
+    for (uint32_t i = 0; i < n && expires; i++)
+        if (state_at(store, slots[i], apply->now_ms) == GRANT_PENDING)
+            transition_end(apply, slots[i], transitions_find(TRANSITION_PARENT_ENDED, GRANT_PENDING), (struct slice){0},
+                           slice_str("its task has had its time"));
+}
+
+static void due(struct apply *apply, const struct object *object)
+{
+    struct task task = tasks_read(object);
+    if (task.ended_ms == 0)
+        end_by_clock(apply, &task);
+    else
+        tasks_clean_up(apply, object);
+}
+
+const struct object_module task_module = {.check = tasks_check_object, .due = due};

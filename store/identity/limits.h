@@ -1,0 +1,20 @@
+/* Limits of store/identity/. docs/limits.md lists all limits. */
+#ifndef LAPSE_STORE_IDENTITY_LIMITS_H
+#define LAPSE_STORE_IDENTITY_LIMITS_H
+
+#include "store/limits.h"
+
+/* The part of LIMIT_LOCKS that is reserved for offboarding, so that other locks cannot block it. */
+#define LIMIT_LOCKS_KEPT 512u
+/* Maximum duration of a lock that has an expiry. */
+#define LIMIT_LOCK_MS_MAX (366LL * 24 * 3600 * 1000)
+/* Maximum number of active logins of one person. */
+#define LIMIT_LOGINS_PER_PERSON 32u
+/* Maximum number of active logins of one workload. Each of its jobs may have a login. */
+#define LIMIT_LOGINS_PER_WORKLOAD 4096u
+/* Factor by which the login limit of a person or workload is multiplied when terminated logins are included. */
+#define LIMIT_LOGINS_ENDED 4u
+/* Within this time the holder of a certificate has to log in to add the account. */
+#define LIMIT_ACCOUNT_EXPECTED_MS (15LL * 60 * 1000)
+
+#endif

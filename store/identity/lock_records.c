@@ -1,0 +1,117 @@
+#include "store/identity/lock_records.h"
+
+#include "store/changes/objects.h"
+#include "store/lookup/account_lookup.h"
+#include "store/lookup/leaver_lookup.h"
+#include "store/lookup/lock_lookup.h"
+
+/* Who is said to have ended a login when its issuer no longer knows the person; the reason names the issuer. */
+#define ISSUER_PRINCIPAL "lapse:issuer"
+
+static struct slice leaver_lock_name(struct slice person, char name[LOCK_NAME_SIZE])
+{
+    const size_t len = strlen(LEAVER_LOCK_PREFIX);
+    CHECK(len + person.len <= LOCK_NAME_SIZE);
+    memcpy(name, LEAVER_LOCK_PREFIX, len);
+    memcpy(name + len, person.data, person.len);
+    return slice_of(name, len + person.len);
+}
+
+struct slice locks_format_name(const struct lock *lock, char name[LOCK_NAME_SIZE])
+{
+    return lock->kind == LOCK_SUBJECT && lock_is_of_leaver(lock->name) ? leaver_lock_name(lock->target, name)
+                                                                       : lock_name(lock->kind, lock->target, name);
+}
+
+/* Stores the lock with the person's current names, and emits LOCKED. */
+static void publish_lock(struct apply *apply, struct lock lock)
+{
+    struct store *store = apply->store;
+    char name[LOCK_NAME_SIZE];
+    const struct person_names person =
+        accounts_names(store, lock.kind == LOCK_SUBJECT ? lock.target : (struct slice){0});
+    lock.n_other_names = 0;
+    for (uint32_t i = 0; i < person.n && lock.n_other_names < ARRAY_LEN(lock.other_names); i++)
+        if (!slice_equal(person.names[i], lock.target))
+            lock.other_names[lock.n_other_names++] = person.names[i];
+    lock.name = locks_format_name(&lock, name);
+    lock.revision = store->revision + 1;
+    buf_clear(&store->scratch);
+    lapse_result encoded = lock_encode(&lock, &store->scratch);
+    CHECK(lapse_is_ok(encoded));
+    objects_publish(
+        apply, STORE_EVENT_LOCKED,
+        &(struct object){
+            .kind = OBJECT_LOCK, .name = lock.name, .value = buf_slice(&store->scratch), .due_ms = lock.until_ms});
+}
+
+void locks_put(struct apply *apply, const struct lock *asked)
+{
+    struct lock lock = *asked;
+    lock.locked_by = apply->command->principal.len > 0 ? apply->command->principal : slice_str(ISSUER_PRINCIPAL);
+    lock.locked_ms = apply->now_ms;
+    publish_lock(apply, lock);
+}
+
+void locks_update_names(struct apply *apply, struct slice principal)
+{
+    const struct person_names person = accounts_names(apply->store, principal);
+    char name[LOCK_NAME_SIZE];
+    for (uint32_t i = 0; i < person.n; i++) {
+        const struct object *object =
+            object_find(&apply->store->objects, OBJECT_LOCK, lock_name(LOCK_SUBJECT, person.names[i], name));
+        if (object != NULL)
+            publish_lock(apply, locks_read(object));
+    }
+    const struct object *of_leaver = store_object(apply->store, OBJECT_LOCK, leaver_lock_name(person.names[0], name));
+    if (of_leaver != NULL)
+        publish_lock(apply, locks_read(of_leaver));
+}
+
+void locks_put_login(struct apply *apply, const struct login *login)
+{
+    char hex[2 * LOGIN_KEY_BYTES + 1];
+    struct slice why = apply->command->text;
+    const char *otherwise =
+        apply->command->type == COMMAND_LOG_IN ? "its token was shown with a new key" : "logged out";
+    slice_to_hex(login->key, hex);
+    locks_put(apply, &(struct lock){.kind = LOCK_LOGIN,
+                                    .target = slice_str(hex),
+                                    .reason = why.len > 0 ? why : slice_str(otherwise),
+                                    .until_ms = login_kept_until(login),
+                                    .subject = login->subject});
+}
+
+void locks_lift(struct apply *apply, const struct object *object, struct slice why)
+{
+    struct store *store = apply->store;
+    struct lock lock = locks_read(object);
+    lock.lifted = why;
+    buf_clear(&store->scratch);
+    lapse_result encoded = lock_encode(&lock, &store->scratch);
+    CHECK(lapse_is_ok(encoded));
+    const struct object last = {OBJECT_LOCK, object->name, buf_slice(&store->scratch), object->due_ms};
+    objects_delete(apply, STORE_EVENT_UNLOCKED, OBJECT_LOCK, object->name, &last);
+}
+
+void locks_update_leaver(struct apply *apply, struct slice person)
+{
+    const struct store *store = apply->store;
+    char name_buf[LOCK_NAME_SIZE], reason[LIMIT_REASON];
+    if (person.len == 0)
+        return;
+    const struct slice name = leaver_lock_name(person, name_buf);
+    const struct object *lock = store_object(store, OBJECT_LOCK, name);
+    /* As in locks_of_principal(), a leaver has no effect on a name that now belongs to another person. */
+    const struct object *leaver =
+        slice_equal(accounts_person(store, person), person) ? leavers_of(store, person) : NULL;
+    if (leaver == NULL && lock != NULL)
+        locks_lift(apply, lock, slice_str("the person is no longer disabled"));
+    else if (leaver != NULL && lock == NULL)
+        publish_lock(apply, (struct lock){.name = name,
+                                          .kind = LOCK_SUBJECT,
+                                          .target = person,
+                                          .reason = leavers_format_reason(leaver, reason),
+                                          .locked_by = slice_str(SCIM_PRINCIPAL),
+                                          .locked_ms = apply->now_ms});
+}

@@ -1,0 +1,100 @@
+#include "store/lookup/account_lookup.h"
+
+#include "store/lookup/accounts_index.h"
+
+struct account accounts_read(const struct object *object)
+{
+    struct account account;
+    lapse_result result = account_decode(object->value, true, &account, NULL);
+    CHECK(lapse_is_ok(result));
+    return account;
+}
+
+const struct object *accounts_find(const struct store *store, struct slice issuer, struct slice id)
+{
+    char name[ACCOUNT_NAME_SIZE];
+    return object_find(&store->objects, OBJECT_ACCOUNT, account_name(issuer, id, name));
+}
+
+bool store_account_of(const struct store *store, struct slice person, struct account *latest)
+{
+    const struct object *object = NULL;
+    bool found = false;
+    while ((object = accounts_index_next(store, person, object)) != NULL) {
+        struct account account = accounts_read(object);
+        if (account.confirmed_ms > (found ? latest->confirmed_ms : 0)) {
+            *latest = account;
+            found = true;
+        }
+    }
+    return found;
+}
+
+bool accounts_by(const struct store *store, struct slice issuer)
+{
+    char name[ACCOUNT_NAME_SIZE];
+    struct slice start = account_name(issuer, (struct slice){0}, name);
+    const struct object *object =
+        object_at(&store->objects, OBJECT_ACCOUNT, object_lower_bound(&store->objects, OBJECT_ACCOUNT, start));
+    return object != NULL && slice_starts_with(object->name, start);
+}
+
+struct slice accounts_person(const struct store *store, struct slice principal)
+{
+    const struct object *object = store->other_names == 0 || principal.len > LIMIT_PRINCIPAL
+                                      ? NULL
+                                      : accounts_find(store, slice_str(CERTIFICATE_ISSUER), principal);
+    return object == NULL ? principal : accounts_read(object).person;
+}
+
+bool accounts_same(const struct store *store, struct slice a, struct slice b)
+{
+    return slice_equal(a, b) || slice_equal(accounts_person(store, a), accounts_person(store, b));
+}
+
+static bool is_certificate(const struct object *object)
+{
+    const struct account account = accounts_read(object);
+    return account_is_certificate(&account);
+}
+
+bool accounts_next_name(const struct store *store, struct slice person, const struct object **at, struct slice *name)
+{
+    while ((*at = accounts_index_next(store, person, *at)) != NULL && !is_certificate(*at))
+        ;
+    *name = *at == NULL ? (struct slice){0} : accounts_read(*at).id;
+    return *at != NULL;
+}
+
+struct person_names accounts_names(const struct store *store, struct slice principal)
+{
+    struct person_names person = {.names = {accounts_person(store, principal)}, .n = principal.len > 0};
+    const struct object *at = NULL;
+    while (store->other_names > 0 && person.n < ARRAY_LEN(person.names) &&
+           accounts_next_name(store, person.names[0], &at, &person.names[person.n]))
+        person.n++;
+    return person;
+}
+
+/* Whether the issuer's document told people apart by `sub` when this account was last confirmed. */
+static bool is_known_by_sub(const struct account *account)
+{
+    return account->sub.len == 0 && account->confirmed_ms != 0;
+}
+
+/* The issuer's document may name another claim by now: then the token's `sub` leads from the old id to the new one. An
+ * id that merely equals somebody's `sub` doesn't. */
+bool store_account_by(const struct store *store, const struct login *login, struct account *account)
+{
+    const struct object *object = accounts_find(store, login->issuer, login->issuer_subject);
+    if (object != NULL) {
+        *account = accounts_read(object);
+        if (login->sub.len == 0 || !is_known_by_sub(account))
+            return true;
+    }
+    object = login->sub.len == 0 ? NULL : accounts_find(store, login->issuer, login->sub);
+    if (object == NULL)
+        return false;
+    *account = accounts_read(object);
+    return is_known_by_sub(account);
+}

@@ -1,0 +1,16 @@
+/* The effective state of a grant, which may be ahead of its stored state. */
+#ifndef LAPSE_STORE_LOOKUP_GRANT_STATE_H
+#define LAPSE_STORE_LOOKUP_GRANT_STATE_H
+
+#include "store/state/internal.h"
+
+/* Returns FAILED_PRECONDITION for a command that the grant's state does not allow. The message gives the state, its
+ * start time and the next step. */
+lapse_result transitions_wrong_state(const struct store *store, int command, uint32_t slot, int64_t now_ms,
+                                     struct lapse_error *error);
+/* Returns the state of the grant at `now_ms`, ignoring its ancestors and bulk revocations. */
+enum grant_state own_state_at(const struct store *store, uint32_t slot, int64_t now_ms);
+/* Returns the state that commands and checks must assume at `now_ms`, even if ADVANCE has not recorded it yet (G3). */
+enum grant_state state_at(const struct store *store, uint32_t slot, int64_t now_ms);
+
+#endif

@@ -1,0 +1,131 @@
+#include "store/lookup/lock_lookup.h"
+
+#include "proto/grant/patterns.h"
+#include "store/lookup/account_lookup.h"
+#include "store/lookup/leaver_lookup.h"
+
+struct lock locks_read(const struct object *object)
+{
+    struct lock lock;
+    lapse_result result = lock_decode(object->value, &lock, NULL);
+    CHECK(lapse_is_ok(result));
+    return lock;
+}
+
+const struct object *locks_find(const struct store *store, enum lock_kind kind, struct slice target, int64_t now_ms)
+{
+    char name[LOCK_NAME_SIZE];
+    if (target.len > LIMIT_RESOURCE) /* a path may be longer than what a lock can name */
+        return NULL;
+    const struct object *object = object_find(&store->objects, OBJECT_LOCK, lock_name(kind, target, name));
+    if (object == NULL)
+        return NULL;
+    struct lock lock = locks_read(object);
+    return lock_holds(&lock, now_ms) ? object : NULL;
+}
+
+const struct object *locks_of_principal(const struct store *store, struct slice principal, int64_t now_ms)
+{
+    if ((store->locked_subjects == 0 && store->objects.kinds[OBJECT_LEAVER].n == 0) || principal.len == 0 ||
+        principal.len > LIMIT_PRINCIPAL)
+        return NULL;
+    /* The principal's own lock comes first, because an error message names the lock that is returned. */
+    const struct object *lock = locks_find(store, LOCK_SUBJECT, principal, now_ms);
+    if (lock != NULL)
+        return lock;
+    const struct person_names person = accounts_names(store, principal);
+    for (uint32_t i = 0; i < person.n && person.n > 1; i++) {
+        if ((lock = locks_find(store, LOCK_SUBJECT, person.names[i], now_ms)) == NULL)
+            continue;
+        const struct lock found = locks_read(lock);
+        if (lock_is_about(&found, principal))
+            return lock;
+    }
+    return leavers_of(store, person.names[0]);
+}
+
+/* A lock on something within the subtree. */
+static const struct object *find_below(const struct store *store, struct slice subtree, int64_t now_ms)
+{
+    char name[LOCK_NAME_SIZE];
+    const struct object *object;
+    struct slice start = lock_name(LOCK_RESOURCE, slice_of(subtree.data, subtree.len - 1), name);
+    uint32_t i = object_lower_bound(&store->objects, OBJECT_LOCK, start);
+    for (; (object = object_at(&store->objects, OBJECT_LOCK, i)) != NULL; i++) {
+        if (object->name.len < start.len || memcmp(object->name.data, start.data, start.len) != 0)
+            return NULL;
+        struct lock lock = locks_read(object);
+        if (lock_holds(&lock, now_ms))
+            return object;
+    }
+    return NULL;
+}
+
+const struct object *locks_of_resource(const struct store *store, struct slice resource, int64_t now_ms)
+{
+    struct patterns patterns;
+    struct slice pattern;
+    const struct object *object = NULL;
+    if (store->locked_resources == 0 || resource.len == 0 || resource.len > LIMIT_PATH)
+        return NULL;
+    patterns_begin(&patterns, resource);
+    while (object == NULL && patterns_next(&patterns, &pattern))
+        object = locks_find(store, LOCK_RESOURCE, pattern, now_ms);
+    if (object == NULL && resource.data[resource.len - 1] == '*')
+        object = find_below(store, resource, now_ms);
+    return object;
+}
+
+const struct object *locks_of_point(const struct store *store, struct slice id, int64_t now_ms)
+{
+    return id.len > LIMIT_POINT_ID ? NULL : locks_find(store, LOCK_POINT, id, now_ms);
+}
+
+const struct object *locks_of_login(const struct store *store, struct slice key, int64_t now_ms)
+{
+    char hex[2 * LOGIN_KEY_BYTES + 1];
+    if (store->locked_logins == 0 || key.len != LOGIN_KEY_BYTES)
+        return NULL;
+    slice_to_hex(key, hex);
+    return locks_find(store, LOCK_LOGIN, slice_str(hex), now_ms);
+}
+
+bool locks_deny(const struct store *store, const struct grant_query *query, int64_t now_ms)
+{
+    return store_is_closed(store) || store->cluster_time.in_doubt ||
+           locks_of_principal(store, query->subject, now_ms) != NULL ||
+           locks_of_principal(store, query->spiffe_id, now_ms) != NULL ||
+           locks_of_principal(store, query->requester, now_ms) != NULL ||
+           locks_of_login(store, query->key, now_ms) != NULL ||
+           locks_of_resource(store, query->resource, now_ms) != NULL;
+}
+
+lapse_result locks_refuse(const struct object *object, enum lapse_code code, struct lapse_error *error)
+{
+    if (object->kind == OBJECT_LEAVER)
+        return leavers_refuse(object, code, error);
+    struct lock lock = locks_read(object);
+    /* Cut so that the advice behind it always fits; the whole reason stands in the list of locks. */
+    int target = lock.target.len > 100 ? 100 : (int)lock.target.len;
+    int reason = lock.reason.len > 100 ? 100 : (int)lock.reason.len;
+    return lapse_fail(error, code, "%.*s is %s (%.*s): ask an operator to lift that", target,
+                      (const char *)lock.target.data, lock.offboarded ? "offboarded" : "locked", reason,
+                      (const char *)lock.reason.data);
+}
+
+lapse_result locks_permit(struct apply *apply, struct slice principal, struct slice resource)
+{
+    if (apply->store->cluster_time.in_doubt)
+        return lapse_fail(&apply->outcome->error, LAPSE_FAILED_PRECONDITION, TIME_IN_DOUBT);
+    const struct object *object = locks_of_principal(apply->store, principal, apply->now_ms);
+    if (object == NULL)
+        object = locks_of_resource(apply->store, resource, apply->now_ms);
+    return object == NULL ? lapse_ok() : locks_refuse(object, LAPSE_FAILED_PRECONDITION, &apply->outcome->error);
+}
+
+lapse_result locks_permit_grant(struct apply *apply, uint32_t slot)
+{
+    const struct record *record = store_record(apply->store, slot);
+    return locks_permit(apply, store_string(apply->store, record->subject),
+                        store_string(apply->store, record->resource));
+}

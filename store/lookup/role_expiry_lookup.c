@@ -1,0 +1,101 @@
+#include "store/lookup/role_expiry_lookup.h"
+
+#include "proto/model.h"
+#include "store/lookup/account_lookup.h"
+#include "store/lookup/accounts_index.h"
+#include "store/lookup/campaign_lookup.h"
+#include "store/lookup/lock_lookup.h"
+
+struct role_term role_terms_read(const struct object *object)
+{
+    struct role_term term = {0};
+    CHECK(role_term_read(object->value, &term));
+    return term;
+}
+
+const struct object *role_terms_find(const struct store *store, struct slice member)
+{
+    return object_find(&store->objects, OBJECT_ROLE_TERM, member);
+}
+
+struct eligibility role_term_as_eligibility(const struct object *object)
+{
+    const struct role_term term = role_terms_read(object);
+    struct eligibility seen = {.member = term.member, .revision = term.revision};
+    for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1)
+        for (uint32_t i = 0; i < term.n_roles; i++)
+            if (slice_equal(term.roles[i], slice_str(role_name(role))))
+                seen.resources[seen.n_resources++] = power_resource_of(role);
+    return seen;
+}
+
+bool role_terms_is_due(const struct store *store, const struct object *object, int64_t now_ms)
+{
+    const struct eligibility seen = role_term_as_eligibility(object);
+    return now_ms >= object->due_ms || campaigns_have_ended(store, &seen, now_ms);
+}
+
+bool role_terms_is_lasting_operator(const struct store *store, struct slice member)
+{
+    const struct object *object = role_terms_find(store, member);
+    return (roles_bound(&store->roles, member) & ROLE_OPERATOR) != 0 &&
+           (object == NULL || !role_terms_read(object).brief);
+}
+
+static bool is_way_in(const struct store *store, struct slice member, int64_t now_ms)
+{
+    return role_terms_is_lasting_operator(store, member) && member.data[member.len - 1] != '*' &&
+           !principal_is_group(member) && locks_of_principal(store, member, now_ms) == NULL;
+}
+
+/* Whether the way in `name` is reason enough to let `member` lapse, which no operator decides. */
+static bool can_take_over(const struct store *store, struct slice name, struct slice member, int64_t now_ms)
+{
+    const struct object *account = NULL, *term = role_terms_find(store, name);
+    if (term != NULL && (role_terms_read(term).kept_until_ms != 0 || role_terms_is_due(store, term, now_ms)))
+        return false;
+    /* An offline certificate is for the day when nobody can log in: only another one can take its place. */
+    if (roles_certificate_ends_ms(&store->roles, member) > now_ms &&
+        roles_certificate_ends_ms(&store->roles, name) <= now_ms)
+        return false;
+    /* A workload, such as the one that makes backups, certifies nobody. */
+    if (principal_is_person(member) && !principal_is_person(name))
+        return false;
+    /* A SCIM sender says that they have left, although they aren't disabled yet. */
+    while ((account = accounts_index_next(store, accounts_person(store, name), account)) != NULL)
+        if (object_find(&store->objects, OBJECT_LEAVER, account->name) != NULL)
+            return false;
+    return true;
+}
+
+bool role_terms_has_operator(const struct store *store, struct slice member, enum other_operator other, int64_t now_ms)
+{
+    for (uint32_t i = 0; i < store->roles.n; i++) {
+        const struct slice name = role_member(&store->roles.entries[i]);
+        if ((store->roles.entries[i].roles & ROLE_OPERATOR) == 0 || slice_equal(name, member) ||
+            (other == OTHER_PERSON && slice_equal(accounts_person(store, name), member)) ||
+            !is_way_in(store, name, now_ms))
+            continue;
+        if (other != OTHER_NOT_OVER || can_take_over(store, name, member, now_ms))
+            return true;
+    }
+    return false;
+}
+
+bool role_terms_is_kept(const struct store *store, struct slice member, int64_t now_ms)
+{
+    return role_terms_is_lasting_operator(store, member) &&
+           !role_terms_has_operator(store, member, is_way_in(store, member, now_ms) ? OTHER_NOT_OVER : OTHER_BINDING,
+                                    now_ms);
+}
+
+bool role_terms_leave_way_in(const struct store *store, struct slice person, int64_t now_ms)
+{
+    return role_terms_has_operator(store, person, OTHER_PERSON, now_ms);
+}
+
+bool role_terms_hold(const struct store *store, struct slice member, int64_t now_ms)
+{
+    const struct object *object = role_terms_find(store, member);
+    return object == NULL || !role_terms_is_due(store, object, now_ms) || role_terms_is_kept(store, member, now_ms);
+}

@@ -1,0 +1,41 @@
+#include "store/lookup/scim_lookup.h"
+
+#include "proto/model.h"
+
+const struct object *scim_first(const struct store *store, enum object_kind kind, struct slice start)
+{
+    const struct object *object = store_object_at(store, kind, store_object_from(store, kind, start));
+    return object != NULL && slice_starts_with(object->name, start) ? object : NULL;
+}
+
+struct scim_sender scim_senders_read(const struct object *object)
+{
+    struct scim_sender sender = {0};
+    CHECK(scim_sender_read(object->value, &sender));
+    return sender;
+}
+
+bool scim_senders_find(const struct store *store, struct slice name, struct scim_sender *sender)
+{
+    const struct object *object = object_find(&store->objects, OBJECT_SCIM_SENDER, name);
+    if (object != NULL)
+        *sender = scim_senders_read(object);
+    return object != NULL && !sender->removed;
+}
+
+bool scim_senders_next(const struct store *store, struct slice issuer, uint32_t *at, struct scim_sender *sender)
+{
+    const struct object *object;
+    while ((object = object_at(&store->objects, OBJECT_SCIM_SENDER, (*at)++)) != NULL) {
+        *sender = scim_senders_read(object);
+        if (!sender->removed && slice_equal(sender->issuer, issuer))
+            return true;
+    }
+    return false;
+}
+
+bool scim_senders_of(const struct store *store, struct slice issuer)
+{
+    struct scim_sender sender;
+    return scim_senders_next(store, issuer, &(uint32_t){0}, &sender);
+}

@@ -1,0 +1,86 @@
+#include "store/operations/object_kinds.h"
+
+#include "store/changes/objects.h"
+#include "store/cluster/cluster.h"
+#include "store/cluster/webhook_cursors.h"
+#include "store/enforcement/catalogs.h"
+#include "store/enforcement/exposures.h"
+#include "store/enforcement/point_owners.h"
+#include "store/enforcement/probe_results.h"
+#include "store/enforcement/standing_access.h"
+#include "store/grants/reviews.h"
+#include "store/grants/task_end.h"
+#include "store/identity/accounts.h"
+#include "store/identity/issuers.h"
+#include "store/identity/locks.h"
+#include "store/identity/logins.h"
+#include "store/lifecycle/hold_commands.h"
+#include "store/lifecycle/holds.h"
+#include "store/lifecycle/leavers.h"
+#include "store/lifecycle/movers.h"
+#include "store/lifecycle/scim_clients.h"
+#include "store/lifecycle/scim_resources.h"
+#include "store/policy/campaigns.h"
+#include "store/policy/eligibility.h"
+#include "store/policy/policies.h"
+#include "store/policy/role_expiry.h"
+#include "store/tasks/tasks.h"
+
+static const struct object_module *const modules[OBJECT_KINDS] = {
+    [OBJECT_POLICY] = &policy_module,
+    [OBJECT_LOCK] = &lock_module,
+    [OBJECT_ELIGIBILITY] = &eligibility_module,
+    [OBJECT_CAMPAIGN] = &campaign_module,
+    [OBJECT_REVIEW] = &review_module,
+    [OBJECT_HOOK] = &hook_module,
+    [OBJECT_CLUSTER] = &cluster_module,
+    [OBJECT_ISSUER] = &issuer_module,
+    [OBJECT_LOGIN] = &login_module,
+    [OBJECT_POINT_OWNER] = &point_owner_module,
+    [OBJECT_ACCOUNT] = &account_module,
+    [OBJECT_SCIM_SENDER] = &scim_sender_module,
+    [OBJECT_SCIM_RESOURCE] = &scim_resource_module,
+    [OBJECT_SCIM_MEMBER] = &scim_member_module,
+    [OBJECT_SCIM_KEY] = &scim_key_module,
+    [OBJECT_LEAVER] = &leaver_module,
+    [OBJECT_DOOR] = &door_module,
+    [OBJECT_CATALOG] = &catalog_module,
+    [OBJECT_HOLD] = &hold_module,
+    [OBJECT_HELD] = &held_module,
+    [OBJECT_MOVER] = &mover_module,
+    [OBJECT_STANDING_SCAN] = &standing_scan_module,
+    [OBJECT_STANDING_FINDING] = &standing_finding_module,
+    [OBJECT_ROLE_TERM] = &role_term_module,
+    [OBJECT_TASK] = &task_module,
+    [OBJECT_TASK_MEMBER] = &task_member_module,
+    [OBJECT_TASK_CARRIED] = &task_member_module,
+    [OBJECT_EXPOSURE] = &exposure_module,
+};
+
+uint32_t object_kinds_advance(struct apply *apply, uint32_t count)
+{
+    struct object_table *objects = &apply->store->objects;
+    const struct object *object;
+    for (; count > 0 && (object = object_next_due(objects)) != NULL && object->due_ms <= apply->now_ms; count--) {
+        CHECK(modules[object->kind]->due != NULL);
+        const bool is_task = object->kind == OBJECT_TASK;
+        const uint32_t before = apply->outcome->n_events;
+        modules[object->kind]->due(apply, object);
+        if (is_task) /* its end takes its grants along */
+            count -= (uint32_t)min_i64(count - 1, apply->outcome->n_events - before);
+    }
+    return count;
+}
+
+const char *object_kinds_link(struct store *store)
+{
+    for (int kind = OBJECT_POLICY; kind < OBJECT_KINDS; kind++)
+        for (uint32_t i = 0; i < store->objects.kinds[kind].n; i++) {
+            const struct object *object = object_at(&store->objects, (enum object_kind)kind, i);
+            const char *why = modules[kind]->check(store, object);
+            if (why != NULL)
+                return why;
+            objects_add_to_index(store, object);
+        }
+    return NULL;
+}

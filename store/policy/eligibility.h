@@ -1,0 +1,27 @@
+/* Eligibility: a standing permission to request access, with its own expiry. */
+#ifndef LAPSE_STORE_POLICY_ELIGIBILITY_H
+#define LAPSE_STORE_POLICY_ELIGIBILITY_H
+
+#include "store/changes/objects.h"
+
+/* Validates the commands for eligibilities and campaigns. */
+lapse_result eligibility_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns true if `member` matches the caller, by any of the caller's names or by a group that the caller may be in. */
+bool eligibility_is_own(const struct apply *apply, struct slice member);
+/* Removes an eligibility and emits its event. `ended` gives the cause. A non-empty `reason` replaces the stored
+ * reason. */
+void eligibility_end(struct apply *apply, const struct object *object, const char *ended, struct slice reason);
+/* Stores, certifies or removes an eligibility. */
+lapse_result eligibility_apply(struct apply *apply) LAPSE_MUST_USE;
+/* Returns the name of an eligibility that allows the request, or an empty slice. Adds the number of examined
+ * eligibilities to `*looked`, unless that is NULL. */
+struct slice eligibility_find(const struct store *store, const struct principal *requester, const struct grant *terms,
+                              int64_t now_ms, uint32_t *looked);
+/* Records that a successful request has used the eligibility. */
+void eligibility_used(struct apply *apply, struct slice name);
+/* Removes all eligibilities of the principal, and returns their number. */
+uint32_t eligibility_remove_all(struct apply *apply, struct slice principal);
+/* Validates eligibilities in a snapshot, and removes them when they expire. */
+extern const struct object_module eligibility_module;
+
+#endif

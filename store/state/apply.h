@@ -1,0 +1,66 @@
+/* The context of one command while the store applies it.
+ *
+ * Each command has two functions. X_validate() checks the command's syntax and limits without reading the store.
+ * X_apply() checks the command against the state and, only if apply_acts() returns true, changes the state. A
+ * rejected command changes nothing, and its error is in apply_error(). */
+#ifndef LAPSE_STORE_STATE_APPLY_H
+#define LAPSE_STORE_STATE_APPLY_H
+
+#include "proto/policy/policy.h"
+#include "store/state/internal.h"
+
+/* A command that is being applied. */
+struct apply {
+    struct store *store;
+    const struct command *command;
+    int64_t now_ms;
+    store_event_cb on_event;
+    void *arg;
+    struct store_outcome *outcome;
+    bool asks;                /* A dry run by store_would_change(): nothing may change. */
+    bool waits;               /* The request waits for its subject's first login. */
+    string_id arrived;        /* The person whose groups have just become known, or 0. */
+    struct slice eligibility; /* The eligibility that the request's rule required. */
+    /* For previews and requests by an enforcement point (store/operations/presenters.h). A slot of 0 means none. */
+    uint32_t token_slot;            /* The grant whose token the requester presented. */
+    uint32_t stopped_slot;          /* An equivalent grant that another principal denied or revoked. */
+    bool previews;                  /* Skip the rule's conditions on time, uses, binding and strings. */
+    bool any_login;                 /* Also skip the rule's conditions on the login. */
+    const struct policy_rule *rule; /* The rule that allowed the request; NULL for the built-in rule. */
+    bool records_refusal;           /* The request is rejected, and its task records the refusal. */
+    bool is_item;                   /* An item of a change set, which revokes grants after its last item. */
+    bool rehearses;                 /* The item will be rolled back, so its events are not emitted. */
+    /* The barrier that the command's events refer to, with the number of enforcement points that it waits for. The ID is 0 while no barrier is announced. */
+    struct {
+        uint64_t id;
+        bool counted;
+        uint32_t points;
+    } barrier;
+    /* The last result of selection_was_checked(), for the next check-only point with the same scope. */
+    struct {
+        uint64_t barrier;
+        string_id scope;
+        bool result;
+    } checked;
+};
+
+/* Returns the error that the command's caller receives. */
+static inline struct lapse_error *apply_error(struct apply *apply)
+{
+    return &apply->outcome->error;
+}
+
+/* Returns true if `checked` is a success and the command is not a dry run. Each command calls this function once,
+ * after its last check and before its first change. */
+static inline bool apply_acts(const struct apply *apply, lapse_result checked)
+{
+    return lapse_is_ok(checked) && !apply->asks;
+}
+
+/* SHOWN() gives the arguments for "%.*s" in an error message. It truncates the string to SHOWN_MAX bytes, so that
+ * the advice at the end of the message fits. */
+#define SHOWN_MAX 90u
+#define SHOWN(text)                                                                                                    \
+    (int)((text).len < SHOWN_MAX ? (text).len : SHOWN_MAX), (text).len == 0 ? "" : (const char *)(text).data
+
+#endif

@@ -1,0 +1,47 @@
+/* Assigns requests to tasks, and charges requests, approvals and uses to the task's budget. */
+#ifndef LAPSE_STORE_TASKS_TASK_REQUESTS_H
+#define LAPSE_STORE_TASKS_TASK_REQUESTS_H
+
+#include "store/state/apply.h"
+
+/* The relation between a request and a task. */
+struct task_request {
+    enum {
+        TASK_NONE,
+        TASK_WITHIN,  /* The request belongs to `task`. */
+        TASK_PERHAPS, /* A person carries `task`; the request joins it if its rule is for tasks. */
+        TASK_PAUSED,  /* The requester still carries `task`, which is no longer active. */
+        TASK_BEGINS   /* The request starts `task`. */
+    } relation;
+    struct task task;
+    bool new_helper;
+    char held_reason[LIMIT_TASK_HELD_REASON + 1];
+};
+
+/* Finds the request's task before policies are evaluated, and sets terms->task_id if the task is certain. Rejects
+ * the request if the task is no longer active or does not involve the caller. */
+lapse_result task_request_find(struct apply *apply, struct grant *terms, struct task_request *request) LAPSE_MUST_USE;
+/* Records the error in apply_error() as a refusal in the request's task. */
+void task_request_refused(struct apply *apply, const struct grant *terms, struct task_request *request);
+/* Starts a task or checks the budget, after policies have allowed the request. May require manual approval for the
+ * request. `terms` then borrows from `request`. */
+lapse_result task_request_decide(struct apply *apply, struct grant *terms, struct task_request *request) LAPSE_MUST_USE;
+/* Charges the new grant to the task, before the grant's event is emitted. This invalidates the slices of the
+ * request's task. */
+void task_request_carry_out(struct apply *apply, const struct grant *terms, struct task_request *request);
+/* Limits `*deadline_ms` to the deadline of the grant's task. Returns FAILED_PRECONDITION if the task is no longer
+ * active or no time would remain. */
+lapse_result tasks_cut_deadline(struct apply *apply, const struct grant *terms, int64_t start_ms,
+                                int64_t *deadline_ms) LAPSE_MUST_USE;
+/* Called when the grant in `slot` is approved. Its subject then carries the task. The first approval starts the
+ * task's clock. */
+void tasks_start(struct apply *apply, uint32_t slot);
+/* Returns PERMISSION_DENIED if the grant's task involves the approver. */
+lapse_result tasks_permit_approval(struct apply *apply, const struct grant *grant) LAPSE_MUST_USE;
+/* Returns true if the grant's task has a budget of uses and has exhausted it. */
+bool tasks_used_up(const struct store *store, const struct grant *terms);
+/* Charges `count` uses to the grant's task, or returns FAILED_PRECONDITION if too few remain. It changes the state,
+ * so it must be the command's last check. */
+lapse_result tasks_spend(struct apply *apply, const struct grant *terms, uint32_t count) LAPSE_MUST_USE;
+
+#endif
