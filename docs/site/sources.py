@@ -16,6 +16,7 @@ import api
 import metrics
 
 DEBIAN = "https://manpages.debian.org/%N.%S"
+DESIGN_INDEX = "docs/design/README.md"
 FOLDERS = (("docs/operations", "Runbooks", "For a root shell, step by step."),
            ("docs/decisions", "Decisions", "What a newcomer would question: what was decided, and why."))
 
@@ -101,6 +102,8 @@ class Sources:
         readme = self.out / "README.md"
         self.write("index.md", readme.read_text() + "\n" + self.menu())
         readme.unlink()
+        design = (self.out / DESIGN_INDEX).read_text()
+        self.write(DESIGN_INDEX, design + "\n" + toctree("Design", re.findall(r"^- \[.*?\]\(([\w-]+)\.md\)", design, re.M)))
         manuals = sorted([self.generated_manual, *(self.root / "docs/man").iterdir()], key=lambda path: path.name)
         for path in manuals:
             self.write(f"docs/man/{path.name}.md", manual_page(path))
