@@ -137,7 +137,7 @@ probe_dep = declare_dependency(link_with: probe_lib, dependencies: probe_deps)
 pam_sources = files('enforce/pam/arguments.c', 'enforce/pam/ask.c', 'enforce/pam/orphans.c')
 pam_deps = [pam_dep, jansson_dep]
 if features['pam']
-  pam_lapse = shared_module('pam_lapse', pam_sources, 'enforce/pam/pam_lapse.c',
+  pam_lapse = shared_module('pam_lapse', pam_sources, grant_attributes, 'enforce/pam/pam_lapse.c',
     files('../base/bytes.c', '../base/check.c', '../base/result.c', '../base/settings.c', '../base/suggest.c', '../base/text.c', '../proto/grant/grant.c', '../proto/grant/identifiers.c',
       '../proto/grant/network.c', '../proto/grant/reasons.c'),
     name_prefix: '', link_args: '-Wl,-z,defs', # what is missing would only be noticed by whoever can't log in

@@ -47,13 +47,20 @@ model_protos = ['lapse/disk/v1/command.proto', 'lapse/disk/v1/snapshot.proto', '
 model_descriptors = custom_target('model descriptors',
   input: files(model_protos), output: 'model.binpb',
   command: [protoc, '-I', proto_root, '--include_imports', '--descriptor_set_out=@OUTPUT@', model_protos])
+# The attributes of a grant are marked by comments in the schema (docs/add-a-field.md).
+attribute_protos = model_protos + ['lapse/v1/grants.proto']
+attribute_descriptors = custom_target('attribute descriptors',
+  input: files(attribute_protos), output: 'attributes.binpb',
+  command: [protoc, '-I', proto_root, '--include_imports', '--include_source_info', '--descriptor_set_out=@OUTPUT@', attribute_protos])
+grant_attributes = custom_target('grant attributes',
+  input: ['grant_attributes.py', attribute_descriptors], output: 'grant_attributes.h', command: [python, '@INPUT@', '@OUTPUT@'])
 codec_generator = files('codecs.py')
 model_codecs = custom_target('model codecs',
   input: [codec_generator, model_descriptors, 'model.ini'], output: ['model.h', 'model.c'],
   command: [python, '@INPUT@', '@OUTPUT@'])
 
 # What a grant, a command and a policy are, with their bytes: all that nodes, enforcement points and clients share.
-model_lib = static_library('lapse-model', model_codecs,
+model_lib = static_library('lapse-model', model_codecs, grant_attributes,
   files(
   'grant/catalog.c', 'grant/chain.c', 'grant/door_report.c', 'grant/grant.c', 'grant/identifiers.c', 'grant/lock.c', 'grant/network.c', 'grant/principal.c', 'grant/standing.c', 'grant/terms.c', 'grant/token.c'),
   files('grant/reasons.c', 'grant/use.c', 'grant/use_ledger.c'),
@@ -65,7 +72,7 @@ model_lib = static_library('lapse-model', model_codecs,
   'policy/policy_decide.c', 'policy/policy_purposes.c', 'policy/policy_validate.c', 'policy/power.c', 'policy/review.c', 'policy/scim.c', 'policy/starter.c',
   'policy/text_pattern.c'),
   implicit_include_directories: false, override_options: busy_options, dependencies: [base_dep, ssl_dep, utf8proc_dep, xxhash_dep])
-model_dep = declare_dependency(link_with: model_lib, sources: model_codecs[0], dependencies: [base_dep, ssl_dep, utf8proc_dep, xxhash_dep])
+model_dep = declare_dependency(link_with: model_lib, sources: [model_codecs[0], grant_attributes], dependencies: [base_dep, ssl_dep, utf8proc_dep, xxhash_dep])
 
 answer_protos = model_protos + ['lapse/v1/grants.proto', 'lapse/v1/cluster.proto', 'lapse/v1/enforcement.proto', 'lapse/v1/governance.proto', 'lapse/v1/login.proto']
 answer_descriptors = custom_target('answer descriptors',

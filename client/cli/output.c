@@ -11,8 +11,8 @@
 #include "base/limits.h"
 #include "base/text.h"
 #include "client/lib/text/value.h"
+#include "proto/grant/grant.h"
 #include "proto/grant/reasons.h"
-#include "proto/grant/terms.h"
 
 /* ---- JSON */
 
@@ -254,6 +254,19 @@ static void lines_of_use(FILE *out, const struct lapse_grant *grant, int64_t now
     output_line_time(out, "last use", grant->last_use_ms, now_ms);
 }
 
+static void print_attributes(FILE *out, const struct lapse_grant *grant)
+{
+#define PRINT_STRING(name, max, number, flag, ...) output_line(out, flag, grant->name);
+#define PRINT_NUMBER(name, max, number, flag, ...)                                                                     \
+    if (grant->name > 0) {                                                                                             \
+        char digits[16];                                                                                               \
+        snprintf(digits, sizeof digits, "%" PRIu32, grant->name);                                                      \
+        output_line(out, flag, digits);                                                                                \
+    }
+    GRANT_STRINGS(PRINT_STRING)
+    GRANT_NUMBERS(PRINT_NUMBER)
+}
+
 void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
 {
     fprintf(out, "%s  ", grant->id);
@@ -263,9 +276,7 @@ void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
     output_line(out, "resource", grant->resource);
     line_list(out, "actions", grant->actions, grant->n_actions);
     output_line(out, "justification", grant->justification);
-#define LINE(name, limit) output_line(out, #name, grant->name);
-    GRANT_TEXTS(LINE)
-#undef LINE
+    print_attributes(out, grant);
     output_line(out, "requester", grant->requester);
     output_line(out, "through", grant->through);
     output_line(out, "responsible", grant->responsible);

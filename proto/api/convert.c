@@ -109,9 +109,12 @@ lapse_result proto_request_borrow(const lapse_v1_RequestRequest *message, struct
     terms->subject = slice_str(message->subject);
     terms->resource = slice_str(message->resource);
     terms->justification = slice_str(message->justification);
-#define BORROW(name, limit) terms->name = slice_str(message->name);
-    GRANT_TEXTS(BORROW)
-#undef BORROW
+#define BORROW_STRING(name, max, ...)                                                                                  \
+    _Static_assert(sizeof message->name > (max), #name " needs a greater max_size in grants.options");                 \
+    terms->name = slice_str(message->name);
+#define COPY_NUMBER(name, ...) terms->name = message->name;
+    GRANT_STRINGS(BORROW_STRING)
+    GRANT_NUMBERS(COPY_NUMBER)
     terms->duration_ms = message->duration_ms;
     terms->deadline_ms = message->deadline_ms;
     terms->not_before_ms = message->not_before_ms;

@@ -7,12 +7,16 @@
 #include "proto/command/levels.h"
 #include "proto/model.h"
 
+/* An attribute of a grant declares its level in the schema (docs/add-a-field.md). */
+#define WITH_ATTRIBUTES(level, highest)                                                                                \
+    (GRANT_ATTRIBUTE_HIGHEST(level) > (highest) ? GRANT_ATTRIBUTE_HIGHEST(level) : (highest))
+
 /* The highest type of command, and the highest field of each message that a command can hold. */
 #define LEVELS(ROW)                                                                                                    \
     /*  what                 in the schemas               1 */                                                         \
     ROW(LEVEL_TYPE, COMMAND_LAST, 64)                                                                                  \
     ROW(LEVEL_COMMAND, DISK_COMMAND_HIGHEST, 39)                                                                       \
-    ROW(LEVEL_GRANT_TERMS, DISK_GRANT_TERMS_HIGHEST, 45)                                                               \
+    ROW(LEVEL_GRANT_TERMS, DISK_GRANT_TERMS_HIGHEST, WITH_ATTRIBUTES(1, 45))                                           \
     ROW(LEVEL_LABEL, DISK_LABEL_HIGHEST, 2)                                                                            \
     ROW(LEVEL_STEP, DISK_STEP_HIGHEST, 2)                                                                              \
     ROW(LEVEL_FILTER, DISK_FILTER_HIGHEST, 14)                                                                         \

@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/limits.h"
+#include "proto/grant_attributes.h" /* generated */
 
 /* 128 bits, time-ordered: 48 bits of Unix milliseconds, 80 of randomness (https://github.com/ulid/spec), big-endian. */
 struct grant_id {
@@ -114,8 +115,13 @@ struct grant {
     struct slice actions[LIMIT_ACTIONS]; /* sorted, unique */
     uint32_t n_actions;
     struct slice justification;
-    struct slice ticket;
-    struct slice task;
+    /* The attributes, such as `ticket` and `task`: optional values that the requester sets (docs/add-a-field.md). */
+#define STRING_MEMBER(name, ...) struct slice name;
+#define NUMBER_MEMBER(name, ...) uint32_t name;
+    GRANT_STRINGS(STRING_MEMBER)
+    GRANT_NUMBERS(NUMBER_MEMBER)
+#undef STRING_MEMBER
+#undef NUMBER_MEMBER
     struct slice requester;
     struct slice through;     /* the door that has requested it in the requester's name; empty: none did */
     struct slice responsible; /* the person who answers for it; empty: nobody */

@@ -7,14 +7,25 @@
 
 #define CERTIFICATE_SHA256_BYTES 32
 
+/* An attribute that is not set leaves the hash unchanged, so nodes of an older release compute the same hash. */
+static uint64_t hash_attributes(uint64_t hash, const struct grant *terms)
+{
+#define HASH_STRING(name, max, number, ...)                                                                            \
+    if (terms->name.len > 0)                                                                                           \
+        hash = hash_chain_text(hash_chain(hash, &(uint32_t){number}, sizeof(uint32_t)), terms->name);
+#define HASH_NUMBER(name, max, number, ...)                                                                            \
+    if (terms->name > 0)                                                                                               \
+        hash = hash_chain(hash, (uint32_t[]){number, terms->name}, 2 * sizeof(uint32_t));
+    GRANT_STRINGS(HASH_STRING)
+    GRANT_NUMBERS(HASH_NUMBER)
+    return hash;
+}
+
 uint64_t terms_hash(uint64_t hash, const struct grant *terms)
 {
     const struct grant_binding *binding = &terms->binding;
-    const struct slice texts[] = {terms->subject, terms->resource, terms->justification, terms->ticket,
-                                  terms->task,    terms->policy,   binding->spiffe_id,   binding->certificate_sha256};
-#define ELEMENT(name, limit) terms->name,
-    const struct slice added[] = {GRANT_TEXTS(ELEMENT)};
-#undef ELEMENT
+    const struct slice texts[] = {terms->subject, terms->resource,    terms->justification,
+                                  terms->policy,  binding->spiffe_id, binding->certificate_sha256};
     uint64_t numbers[] = {(uint64_t)terms->deadline_ms,
                           (uint64_t)terms->duration_ms,
                           (uint64_t)terms->not_before_ms,
@@ -39,10 +50,7 @@ uint64_t terms_hash(uint64_t hash, const struct grant *terms)
         hash = hash_chain(hash, terms->extends.bytes, sizeof terms->extends.bytes);
     if (!grant_id_is_zero(terms->task_id))
         hash = hash_chain(hash_chain_text(hash, slice_str("task")), terms->task_id.bytes, sizeof terms->task_id.bytes);
-    /* Texts that were added after ticket and task don't change the hash when they are missing. */
-    for (uint64_t i = 2; i < ARRAY_LEN(added); i++)
-        if (added[i].len > 0)
-            hash = hash_chain_text(hash_chain(hash, &i, sizeof i), added[i]);
+    hash = hash_attributes(hash, terms);
     if (terms->responsible.len > 0)
         hash = hash_chain_text(hash_chain_text(hash, slice_str("responsible")), terms->responsible);
     return hash; /* the store adds the rule's part; no caller sends it */
@@ -111,14 +119,26 @@ static lapse_result validate_binding(const struct grant_binding *binding, struct
     return result;
 }
 
+static lapse_result validate_attributes(const struct grant *terms, struct lapse_error *error)
+{
+    lapse_result result = lapse_ok();
+#define VALIDATE_STRING(name, max, ...)                                                                                \
+    if (lapse_is_ok(result))                                                                                           \
+        result = printable_validate(terms->name, max, #name, error);
+#define VALIDATE_NUMBER(name, max, ...)                                                                                \
+    if (lapse_is_ok(result) && terms->name > (max))                                                                    \
+        result = lapse_fail(error, LAPSE_OUT_OF_RANGE, #name " is %u; it must be at most %u", terms->name,             \
+                            (unsigned)(max));
+    GRANT_STRINGS(VALIDATE_STRING)
+    GRANT_NUMBERS(VALIDATE_NUMBER)
+    return result;
+}
+
 static lapse_result validate_texts(const struct grant *terms, struct lapse_error *error)
 {
     lapse_result result = text_validate(terms->justification, LIMIT_JUSTIFICATION, "justification", error);
-#define VALIDATE(name, limit)                                                                                          \
-    if (lapse_is_ok(result))                                                                                           \
-        result = printable_validate(terms->name, limit, #name, error);
-    GRANT_TEXTS(VALIDATE)
-#undef VALIDATE
+    if (lapse_is_ok(result))
+        result = validate_attributes(terms, error);
     if (lapse_is_ok(result))
         result = printable_validate(terms->policy, LIMIT_POLICY, "policy", error);
     if (lapse_is_ok(result) && terms->responsible.len > 0)

@@ -5,12 +5,6 @@
 
 #include "proto/grant/grant.h"
 
-/* The texts that a requester may add: TEXT(member, greatest length). Each is read from requests, checked, kept when the
- * grant is extended, and shown. Add new ones at the end: terms_hash depends on the order. */
-#define GRANT_TEXTS(TEXT)                                                                                              \
-    TEXT(ticket, LIMIT_TICKET)                                                                                         \
-    TEXT(task, LIMIT_TASK)
-
 /* Hashes everything that a caller can request, continuing from `hash`. */
 uint64_t terms_hash(uint64_t hash, const struct grant *terms);
 

@@ -127,8 +127,9 @@ lapse_result extension_fill(struct apply *apply, struct grant *terms)
     terms->binding = old.binding;
     terms->n_labels = old.n_labels;
     memcpy(terms->labels, old.labels, old.n_labels * sizeof old.labels[0]);
-#define GO_ON(name, limit) terms->name = terms->name.len > 0 ? terms->name : old.name;
-    GRANT_TEXTS(GO_ON)
-#undef GO_ON
+#define INHERIT_STRING(name, ...) terms->name = terms->name.len > 0 ? terms->name : old.name;
+#define INHERIT_NUMBER(name, ...) terms->name = terms->name > 0 ? terms->name : old.name;
+    GRANT_STRINGS(INHERIT_STRING)
+    GRANT_NUMBERS(INHERIT_NUMBER)
     return fill_times(apply, &old, terms);
 }

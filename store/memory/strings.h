@@ -11,6 +11,7 @@
 #define LAPSE_STORE_MEMORY_STRINGS_H
 
 #include "base/bytes.h"
+#include "proto/grant/grant.h"
 #include "store/memory/table.h"
 
 typedef uint32_t string_id; /* 0: the empty string */
@@ -18,8 +19,11 @@ typedef uint32_t string_id; /* 0: the empty string */
 #define STRING_CHUNK_BYTES 65536u
 #define STRING_UNIT 4u
 #define STRING_CHUNK_UNITS (STRING_CHUNK_BYTES / STRING_UNIT)
-/* The longest is what a grant's shared terms can grow to: 16 labels, 16 actions, 8 networks, a binding, four steps, a basis. */
-#define STRING_BYTES_MAX 11400u
+/* The longest string is the shared part of a grant's terms: 16 labels, 16 actions, 8 networks, a binding, four steps, a
+ * basis, and the attributes in that part (field 8 and above: proto/model.ini), each with its tag and length. */
+#define SHARED_STRING_BYTES(name, max, number, ...) +((number) >= 8 ? (max) + 6 : 0)
+#define SHARED_NUMBER_BYTES(...) +8
+#define STRING_BYTES_MAX (11400u GRANT_STRINGS(SHARED_STRING_BYTES) GRANT_NUMBERS(SHARED_NUMBER_BYTES))
 #define STRING_CLASSES 80u
 
 /* `len` and `bytes` are constant while the string lives; only the owner's thread touches the rest. */

@@ -11,7 +11,7 @@
 #include "client/cli/output.h"
 #include "client/lib/text/value.h"
 #include "net/tls/tls.h"
-#include "proto/grant/terms.h"
+#include "proto/grant/grant.h"
 
 #define WAIT_POLL_MS 250
 
@@ -47,11 +47,12 @@ static bool labels_split(struct request_lists *lists)
     return true;
 }
 
-static void texts_fill(const struct cli *cli, struct lapse_request_args *args)
+static void read_attribute_flags(const struct cli *cli, struct lapse_request_args *args)
 {
-#define FILL(name, limit) args->name = cli_text(cli, #name);
-    GRANT_TEXTS(FILL)
-#undef FILL
+#define READ_STRING(name, max, number, flag, ...) args->name = cli_text(cli, flag);
+#define READ_NUMBER(name, max, number, flag, ...) args->name = (uint32_t)cli_number(cli, flag);
+    GRANT_STRINGS(READ_STRING)
+    GRANT_NUMBERS(READ_NUMBER)
 }
 
 static void request_fill(struct cli *cli, const struct request_lists *lists, struct lapse_request_args *args)
@@ -74,7 +75,7 @@ static void request_fill(struct cli *cli, const struct request_lists *lists, str
                                         .policy = cli_text(cli, "policy"),
                                         .responsible = cli_text(cli, "responsible"),
                                         .break_glass = cli_given(cli, "break-glass")};
-    texts_fill(cli, args);
+    read_attribute_flags(cli, args);
     args->binding.spiffe_id = cli_text(cli, "bind-spiffe-id");
     args->binding.networks = (const char *const *)lists->networks;
     args->binding.n_networks = lists->n_networks;
@@ -169,7 +170,7 @@ static int cmd_extend(struct cli *cli)
                                       .justification = cli_text(cli, "reason"),
                                       .duration_ms = cli_number(cli, "duration"),
                                       .deadline_ms = cli_number(cli, "deadline")};
-    texts_fill(cli, &args);
+    read_attribute_flags(cli, &args);
     if (cli_given(cli, "duration") && cli_given(cli, "deadline"))
         return cli_usage_error(cli, "say how long: either --duration DURATION or --deadline TIME");
     return request_send(cli, &args);
@@ -233,10 +234,10 @@ static int cmd_use(struct cli *cli)
 /* --- what the commands take, and what help says ------------------------------------------------------------------- */
 
 /* clang-format off */
-/* For request and extend: a flag for each of GRANT_TEXTS (proto/grant/terms.h). */
-#define TEXT_FLAGS \
-    {.name = "ticket", .value = "TICKET", .kind = CLI_TEXT, .help = "the ticket that this is about"}, \
-    {.name = "task", .value = "TASK", .kind = CLI_TEXT, .help = "what this is for, in your words"}
+/* `request` and `extend` have a flag for each attribute of a grant. */
+#define STRING_FLAG(member, max, number, flag, placeholder, text) {.name = flag, .value = placeholder, .kind = CLI_TEXT, .help = text},
+#define NUMBER_FLAG(member, max, number, flag, placeholder, text) {.name = flag, .value = placeholder, .kind = CLI_NUMBER, .help = text},
+#define ATTRIBUTE_FLAGS GRANT_STRINGS(STRING_FLAG) GRANT_NUMBERS(NUMBER_FLAG)
 static const struct cli_flag request_flags[] = {
     {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .required = true, .help = "the resource, for example db/prod/orders, or a subtree: db/prod/*"},
     {.name = "action", .value = "ACTION,...", .kind = CLI_LIST, .required = true, .help = "the actions, for example read,write"},
@@ -247,7 +248,7 @@ static const struct cli_flag request_flags[] = {
     {.name = "not-before", .value = "TIME", .kind = CLI_TIME, .help = "when it begins; otherwise as soon as it is approved"},
     {.name = "decide-by", .value = "TIME", .kind = CLI_TIME, .help = "when the undecided request expires; otherwise after 24 hours"},
     {.name = "max-uses", .value = "N", .kind = CLI_NUMBER, .help = "how many times it can be used; otherwise without limit"},
-    TEXT_FLAGS,
+    ATTRIBUTE_FLAGS
     {.name = "responsible", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "the person who answers for a workload's grant, where the policy lets you name one"},
     {.name = "label", .value = "KEY=VALUE", .kind = CLI_LIST, .help = "a label; may be repeated"},
     {.name = "parent", .value = GRANT_ID, .kind = CLI_TEXT, .help = "the grant that this one is derived from"},
@@ -280,7 +281,7 @@ static const struct cli_flag extend_flags[] = {
     {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why more time is needed"},
     {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "how much longer, from the grant's deadline; otherwise the grant's own duration"},
     {.name = "deadline", .value = "TIME", .kind = CLI_TIME, .help = "until when, instead of --duration"},
-    TEXT_FLAGS,
+    ATTRIBUTE_FLAGS
     REQUEST_ID_FLAG,
     {.name = "wait", .kind = CLI_SWITCH, .help = "wait until the grant is active or the request has ended"},
     END};

@@ -359,16 +359,16 @@ Test(cli, each_text_of_a_grant_can_be_given_with_request_and_extend_and_is_shown
     struct lapse_grant grant;
     clear_environment();
     expect(lapse_is_ok(codec_decode(&schema_grant, slice_of(NULL, 0), &grant, NULL)));
-#define GIVE(name, limit)                                                                                              \
-    expect(lapse_is_ok(parse(&cli, "lapse extend G --reason j --" #name " t" REMOTE, &error)), "%s", error.message);   \
-    expect_str_eq(cli_text(&cli, #name), "t");                                                                         \
-    expect(lapse_is_ok(parse(&cli, "lapse request --resource r --action a --reason j --" #name " t" REMOTE, &error))); \
-    expect_str_eq(cli_text(&cli, #name), "t");                                                                         \
+#define GIVE(name, max, number, flag, ...)                                                                             \
+    expect(lapse_is_ok(parse(&cli, "lapse extend G --reason j --" flag " t" REMOTE, &error)), "%s", error.message);    \
+    expect_str_eq(cli_text(&cli, flag), "t");                                                                          \
+    expect(lapse_is_ok(parse(&cli, "lapse request --resource r --action a --reason j --" flag " t" REMOTE, &error)));  \
+    expect_str_eq(cli_text(&cli, flag), "t");                                                                          \
     grant.name = "the " #name;
-    GRANT_TEXTS(GIVE)
+    GRANT_STRINGS(GIVE)
     char *text = captured(print_grant, &grant);
-#define EXPECT(name, limit) expect_not_null(strstr(text, "the " #name), "%s", text);
-    GRANT_TEXTS(EXPECT)
+#define EXPECT(name, max, number, flag, ...) expect_not_null(strstr(text, "the " #name), "%s", text);
+    GRANT_STRINGS(EXPECT)
     free(text);
 }
 

@@ -93,17 +93,17 @@ Test(store_extensions, each_text_goes_on_until_another_one_is_given)
 {
     struct store *store = fixture_store(NULL);
     struct command first = fixture_request(1), same = extending(1, 2), other = extending(2, 3);
-#define GIVE(name, limit) first.terms.name = S("a " #name), other.terms.name = S("another " #name);
-    GRANT_TEXTS(GIVE)
+#define GIVE(name, ...) first.terms.name = S("a " #name), other.terms.name = S("another " #name);
+    GRANT_STRINGS(GIVE)
     fixture_must(store, first, T0);
     approve(store, 1, T0);
     fixture_must(store, same, T0);
     approve(store, 2, T0);
     fixture_must(store, other, T0);
     struct grant second = fixture_get(store, 2), third = fixture_get(store, 3);
-#define EXPECT(name, limit)                                                                                            \
+#define EXPECT(name, ...)                                                                                              \
     expect(slice_equal(second.name, S("a " #name)) && slice_equal(third.name, S("another " #name)));
-    GRANT_TEXTS(EXPECT)
+    GRANT_STRINGS(EXPECT)
     store_free(store);
 }
 
