@@ -1,6 +1,5 @@
 /* lapse-bench SCENARIO: starts a cluster of real nodes on this machine (or uses a running one), measures, prints a
  * table, and writes JSON and plots. Code for one scenario or one system is in its own file. */
-#include <getopt.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/cli_flags.h"
 #include "base/limits.h"
 #include "bench/lapse/points_host.h"
 #include "bench/scenarios/scenario.h"
@@ -33,7 +33,7 @@ static const struct scenario *const commands[] = {&command_report, &command_setu
 struct command_line {
     const struct scenario *scenario;
     struct bench bench;
-    uint64_t given; /* A bit for each flag that was given, by its index in `numbers` and then `words`. */
+    struct cli_flags flags;
     const char *plots;
     char *node_flags[NODE_FLAGS_MAX + 1];
     int n_node_flags;
@@ -53,83 +53,46 @@ static int usage_error(const char *format, ...)
 
 /* --- flags -------------------------------------------------------------------------------------------------------- */
 
-/* A number is written straight into the settings. */
-struct number_flag {
-    const char *name;
-    size_t offset; /* in struct bench_settings */
-    uint32_t low, high;
-    const char *help;
-};
-
-#define NUMBER(member) offsetof(struct bench_settings, member)
-static const struct number_flag numbers[] = {
-    {"nodes", NUMBER(nodes), 1, SYSTEM_NODES_MAX, "of the cluster; default 3"},
-    {"subscribers", NUMBER(subscribers), 1, 50000, "watchers, a connection each, spread over the nodes"},
-    {"connections", NUMBER(connections), 1, 50000,
-     "floor: readers of the bare fan-out; agent: of the load; database: at most"},
-    {"writes", NUMBER(writes), 1, 10000000, "how many are measured"},
-    {"warmup", NUMBER(warmup), 0, 1000000, "how many come before that"},
-    {"points", NUMBER(points), 1, 32000, "enforcement points with leases"},
-    {"lease", NUMBER(lease), 1000, LIMIT_LEASE_MS_MAX, "of an enforcement point, in ms; default 3000"},
-    {"rounds", NUMBER(rounds), 1, 10000, "how often"},
-    {"items", NUMBER(items), 1, 2000000, "grants, keys"},
-    {"in-flight", NUMBER(in_flight), 1, 4096, "writes at one time"},
-    {"seconds", NUMBER(seconds), 1, 86400, "how long; failover: after the fault"},
-    {"rate", NUMBER(rate), 1, 1000000, "a second, started at even distances whatever became of the earlier ones"},
-    {"background", NUMBER(background), 1, 1000000, "other writes a second meanwhile"},
-    {"beside", NUMBER(beside), 0, 8000000, "other items with deadlines far away"},
-};
-
-enum {
-    SYSTEM = 1000,
-    TUNING,
-    WAIT,
-    FAULT,
-    VICTIM,
-    BRIEF,
-    JSON,
-    HTML,
-    PKI,
-    NO_PEERS,
-    PLOTS,
-    PROGRAM,
-    ENDPOINTS,
-    CREDENTIALS,
-    METRICS,
-    NODE_FLAG,
-    KEEP,
-    LIST,
-    HELP,
-    VERSION
-};
-
-static const struct {
-    const char *name;
-    int id;
-    const char *argument, *help;
-} words[] = {
-    {"wait", WAIT, "LEVEL", "what Revoke waits for: committed, received, enforced"},
-    {"fault", FAULT, "KIND", "kill or freeze; failover: partition, none; points: stop"},
-    {"victim", VICTIM, "NODE", "leader or follower"},
-    {"brief", BRIEF, NULL, "a short form, for function: its figures mean nothing"},
-    {"system", SYSTEM, "NAME", "lapse (default), etcd, redis, nats, vault"},
-    {"tuning", TUNING, "NAME", "of the system; see --list"},
-    {"program", PROGRAM, "FILE", "the server's; otherwise lapsed of this build, or what PATH has"},
-    {"lapsed", PROGRAM, "FILE", "the same"},
-    {"node-flag", NODE_FLAG, "FLAG", "for every node, as --node-flag=--raft-election-timeout-ms=300; may be repeated"},
-    {"endpoints", ENDPOINTS, "LIST", "a running cluster instead: host:port, separated by commas"},
-    {"credentials", CREDENTIALS, "DIR", "for it: the directory that setup creates"},
-    {"metrics", METRICS, "LIST", "each endpoint's HTTP port (listen.http), in the same order"},
-    {"keep", KEEP, NULL, "leave the nodes' directory with data and logs"},
-    {"json", JSON, "FILE", "the report; - for standard output"},
-    {"html", HTML, "FILE", "report: the page; default lapse-bench-report.html, with lapse-bench-report.json"},
-    {"no-peers", NO_PEERS, NULL, "report: measure only Lapse"},
-    {"pki", PKI, "DIR", "setup: ca.pem, ca.key, operator.pem and operator.key"},
-    {"plots", PLOTS, "DIR", "SVG plots (gnuplot)"},
-    {"list", LIST, NULL, "the systems, their tunings, and whether they are here"},
-    {"version", VERSION, NULL, NULL},
-    {"help", HELP, NULL, NULL},
-};
+/* clang-format off */
+static const struct cli_flag scenario_flags[] = {
+    {"nodes", "N", CLI_NUMBER, "the number of nodes in the cluster", .fallback = "3", .min = 1, .max = SYSTEM_NODES_MAX},
+    {"subscribers", "N", CLI_NUMBER, "the number of watchers, each with its own connection", .min = 1, .max = 50000},
+    {"connections", "N", CLI_NUMBER, "floor: readers of the bare fan-out; agent: connections of the load; database: the maximum", .min = 1, .max = 50000},
+    {"writes", "N", CLI_NUMBER, "the number of measured writes", .min = 1, .max = 10000000},
+    {"warmup", "N", CLI_NUMBER, "the number of writes before the measurement", .max = 1000000},
+    {"points", "N", CLI_NUMBER, "the number of enforcement points with leases", .min = 1, .max = 32000},
+    {"lease", "DURATION", CLI_DURATION, "the lease of each enforcement point; default 3s", .min = 1000, .max = LIMIT_LEASE_MS_MAX},
+    {"rounds", "N", CLI_NUMBER, "the number of repetitions", .min = 1, .max = 10000},
+    {"items", "N", CLI_NUMBER, "the number of grants or keys", .min = 1, .max = 2000000},
+    {"in-flight", "N", CLI_NUMBER, "the number of concurrent writes", .min = 1, .max = 4096},
+    {"duration", "DURATION", CLI_DURATION, "how long to measure, in whole seconds; failover: after the fault", .min = 1000, .max = ITEM_MS_MAX},
+    {"rate", "N", CLI_NUMBER, "operations per second, started at even intervals whether or not earlier ones have completed", .min = 1, .max = 1000000},
+    {"background", "N", CLI_NUMBER, "other writes per second during the measurement", .min = 1, .max = 1000000},
+    {"preload", "N", CLI_NUMBER, "the number of other items, with distant deadlines", .max = 8000000},
+    {"until", "LEVEL", CLI_CHOICE, "the level that a revocation waits for", "committed received enforced"},
+    {"fault", "KIND", CLI_CHOICE, "partition and none apply only to failover, and stop only to points", "kill freeze partition stop none"},
+    {"victim", "NODE", CLI_CHOICE, "the node that fails", "leader follower"},
+    {"brief", .help = "a short functional check, whose figures are meaningless"},
+    {NULL}};
+static const struct cli_flag other_flags[] = {
+    {"system", "NAME", CLI_TEXT, "lapse, etcd, redis, nats or vault", .fallback = "lapse"},
+    {"tuning", "NAME", CLI_TEXT, "a configuration of the system; see --list"},
+    {"program", "FILE", CLI_FILE, "the server's executable; otherwise the lapsed of this build, or the one in PATH"},
+    {"node-flag", "FLAG", CLI_LIST, "a flag for every node, as in --node-flag=--log-level=debug; may be repeated"},
+    {"endpoints", "LIST", CLI_TEXT, "measure a running cluster: host:port, separated by commas"},
+    {"credentials", "DIR", CLI_DIRECTORY, "with --endpoints: the directory that setup creates"},
+    {"metrics", "LIST", CLI_TEXT, "each endpoint's HTTP port (listen.http), in the same order"},
+    {"keep", .help = "keep the nodes' directory with data and logs"},
+    {"json", "FILE", CLI_FILE, "write the report as JSON; - for standard output"},
+    {"html", "FILE", CLI_FILE, "report: the page; default lapse-bench-report.html, with lapse-bench-report.json"},
+    {"no-peers", .help = "report: measure only Lapse"},
+    {"pki", "DIR", CLI_DIRECTORY, "setup: ca.pem, ca.key, operator.pem and operator.key"},
+    {"plots", "DIR", CLI_DIRECTORY, "write SVG plots (requires gnuplot)"},
+    {"list", .help = "list the systems, their tunings, and whether they are installed"},
+    {"version", .help = "print the version"},
+    {"help", .help = "print this help"},
+    {NULL}};
+/* clang-format on */
 
 static void print_scenario(const struct scenario *scenario)
 {
@@ -148,17 +111,8 @@ static void print_help(void)
     puts("\nScenarios:");
     for (size_t i = 0; i < ARRAY_LEN(scenarios); i++)
         print_scenario(scenarios[i]);
-    puts("\nFlags of scenarios:");
-    for (size_t i = 0; i < ARRAY_LEN(numbers); i++)
-        printf("  --%-11s N  %s\n", numbers[i].name, numbers[i].help);
-    for (size_t i = 0; i < ARRAY_LEN(words); i++) {
-        char name[40];
-        snprintf(name, sizeof name, "%s %s", words[i].name, words[i].argument == NULL ? "" : words[i].argument);
-        if (words[i].id == SYSTEM)
-            puts("\nOther flags (a flag that would have no effect is rejected):");
-        if (words[i].help != NULL)
-            printf("  --%-19s %s\n", name, words[i].help);
-    }
+    cli_flags_print(stdout, "Flags of scenarios", scenario_flags);
+    cli_flags_print(stdout, "Other flags (a flag that would have no effect is rejected)", other_flags);
     fputs("\nThe nodes are processes of this machine on loopback, and write their logs to $TMPDIR (or /tmp) with "
           "fsync: what\n"
           "is measured includes that disk. Percentiles are by nearest rank. How each scenario measures: "
@@ -184,28 +138,6 @@ static void print_systems(void)
     }
 }
 
-static void options_make(struct option options[ARRAY_LEN(numbers) + ARRAY_LEN(words) + 1])
-{
-    size_t n = 0;
-    for (size_t i = 0; i < ARRAY_LEN(numbers); i++)
-        options[n++] = (struct option){numbers[i].name, required_argument, NULL, (int)i + 1};
-    for (size_t i = 0; i < ARRAY_LEN(words); i++)
-        options[n++] = (struct option){words[i].name, words[i].argument == NULL ? no_argument : required_argument, NULL,
-                                       words[i].id};
-    options[n] = (struct option){0};
-}
-
-static int take_number(struct bench_settings *settings, const struct number_flag *flag, const char *text)
-{
-    char *end;
-    unsigned long value = strtoul(text, &end, 10);
-    if (*text < '0' || *text > '9' || *end != '\0' || value < flag->low || value > flag->high)
-        return usage_error("--%s \"%s\" is not a number from %u to %u", flag->name, text, flag->low, flag->high);
-    settings->has_warmup |= flag->offset == NUMBER(warmup);
-    *(uint32_t *)((char *)settings + flag->offset) = (uint32_t)value;
-    return 0;
-}
-
 static bool is_one_of(const char *word, const char *const *list)
 {
     for (; *list != NULL; list++)
@@ -214,122 +146,76 @@ static bool is_one_of(const char *word, const char *const *list)
     return false;
 }
 
-static int take_choice(const char *flag, const char *value, const char *const *choices, const char **out)
+static struct bench_settings read_settings(const struct cli_flags *flags)
 {
-    if (!is_one_of(value, choices))
-        return usage_error("--%s \"%s\" is not accepted: lapse-bench --help lists what is", flag, value);
-    *out = value;
+    return (struct bench_settings){.nodes = (uint32_t)cli_flags_number(flags, "nodes"),
+                                   .subscribers = (uint32_t)cli_flags_number(flags, "subscribers"),
+                                   .connections = (uint32_t)cli_flags_number(flags, "connections"),
+                                   .writes = (uint32_t)cli_flags_number(flags, "writes"),
+                                   .warmup = (uint32_t)cli_flags_number(flags, "warmup"),
+                                   .points = (uint32_t)cli_flags_number(flags, "points"),
+                                   .lease = (uint32_t)cli_flags_number(flags, "lease"),
+                                   .rounds = (uint32_t)cli_flags_number(flags, "rounds"),
+                                   .items = (uint32_t)cli_flags_number(flags, "items"),
+                                   .in_flight = (uint32_t)cli_flags_number(flags, "in-flight"),
+                                   .rate = (uint32_t)cli_flags_number(flags, "rate"),
+                                   .background = (uint32_t)cli_flags_number(flags, "background"),
+                                   .seconds = (uint32_t)(cli_flags_number(flags, "duration") / 1000),
+                                   .beside = (uint32_t)cli_flags_number(flags, "preload"),
+                                   .has_warmup = cli_flags_given(flags, "warmup"),
+                                   .wait = cli_flags_text(flags, "until"),
+                                   .fault = cli_flags_text(flags, "fault"),
+                                   .victim = cli_flags_text(flags, "victim"),
+                                   .brief = cli_flags_given(flags, "brief"),
+                                   .no_peers = cli_flags_given(flags, "no-peers")};
+}
+
+/* Copies the parsed flags into `line`. Returns 0, or the exit code of a usage error. */
+static int read_flags(struct command_line *line)
+{
+    const struct cli_flags *flags = &line->flags;
+    struct bench *bench = &line->bench;
+    bench->kind = system_find(cli_flags_text(flags, "system"));
+    if (bench->kind == NULL)
+        return usage_error("no system \"%s\"; lapse-bench --list names them", cli_flags_text(flags, "system"));
+    if (cli_flags_number(flags, "duration") % 1000 != 0)
+        return usage_error("--duration must be a whole number of seconds, not %s", cli_flags_text(flags, "duration"));
+    for (const struct cli_value *value = flags->values; value < flags->values + flags->n_values; value++) {
+        if (strcmp(value->flag->name, "node-flag") != 0)
+            continue;
+        if (line->n_node_flags == NODE_FLAGS_MAX)
+            return usage_error("more than %d --node-flag", NODE_FLAGS_MAX);
+        line->node_flags[line->n_node_flags++] = (char *)(uintptr_t)value->text;
+    }
+    bench->settings = read_settings(flags);
+    bench->options = (struct system_options){.keep = cli_flags_given(flags, "keep"),
+                                             .tuning = cli_flags_text(flags, "tuning"),
+                                             .program = cli_flags_text(flags, "program"),
+                                             .endpoints = cli_flags_text(flags, "endpoints"),
+                                             .credentials = cli_flags_text(flags, "credentials"),
+                                             .metrics = cli_flags_text(flags, "metrics")};
+    bench->json = cli_flags_text(flags, "json");
+    bench->html = cli_flags_text(flags, "html");
+    bench->pki = cli_flags_text(flags, "pki");
+    line->plots = cli_flags_text(flags, "plots");
     return 0;
 }
 
-static int take_node_flag(struct command_line *line, char *value)
+/* Handles --help, --list and --version. Returns false if none of them was given. */
+static bool print_information(const struct cli_flags *flags)
 {
-    if (line->n_node_flags == NODE_FLAGS_MAX)
-        return usage_error("more than %d --node-flag", NODE_FLAGS_MAX);
-    line->node_flags[line->n_node_flags++] = value;
-    return 0;
-}
-
-static int take_system(struct command_line *line, const char *value)
-{
-    line->bench.kind = system_find(value);
-    return line->bench.kind != NULL ? 0 : usage_error("no system \"%s\"; lapse-bench --list names them", value);
-}
-
-/* 0, or the exit code. */
-static int take_word(struct command_line *line, int id, char *value)
-{
-    static const char *const waits[] = {"committed", "received", "enforced", NULL},
-                             *const faults[] = {"kill", "freeze", "partition", "stop", "none", NULL},
-                             *const victims[] = {"leader", "follower", NULL};
-    struct bench_settings *settings = &line->bench.settings;
-    struct system_options *options = &line->bench.options;
-    switch (id) {
-    case SYSTEM:
-        return take_system(line, value);
-    case WAIT:
-        return take_choice("wait", value, waits, &settings->wait);
-    case FAULT:
-        return take_choice("fault", value, faults, &settings->fault);
-    case VICTIM:
-        return take_choice("victim", value, victims, &settings->victim);
-    case NODE_FLAG:
-        return take_node_flag(line, value);
-    case BRIEF:
-        settings->brief = true;
-        return 0;
-    case KEEP:
-        options->keep = true;
-        return 0;
-    case TUNING:
-        options->tuning = value;
-        return 0;
-    case JSON:
-        line->bench.json = value;
-        return 0;
-    case HTML:
-        line->bench.html = value;
-        return 0;
-    case PKI:
-        line->bench.pki = value;
-        return 0;
-    case NO_PEERS:
-        settings->no_peers = true;
-        return 0;
-    case PLOTS:
-        line->plots = value;
-        return 0;
-    case PROGRAM:
-        options->program = value;
-        return 0;
-    case ENDPOINTS:
-        options->endpoints = value;
-        return 0;
-    case CREDENTIALS:
-        options->credentials = value;
-        return 0;
-    case METRICS:
-        options->metrics = value;
-        return 0;
-    default:
-        return usage_error("wrong use");
-    }
-}
-
-/* -1: goes on; otherwise the exit code. */
-static int take_flags(struct command_line *line, int argc, char **argv)
-{
-    struct option options[ARRAY_LEN(numbers) + ARRAY_LEN(words) + 1];
-    int id, index = 0, failed = 0;
-    options_make(options);
-    while (failed == 0 && (id = getopt_long(argc, argv, "h", options, &index)) != -1) {
-        if (id == HELP || id == 'h') {
-            print_help();
-            return EXIT_SUCCESS;
-        }
-        if (id == LIST) {
-            print_systems();
-            return EXIT_SUCCESS;
-        }
-        if (id == VERSION) {
-            printf("lapse-bench %s\n", lapse_version());
-            return EXIT_SUCCESS;
-        }
-        if (id != '?' && id != NODE_FLAG && (line->given & UINT64_C(1) << index) != 0)
-            return usage_error("--%s is given more than once", options[index].name);
-        line->given |= UINT64_C(1) << index;
-        bool number = id >= 1 && (size_t)id <= ARRAY_LEN(numbers);
-        failed = number ? take_number(&line->bench.settings, &numbers[id - 1], optarg) : take_word(line, id, optarg);
-    }
-    return failed != 0 ? failed : -1;
+    if (cli_flags_given(flags, "help"))
+        print_help();
+    else if (cli_flags_given(flags, "list"))
+        print_systems();
+    else if (cli_flags_given(flags, "version"))
+        printf("lapse-bench %s\n", lapse_version());
+    else
+        return false;
+    return true;
 }
 
 /* --- what goes together ------------------------------------------------------------------------------------------- */
-
-static const char *flag_name(size_t index)
-{
-    return index < ARRAY_LEN(numbers) ? numbers[index].name : words[index - ARRAY_LEN(numbers)].name;
-}
 
 /* Returns whether `list`, such as "--writes --rate", contains the flag. Accepts NULL. */
 static bool lists_flag(const char *list, const char *name)
@@ -346,7 +232,7 @@ static bool takes_effect(const struct scenario *scenario, bool has_endpoints, co
 {
     const char *own = has_endpoints ? scenario->endpoint_flags : scenario->flags;
     const char *of_system =
-        has_endpoints ? "--system --credentials" : "--system --tuning --nodes --program --lapsed --node-flag --keep";
+        has_endpoints ? "--system --credentials" : "--system --tuning --nodes --program --node-flag --keep";
     if (own == NULL)
         return false;
     if (lists_flag(own, name) || strcmp(name, "endpoints") == 0)
@@ -365,16 +251,14 @@ static int check_flags(const struct command_line *line)
         return usage_error("%s cannot measure a running cluster: remove --endpoints", scenario->name);
     if (!has_endpoints && scenario->flags == NULL)
         return usage_error("%s needs --endpoints", scenario->name);
-    for (size_t i = 0; i < ARRAY_LEN(numbers) + ARRAY_LEN(words); i++) {
-        const char *name = flag_name(i);
-        if ((line->given & UINT64_C(1) << i) == 0)
-            continue;
+    for (int i = 0; i < line->flags.n_values; i++) {
+        const char *name = line->flags.values[i].flag->name;
         if (!takes_effect(scenario, has_endpoints, name))
             return usage_error("--%s has no effect on %s%s", name, scenario->name,
                                !takes_effect(scenario, !has_endpoints, name) ? ""
                                : has_endpoints                               ? " with --endpoints"
                                                                              : " without --endpoints");
-        if (line->bench.kind != system_kinds[0] && lists_flag("--wait --points --lease --credentials --metrics", name))
+        if (line->bench.kind != system_kinds[0] && lists_flag("--until --points --lease --credentials --metrics", name))
             return usage_error("--%s applies only to Lapse, not to %s", name, line->bench.kind->name);
     }
     return 0;
@@ -418,8 +302,6 @@ static int check_all(struct command_line *line)
 {
     struct bench *bench = &line->bench;
     struct lapse_error error;
-    if (bench->settings.nodes == 0)
-        bench->settings.nodes = 3;
     bench->options.nodes = bench->settings.nodes;
     if (bench->options.tuning == NULL)
         bench->options.tuning = line->bench.kind->tunings[0];
@@ -511,18 +393,23 @@ static int run(struct command_line *line)
 int main(int argc, char **argv)
 {
     static struct command_line line;
+    struct lapse_error error;
     if (argc > 1 && strcmp(argv[1], POINTS_HOST_COMMAND) == 0)
         return points_host_main(argc, argv);
-    line.bench.kind = system_kinds[0];
-    int code = take_flags(&line, argc, argv);
-    if (code >= 0)
-        return code;
-    if (optind + 1 != argc)
+    line.flags = (struct cli_flags){.tables = {scenario_flags, other_flags}, .operand_name = "scenario"};
+    if (!lapse_is_ok(cli_flags_parse(&line.flags, argc - 1, argv + 1, &error)))
+        return usage_error("%s", error.message);
+    if (print_information(&line.flags))
+        return EXIT_SUCCESS;
+    const char *name = line.flags.operand;
+    if (name == NULL)
         return usage_error("name one scenario");
-    line.scenario = scenario_find(argv[optind]);
+    line.scenario = scenario_find(name);
     if (line.scenario == NULL)
-        return usage_error("no scenario \"%s\"", argv[optind]);
-    code = check_all(&line);
+        return usage_error("no scenario \"%s\"", name);
+    int code = read_flags(&line);
+    if (code == 0)
+        code = check_all(&line);
     if (code != 0)
         return code;
     bench_catch_signals();

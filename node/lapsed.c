@@ -87,8 +87,14 @@ int main(int argc, char **argv)
         return lapsed_run(1, (char *[]){help});
     }
     char hint[SUGGEST_TEXT_SIZE];
-    struct suggestion nearest = {.typed = argv[1]};
     struct lapse_error error;
+    if (strpbrk(argv[1], "/.") != NULL) {
+        (void)lapse_fail(&error, LAPSE_INVALID_ARGUMENT,
+                         "\"%s\" is not a command. If it is the configuration file, run: lapsed --config %s", argv[1],
+                         argv[1]);
+        return lapsed_misused(NULL, &error);
+    }
+    struct suggestion nearest = {.typed = argv[1]};
     for (size_t i = 0; i < ARRAY_LEN(commands); i++)
         suggest_offer(&nearest, commands[i].name);
     (void)lapse_fail(&error, LAPSE_INVALID_ARGUMENT, "there is no command \"%s\"%s", argv[1],

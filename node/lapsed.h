@@ -47,6 +47,14 @@ int lapsed_serve(const struct lapsed_service *service);
 lapse_result lapsed_check(const struct config *config, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* `lapsed --dev`. `dir` NULL: a fresh directory. `no_policy`: as for `lapsed init`. `flags` are settings that override the generated ones. */
-int lapsed_dev(const char *dir, bool no_policy, int n_flags, char *const *flags);
+int lapsed_dev(const char *dir, bool no_policy, const struct cli_flags *flags);
+
+/* clang-format off */
+#define LAPSED_DATA_DIR_FLAG {"data-dir", "DIR", CLI_DIRECTORY, .required = true}
+#define LAPSED_NODE_ID_FLAG {"node-id", "N", CLI_TEXT, .required = true}
+/* clang-format on */
+/* Parses the value of LAPSED_NODE_ID_FLAG. */
+lapse_result lapsed_parse_node_id(const struct cli_flags *flags, uint64_t *id,
+                                  struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -7,7 +7,6 @@
 #include <sysexits.h>
 
 #include "node/config/bootstrap.h"
-#include "node/lapsed_args.h"
 #include "raft/log/disk.h"
 #include "raft/log/log.h"
 #include "raft/peers/directory_ids.h"
@@ -86,53 +85,43 @@ const char lapsed_confirm_move_help[] =
     "Example:\n"
     "  lapsed confirm-move --data-dir /var/lib/lapse\n";
 
-static lapse_result need_node(const char *node_id, const char *data_dir, uint64_t *id, struct lapse_error *error)
+static const struct cli_flag init_flags[] = {
+    {"cluster", "NAME", CLI_TEXT, .required = true},
+    {"members", "LIST", CLI_TEXT, .required = true},
+    {"operator", "SPIFFE-ID", CLI_TEXT, .required = true},
+    LAPSED_NODE_ID_FLAG,
+    LAPSED_DATA_DIR_FLAG,
+    {"token", "T", CLI_TEXT},
+    {"recovery-key", "FILE", CLI_FILE},
+    {"no-policy"},
+    {NULL},
+};
+static const struct cli_flag join_flags[] = {
+    {"cluster", "ID", CLI_TEXT, .required = true}, LAPSED_NODE_ID_FLAG, LAPSED_DATA_DIR_FLAG, {NULL}};
+static const struct cli_flag directory_flags[] = {LAPSED_DATA_DIR_FLAG, {NULL}};
+
+lapse_result lapsed_parse_node_id(const struct cli_flags *flags, uint64_t *id, struct lapse_error *error)
 {
     struct lapse_error inner;
-    lapse_result result = args_need("--node-id", node_id, error);
-    if (lapse_is_ok(result))
-        result = args_need("--data-dir", data_dir, error);
-    if (lapse_is_ok(result) && !lapse_is_ok(node_id_parse(node_id, id, &inner)))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--node-id: %s", inner.message);
-    return result;
+    if (!lapse_is_ok(node_id_parse(cli_flags_text(flags, "node-id"), id, &inner)))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--node-id: %s", inner.message);
+    return lapse_ok();
 }
-
-struct init_args {
-    const char *cluster, *members, *operator, * token, *node_id, *data_dir, *recovery_key;
-    bool no_policy;
-};
 
 static lapse_result read_init_args(int n, char **args, struct cluster_plan *plan, uint64_t *node_id,
                                    const char **data_dir, struct lapse_error *error)
 {
-    struct init_args given = {NULL};
-    const struct arg_flag flags[] = {{"--cluster", &given.cluster, NULL}, {"--members", &given.members, NULL},
-                                     {
-                                         "--operator",
-                                         &given.operator,
-                                         NULL },
-                                         {"--token", &given.token, NULL},
-                                         {"--node-id", &given.node_id, NULL},
-                                         {"--data-dir", &given.data_dir, NULL},
-                                         {"--recovery-key", &given.recovery_key, NULL},
-                                         {"--no-policy", NULL, &given.no_policy},
-                                         {NULL, NULL, NULL},
-    };
-    lapse_result result = args_parse(n, args, flags, NULL, error);
+    struct cli_flags flags = {.tables = {init_flags}};
+    lapse_result result = cli_flags_parse(&flags, n, args, error);
     if (lapse_is_ok(result))
-        result = args_need("--cluster", given.cluster, error);
+        result = lapsed_parse_node_id(&flags, node_id, error);
     if (lapse_is_ok(result))
-        result = args_need("--members", given.members, error);
-    if (lapse_is_ok(result))
-        result = args_need("--operator", given.operator, error);
-    if (lapse_is_ok(result))
-        result = need_node(given.node_id, given.data_dir, node_id, error);
-    if (lapse_is_ok(result))
-        result = cluster_plan_make(given.cluster, given.members, given.operator, given.token, plan, error);
-    if (lapse_is_ok(result) && given.recovery_key != NULL)
-        result = cluster_plan_take_recovery_key(plan, given.recovery_key, error);
-    plan->no_policy = given.no_policy;
-    *data_dir = given.data_dir;
+        result = cluster_plan_make(cli_flags_text(&flags, "cluster"), cli_flags_text(&flags, "members"),
+                                   cli_flags_text(&flags, "operator"), cli_flags_text(&flags, "token"), plan, error);
+    if (lapse_is_ok(result) && cli_flags_given(&flags, "recovery-key"))
+        result = cluster_plan_take_recovery_key(plan, cli_flags_text(&flags, "recovery-key"), error);
+    plan->no_policy = cli_flags_given(&flags, "no-policy");
+    *data_dir = cli_flags_text(&flags, "data-dir");
     return result;
 }
 
@@ -160,20 +149,13 @@ int lapsed_init(int n, char **args)
 int lapsed_join(int n, char **args)
 {
     struct lapse_error error;
-    const char *cluster = NULL, *node_id = NULL, *data_dir = NULL;
-    const struct arg_flag flags[] = {{"--cluster", &cluster, NULL},
-                                     {"--node-id", &node_id, NULL},
-                                     {"--data-dir", &data_dir, NULL},
-                                     {NULL, NULL, NULL}};
+    struct cli_flags flags = {.tables = {join_flags}};
     uint64_t id = 0;
 
-    lapse_result result = args_parse(n, args, flags, NULL, &error);
-    if (lapse_is_ok(result))
-        result = args_need("--cluster", cluster, &error);
-    if (lapse_is_ok(result))
-        result = need_node(node_id, data_dir, &id, &error);
-    if (!lapse_is_ok(result))
+    if (!lapse_is_ok(cli_flags_parse(&flags, n, args, &error)) ||
+        !lapse_is_ok(lapsed_parse_node_id(&flags, &id, &error)))
         return lapsed_misused("join", &error);
+    const char *cluster = cli_flags_text(&flags, "cluster"), *data_dir = cli_flags_text(&flags, "data-dir");
     (void)umask(077);
     if (!lapse_is_ok(bootstrap_newcomer(cluster, id, data_dir, &error)))
         return error.code == LAPSE_INVALID_ARGUMENT ? lapsed_misused("join", &error) : lapsed_fail(&error);
@@ -186,15 +168,13 @@ int lapsed_join(int n, char **args)
 int lapsed_verify(int n, char **args)
 {
     struct lapse_error error;
-    const char *data_dir = NULL;
-    const struct arg_flag flags[] = {{"--data-dir", &data_dir, NULL}, {NULL, NULL, NULL}};
+    struct cli_flags flags = {.tables = {directory_flags}};
     struct disk *disk = NULL;
 
-    lapse_result result = args_parse(n, args, flags, NULL, &error);
-    if (lapse_is_ok(result))
-        result = args_need("--data-dir", data_dir, &error);
+    lapse_result result = cli_flags_parse(&flags, n, args, &error);
     if (!lapse_is_ok(result))
         return lapsed_misused("verify", &error);
+    const char *data_dir = cli_flags_text(&flags, "data-dir");
     struct directory_ids ids = {0};
     result = disk_posix_open(data_dir, &disk, &error);
     if (lapse_is_ok(result))
@@ -223,15 +203,13 @@ static lapse_result take_home(struct disk *disk, const char *data_dir, struct la
 int lapsed_confirm_move(int n, char **args)
 {
     struct lapse_error error;
-    const char *data_dir = NULL;
-    const struct arg_flag flags[] = {{"--data-dir", &data_dir, NULL}, {NULL, NULL, NULL}};
+    struct cli_flags flags = {.tables = {directory_flags}};
     struct disk *disk = NULL;
 
-    lapse_result result = args_parse(n, args, flags, NULL, &error);
-    if (lapse_is_ok(result))
-        result = args_need("--data-dir", data_dir, &error);
+    lapse_result result = cli_flags_parse(&flags, n, args, &error);
     if (!lapse_is_ok(result))
         return lapsed_misused("confirm-move", &error);
+    const char *data_dir = cli_flags_text(&flags, "data-dir");
     (void)umask(077);
     result = disk_posix_open(data_dir, &disk, &error);
     if (lapse_is_ok(result))

@@ -188,7 +188,7 @@ static lapse_result write_settings(const struct dev *dev, struct lapse_error *er
     return result;
 }
 
-static lapse_result prepare(struct dev *dev, const char *dir, int n_flags, char *const *flags, struct config *config,
+static lapse_result prepare(struct dev *dev, const char *dir, const struct cli_flags *flags, struct config *config,
                             struct lapse_error *error)
 {
     lapse_result result = dir == NULL ? make_fresh_directory(dev->dir, error) : take_directory(dir, dev->dir, error);
@@ -204,7 +204,7 @@ static lapse_result prepare(struct dev *dev, const char *dir, int n_flags, char 
     if (lapse_is_ok(result))
         result = write_settings(dev, error);
     if (lapse_is_ok(result))
-        result = config_load(config, dev->conf, environ, n_flags, flags, error);
+        result = config_load(config, dev->conf, environ, flags, error);
     return lapse_is_ok(result) ? config_check(config, error) : result;
 }
 
@@ -301,7 +301,7 @@ static lapse_result on_serving(void *arg, struct node *node, struct lapse_error 
     return result;
 }
 
-int lapsed_dev(const char *dir, bool no_policy, int n_flags, char *const *flags)
+int lapsed_dev(const char *dir, bool no_policy, const struct cli_flags *flags)
 {
     struct dev dev = {.no_policy = no_policy};
     struct config config;
@@ -309,7 +309,7 @@ int lapsed_dev(const char *dir, bool no_policy, int n_flags, char *const *flags)
     const struct lapsed_service service = {.config = &config, .core_dumps = true, .serving = on_serving, .arg = &dev};
 
     (void)umask(077);
-    if (!lapse_is_ok(prepare(&dev, dir, n_flags, flags, &config, &error)))
+    if (!lapse_is_ok(prepare(&dev, dir, flags, &config, &error)))
         return error.code == LAPSE_INVALID_ARGUMENT ? lapsed_misused(NULL, &error) : lapsed_fail(&error);
     return lapsed_serve(&service);
 }

@@ -12,7 +12,6 @@
 #include "node/audit/db/audit_db.h"
 #include "node/config/bootstrap.h"
 #include "node/lapsed.h"
-#include "node/lapsed_args.h"
 #include "raft/peers/directory_ids.h"
 #include "raft/replica/new_epoch.h"
 
@@ -59,7 +58,7 @@ const char lapsed_recover_help[] =
     "  lapsed recover --data-dir /var/lib/lapse\n";
 
 struct plan {
-    const char *from, *node_id, *data_dir, *address, *operator_id;
+    const char *from, *data_dir, *address, *operator_id;
     bool keep_grants, begin;
     uint64_t id;
 };
@@ -164,16 +163,28 @@ static lapse_result run(const struct plan *plan, struct lapse_error *error)
     return result;
 }
 
+/* Returns the plan from the flags that `lapsed recover` and `lapsed restore` share. */
+static struct plan read_plan(const struct cli_flags *flags)
+{
+    return (struct plan){.data_dir = cli_flags_text(flags, "data-dir"),
+                         .address = cli_flags_text(flags, "address"),
+                         .operator_id = cli_flags_text(flags, "operator"),
+                         .keep_grants = cli_flags_given(flags, "keep-grants")};
+}
+
 int lapsed_recover(int n, char **args)
 {
+    static const struct cli_flag table[] = {LAPSED_DATA_DIR_FLAG,
+                                            {"address", "HOST:PORT", CLI_TEXT},
+                                            {"operator", "ID", CLI_TEXT},
+                                            {"keep-grants"},
+                                            {"yes"},
+                                            {NULL}};
+    struct cli_flags flags = {.tables = {table}};
     struct lapse_error error;
-    struct plan plan = {NULL};
-    const struct arg_flag flags[] = {{"--data-dir", &plan.data_dir, NULL},       {"--address", &plan.address, NULL},
-                                     {"--operator", &plan.operator_id, NULL},    {"--yes", NULL, &plan.begin},
-                                     {"--keep-grants", NULL, &plan.keep_grants}, {NULL, NULL, NULL}};
-    lapse_result result = args_parse(n, args, flags, NULL, &error);
-    if (lapse_is_ok(result))
-        result = args_need("--data-dir", plan.data_dir, &error);
+    lapse_result result = cli_flags_parse(&flags, n, args, &error);
+    struct plan plan = read_plan(&flags);
+    plan.begin = cli_flags_given(&flags, "yes");
     if (lapse_is_ok(result) && plan.address != NULL)
         result = check_address(plan.address, &error);
     if (!lapse_is_ok(result))
@@ -212,32 +223,27 @@ static lapse_result install(const struct plan *plan, struct lapse_error *error)
 
 static lapse_result read_restore_args(int n, char **args, struct plan *plan, struct lapse_error *error)
 {
-    struct lapse_error inner;
-    const struct arg_flag flags[] = {{"--from", &plan->from, NULL},
-                                     {"--node-id", &plan->node_id, NULL},
-                                     {"--address", &plan->address, NULL},
-                                     {"--data-dir", &plan->data_dir, NULL},
-                                     {"--operator", &plan->operator_id, NULL},
-                                     {"--keep-grants", NULL, &plan->keep_grants},
-                                     {NULL, NULL, NULL}};
-    lapse_result result = args_parse(n, args, flags, NULL, error);
+    static const struct cli_flag table[] = {{"from", "FILE", CLI_FILE, .required = true},
+                                            LAPSED_NODE_ID_FLAG,
+                                            {"address", "HOST:PORT", CLI_TEXT, .required = true},
+                                            LAPSED_DATA_DIR_FLAG,
+                                            {"operator", "ID", CLI_TEXT},
+                                            {"keep-grants"},
+                                            {NULL}};
+    struct cli_flags flags = {.tables = {table}};
+    lapse_result result = cli_flags_parse(&flags, n, args, error);
+    *plan = read_plan(&flags);
+    plan->from = cli_flags_text(&flags, "from");
+    plan->begin = true;
     if (lapse_is_ok(result))
-        result = args_need("--from", plan->from, error);
-    if (lapse_is_ok(result))
-        result = args_need("--node-id", plan->node_id, error);
-    if (lapse_is_ok(result))
-        result = args_need("--address", plan->address, error);
-    if (lapse_is_ok(result))
-        result = args_need("--data-dir", plan->data_dir, error);
-    if (lapse_is_ok(result) && !lapse_is_ok(node_id_parse(plan->node_id, &plan->id, &inner)))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--node-id: %s", inner.message);
+        result = lapsed_parse_node_id(&flags, &plan->id, error);
     return lapse_is_ok(result) ? check_address(plan->address, error) : result;
 }
 
 int lapsed_restore(int n, char **args)
 {
     struct lapse_error error;
-    struct plan plan = {.begin = true};
+    struct plan plan;
     if (!lapse_is_ok(read_restore_args(n, args, &plan, &error)))
         return lapsed_misused("restore", &error);
     (void)umask(077);

@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "node/lapsed_args.h"
 
 const char lapsed_run_help[] =
     "Usage: lapsed [--config FILE] [--SETTING VALUE]...    run a node\n"
@@ -44,29 +43,25 @@ const char lapsed_run_help[] =
     "Settings: the file's name (flag, environment variable); flags win over variables, and those over the file.\n"
     "\n";
 
-struct run_args {
-    const char *config, *dir;
-    bool help, version, check, print, dev, no_policy;
-    struct arg_rest settings;
-};
+static const struct cli_flag run_flags[] = {{"config", "FILE", CLI_FILE},
+                                            {"check-config"},
+                                            {"print-config"},
+                                            {"dev"},
+                                            {"dir", "DIR", CLI_DIRECTORY},
+                                            {"no-policy"},
+                                            {"version"},
+                                            {"help"},
+                                            {NULL}};
 
-static lapse_result read_args(int n, char **args, struct run_args *given, struct lapse_error *error)
+static lapse_result check_combination(const struct cli_flags *flags, struct lapse_error *error)
 {
-    const struct arg_flag flags[] = {
-        {"--config", &given->config, NULL},       {"--dir", &given->dir, NULL},
-        {"--help", NULL, &given->help},           {"-h", NULL, &given->help},
-        {"--version", NULL, &given->version},     {"--check-config", NULL, &given->check},
-        {"--print-config", NULL, &given->print},  {"--dev", NULL, &given->dev},
-        {"--no-policy", NULL, &given->no_policy}, {NULL, NULL, NULL},
-    };
-    lapse_result result = args_parse(n, args, flags, &given->settings, error);
-    if (!lapse_is_ok(result))
-        return result;
-    if (given->dir != NULL && !given->dev)
+    const bool is_dev = cli_flags_given(flags, "dev");
+    if (cli_flags_given(flags, "dir") && !is_dev)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--dir goes with --dev; the daemon's own flag is --data-dir");
-    if (given->no_policy && !given->dev)
+    if (cli_flags_given(flags, "no-policy") && !is_dev)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--no-policy goes with --dev, or with lapsed init");
-    if (given->dev && (given->config != NULL || given->check || given->print))
+    if (is_dev && (cli_flags_given(flags, "config") || cli_flags_given(flags, "check-config") ||
+                   cli_flags_given(flags, "print-config")))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--dev makes its own configuration; leave out --config");
     return lapse_ok();
 }
@@ -86,9 +81,9 @@ static bool has_no_node(const char *data_dir)
     return access(path, F_OK) != 0 && errno == ENOENT;
 }
 
-static lapse_result load(const struct run_args *given, struct config *config, struct lapse_error *error)
+static lapse_result load(const struct cli_flags *flags, struct config *config, struct lapse_error *error)
 {
-    return config_load(config, given->config, environ, given->settings.n, given->settings.args, error);
+    return config_load(config, cli_flags_text(flags, "config"), environ, flags, error);
 }
 
 static lapse_result reload(void *arg, struct config *fresh, struct lapse_error *error)
@@ -102,16 +97,16 @@ static lapse_result reload(void *arg, struct config *fresh, struct lapse_error *
     return result;
 }
 
-static int run_configured(struct run_args *given)
+static int run_configured(struct cli_flags *flags)
 {
     struct config config;
     struct lapse_error error;
-    const struct lapsed_service service = {.config = &config, .reload = reload, .arg = given};
+    const struct lapsed_service service = {.config = &config, .reload = reload, .arg = flags};
 
-    lapse_result result = load(given, &config, &error);
+    lapse_result result = load(flags, &config, &error);
     if (!lapse_is_ok(result))
         return result.code == LAPSE_INVALID_ARGUMENT ? lapsed_misused(NULL, &error) : lapsed_fail(&error);
-    if (given->print) {
+    if (cli_flags_given(flags, "print-config")) {
         struct buf text;
         buf_init(&text, 64 * 1024);
         CHECK(lapse_is_ok(config_print(&config, &text)));
@@ -119,7 +114,7 @@ static int run_configured(struct run_args *given)
         buf_free(&text);
         return code;
     }
-    if (given->check) {
+    if (cli_flags_given(flags, "check-config")) {
         if (!lapse_is_ok(lapsed_check(&config, &error)))
             return lapsed_fail(&error);
         puts("the configuration is right");
@@ -133,9 +128,9 @@ static int run_configured(struct run_args *given)
     return lapsed_serve(&service);
 }
 
-static int run(struct run_args *given)
+static int run(struct cli_flags *flags)
 {
-    if (given->help) {
+    if (cli_flags_given(flags, "help")) {
         struct buf text;
         buf_init(&text, 64 * 1024);
         CHECK(lapse_is_ok(buf_printf(&text, "%s", lapsed_run_help)));
@@ -144,20 +139,21 @@ static int run(struct run_args *given)
         buf_free(&text);
         return code;
     }
-    if (given->version) {
+    if (cli_flags_given(flags, "version")) {
         puts("lapsed " LAPSE_VERSION);
         return EX_OK;
     }
-    return given->dev ? lapsed_dev(given->dir, given->no_policy, given->settings.n, given->settings.args)
-                      : run_configured(given);
+    if (cli_flags_given(flags, "dev"))
+        return lapsed_dev(cli_flags_text(flags, "dir"), cli_flags_given(flags, "no-policy"), flags);
+    return run_configured(flags);
 }
 
 int lapsed_run(int n, char **args)
 {
     struct lapse_error error;
-    struct run_args given = {NULL};
-    given.settings.args = mem_calloc((size_t)n + 1, sizeof *given.settings.args);
-    int code = lapse_is_ok(read_args(n, args, &given, &error)) ? run(&given) : lapsed_misused(NULL, &error);
-    free(given.settings.args);
-    return code;
+    struct cli_flags flags = {.tables = {run_flags, config_flags()}};
+    lapse_result result = cli_flags_parse(&flags, n, args, &error);
+    if (lapse_is_ok(result))
+        result = check_combination(&flags, &error);
+    return lapse_is_ok(result) ? run(&flags) : lapsed_misused(NULL, &error);
 }

@@ -306,8 +306,8 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_agent = {
     .name = "agent",
     .summary = "requests a second through nginx and lapse agent",
-    .flags = "--connections --seconds --plots",
-    .endpoint_flags = "--connections --seconds --plots",
+    .flags = "--connections --duration --plots",
+    .endpoint_flags = "--connections --duration --plots",
     .needs = NEEDS_LAPSE,
     .check = check,
     .run = run,

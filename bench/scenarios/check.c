@@ -65,7 +65,7 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_check = {
     .name = "check",
     .summary = "a decision at an enforcement point, beside many grants and while they change",
-    .flags = "--items --seconds",
+    .flags = "--items --duration",
     .needs = NEEDS_NO_SYSTEM,
     .check = check,
     .run = run,

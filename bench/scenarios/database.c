@@ -117,7 +117,7 @@ static lapse_result check(struct bench *bench, struct lapse_error *error)
 {
     struct bench_settings *settings = &bench->settings;
     if (settings->brief && settings->seconds > 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--seconds has no effect on database with --brief");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--duration has no effect on database with --brief");
     settings->connections = settings->connections > 0 ? settings->connections
                             : settings->brief         ? CONNECTIONS_BRIEF
                                                       : CONNECTIONS;
@@ -172,7 +172,7 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_database = {
     .name = "database",
     .summary = "connections closed by a revocation at lapse proxy, and pgbench through it",
-    .flags = "--connections --rounds --seconds --plots",
+    .flags = "--connections --rounds --duration --plots",
     .needs = NEEDS_LAPSE,
     .check = check,
     .run = run,

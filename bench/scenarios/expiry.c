@@ -287,7 +287,7 @@ static lapse_result check(struct bench *bench, struct lapse_error *error)
     if (settings->rate > 10000)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rate is at most 10000 for expiry");
     if ((uint64_t)settings->items + settings->beside > 10000000)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--items and --beside together are at most 10000000");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--items and --preload together are at most 10000000");
     return lapse_ok();
 }
 
@@ -334,8 +334,8 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_expiry = {
     .name = "expiry",
     .summary = "how late a deadline's event comes: one at a time, and many within one second",
-    .flags = "--rounds --items --beside --rate --plots",
-    .endpoint_flags = "--rounds --items --beside --rate --plots",
+    .flags = "--rounds --items --preload --rate --plots",
+    .endpoint_flags = "--rounds --items --preload --rate --plots",
     .needs = NEEDS_EXPIRY | NEEDS_WATCH,
     .check = check,
     .run = run,

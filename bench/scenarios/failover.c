@@ -1,6 +1,6 @@
 /* Measures how long revocations take when a node is killed, frozen or partitioned. One round:
  *
- *   connect clients at all nodes --> revoke for 1 s --> fault --> revoke for --seconds --> repair the node
+ *   connect clients at all nodes --> revoke for 1 s --> fault --> revoke for --duration --> repair the node
  *                                                             ^ the first revocation is due at this moment
  *
  * Revocations are an open loop: each one starts when it is due, and its latency counts from then. They are sent to a
@@ -287,11 +287,11 @@ static lapse_result check_enforcement(struct bench *bench, struct lapse_error *e
     if (settings->wait == NULL)
         settings->wait = bench->kind == &kind_lapse ? "enforced" : "committed";
     if (strcmp(settings->wait, "received") == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--wait is committed or enforced here, not received");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--until is committed or enforced here, not received");
     if (strcmp(settings->wait, "committed") == 0)
         return settings->points == 0 && settings->lease == 0
                    ? lapse_ok()
-                   : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--points and --lease require --wait enforced");
+                   : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--points and --lease require --until enforced");
     if (settings->points == 0)
         settings->points = POINTS;
     if (settings->points < settings->nodes || settings->points > CLUSTER_POINTS_EACH)
@@ -314,11 +314,11 @@ static lapse_result check_load(struct bench *bench, struct lapse_error *error)
     if (settings->seconds == 0)
         settings->seconds = settings->brief ? 1 : is_running ? SECONDS_RUNNING_CLUSTER : SECONDS_AFTER_FAULT;
     if (settings->rate > rate_max)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rate is at most %u for %s with --wait %s, not %u", rate_max,
-                          bench->kind->name, settings->wait, settings->rate);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rate is at most %u for %s with --until %s, not %u",
+                          rate_max, bench->kind->name, settings->wait, settings->rate);
     if ((uint64_t)settings->rate * (settings->seconds + 1) * settings->rounds > REVOCATIONS_MAX)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "more than %u revocations: lower --rate, --seconds or --rounds", REVOCATIONS_MAX);
+                          "more than %u revocations: lower --rate, --duration or --rounds", REVOCATIONS_MAX);
     return lapse_ok();
 }
 
@@ -345,8 +345,8 @@ static lapse_result check(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_failover = {
     .name = "failover",
     .summary = "a node is killed, frozen or partitioned: time until commit, last subscriber, last permit, enforced",
-    .flags = "--rounds --rate --seconds --fault --victim --wait --points --lease --plots",
-    .endpoint_flags = "--rate --seconds --wait --points --lease --metrics --plots",
+    .flags = "--rounds --rate --duration --fault --victim --until --points --lease --plots",
+    .endpoint_flags = "--rate --duration --until --points --lease --metrics --plots",
     .needs = NEEDS_FAIL_OVER | NEEDS_THREE_NODES,
     .check = check,
     .run = run,

@@ -227,9 +227,9 @@ static lapse_result check(struct bench *bench, struct lapse_error *error)
 const struct scenario command_report = {
     .name = "report",
     .summary = "failover for each fault, on Lapse and the installed peers: one HTML page and JSON in ten minutes",
-    .flags = "--html --json --rounds --rate --seconds --points --lease --nodes --no-peers --brief --program --lapsed "
+    .flags = "--html --json --rounds --rate --duration --points --lease --nodes --no-peers --brief --program "
              "--node-flag",
-    .endpoint_flags = "--credentials --metrics --html --json --rate --seconds --points --lease --brief",
+    .endpoint_flags = "--credentials --metrics --html --json --rate --duration --points --lease --brief",
     .needs = NEEDS_LAPSE | NEEDS_THREE_NODES,
     .is_command = true,
     .check = check,

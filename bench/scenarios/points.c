@@ -185,8 +185,8 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_points = {
     .name = "points",
     .summary = "what enforcement points with leases cost, and how they get over a node's death",
-    .flags = "--points --lease --writes --seconds --fault --victim --plots",
-    .endpoint_flags = "--points --lease --writes --seconds --plots",
+    .flags = "--points --lease --writes --duration --fault --victim --plots",
+    .endpoint_flags = "--points --lease --writes --duration --plots",
     .needs = NEEDS_LAPSE | NEEDS_THREE_NODES,
     .check = check,
     .run = run,

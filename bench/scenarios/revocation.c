@@ -1,7 +1,7 @@
 /* How long after a revocation is asked for does everybody know of it?
  *
  * One connection, to the leader, ends items. The watchers, each with a connection, are spread over the nodes. With
- * --wait the acknowledgement itself says that every enforcement point denies; then each node has a real guard. */
+ * --until the acknowledgement itself says that every enforcement point denies; then each node has a real guard. */
 #include <string.h>
 
 #include "bench/lapse/cluster.h"
@@ -57,7 +57,7 @@ static lapse_result prepare(struct bench *bench, struct lapse_error *error)
     return lapse_is_ok(result) ? system_make_items(bench->system, bench->writers, 0, n, 0, error) : result;
 }
 
-/* --wait is for Lapse only. */
+/* --until is for Lapse only. */
 static lapse_result points_open(struct bench *bench, struct lapse_points **points, struct lapse_error *error)
 {
     const char *wait = bench->settings.wait;
@@ -112,8 +112,8 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_revocation = {
     .name = "revocation",
     .summary = "from a call that ends an item to its acknowledgement, and to the first, median and last watcher",
-    .flags = "--subscribers --writes --warmup --rate --background --wait --plots",
-    .endpoint_flags = "--subscribers --writes --warmup --rate --background --wait --metrics --plots",
+    .flags = "--subscribers --writes --warmup --rate --background --until --plots",
+    .endpoint_flags = "--subscribers --writes --warmup --rate --background --until --metrics --plots",
     .needs = NEEDS_WATCH,
     .check = check,
     .run = run,

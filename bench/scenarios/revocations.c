@@ -22,7 +22,7 @@ struct revocations {
     struct writer_pool *pool;
     struct writer_pool_write *writes;
     struct watcher_times *subscribers; /* NULL if the system has none. */
-    struct guarded *guarded;           /* NULL with --wait committed. */
+    struct guarded *guarded;           /* NULL with --until committed. */
     struct revocation_times *times;
 };
 

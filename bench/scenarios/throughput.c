@@ -183,8 +183,8 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_throughput = {
     .name = "throughput",
     .summary = "writes acknowledged a second with so many under way: half of them make, half end",
-    .flags = "--in-flight --seconds --beside --plots",
-    .endpoint_flags = "--in-flight --seconds --beside --plots",
+    .flags = "--in-flight --duration --preload --plots",
+    .endpoint_flags = "--in-flight --duration --preload --plots",
     .needs = 0,
     .check = check,
     .run = run,

@@ -11,6 +11,7 @@
 
 #include <stdio.h>
 
+#include "base/cli_flags.h"
 #include "base/limits.h"
 #include "client/cli/profile.h"
 #include "client/rpc.h"
@@ -29,33 +30,6 @@ enum cli_exit {
     CLI_NOT_ENDED = 7,   /* access has ended, but some points may keep open sessions */
     CLI_DIFFERS = 8,     /* lapse diff --exit-code: there are differences */
     CLI_USAGE = 64
-};
-
-enum cli_flag_kind {
-    CLI_SWITCH,
-    CLI_TEXT,
-    CLI_FILE,
-    CLI_DIRECTORY,
-    CLI_LIST,      /* may be repeated, or has values separated by commas */
-    CLI_NUMBER,    /* 0 to 4294967295 */
-    CLI_DURATION,  /* to milliseconds */
-    CLI_TIME,      /* a future time: milliseconds since the epoch; negative: relative to the cluster's clock */
-    CLI_TIME_PAST, /* the same for a past time */
-    CLI_CHOICE,    /* one of `choices` */
-    CLI_CHOICES    /* a list of them */
-};
-
-struct cli_flag {
-    const char *name;  /* without the dashes; NULL ends a table */
-    const char *value; /* the value's name in help; NULL for switches */
-    enum cli_flag_kind kind;
-    const char *help;
-    const char *choices;          /* separated by spaces */
-    const char *environment;      /* used when the flag is not given */
-    enum profile_setting setting; /* the setting of a profile, used when neither is given */
-    const char *fallback;         /* the default */
-    int64_t ms_max;               /* the longest duration; 0: any */
-    bool required;
 };
 
 /* A test runs each example as the principal `as` and expects `exit`. $GRANT is a grant in the state `grant` (NULL:
@@ -98,14 +72,7 @@ extern const struct cli_exit_text {
 
 enum cli_output { CLI_TABLE, CLI_JSON, CLI_ID };
 
-#define CLI_VALUES_MAX 128
 #define CLI_OPERANDS_MAX 16
-
-struct cli_value {
-    const struct cli_flag *flag;
-    const char *text;
-    int64_t number;
-};
 
 /* One run of a command. Borrows argv and the environment. */
 struct cli {
@@ -113,12 +80,11 @@ struct cli {
     const char *operands[CLI_OPERANDS_MAX];
     int n_operands;
     char *const *program; /* arguments behind "--", ended by NULL; NULL: no "--" */
-    struct cli_value values[CLI_VALUES_MAX];
-    int n_values;
+    struct cli_flags flags;
     bool help;
     FILE *out;
     struct profiles profiles;
-    const char *profile;      /* the profile whose settings are in `values`; NULL: none */
+    const char *profile;      /* the profile whose settings are in `flags`; NULL: none */
     bool logged_in;           /* the profile has its certificate from `lapse login` */
     bool has_fixed_endpoints; /* --endpoints is on the command line, so only these nodes are used. */
     char membership_file[CLI_CACHE_PATH_SIZE + 32]; /* "": the membership is not stored. */

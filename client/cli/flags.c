@@ -26,7 +26,7 @@ void cli_filter_take(const struct cli *cli, struct cli_filter *out)
                                         .states = out->states};
     for (size_t i = 0; i < n; i++)
         for (int state = LAPSE_STATE_PENDING; state <= LAPSE_STATE_LAPSED; state++)
-            if (!taken[state] && strcmp(lapse_grant_state_name((enum lapse_grant_state)state), names[i]) == 0) {
+            if (!taken[state] && strcasecmp(lapse_grant_state_name((enum lapse_grant_state)state), names[i]) == 0) {
                 taken[state] = true;
                 out->states[out->filter.n_states++] = (enum lapse_grant_state)state;
             }

@@ -7,7 +7,7 @@ const struct cli_flag cli_global_flags[] = {
     CLUSTER_FLAGS,
     {.name = "profile", .value = "NAME", .kind = CLI_TEXT, .environment = "LAPSE_PROFILE",
      .help = "the profile that gives the four settings above; otherwise the one in use: lapse profile"},
-    {.name = "timeout", .value = "DURATION", .kind = CLI_DURATION, .environment = "LAPSE_TIMEOUT", .fallback = "10s", .ms_max = LIMIT_CALL_MS,
+    {.name = "timeout", .value = "DURATION", .kind = CLI_DURATION, .environment = "LAPSE_TIMEOUT", .fallback = "10s", .max = LIMIT_CALL_MS,
      .help = "how long a call may take, with retries at other nodes; at most 1h"},
     {.name = "stale", .kind = CLI_SWITCH,
      .help = "read from a single node, even if it is cut off: the first of --endpoints that answers. Newer changes may be missing"},

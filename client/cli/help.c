@@ -3,58 +3,7 @@
 
 #include <string.h>
 
-#define WIDTH 100
 #define NAME_WIDTH 21
-
-/* Wraps words at WIDTH. The first line begins at column `at`, the others are indented by `indent`. */
-static void print_wrapped(FILE *out, const char *text, int indent, int at)
-{
-    while (*text != '\0') {
-        int len = (int)strcspn(text, " \n");
-        if (at > indent && at + 1 + len > WIDTH) {
-            fprintf(out, "\n%*s", indent, "");
-            at = indent;
-        }
-        fprintf(out, "%s%.*s", at > indent ? " " : "", len, text);
-        at += len + (at > indent);
-        text += len;
-        for (int newlines = 0; *text == ' ' || *text == '\n'; text++)
-            if (*text == '\n' && ++newlines == 2) {
-                fprintf(out, "\n\n%*s", indent, "");
-                at = indent;
-            }
-    }
-    fputc('\n', out);
-}
-
-static void print_flag(FILE *out, const struct cli_flag *flag)
-{
-    char spelling[64];
-    int column = 32;
-    snprintf(spelling, sizeof spelling, "--%s%s%s", flag->name, flag->value == NULL ? "" : " ",
-             flag->value == NULL ? "" : flag->value);
-    int n = fprintf(out, "  %-*s", column - 2, spelling);
-    if (n > column)
-        fprintf(out, "\n%*s", column, "");
-    char help[512];
-    int len = snprintf(help, sizeof help, "%s", flag->help);
-    if (flag->choices != NULL)
-        len += snprintf(help + len, sizeof help - (size_t)len, " (%s)", flag->choices);
-    if (flag->environment != NULL)
-        len += snprintf(help + len, sizeof help - (size_t)len, " [%s]", flag->environment);
-    if (flag->fallback != NULL)
-        snprintf(help + len, sizeof help - (size_t)len, "; default %s", flag->fallback);
-    print_wrapped(out, help, column, column);
-}
-
-static void print_flags(FILE *out, const char *title, const struct cli_flag *flags)
-{
-    if (flags == NULL)
-        return;
-    fprintf(out, "\n%s:\n", title);
-    for (; flags->name != NULL; flags++)
-        print_flag(out, flags);
-}
 
 static void print_exits(FILE *out)
 {
@@ -81,7 +30,7 @@ static const struct cli_command *const *print_family(FILE *out, const struct cli
     if (n > 1)
         snprintf(title, sizeof title, "%.*s...", (int)len, name);
     fprintf(out, "  %-*s", NAME_WIDTH, n > 1 ? title : name);
-    print_wrapped(out, n > 1 ? words : (*each)->summary, NAME_WIDTH + 2, NAME_WIDTH + 2);
+    cli_print_wrapped(out, n > 1 ? words : (*each)->summary, NAME_WIDTH + 2, NAME_WIDTH + 2);
     return n > 1 ? each + n - 1 : each;
 }
 
@@ -98,7 +47,7 @@ void cli_print_overview(FILE *out, bool all)
             each = print_family(out, each);
     }
     if (all) {
-        print_flags(out, "Flags for all commands", cli_global_flags);
+        cli_flags_print(out, "Flags for all commands", cli_global_flags);
         print_exits(out);
     }
     fprintf(out,
@@ -126,11 +75,11 @@ void cli_print_command(FILE *out, const struct cli_command *command)
             command->operands);
     if (command->details != NULL) {
         fputc('\n', out);
-        print_wrapped(out, command->details, 0, 0);
+        cli_print_wrapped(out, command->details, 0, 0);
     }
-    print_flags(out, "Flags", command->flags);
+    cli_flags_print(out, "Flags", command->flags);
     if (command->remote) {
-        print_flags(out, "Flags for all commands", cli_global_flags);
+        cli_flags_print(out, "Flags for all commands", cli_global_flags);
         print_exits(out);
     }
     const struct cli_example *example = command->examples;

@@ -1,13 +1,12 @@
 /* Parses the command line. All values are checked here, so commands get valid ones only. */
 #include "client/cli/cli.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/check.h"
 #include "base/suggest.h"
-#include "client/lib/text/value.h"
 
 #define WORDS_MAX 3
 
@@ -45,147 +44,17 @@ const struct cli_command *cli_find(const char *const *words, int n, int *used)
     return NULL;
 }
 
-static const struct cli_flag *flag_in(const struct cli_flag *flags, struct slice name)
-{
-    for (; flags != NULL && flags->name != NULL; flags++)
-        if (slice_equal(slice_str(flags->name), name))
-            return flags;
-    return NULL;
-}
-
-static const struct cli_flag *flag_find(const struct cli_command *command, struct slice name)
-{
-    const struct cli_flag *flag = command == NULL ? NULL : flag_in(command->flags, name);
-    return flag != NULL ? flag : flag_in(cli_global_flags, name);
-}
-
-/* ---- Values */
-
-static bool is_choice(const char *choices, struct slice value)
-{
-    for (const char *at = choices; *at != '\0';) {
-        size_t len = strcspn(at, " ");
-        if (slice_equal(slice_of(at, len), value))
-            return true;
-        at += len;
-        at += *at == ' ';
-    }
-    return false;
-}
-
-static bool are_choices(const char *choices, const char *list)
-{
-    for (;; list++) {
-        size_t len = strcspn(list, ",");
-        if (!is_choice(choices, slice_of(list, len)))
-            return false;
-        list += len;
-        if (*list == '\0')
-            return true;
-    }
-}
-
-static bool parse_number(const char *text, int64_t *number)
-{
-    char *end;
-    if (strspn(text, "0123456789") != strlen(text) || *text == '\0' || strlen(text) > 10)
-        return false;
-    *number = strtoll(text, &end, 10);
-    return *number <= UINT32_MAX;
-}
-
-/* The required form of a value; NULL when the value is valid. */
-static const char *value_fault(const struct cli_flag *flag, const char *text, int64_t *number)
-{
-    switch (flag->kind) {
-    case CLI_NUMBER:
-        return parse_number(text, number) ? NULL : "a whole number from 0 to 4294967295";
-    case CLI_DURATION:
-        if (!value_parse_duration(text, number))
-            return "a duration like 30s, 15m, 1h30m, 8h, 2d or 1w";
-        return flag->ms_max == 0 || *number <= flag->ms_max ? NULL : "at most 1h";
-    case CLI_TIME:
-        return value_parse_time(text, '+', number)
-                   ? NULL
-                   : "a time like 2026-01-31T18:00:00Z, or a duration from now like +15m";
-    case CLI_TIME_PAST:
-        return value_parse_time(text, '-', number) ? NULL
-                                                   : "a time like 2026-01-31T18:00:00Z, or how long ago, like -15m";
-    case CLI_CHOICE:
-        return is_choice(flag->choices, slice_str(text)) ? NULL : flag->choices;
-    case CLI_CHOICES:
-        return are_choices(flag->choices, text) ? NULL : flag->choices;
-    default:
-        return *text != '\0' ? NULL : "something";
-    }
-}
-
-static lapse_result value_add(struct cli *cli, const struct cli_flag *flag, const char *text, const char *origin,
-                              struct lapse_error *error)
-{
-    int64_t number = 0;
-    const char *fault = flag->kind == CLI_SWITCH ? NULL : value_fault(flag, text, &number);
-    if (fault != NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s%s: \"%s\" is not %s%s", origin,
-                          *origin == '-' ? flag->name : "", text, flag->choices != NULL ? "one of: " : "", fault);
-    bool repeatable = flag->kind == CLI_LIST || flag->kind == CLI_CHOICES;
-    for (int i = 0; i < cli->n_values && !repeatable; i++)
-        if (cli->values[i].flag == flag)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--%s is given twice", flag->name);
-    if (cli->n_values == CLI_VALUES_MAX)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "more than %d flags", CLI_VALUES_MAX);
-    cli->values[cli->n_values++] = (struct cli_value){flag, text, number};
-    return lapse_ok();
-}
-
 /* ---- Arguments */
-
-static lapse_result unknown_flag(const struct cli *cli, struct slice name, struct lapse_error *error)
-{
-    char typed[40] = "";
-    (void)slice_to_cstr(name, typed, sizeof typed);
-    struct suggestion suggestion = {.typed = typed};
-    for (const struct cli_flag *flag = cli_global_flags; flag->name != NULL; flag++)
-        suggest_offer(&suggestion, flag->name);
-    for (const struct cli_flag *flag = cli->command == NULL ? NULL : cli->command->flags;
-         flag != NULL && flag->name != NULL; flag++)
-        suggest_offer(&suggestion, flag->name);
-    const char *near = suggest_name(&suggestion);
-    return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "unknown flag --%.*s%s%s%s", (int)name.len,
-                      (const char *)name.data, near == NULL ? "" : "; did you mean --", near == NULL ? "" : near,
-                      near == NULL ? "" : "?");
-}
-
-/* Takes the flag argv[*at], with its value behind "=" or in the next argument. */
-static lapse_result take_flag(struct cli *cli, int argc, char *const *argv, int *at, struct lapse_error *error)
-{
-    const char *text = argv[*at] + 2;
-    const char *equals = strchr(text, '=');
-    struct slice name = slice_of(text, equals == NULL ? strlen(text) : (size_t)(equals - text));
-    const struct cli_flag *flag = flag_find(cli->command, name);
-    if (flag == NULL)
-        return unknown_flag(cli, name, error);
-    if (flag->kind == CLI_SWITCH) {
-        if (equals != NULL)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--%s takes no value", flag->name);
-        return value_add(cli, flag, "", "--", error);
-    }
-    if (equals == NULL && *at + 1 >= argc)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--%s needs a value: --%s %s", flag->name, flag->name,
-                          flag->value);
-    return value_add(cli, flag, equals != NULL ? equals + 1 : argv[++*at], "--", error);
-}
 
 static bool is_help(const char *argument)
 {
     return strcmp(argument, "--help") == 0 || strcmp(argument, "-h") == 0;
 }
 
-static const struct cli_flag *global_flag(const char *argument)
+/* Returns the name of the flag "--name" or "--name=value", or an empty slice for any other argument. */
+static struct slice flag_name(const char *argument)
 {
-    if (strncmp(argument, "--", 2) != 0)
-        return NULL;
-    return flag_in(cli_global_flags, slice_of(argument + 2, strcspn(argument + 2, "=")));
+    return strncmp(argument, "--", 2) == 0 ? slice_of(argument + 2, strcspn(argument + 2, "=")) : slice_str("");
 }
 
 /* Finds the command: its words are the first arguments that are neither flags nor values of flags. Only global flags
@@ -196,7 +65,7 @@ static void find_command(struct cli *cli, int argc, char *const *argv, bool *is_
     int places[WORDS_MAX], n = 0, used;
     for (int i = 1; i < argc && n < WORDS_MAX && strcmp(argv[i], "--") != 0; i++) {
         if (argv[i][0] == '-') {
-            const struct cli_flag *global = global_flag(argv[i]);
+            const struct cli_flag *global = cli_flags_find(&cli->flags, flag_name(argv[i]));
             if (global != NULL && global->kind != CLI_SWITCH && strchr(argv[i], '=') == NULL)
                 i++;
             else if (n > 0 && global == NULL && !is_help(argv[i]))
@@ -218,15 +87,32 @@ static void find_command(struct cli *cli, int argc, char *const *argv, bool *is_
 
 static lapse_result take_operand(struct cli *cli, const char *text, struct lapse_error *error)
 {
-    if (cli->n_operands >= cli->command->operands_max) {
-        if (cli->command->operands_max == 0)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "unexpected \"%s\": lapse %s takes only flags", text,
-                              cli->command->name);
+    if (cli->command->operands_max == 0)
+        return cli_flags_reject_operand(&cli->flags, text, error);
+    if (cli->n_operands >= cli->command->operands_max)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "unexpected \"%s\": lapse %s takes %s", text,
                           cli->command->name, cli->command->operands);
-    }
     cli->operands[cli->n_operands++] = text;
     return lapse_ok();
+}
+
+/* Returns whether `name` is a word of the command's operands, as "resource" is of "[RESOURCE]". */
+static bool names_operand(const struct cli_command *command, struct slice name)
+{
+    for (const char *at = command->operands; *at != '\0' && name.len > 0; at++)
+        if (isupper((unsigned char)*at) && (at == command->operands || !isalpha((unsigned char)at[-1])) &&
+            strncasecmp(at, (const char *)name.data, name.len) == 0 && !isalpha((unsigned char)at[name.len]))
+            return true;
+    return false;
+}
+
+static lapse_result parse_flag(struct cli *cli, int argc, char *const *argv, int *at, struct lapse_error *error)
+{
+    const struct slice name = flag_name(argv[*at]);
+    if (cli_flags_find(&cli->flags, name) == NULL && names_operand(cli->command, name))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "this command takes an argument, not --%.*s: lapse %s %s",
+                          (int)name.len, (const char *)name.data, cli->command->name, cli->command->operands);
+    return cli_flags_parse_one(&cli->flags, argc, argv, at, error);
 }
 
 static lapse_result take_arguments(struct cli *cli, int argc, char *const *argv, const bool *is_word,
@@ -246,10 +132,8 @@ static lapse_result take_arguments(struct cli *cli, int argc, char *const *argv,
             only_operands = true;
         else if (is_help(argv[i]))
             cli->help = true;
-        else if (argv[i][1] != '-')
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "unknown flag %s: flags begin with two dashes", argv[i]);
         else
-            result = take_flag(cli, argc, argv, &i, error);
+            result = parse_flag(cli, argc, argv, &i, error);
     }
     return result;
 }
@@ -264,7 +148,7 @@ static lapse_result take_environment(struct cli *cli, struct lapse_error *error)
         const char *text = flag->environment == NULL ? NULL : getenv(flag->environment);
         bool counts = !by_profile || flag->setting == PROFILE_NONE;
         if (text != NULL && *text != '\0' && counts && !cli_given(cli, flag->name))
-            result = value_add(cli, flag, text, flag->environment, error);
+            result = cli_flags_add(&cli->flags, flag, text, flag->environment, error);
     }
     return result;
 }
@@ -287,7 +171,7 @@ static lapse_result take_settings(struct cli *cli, const struct profile *profile
         if (cli_given(cli, flag->name))
             cli->in_part = true;
         else
-            result = value_add(cli, flag, text, "--", error);
+            result = cli_flags_add(&cli->flags, flag, text, NULL, error);
     }
     cli->profile = profile->name;
     cli->logged_in = profile->values[PROFILE_LOGIN] != NULL && !cli->in_part;
@@ -354,10 +238,10 @@ static lapse_result unknown_command(int argc, char *const *argv, struct lapse_er
                       best == NULL ? "" : "; did you mean \"", best == NULL ? "" : best, best == NULL ? "" : "\"?");
 }
 
-/* `lapse --help`, and `lapse cluster --help` for a group of commands. */
+/* `lapse` alone, `lapse --help`, and `lapse cluster --help` for a group of commands. */
 static bool asks_for_overview(const struct cli *cli, int argc, char *const *argv)
 {
-    bool asks = false, is_group = cli->n_operands == 0;
+    bool asks = argc == 1, is_group = cli->n_operands == 0;
     for (int i = 1; i < argc; i++)
         asks = asks || is_help(argv[i]);
     for (const struct cli_command *const *each = cli_commands; *each != NULL; each++)
@@ -370,7 +254,9 @@ lapse_result cli_parse(struct cli *cli, int argc, char *const *argv, struct laps
     bool *is_word = mem_calloc((size_t)argc + 1, sizeof *is_word);
     lapse_result result;
     memset(cli, 0, sizeof *cli);
+    cli->flags.tables[1] = cli_global_flags;
     find_command(cli, argc, argv, is_word);
+    cli->flags.tables[0] = cli->command == NULL ? NULL : cli->command->flags;
     cli->help = cli->command == NULL && asks_for_overview(cli, argc, argv);
     if (cli->command == NULL)
         result = cli->help ? lapse_ok() : unknown_command(argc, argv, error);
@@ -387,50 +273,29 @@ lapse_result cli_parse(struct cli *cli, int argc, char *const *argv, struct laps
 
 /* ---- Reading values */
 
-static const struct cli_value *value_of(const struct cli *cli, const char *name)
-{
-    for (int i = 0; i < cli->n_values; i++)
-        if (strcmp(cli->values[i].flag->name, name) == 0)
-            return &cli->values[i];
-    return NULL;
-}
-
 bool cli_given(const struct cli *cli, const char *flag)
 {
-    return value_of(cli, flag) != NULL;
+    return cli_flags_given(&cli->flags, flag);
 }
 
-const char *cli_text(const struct cli *cli, const char *name)
+const char *cli_text(const struct cli *cli, const char *flag)
 {
-    const struct cli_value *value = value_of(cli, name);
-    if (value != NULL)
-        return value->text;
-    const struct cli_flag *flag = flag_find(cli->command, slice_str(name));
-    CHECK(flag != NULL);
-    return flag->fallback;
+    return cli_flags_text(&cli->flags, flag);
 }
 
-int64_t cli_number(const struct cli *cli, const char *name)
+int64_t cli_number(const struct cli *cli, const char *flag)
 {
-    const struct cli_value *value = value_of(cli, name);
-    const struct cli_flag *flag = flag_find(cli->command, slice_str(name));
-    int64_t number = 0;
-    CHECK(flag != NULL);
-    if (value != NULL)
-        return value->number;
-    if (flag->fallback != NULL)
-        CHECK(value_fault(flag, flag->fallback, &number) == NULL);
-    return number;
+    return cli_flags_number(&cli->flags, flag);
 }
 
 size_t cli_list(const struct cli *cli, const char *name, char ***values)
 {
     size_t n = 0;
     *values = NULL;
-    for (int i = 0; i < cli->n_values; i++) {
-        if (strcmp(cli->values[i].flag->name, name) != 0)
+    for (int i = 0; i < cli->flags.n_values; i++) {
+        if (strcmp(cli->flags.values[i].flag->name, name) != 0)
             continue;
-        for (const char *at = cli->values[i].text; *at != '\0';) {
+        for (const char *at = cli->flags.values[i].text; *at != '\0';) {
             size_t len = strcspn(at, ",");
             *values = mem_realloc(*values, (n + 1) * sizeof **values);
             (*values)[n] = mem_calloc(len + 1, 1);

@@ -137,14 +137,13 @@ const size_t n_settings = ARRAY_LEN(settings) - 1;
 
 #define VARIABLE_PREFIX "LAPSED_"
 
-/* The setting whose flag or variable is called `name` (`name_of` says which), or NULL with what was nearest. */
-static const struct setting *find_setting(void (*name_of)(const struct setting *, char[SETTING_NAME_SIZE]),
-                                          const char *name, struct suggestion *nearest)
+/* Returns the setting of the variable `name`, or NULL and the most similar name. */
+static const struct setting *find_setting(const char *name, struct suggestion *nearest)
 {
     *nearest = (struct suggestion){.typed = name};
     for (size_t i = 0; i < n_settings; i++) {
         char candidate[SETTING_NAME_SIZE];
-        name_of(&settings[i], candidate);
+        setting_variable(&settings[i], candidate);
         if (strcmp(candidate, name) == 0)
             return &settings[i];
         suggest_offer(nearest, candidate);
@@ -162,7 +161,7 @@ static lapse_result read_variable(const char *entry, struct config *config, stru
     if (equals == NULL)
         return lapse_ok();
     (void)snprintf(name, sizeof name, "%.*s", (int)(equals - entry), entry);
-    const struct setting *setting = find_setting(setting_variable, name, &nearest);
+    const struct setting *setting = find_setting(name, &nearest);
     if (setting == NULL)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "environment: there is no setting %s%s (lapsed --help lists them)", name,
@@ -184,60 +183,32 @@ static lapse_result read_environment(char *const *environment, struct config *co
     return lapse_ok();
 }
 
-/* Splits "--key=value" or takes the next argument as the value; `*at` is left on the last one used. */
-static lapse_result split_flag(int n, char *const *flags, int *at, char name[SETTING_NAME_SIZE], const char **value,
-                               struct lapse_error *error)
+/* The flag of each setting, at the index of the setting. */
+static struct cli_flag setting_flags[ARRAY_LEN(settings)];
+
+const struct cli_flag *config_flags(void)
 {
-    const char *flag = flags[*at];
-    if (strncmp(flag, "--", 2) != 0 || flag[2] == '\0')
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "unexpected argument \"%s\"; a setting is given as --NAME=VALUE", flag);
-    const char *equals = strchr(flag, '=');
-    size_t len = equals == NULL ? strlen(flag) : (size_t)(equals - flag);
-    (void)snprintf(name, SETTING_NAME_SIZE, "%.*s", (int)(len - 2), flag + 2);
-    if (equals == NULL && *at + 1 >= n)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--%s: its value is missing", name);
-    *value = equals != NULL ? equals + 1 : flags[++*at];
-    return lapse_ok();
+    static char names[ARRAY_LEN(settings)][SETTING_NAME_SIZE];
+    for (size_t i = 0; i < n_settings; i++) {
+        setting_flag(&settings[i], names[i]);
+        setting_flags[i] = (struct cli_flag){names[i], "VALUE", CLI_TEXT, .may_be_empty = true};
+    }
+    return setting_flags;
 }
 
-static lapse_result set_by_flag(const char *name, const char *value, uint64_t *seen, struct config *config,
-                                struct lapse_error *error)
+static lapse_result read_flags(const struct cli_flags *flags, struct config *config, struct lapse_error *error)
 {
-    char hint[SUGGEST_TEXT_SIZE];
-    struct suggestion nearest;
     struct lapse_error inner;
-    const struct setting *setting = find_setting(setting_flag, name, &nearest);
-    if (setting == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there is no flag --%s%s (lapsed --help lists them)", name,
-                          suggest_text(&nearest, hint));
-    uint64_t bit = UINT64_C(1) << (setting - settings);
-    if ((*seen & bit) != 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--%s is given twice", name);
-    *seen |= bit;
-    if (!lapse_is_ok(setting->parse(setting, value, config, &inner)))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--%s: %s", name, inner.message);
-    return lapse_ok();
-}
-
-static lapse_result read_flags(int n, char *const *flags, struct config *config, struct lapse_error *error)
-{
-    uint64_t seen = 0;
-    _Static_assert(ARRAY_LEN(settings) <= 64, "one bit a setting");
-    for (int i = 0; i < n; i++) {
-        char name[SETTING_NAME_SIZE];
-        const char *value = NULL;
-        lapse_result result = split_flag(n, flags, &i, name, &value, error);
-        if (lapse_is_ok(result))
-            result = set_by_flag(name, value, &seen, config, error);
-        if (!lapse_is_ok(result))
-            return result;
+    for (size_t i = 0; i < n_settings; i++) {
+        const char *name = setting_flags[i].name, *value = cli_flags_text(flags, name);
+        if (value != NULL && !lapse_is_ok(settings[i].parse(&settings[i], value, config, &inner)))
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--%s: %s", name, inner.message);
     }
     return lapse_ok();
 }
 
-lapse_result config_load(struct config *config, const char *file, char *const *environment, int n_flags,
-                         char *const *flags, struct lapse_error *error)
+lapse_result config_load(struct config *config, const char *file, char *const *environment,
+                         const struct cli_flags *flags, struct lapse_error *error)
 {
     struct config loaded = {.node_id = 0};
     const struct settings_part whole = {.table = settings, .config = &loaded};
@@ -245,8 +216,8 @@ lapse_result config_load(struct config *config, const char *file, char *const *e
     lapse_result result = file != NULL ? settings_read(file, &whole, 1, error) : lapse_ok();
     if (lapse_is_ok(result))
         result = read_environment(environment, &loaded, error);
-    if (lapse_is_ok(result))
-        result = read_flags(n_flags, flags, &loaded, error);
+    if (lapse_is_ok(result) && flags != NULL)
+        result = read_flags(flags, &loaded, error);
     if (lapse_is_ok(result))
         *config = loaded;
     return result;

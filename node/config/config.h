@@ -6,6 +6,7 @@
 #ifndef LAPSE_NODE_CONFIG_CONFIG_H
 #define LAPSE_NODE_CONFIG_CONFIG_H
 
+#include "base/cli_flags.h"
 #include "base/log.h"
 #include "base/result.h"
 #include "node/config/host_port.h"
@@ -75,13 +76,15 @@ struct config {
 };
 
 /* Fills in the defaults, then reads `file` (NULL: none), then the variables LAPSED_* of `environment` (NAME=VALUE,
- * ended by NULL; itself NULL: none), then `flags` ("--key=value" or "--key", "value"). Unknown sections, keys,
- * variables and flags are errors, and so is a setting that stands twice in one place. Nothing is applied on failure;
+ * ended by NULL; itself NULL: none), then the values of config_flags() in `flags` (NULL: none). Unknown sections,
+ * keys and variables are errors, and so is a setting that stands twice in one place. Nothing is applied on failure;
  * the code says whose mistake it is:
  *   INVALID_ARGUMENT      a flag: "--raft-heartbeat-ms: ..."
  *   FAILED_PRECONDITION   the file or the environment: "FILE:LINE: raft.heartbeat-ms: what is wrong; accepted: ..." */
-lapse_result config_load(struct config *config, const char *file, char *const *environment, int n_flags,
-                         char *const *flags, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result config_load(struct config *config, const char *file, char *const *environment,
+                         const struct cli_flags *flags, struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns a table with one flag for each setting. Call it only from the main thread. */
+const struct cli_flag *config_flags(void);
 /* What must hold between settings and on this machine (files readable, ports distinct, heartbeats often enough, ...).
  * FAILED_PRECONDITION naming the setting. */
 lapse_result config_check(const struct config *config, struct lapse_error *error) LAPSE_MUST_USE;

@@ -157,7 +157,7 @@ class BenchTest(unittest.TestCase):
         self.assertLess(report["parts"]["consensus"]["p50"], 3 * report["samples"]["ack"]["max"])
 
     def test_an_enforcement_points_own_part_is_counted(self):
-        report = self.measure("revocation", "--wait", "enforced", "--writes", 21, "--warmup", 0)
+        report = self.measure("revocation", "--until", "enforced", "--writes", 21, "--warmup", 0)
         self.assertEqual(report["parts"]["point"]["n"], 3 * 21)
 
     def check_failover(self, report, fault):
@@ -178,7 +178,7 @@ class BenchTest(unittest.TestCase):
         self.check_failover(report, "leader killed")
 
     def test_failover_without_enforcement_points_has_only_the_first_two_stages(self):
-        report = self.measure("failover", "--fault", "none", "--wait", "committed")
+        report = self.measure("failover", "--fault", "none", "--until", "committed")
         self.assertEqual(set(report["series"]), {"committed", "subscriber"})
 
     def read_page(self, directory):
@@ -221,7 +221,7 @@ class BenchTest(unittest.TestCase):
             self.assertEqual(report["settings"]["fault"], fault)
 
     def test_points_that_get_a_shorter_lease_than_was_asked_for_are_not_measured(self):
-        done = self.bench("points", "--brief", "--points", 2, "--lease", 20000, code=1)
+        done = self.bench("points", "--brief", "--points", 2, "--lease", "20s", code=1)
         self.assertIn("leases of 14999 ms, not 20000: start them with --limits-lease-ms-max=20000", done.stderr)
 
     def test_a_partition_without_privileges_is_rejected(self):
@@ -351,7 +351,7 @@ class BenchTest(unittest.TestCase):
 
     def test_in_a_running_cluster_a_leader_that_dies_is_a_result(self):
         with Cluster() as cluster:
-            report = self.while_the_leader_dies(cluster, "failover", "--rate", "20", "--seconds", "6", *self.metrics_of(cluster))
+            report = self.while_the_leader_dies(cluster, "failover", "--rate", "20", "--duration", "6s", *self.metrics_of(cluster))
             for stage in STAGES:
                 self.assertEqual(report["samples"][stage]["n"], 120, stage)
             self.assertGreaterEqual(report["values"]["leader_changes"]["value"], 1)
@@ -384,7 +384,7 @@ class BenchTest(unittest.TestCase):
             self.assertEqual(len(self.live(cluster)), 0)
 
     def test_of_clusters_that_it_starts_itself_it_lifts_the_limits(self):
-        process, nodes = self.start("throughput", "--seconds", "2")
+        process, nodes = self.start("throughput", "--duration", "2s")
         for node in nodes:
             self.assertIn(b"--limits-requests-per-second=10000000", command_of(node))
         self.end(process, nodes, 0)
@@ -440,14 +440,17 @@ class BenchTest(unittest.TestCase):
             ("failover", "--endpoints", "127.0.0.1:1", "--fault", "kill"): ["--fault", "with --endpoints"],
             ("failover", "--endpoints", "127.0.0.1:1", "--rounds", "2"): ["--rounds", "with --endpoints"],
             ("failover", "--endpoints", "127.0.0.1:1", "--nodes", "5"): ["--nodes", "with --endpoints"],
-            ("failover", "--wait", "received"): ["--wait", "enforced"],
-            ("failover", "--wait", "committed", "--points", "5"): ["--points", "--wait enforced"],
+            ("failover", "--until", "received"): ["--until", "enforced"],
+            ("failover", "--until", "committed", "--points", "5"): ["--points", "--until enforced"],
             ("failover", "--points", "2"): ["--points", "each node"],
             ("failover", "--fault", "none", "--victim", "leader"): ["--victim"],
-            ("failover", "--system", "etcd", "--wait", "enforced"): ["--wait", "Lapse"],
+            ("failover", "--system", "etcd", "--until", "enforced"): ["--until", "Lapse"],
             ("failover", "--system", "etcd", "--fault", "partition"): ["etcd", "--fault freeze"],
-            ("failover", "--rate", "5", "--rate", "6"): ["--rate", "more than once"],
-            ("fanout", "--wait", "enforced"): ["--wait", "fanout"],
+            ("failover", "--rate", "5", "--rate", "6"): ["--rate", "twice"],
+            ("failover", "--for", "5s"): ["takes --duration, not --for"],
+            ("failover", "--duration", "1500ms"): ["--duration", "whole number of seconds"],
+            ("points", "--lease", "999ms"): ["--lease", "at least 1s"],
+            ("fanout", "--until", "enforced"): ["--until", "fanout"],
             ("throughput", "--endpoints", "127.0.0.1:1", "--metrics", "127.0.0.1:2"): ["--metrics", "throughput"],
             ("expiry", "--rounds", "2", "--rate", "5"): ["--rate", "--items"],
             ("memory", "--endpoints", "127.0.0.1:1"): ["memory", "--endpoints"],
@@ -544,7 +547,7 @@ class BenchTest(unittest.TestCase):
         self.assertTrue(report["samples"], "what was measured until then")
 
     def test_a_node_that_dies_in_the_middle_of_writes_ends_the_run_with_what_was_measured(self):
-        self.a_node_that_dies_in_the_middle_ends_the_run_with_what_was_measured("seconds", 2, "throughput", "--seconds", "60")
+        self.a_node_that_dies_in_the_middle_ends_the_run_with_what_was_measured("seconds", 2, "throughput", "--duration", "60s")
 
     def test_a_node_that_dies_in_the_middle_of_revocations_ends_the_run_with_what_was_measured(self):
         self.a_node_that_dies_in_the_middle_ends_the_run_with_what_was_measured("ending items", 20, "revocation", "--writes", "10000")

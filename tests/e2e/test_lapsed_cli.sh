@@ -40,17 +40,18 @@ expect 0 'Usage: lapsed' "$lapsed" --help
 expect 0 '--raft-heartbeat-ms, LAPSED_RAFT_HEARTBEAT_MS' "$lapsed" --help
 expect 0 'Usage: lapsed' "$lapsed" help
 expect 0 'lapsed 0.' "$lapsed" --version
-for command in init join moved verify inspect; do
+for command in init join confirm-move verify inspect; do
   expect 0 "Usage: lapsed $command" "$lapsed" "$command" --help
   expect 0 'Example' "$lapsed" "$command" --help
 done
 
 # --- wrong use
 expect 64 'did you mean verify?' "$lapsed" verfy
+expect 64 'lapsed --config /etc/lapse/lapsed.conf' "$lapsed" /etc/lapse/lapsed.conf
 expect 64 'Try: lapsed --help' "$lapsed" nonsense
-expect 64 'did you mean raft-heartbeat-ms?' "$lapsed" --raft-heartbeats-ms 10
+expect 64 'did you mean --raft-heartbeat-ms?' "$lapsed" --raft-heartbeats-ms 10
 expect 64 '--raft-heartbeat-ms: "x"' "$lapsed" --raft-heartbeat-ms x
-expect 64 'its value is missing' "$lapsed" --config
+expect 64 'needs a value' "$lapsed" --config
 expect 64 'given twice' "$lapsed" --node-id 1 --node-id 1
 expect 64 'given twice' "$lapsed" --config a --config=b
 expect 64 'given twice' "$lapsed" --version --version

@@ -20,7 +20,7 @@ rm -f "$threads"/race.*
 # The sanitizer sees neither libuv's close nor our openat, and takes a descriptor's number that is used again for the same file.
 printf 'race:%s\n' posix_close posix_size >"$threads/not-races"
 # It needs its addresses to itself: no random ones.
-TSAN_OPTIONS=log_path=$threads/race:suppressions=$threads/not-races setarch -R "$root/build/bench/lapse-bench" points --lapsed "$threads/node/lapsed" \
-  --points 60 --lease 6000 --writes 30 --seconds 5 --node-flag=--limits-edge-threads=2
+TSAN_OPTIONS=log_path=$threads/race:suppressions=$threads/not-races setarch -R "$root/build/bench/lapse-bench" points --program "$threads/node/lapsed" \
+  --points 60 --lease 6s --writes 30 --duration 5s --node-flag=--limits-edge-threads=2
 ! compgen -G "$threads/race.*" >/dev/null || { cat "$threads"/race.*; die "ThreadSanitizer has found the above"; }
 say "no data race was found"

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/time_parse.h"
 #include "client/cli/command.h"
 #include "client/cli/nobody.h"
 #include "client/cli/output.h"
@@ -421,7 +422,7 @@ static int cmd_set_time(struct cli *cli)
     struct lapse_roles_change change;
     struct lapse_error error;
     if (strcmp(cli->operands[0], "now") != 0 &&
-        (!value_parse_time(cli->operands[0], '+', &args.time_ms) || args.time_ms <= 0))
+        (!time_parse_moment(cli->operands[0], '+', &args.time_ms) || args.time_ms <= 0))
         return cli_usage_error(cli, "\"%s\" is not a time: use now, or 2026-01-31T18:00:00Z", cli->operands[0]);
     if (llabs(args.time_ms - now_ms()) > TYPED_DIFFERS_MS)
         return cli_usage_error(cli,

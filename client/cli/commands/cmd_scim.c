@@ -297,7 +297,7 @@ const struct cli_command command_scim_add = {
     add_flags, scim_add_examples, cmd_scim_add, true};
 
 static const struct cli_flag rotate_flags[] = {
-    {.name = "overlap", .value = "DURATION", .kind = CLI_DURATION, .fallback = "24h", .ms_max = LIMIT_SCIM_OVERLAP_MS_MAX, .help = "how long the old token stays good; at most 30d"},
+    {.name = "overlap", .value = "DURATION", .kind = CLI_DURATION, .fallback = "24h", .max = LIMIT_SCIM_OVERLAP_MS_MAX, .help = "how long the old token stays good; at most 30d"},
     {.name = "now", .kind = CLI_SWITCH, .help = "no overlap: the old token was stolen"}, END};
 EXAMPLES(scim_rotate_examples) = {
     {"a new token, and an hour to enter it", "lapse scim rotate directory --overlap 1h", OPERATOR, NULL, 3}, NO_EXAMPLES};

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "base/check.h"
+#include "base/time_parse.h"
 #include "client/cli/policy/issuer_yaml.h"
 #include "client/cli/policy/limits.h"
 #include "client/cli/policy/policy_yaml.h"
@@ -190,7 +191,7 @@ static lapse_result take_until(const struct yaml_tree *tree, const struct yaml_a
         return lapse_ok();
     (void)snprintf(text, sizeof text, "%.*s%s", VALUE_TIME_SIZE, (const char *)at->text.data,
                    at->text.len == strlen("2027-06-30") ? MIDNIGHT : "");
-    if (value_parse_time(text, '+', until_ms) && *until_ms > 0)
+    if (time_parse_moment(text, '+', until_ms) && *until_ms > 0)
         return lapse_ok();
     return yaml_fail(tree, at, error, "until is a day like 2027-06-30, or a moment like 2027-06-30T18:00:00Z");
 }

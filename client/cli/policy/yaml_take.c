@@ -1,7 +1,7 @@
 /* Reads YAML by a table of keys: yaml_keys.h. */
+#include "base/time_parse.h"
 #include "client/cli/policy/yaml_keys.h"
 #include "base/suggest.h"
-#include "client/lib/text/value.h"
 
 #include <stdio.h>
 
@@ -98,7 +98,7 @@ static lapse_result take_duration(const struct yaml_tree *tree, const struct yam
     lapse_result result = text_check(tree, at, error);
     if (!lapse_is_ok(result))
         return result;
-    if (!value_parse_duration(cstr(at), value))
+    if (!time_parse_duration(cstr(at), value))
         return yaml_fail(tree, at, error, "\"%s\" is not a duration like 30s, 15m, 8h or 1h30m", shown(at->text, text));
     return lapse_ok();
 }

@@ -1,4 +1,4 @@
-/* Parses and formats durations, times and hex for people. Pure. */
+/* Parses hexadecimal values and formats times. */
 #ifndef LAPSE_CLIENT_LIB_TEXT_VALUE_H
 #define LAPSE_CLIENT_LIB_TEXT_VALUE_H
 
@@ -6,13 +6,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Parses "30s", "15m", "8h", "2d", "1w" or "250ms", or several in falling order: "1h30m". Positive, at most ten
- * years. */
-bool value_parse_duration(const char *text, int64_t *ms);
-/* Parses RFC 3339 ("2026-01-31T18:00:00Z", "2026-01-31T18:00:00.5+01:00"), also as printed by value_format_time, to
- * milliseconds since 1970. Or a relative time, "15m", with or without `sign`: '+' for the future, '-' for the past. It
- * becomes a negative number, which the cluster counts from its own clock, since this machine's may be wrong. */
-bool value_parse_time(const char *text, char sign, int64_t *time_ms);
 /* Parses exactly `size` bytes in hex; colons between bytes are allowed. */
 bool value_parse_hex(const char *text, uint8_t *bytes, size_t size);
 

@@ -120,7 +120,7 @@ void cluster_stop_node(struct cluster_node *node)
 static void draw_config(void)
 {
     struct config *config = &shared_config;
-    CHECK(lapse_is_ok(config_load(config, NULL, NULL, 0, NULL, NULL)));
+    CHECK(lapse_is_ok(config_load(config, NULL, NULL, NULL, NULL)));
     config->client.port = CLIENT_PORT;
     config->peer.port = PEER_PORT;
     config->http.host[0] = '\0';

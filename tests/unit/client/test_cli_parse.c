@@ -5,6 +5,8 @@
 
 #include "base/bytes.h"
 #include "base/duration.h"
+#include "base/time_parse.h"
+#include "base/check.h"
 #include "client/cli/cli.h"
 #include "client/cli/flags.h"
 #include "client/cli/output.h"
@@ -95,7 +97,17 @@ Test(cli, says_what_is_wrong_and_what_to_do)
     static const struct {
         const char *line, *says;
     } cases[] = {
-        {"lapse", "no command"},
+        {"lapse --stale", "no command"},
+        {"lapse request --for 15m", "takes --duration, not --for"},
+        {"lapse lock subject user:dev1 --for=15m", "takes --duration, not --for"},
+        {"lapse connect db/prod/orders --justification why", "takes --reason, not --justification"},
+        {"lapse approve G --comment why", "takes --reason, not --comment"},
+        {"lapse get G --comment why", "unknown flag --comment"},
+        {"lapse request db/prod/orders", "such as --resource RESOURCE"},
+        {"lapse proxy proxy.conf", "such as --config FILE"},
+        {"lapse connect --resource db/prod/orders", "an argument, not --resource: lapse connect [RESOURCE]"},
+        {"lapse connect --res db/prod/orders", "unknown flag --res"},
+        {"lapse scim rotate corp --overlap 31d", "a duration of at most 30d"},
         {"lapse requst", "did you mean \"request\""},
         {"lapse cluster", "subcommand"},
         {"lapse cluster rols", "subcommand"},
@@ -110,7 +122,7 @@ Test(cli, says_what_is_wrong_and_what_to_do)
         {"lapse list --limit -1" REMOTE, "whole number"},
         {"lapse list --limit 4294967296" REMOTE, "whole number"},
         {"lapse list" REMOTE " --subject", "--subject needs a value"},
-        {"lapse list --subject= --limit 1" REMOTE, "is not something"},
+        {"lapse list --subject= --limit 1" REMOTE, "must not be empty"},
         {"lapse list --limit 1 --limit 2" REMOTE, "twice"},
         {"lapse request --wait=yes", "takes no value"},
         {"lapse request --duration 1x --resource r", "a duration like"},
@@ -125,6 +137,15 @@ Test(cli, says_what_is_wrong_and_what_to_do)
         expect(!lapse_is_ok(parse(&cli, cases[i].line, &error)), "%s", cases[i].line);
         expect_not_null(strstr(error.message, cases[i].says), "%s: %s", cases[i].line, error.message);
     }
+}
+
+Test(cli, each_concept_has_one_flag)
+{
+    static const char *const synonyms[] = {"for", "seconds", "ttl", "justification", "comment", "config-file"};
+    for (const struct cli_command *const *each = cli_commands; *each != NULL; each++)
+        for (size_t i = 0; i < ARRAY_LEN(synonyms); i++)
+            expect(cli_flags_find(&(struct cli_flags){.tables = {(*each)->flags}}, slice_str(synonyms[i])) == NULL,
+                   "lapse %s has --%s", (*each)->name, synonyms[i]);
 }
 
 Test(cli, help_is_shown_whatever_else_is_missing)
@@ -193,11 +214,11 @@ Test(cli, durations_have_units_in_falling_order)
                                       "1h1h", "1.5h", " 5s", "5s ", "99999999999d", "4000d", "5mss"};
     int64_t ms;
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
-        expect(value_parse_duration(good[i].text, &ms), "%s", good[i].text);
+        expect(time_parse_duration(good[i].text, &ms), "%s", good[i].text);
         expect_eq(ms, good[i].ms, "%s", good[i].text);
     }
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
-        expect(!value_parse_duration(bad[i], &ms), "\"%s\"", bad[i]);
+        expect(!time_parse_duration(bad[i], &ms), "\"%s\"", bad[i]);
 }
 
 Test(cli, times_are_rfc_3339_or_relative)
@@ -228,11 +249,11 @@ Test(cli, times_are_rfc_3339_or_relative)
                                       "2026-01-31T18:00:00+1:00"};
     int64_t ms;
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
-        expect(value_parse_time(good[i].text, '+', &ms), "%s", good[i].text);
+        expect(time_parse_moment(good[i].text, '+', &ms), "%s", good[i].text);
         expect_eq(ms, good[i].ms, "%s: %lld", good[i].text, (long long)ms);
     }
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
-        expect(!value_parse_time(bad[i], '+', &ms), "\"%s\"", bad[i]);
+        expect(!time_parse_moment(bad[i], '+', &ms), "\"%s\"", bad[i]);
 }
 
 Test(cli, what_it_says_about_time_reads_well)

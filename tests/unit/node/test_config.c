@@ -51,7 +51,7 @@ static const char *write_text(const char *text)
 
 static lapse_result load_file(const char *text, struct config *config, struct lapse_error *error)
 {
-    return config_load(config, write_text(text), NULL, 0, NULL, error);
+    return config_load(config, write_text(text), NULL, NULL, error);
 }
 
 static void assert_refused(const char *text, const char *expected)
@@ -68,7 +68,9 @@ static void assert_refused(const char *text, const char *expected)
 
 static lapse_result load_flags(struct config *config, struct lapse_error *error, int n, char *const *flags)
 {
-    return config_load(config, NULL, NULL, n, flags, error);
+    struct cli_flags parsed = {.tables = {config_flags()}};
+    lapse_result result = cli_flags_parse(&parsed, n, flags, error);
+    return lapse_is_ok(result) ? config_load(config, NULL, NULL, &parsed, error) : result;
 }
 #define LOAD_FLAGS(config, error, ...)                                                                                 \
     load_flags((config), (error), (int)ARRAY_LEN(((char *[]){__VA_ARGS__})), (char *[]){__VA_ARGS__})
@@ -89,7 +91,7 @@ Test(config, without_any_source_the_defaults_hold)
 {
     struct config config;
     struct lapse_error error;
-    expect(lapse_is_ok(config_load(&config, NULL, NULL, 0, NULL, &error)));
+    expect(lapse_is_ok(config_load(&config, NULL, NULL, NULL, &error)));
     expect_eq(config.node_id, 0);
     expect_str_eq(config.data_dir, "/var/lib/lapse");
     expect_str_eq(config.client.host, "127.0.0.1");
@@ -132,7 +134,9 @@ Test(config, variables_override_the_file_and_flags_override_variables)
     char other[] = "LAPSE_ENDPOINTS=for:the,client", *environment[] = {heartbeat, election, other, NULL};
     char flag[] = "--raft-election-timeout-ms", value[] = "301", *flags[] = {flag, value};
     const char *file = write_text("[raft]\nheartbeat-ms = 12\nelection-timeout-ms = 202\nsegment-bytes = 8MiB\n");
-    expect(lapse_is_ok(config_load(&config, file, environment, 2, flags, &error)), "%s", error.message);
+    struct cli_flags parsed = {.tables = {config_flags()}};
+    expect(lapse_is_ok(cli_flags_parse(&parsed, 2, flags, &error)), "%s", error.message);
+    expect(lapse_is_ok(config_load(&config, file, environment, &parsed, &error)), "%s", error.message);
     expect_eq(config.segment_bytes, 8u << 20);
     expect_eq(config.heartbeat_ms, 11);
     expect_eq(config.election_timeout_ms, 301);
@@ -142,7 +146,7 @@ Test(config, every_setting_can_be_given_as_a_variable_and_as_a_flag)
 {
     struct config config;
     struct lapse_error error;
-    expect(lapse_is_ok(config_load(&config, NULL, NULL, 0, NULL, &error)));
+    expect(lapse_is_ok(config_load(&config, NULL, NULL, NULL, &error)));
     for (size_t i = 0; i < n_settings; i++) {
         char name[SETTING_NAME_SIZE], value[SETTING_VALUE_SIZE], text[2 * SETTING_VALUE_SIZE];
         setting_format(&settings[i], &config, value);
@@ -150,7 +154,7 @@ Test(config, every_setting_can_be_given_as_a_variable_and_as_a_flag)
         setting_variable(&settings[i], name);
         (void)snprintf(text, sizeof text, "%s=%s", name, given);
         char *environment[] = {text, NULL};
-        expect(lapse_is_ok(config_load(&config, NULL, environment, 0, NULL, &error)), "%s: %s", text, error.message);
+        expect(lapse_is_ok(config_load(&config, NULL, environment, NULL, &error)), "%s: %s", text, error.message);
         setting_flag(&settings[i], name);
         (void)snprintf(text, sizeof text, "--%s=%s", name, given);
         expect(lapse_is_ok(LOAD_FLAGS(&config, &error, text)), "%s: %s", text, error.message);
@@ -259,7 +263,7 @@ Test(config, over_long_lines_and_files_are_refused)
 
     char *big = mem_calloc(1, LIMIT_CONFIG_FILE + 2);
     memset(big, '#', LIMIT_CONFIG_FILE + 1);
-    expect_eq(config_load(&config, write_text(big), NULL, 0, NULL, &error).code, LAPSE_FAILED_PRECONDITION);
+    expect_eq(config_load(&config, write_text(big), NULL, NULL, &error).code, LAPSE_FAILED_PRECONDITION);
     expect_not_null(strstr(error.message, "longer than"), "%s", error.message);
     free(big);
 }
@@ -282,7 +286,7 @@ Test(config, a_nul_byte_in_the_file_is_refused)
     struct config config;
     struct lapse_error error;
     const char *file = write_bytes("lapsed.conf", "[node]\nid = 1\0002\n", 16);
-    expect_eq(config_load(&config, file, NULL, 0, NULL, &error).code, LAPSE_FAILED_PRECONDITION);
+    expect_eq(config_load(&config, file, NULL, NULL, &error).code, LAPSE_FAILED_PRECONDITION);
     expect_not_null(strstr(error.message, ":2:"), "%s", error.message);
 }
 
@@ -290,7 +294,7 @@ Test(config, a_missing_file_is_named)
 {
     struct config config;
     struct lapse_error error;
-    expect_eq(config_load(&config, "/nonexistent/lapsed.conf", NULL, 0, NULL, &error).code, LAPSE_FAILED_PRECONDITION);
+    expect_eq(config_load(&config, "/nonexistent/lapsed.conf", NULL, NULL, &error).code, LAPSE_FAILED_PRECONDITION);
     expect_not_null(strstr(error.message, "/nonexistent/lapsed.conf"), "%s", error.message);
 }
 
@@ -299,10 +303,10 @@ Test(config, wrong_variables_are_refused_by_name)
     struct config config;
     struct lapse_error error;
     char unknown[] = "LAPSED_NODE_IDS=1", *first[] = {unknown, NULL};
-    expect_eq(config_load(&config, NULL, first, 0, NULL, &error).code, LAPSE_FAILED_PRECONDITION);
+    expect_eq(config_load(&config, NULL, first, NULL, &error).code, LAPSE_FAILED_PRECONDITION);
     expect_not_null(strstr(error.message, "did you mean LAPSED_NODE_ID?"), "%s", error.message);
     char bad[] = "LAPSED_NODE_ID=x", *second[] = {bad, NULL};
-    expect_eq(config_load(&config, NULL, second, 0, NULL, &error).code, LAPSE_FAILED_PRECONDITION);
+    expect_eq(config_load(&config, NULL, second, NULL, &error).code, LAPSE_FAILED_PRECONDITION);
     expect_not_null(strstr(error.message, "LAPSED_NODE_ID: \"x\""), "%s", error.message);
 }
 
@@ -311,9 +315,9 @@ Test(config, wrong_flags_are_refused_as_wrong_use)
     struct config config;
     struct lapse_error error;
     char twice[] = "--node-id=1";
-    assert_flag_refused("--log-levl=info", "did you mean log-level?");
+    assert_flag_refused("--log-levl=info", "did you mean --log-level?");
     assert_flag_refused("--log-level=loud", "--log-level: \"loud\"");
-    assert_flag_refused("--log-level", "its value is missing");
+    assert_flag_refused("--log-level", "needs a value");
     assert_flag_refused("serve", "unexpected argument");
     assert_flag_refused("--", "unexpected argument");
     expect_eq(LOAD_FLAGS(&config, &error, twice, twice).code, LAPSE_INVALID_ARGUMENT);
@@ -334,7 +338,7 @@ Test(config, the_printed_settings_read_back_to_the_same_configuration)
     expect(lapse_is_ok(result), "%s", error.message);
     buf_init(&text, 65536);
     expect(lapse_is_ok(config_print(&config, &text)));
-    expect(lapse_is_ok(config_load(&again, write_bytes("printed", text.data, text.len), NULL, 0, NULL, &error)), "%s",
+    expect(lapse_is_ok(config_load(&again, write_bytes("printed", text.data, text.len), NULL, NULL, &error)), "%s",
            error.message);
     for (size_t i = 0; i < n_settings; i++) {
         char before[SETTING_VALUE_SIZE], after[SETTING_VALUE_SIZE];
