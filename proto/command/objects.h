@@ -1,5 +1,5 @@
 /* Objects: what governs requests and access (policies, locks, ...), few and small beside the grants. Each is a name and
- * the bytes of a lapse.v1 message; what they mean is known by the module of their kind (governance.h).
+ * the bytes of a lapse.v1 message; what they mean is known by the module of their kind (struct object_module).
  *
  *   kind -> sorted by name: [a][b][c]        due: a heap over all kinds
  *

@@ -6,7 +6,7 @@
 
 /* Validates the command that sets a catalog. */
 lapse_result catalogs_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
-/* Stores or removes the catalog of an enforcement point, without an event. */
+/* Stores the catalog of an enforcement point, without an event. */
 lapse_result catalogs_apply(struct apply *apply) LAPSE_MUST_USE;
 /* Removes the catalog of the enforcement point with this ID, if there is one. */
 void catalogs_forget(struct store *store, struct slice id);

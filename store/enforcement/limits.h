@@ -14,8 +14,6 @@
 #define LIMIT_EXPOSURES_PER_EVENT 8u
 /* How long access that a check-only point has admitted is assumed to continue. */
 #define LIMIT_CHECK_ONLY_MS (3600LL * 1000)
-/* Interval at which the store checks whether an exposure still names a task that has passed its retention. */
-#define LIMIT_PINNED_TASK_MS (600LL * 1000)
 /* Instances of one id that have not ended yet. A point that restarts faster than its leases run out must wait. */
 #define LIMIT_POINT_INSTANCES 4u
 /* One principal's share of LIMIT_POINT_OWNERS. */

@@ -2,7 +2,7 @@
  *
  *   LOG_IN --> live --RENEW_LOGIN--> live, with the groups of today --until_ms--> LOGIN_ENDED
  *                |
- *                '--LOG_OUT, OFFBOARD--> its key is locked (locks.c) until until_ms
+ *                '--LOG_OUT, OFFBOARD--> its key is locked (lock_records.c) until until_ms
  *
  * A login is live until its time is over, unless its key is locked. It stays in the table beside the lock. A workload's
  * login also stays after its end: a token belongs to one key for as long as it is valid. The logins of one subject lie

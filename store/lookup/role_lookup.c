@@ -1,3 +1,5 @@
+/* The functions of store.h and points.h that compute the effective roles of a principal from its bindings, groups, role
+ * grants and locks. */
 #include "base/check.h"
 #include "store/lookup/lock_lookup.h"
 #include "store/lookup/role_expiry_lookup.h"

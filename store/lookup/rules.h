@@ -7,11 +7,9 @@
 
 /* The callers that may use a transition. One matching bit is sufficient. */
 enum authority {
-    BY_CLUSTER = 1 << 0,        /* The leader itself, without a principal. */
-    BY_ROLE_REQUESTER = 1 << 1, /* A principal with this role. */
-    BY_OTHER_APPROVER =
-        1
-        << 2, /* An approver that is neither requester nor subject, unless the grant's rule allows self-approval. apply_approve.c checks the steps. */
+    BY_CLUSTER = 1 << 0,         /* The leader itself, without a principal. */
+    BY_ROLE_REQUESTER = 1 << 1,  /* A principal with this role. */
+    BY_OTHER_APPROVER = 1 << 2,  /* An approver other than requester and subject, unless the rule allows that. */
     BY_ENFORCER = 1 << 3,        /* A principal with this role. */
     BY_OPERATOR = 1 << 4,        /* A principal with this role. */
     BY_THE_REQUESTER = 1 << 5,   /* The principal with this relation to the grant. */

@@ -4,7 +4,7 @@
  *                                                            ' PENDING, while it waits for its subject: waiting.h
  *
  * A grant's steps are those of its rule when it was requested. An approval counts for the first step that isn't
- * complete; one person's approval counts once. rules.c checks that the caller has the role, and doesn't decide for
+ * complete; one person's approval counts once. permissions.c checks that the caller has the role, and doesn't decide for
  * themselves. */
 #include "store/operations/apply_approve.h"
 

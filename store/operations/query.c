@@ -1,4 +1,4 @@
-/* Reading grants: by id, by filter, and the check whether any grant allows a question. */
+/* Lists grants by filter, and checks whether any grant allows a query. */
 #include "proto/grant/patterns.h"
 #include "store/grants/token_index.h"
 #include "store/lookup/extensions.h"

@@ -1,4 +1,4 @@
-/* Making and freeing a store, and what can be read from it in O(1). */
+/* Creates and frees a store, and reports its size. */
 #include <stdlib.h>
 #include <sys/random.h>
 

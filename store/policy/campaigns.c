@@ -1,5 +1,5 @@
 /* Campaigns: until a certain day, those who answer for access are asked which eligibilities, and which
- * standing roles with power (role_terms.c), are still needed.
+ * standing roles with power (role_expiry.c), are still needed.
  *
  *   START: counts what lies in its scope       CERTIFY (eligibility.c): keeps one       CLOSE: keeps the rest
  *

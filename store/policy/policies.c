@@ -1,6 +1,6 @@
 /* Policies in the store: as objects they are bytes; the index has them decoded, in the order in which they decide.
  *
- *   APPLY_POLICY --> object (version = its event's revision) --> on_put() --> index, sorted by (priority, name)
+ *   APPLY_POLICY --> object (version = its event's revision) --> store/lookup/policy_index.h
  *   REQUEST      --> policies_decide(): policy_decide() over the index, with what this store knows of the subject
  *
  * A version is the revision of the event that made it. So no version of a name ever comes back, whatever was removed in

@@ -1,3 +1,4 @@
+/* The functions of store.h that only read the state, without evaluating any rule. */
 #include "base/check.h"
 #include "store/state/internal.h"
 

@@ -30,7 +30,8 @@ struct apply {
     bool records_refusal;           /* The request is rejected, and its task records the refusal. */
     bool is_item;                   /* An item of a change set, which revokes grants after its last item. */
     bool rehearses;                 /* The item will be rolled back, so its events are not emitted. */
-    /* The barrier that the command's events refer to, with the number of enforcement points that it waits for. The ID is 0 while no barrier is announced. */
+    /* The barrier that the command's events refer to, with the number of enforcement points that it waits for. The
+     * ID is 0 while no barrier is announced. */
     struct {
         uint64_t id;
         bool counted;

@@ -7,8 +7,7 @@
  *   timers.c              what is due when                  digest.c            a sum over the whole state
  *   requesters.c          how much memory each one's grants take
  *
- * What changes it: store/governance/ (only transition.c writes grants) and store/enforcement/. Snapshots:
- * store/snapshot/. store/operations/ calls all of that, and carries out what store.h offers.
+ * The other directories of store/ build on this one, in the order that docs/ARCHITECTURE.md lists.
  *
  * State is what the digest covers. Indexes, the parent index, timers and requesters are derived from it, and a restore
  * derives them again. */
@@ -162,8 +161,7 @@ struct store {
     struct buf told;     /* the event that is being told, encoded */
     struct buf receipts; /* of an event, likewise */
 
-    /* Indexes over objects. Each belongs to the module that it is named after (governance.h), and is NULL until it is
-     * needed. */
+    /* Indexes over objects and tokens. Each belongs to the module of the same name, and is NULL until it is needed. */
     struct policy_index *policies;
     struct review_index *reviews;
     struct eligibility_index *eligibility;

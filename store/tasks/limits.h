@@ -15,5 +15,7 @@
 #define LIMIT_TASK_PAUSE_MS_DEFAULT (3600 * 1000LL)
 /* How long an ended task stays readable, unless its pause is longer. */
 #define LIMIT_TASK_KEPT_MS (3600 * 1000LL)
+/* Interval at which the store checks whether an exposure still names a task that has passed its retention. */
+#define LIMIT_PINNED_TASK_MS (600LL * 1000)
 
 #endif

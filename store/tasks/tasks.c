@@ -9,7 +9,6 @@
 #include "proto/command/filter.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
-#include "store/enforcement/limits.h"
 #include "store/lookup/account_lookup.h"
 #include "store/lookup/bulk_revocation_match.h"
 #include "store/lookup/extensions.h"

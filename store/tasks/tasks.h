@@ -65,8 +65,8 @@ void tasks_begin(struct apply *apply, const struct task *task);
 bool tasks_would_record(const struct task *task, const struct task_refusal *refusal);
 /* Records the refusal in the task and emits an event. */
 void tasks_record(struct apply *apply, struct task *task, const struct task_refusal *refusal);
-/* Records in the grant's task that the grant in `slot` is about to be denied or revoked, unless a member of the task
- * does so. */
+/* Records in the grant's task that the grant in `slot` is about to be denied or revoked. A revocation by the task's AI
+ * agent, or by the member that requested the grant, is not recorded. */
 void tasks_note_denial(struct apply *apply, uint32_t slot);
 /* Finds the task that a revocation or completion refers to, by the task's ID or by a root grant. Returns false if
  * there is none. */

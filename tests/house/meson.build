@@ -1,5 +1,6 @@
 # The rules of docs/ARCHITECTURE.md.
 test('includes run one way', python, args: [files('check_includes.py'), meson.project_source_root()], suite: 'house', timeout: 900)
+test('calls run one way', python, args: [files('check_calls.py'), meson.project_build_root()], suite: 'house', timeout: 900)
 test('C files are formatted', python, args: [files('check_format.py'), meson.project_source_root()], suite: 'house', timeout: 900)
 test('guarantees name their tests', python, args: [files('check_guarantees.py'), meson.project_source_root()], suite: 'house', timeout: 900)
 test('links in the documents lead somewhere', python, args: [files('check_links.py'), meson.project_source_root()], suite: 'house', timeout: 900)

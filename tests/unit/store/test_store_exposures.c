@@ -7,6 +7,7 @@
 #include "store/enforcement/limits.h"
 #include "store/exposures.h"
 #include "store/limits.h"
+#include "store/tasks/limits.h"
 #include "store/tasks/tasks.h"
 #include "tests/unit/store/governance/movers_fixture.h"
 #include "tests/unit/store/governance/tasks_fixture.h"
