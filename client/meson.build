@@ -183,7 +183,7 @@ console_dep = declare_dependency(dependencies: console_deps, link_with: static_l
 
 cli_sources = [
   files(
-  'cli/access.c', 'cli/after_backup.c', 'cli/cluster.c', 'cli/commands.c', 'cli/completion.c', 'cli/ended_calls.c', 'cli/exit.c', 'cli/exposures.c', 'cli/flags.c', 'cli/help.c', 'cli/lists.c', 'cli/man.c', 'cli/offers.c',
+  'cli/access.c', 'cli/after_backup.c', 'cli/cluster.c', 'cli/commands.c', 'cli/completion.c', 'cli/ended_calls.c', 'cli/exit.c', 'cli/exposures.c', 'cli/flags.c', 'cli/help.c', 'cli/id_suffix.c', 'cli/lists.c', 'cli/man.c', 'cli/offers.c',
   'cli/nobody.c', 'cli/outcome.c', 'cli/output.c', 'cli/parse.c', 'cli/policies.c',
   'cli/executable.c', 'cli/executables/point_check.c', 'cli/global_flags.c', 'cli/profile.c', 'cli/run.c'),
   files(

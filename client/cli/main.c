@@ -1,6 +1,7 @@
 /* lapse: the command line client. See cli.h for how it hangs together. */
 #include "client/cli/cli.h"
 #include "client/cli/executable.h"
+#include "client/cli/id_suffix.h"
 #include "client/lib/program/init.h"
 
 #include <signal.h>
@@ -32,6 +33,6 @@ int main(int argc, char **argv)
     else if (cli.command->run == NULL)
         return cli_execute_command(cli.command, argv);
     else
-        return cli_flush(stdout, cli_connect_and_run(&cli, cli.command->run));
+        return cli_flush(stdout, cli_connect_and_run(&cli, cli_resolve_ids_and_run));
     return cli_flush(stdout, CLI_OK);
 }

@@ -175,12 +175,17 @@ static size_t approvals_of(const struct lapse_grant *grant, size_t step)
     return there < grant->steps[step].count ? there : grant->steps[step].count;
 }
 
-bool output_awaits_login(const struct lapse_grant *grant)
+size_t output_approvals_needed(const struct lapse_grant *grant)
 {
     size_t needed = grant->n_steps > 0 || (grant->automatic && !grant->held) ? 0 : 1;
     for (size_t i = 0; i < grant->n_steps; i++)
         needed += grant->steps[i].count;
-    return grant->state == LAPSE_STATE_PENDING && grant->n_approvals >= needed;
+    return needed;
+}
+
+bool output_awaits_login(const struct lapse_grant *grant)
+{
+    return grant->state == LAPSE_STATE_PENDING && grant->n_approvals >= output_approvals_needed(grant);
 }
 
 /* Prints who still has to approve. */

@@ -31,6 +31,8 @@ void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms);
 void output_grant_view(FILE *out, const struct lapse_grant_view *view);
 /* A grant with all approvals, which begins when its subject logs in for the first time. */
 bool output_awaits_login(const struct lapse_grant *grant);
+/* Returns the total number of approvals that the grant requires. */
+size_t output_approvals_needed(const struct lapse_grant *grant);
 /* The code that explains a check's refusal to a person: NO_GRANT also when the nearest grant has ended, or is missing. */
 const char *output_reason(const char *verdict, const struct lapse_grant *nearest);
 /* Prints, as a line, what to do about a code of proto/grant/reasons.h. */

@@ -30,7 +30,7 @@ e2e_long = ['durable', 'guarantee', 'bench', 'audit', 'guard', 'pam', 'webhooks'
 # Into how many parts a long file goes, which run side by side: see load_tests in harness.py.
 e2e_parts = {'audit': 2, 'bench': 3, 'bench_links': 3, 'documents': 3, 'guarantee': 3, 'guard': 2, 'login': 2, 'pam': 3, 'proxy': 2, 'webhooks': 2}
 e2e_tests = e2e_long + [
-  'main_job', 'backup', 'reload', 'run', 'connect', 'offers', 'proxy_attacks', 'tutorial', 'patience', 'watch', 'never_late', 'wrong_clocks', 'cut_off', 'regions', 'bad_input', 'membership', 'discovery', 'standby', 'barrier', 'exposures', 'executables', 'copies', 'restore', 'restore_points', 'enforcement', 'sessions', 'agent', 'connections', 'judged', 'programs', 'upgrade',
+  'main_job', 'backup', 'reload', 'run', 'connect', 'offers', 'proxy_attacks', 'tutorial', 'patience', 'watch', 'never_late', 'wrong_clocks', 'cut_off', 'regions', 'bad_input', 'membership', 'discovery', 'standby', 'barrier', 'exposures', 'command_line', 'executables', 'copies', 'restore', 'restore_points', 'enforcement', 'sessions', 'agent', 'connections', 'judged', 'programs', 'upgrade',
   'apply', 'migration', 'preview_releases', 'nobody', 'plan', 'power', 'profiles', 'review', 'agents', 'approvals', 'break_glass', 'tokens', 'eligibility', 'locks', 'lock_guarantee', 'evaluation', 'offboard',
   'certificates', 'incidents', 'provenance', 'policies', 'extend', 'insider', 'verify', 'evidence', 'report', 'doors', 'use', 'who', 'governance_calls', 'words', 'why',
   'cluster_check', 'intermediate_ca', 'movers', 'responsible', 'login_failover', 'login_renewal', 'login_tutorial', 'after_backup', 'json', 'console', 'console_company', 'standing']
@@ -43,7 +43,7 @@ e2e_folders = {
 }
 # What runs in these runs in others, too: sanitizers would see nothing new in minutes. Who may do what is decided by the store, which the
 # simulator and its unit tests run with them. faketime must be loaded before all else, and so must they.
-e2e_once = ['bench', 'certificates', 'console', 'console_company', 'documents', 'doors', 'evidence', 'executables', 'guarantee', 'incidents', 'intermediate_ca', 'json', 'login_tutorial', 'patience', 'plan', 'profiles', 'programs', 'report', 'tutorial', 'use', 'who', 'words', 'wrong_clocks'] + e2e_folders['governance']
+e2e_once = ['bench', 'certificates', 'command_line', 'console', 'console_company', 'documents', 'doors', 'evidence', 'executables', 'guarantee', 'incidents', 'intermediate_ca', 'json', 'login_tutorial', 'patience', 'plan', 'profiles', 'programs', 'report', 'tutorial', 'use', 'who', 'words', 'wrong_clocks'] + e2e_folders['governance']
 # With -v, unittest prints the reason for each skipped case, which tests/run.py reports.
 foreach name : e2e_tests
   folder = ''

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "base/duration.h"
 #include "base/limits.h"
 #include "base/suggest.h"
@@ -45,8 +46,29 @@ static void add_row(struct output_table *table, const void *item, int64_t now_ms
     output_table_texts(table, output_awaits_login(grant) ? "begins with their first login" : deadline, NULL);
 }
 
+static void add_pending_row(struct output_table *table, const void *item, int64_t now_ms)
+{
+    const struct lapse_grant *grant = item;
+    char duration[96], age[32], approvals[96];
+    if (grant->duration_ms > 0) {
+        duration_format(grant->duration_ms, duration, sizeof duration);
+    } else {
+        char deadline[64];
+        value_format_time(grant->deadline_ms, now_ms, deadline, sizeof deadline);
+        (void)snprintf(duration, sizeof duration, "until %s", deadline);
+    }
+    duration_format(now_ms > grant->requested_ms ? (now_ms - grant->requested_ms) / 1000 * 1000 : 0, age, sizeof age);
+    (void)snprintf(approvals, sizeof approvals, "%zu of %zu%s", grant->n_approvals, output_approvals_needed(grant),
+                   output_awaits_login(grant) ? ", begins with their first login" : "");
+    output_table_texts(table, grant->id, grant->requester, grant->subject, grant->resource, NULL);
+    output_table_words(table, grant->actions, grant->n_actions, "");
+    output_table_texts(table, duration, age, approvals, grant->justification, NULL);
+}
+
 static int cmd_list(struct cli *cli)
 {
+    static const char *const pending_titles[] = {"ID",       "REQUESTER", "SUBJECT",   "RESOURCE", "ACTIONS",
+                                                 "DURATION", "AGE",       "APPROVALS", "REASON"};
     static const char *const titles[] = {"ID", "STATE", "SUBJECT", "RESOURCE", "ACTIONS", "DEADLINE / ENDED"};
     const size_t limit = (size_t)cli_number(cli, "limit");
     struct cli_filter filter;
@@ -56,9 +78,14 @@ static int cmd_list(struct cli *cli)
     const struct lapse_list_args args = {.filter = filter.filter,
                                          .page_size = limit > 0 && limit < LIMIT_PAGE ? (uint32_t)limit : LIMIT_PAGE,
                                          .page_token = cli->page_token};
-    return cli_list_print(
-        cli, &cli_grants, &args,
-        &(struct cli_table){6, titles, add_row, "No grants.", .filter = &filter.filter, .limit = limit});
+    struct cli_table table = {ARRAY_LEN(titles),        titles,        add_row, "No grants.",
+                              .filter = &filter.filter, .limit = limit};
+    if (filter.filter.n_states == 1 && filter.states[0] == LAPSE_STATE_PENDING) {
+        table.n_columns = ARRAY_LEN(pending_titles);
+        table.titles = pending_titles;
+        table.add_row = add_pending_row;
+    }
+    return cli_list_print(cli, &cli_grants, &args, &table);
 }
 
 /* ---- check */
@@ -187,7 +214,7 @@ EXAMPLES(get_examples) = {
     {"everything about one grant", "lapse get $GRANT", DEV, "ACTIVE", 0},
     {"its state, for a script", "lapse get $GRANT --output json", DEV, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_get = {
-    "get", GRANT_ID, 1, 1, "show one grant", NULL, NULL, get_examples, cmd_get, true, .reads = true};
+    "get", GRANT_ID, 1, 1, "show one grant", "Every command accepts a unique suffix of at least 8 characters in place of a grant or task id, and prints the full id on standard error. Resolving a suffix reads all grants that you may see. Where a revision is accepted too, an argument of only digits is a revision.", NULL, get_examples, cmd_get, true, .reads = true};
 
 static const struct cli_flag list_flags[] = {
     FILTER_FLAGS,
@@ -197,7 +224,7 @@ EXAMPLES(list_examples) = {
     {"active grants below db/prod", "lapse list --state ACTIVE --resource 'db/prod/*'", OPERATOR, NULL, 0},
     {"the ids of undecided requests", "lapse list --state PENDING --output id", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_list = {
-    "list", "", 0, 0, "list grants", "Lists the grants that match all the given flags.", list_flags, list_examples, cmd_list, true, .reads = true};
+    "list", "", 0, 0, "list grants", "Lists the grants that match all the given flags. With --state pending, the table shows the requester, duration, age, approvals and reason of each request.", list_flags, list_examples, cmd_list, true, .reads = true};
 
 #define PRESENTED_FLAGS \
     {.name = "spiffe-id", .value = "SPIFFE-ID", .kind = CLI_TEXT, .help = "the presenter's SPIFFE ID"}, \

@@ -13,6 +13,7 @@
 #include "client/lib/text/value.h"
 #include "client/rpc.h"
 
+#define ADDRESSES_SIZE 2048
 #define CALL_TIMEOUT_MS 10000u
 /* Time to log in, in the browser. */
 #define EXPECTED_MS (10LL * 60 * 1000)
@@ -176,10 +177,43 @@ static lapse_result announce(void *arg, const struct login_announced *announced,
     return result;
 }
 
-static lapse_result log_in(struct cli *cli, struct lapse_error *error)
+/* Appends the HOST[:PORT] of `text`, which may be a URL, to `address`. */
+static lapse_result append_address(struct slice text, char address[ADDRESSES_SIZE], struct lapse_error *error)
+{
+    static const char scheme[] = "https://";
+    const char *host = (const char *)text.data;
+    size_t len = text.len;
+    const bool is_url = memchr(host, '/', len) != NULL, is_https = strncasecmp(host, scheme, strlen(scheme)) == 0;
+    if (is_https) {
+        host += strlen(scheme);
+        len -= strlen(scheme);
+        len -= len > 0 && host[len - 1] == '/';
+    }
+    if (is_url && (!is_https || len == 0 || strcspn(host, "/?#@") < len))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "\"%.*s\" is not a login address: use HOST[:PORT], or https://HOST[:PORT] without a path",
+                          (int)text.len, (const char *)text.data);
+    const bool needs_port = is_url && (host[len - 1] == ']' || memchr(host, ':', len) == NULL);
+    const size_t used = strlen(address);
+    if ((size_t)snprintf(address + used, ADDRESSES_SIZE - used, "%s%.*s%s", used > 0 ? "," : "", (int)len, host,
+                         needs_port ? ":443" : "") >= ADDRESSES_SIZE - used)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the login addresses are longer than %d bytes",
+                          ADDRESSES_SIZE - 1);
+    return lapse_ok();
+}
+
+/* Converts a comma-separated list of addresses and URLs to a list of addresses. */
+static lapse_result parse_addresses(const char *list, char addresses[ADDRESSES_SIZE], struct lapse_error *error)
+{
+    lapse_result result = lapse_ok();
+    for (const char *at = list; *(at += strspn(at, ", ")) != '\0' && lapse_is_ok(result); at += strcspn(at, ", "))
+        result = append_address(slice_of(at, strcspn(at, ", ")), addresses, error);
+    return result;
+}
+
+static lapse_result log_in(struct cli *cli, const char *address, struct lapse_error *error)
 {
     char name[PROFILE_NAME_MAX + 1], directory[LOGIN_PATH_SIZE];
-    const char *address = cli->n_operands > 0 ? cli->operands[0] : NULL;
     char *token = NULL;
     struct login_done done;
     lapse_result result = find_profile(cli, address, name, error);
@@ -215,9 +249,12 @@ static int cmd_login(struct cli *cli)
     struct lapse_error error;
     if (cli_number(cli, "port") > UINT16_MAX)
         return cli_usage_error(cli, "--port is a number from 1 to 65535");
+    static char addresses[ADDRESSES_SIZE];
+    if (cli->n_operands > 0 && !lapse_is_ok(parse_addresses(cli->operands[0], addresses, &error)))
+        return cli_usage_error(cli, "%s", error.message);
     lapse_result result = profiles_open(&cli->profiles, true, &error);
     if (lapse_is_ok(result))
-        result = log_in(cli, &error);
+        result = log_in(cli, cli->n_operands > 0 ? addresses : NULL, &error);
     profiles_close(&cli->profiles);
     return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
 }

@@ -8,6 +8,7 @@
 #include "base/time_parse.h"
 #include "base/check.h"
 #include "client/cli/cli.h"
+#include "client/cli/id_suffix.h"
 #include "client/cli/flags.h"
 #include "client/cli/output.h"
 #include "client/lib/text/value.h"
@@ -137,6 +138,21 @@ Test(cli, says_what_is_wrong_and_what_to_do)
         expect(!lapse_is_ok(parse(&cli, cases[i].line, &error)), "%s", cases[i].line);
         expect_not_null(strstr(error.message, cases[i].says), "%s: %s", cases[i].line, error.message);
     }
+}
+
+Test(cli, an_ambiguous_id_suffix_is_rejected_with_its_candidates)
+{
+    struct id_search search = {.suffix = "d6hp0kbg"};
+    struct lapse_error error;
+    id_search_add(&search, "01MAAT3A65D6HP0KBG88AEGR3X");
+    expect_eq(id_search_finish(&search, &error).code, LAPSE_NOT_FOUND);
+    id_search_add(&search, "01MAAT3A65K88AEGR3D6HP0KBG");
+    id_search_add(&search, "01MAAT3A65K88AEGR3D6HP0KBG");
+    expect(lapse_is_ok(id_search_finish(&search, &error)));
+    id_search_add(&search, "01MAAT3A66K88AEGR4D6HP0KBG");
+    expect_eq(id_search_finish(&search, &error).code, LAPSE_INVALID_ARGUMENT);
+    expect_not_null(strstr(error.message, "01MAAT3A65K88AEGR3D6HP0KBG, 01MAAT3A66K88AEGR4D6HP0KBG"), "%s",
+                    error.message);
 }
 
 Test(cli, each_concept_has_one_flag)
