@@ -1,4 +1,4 @@
-#include "client/enforce/common/worker_pool.h"
+#include "base/worker_pool.h"
 
 #include <pthread.h>
 #include <stdlib.h>
@@ -6,25 +6,24 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/thread.h"
-#include "client/enforce/common/limits.h"
 
 struct worker_pool {
     pthread_mutex_t lock; /* guards the rest */
     pthread_cond_t wake;
-    struct agent_job *first, **last;
-    uint32_t waiting;
+    struct worker_job *first, **last;
+    uint32_t waiting, waiting_max;
     bool ending;
     uint32_t n_workers;
     pthread_t workers[];
 };
 
 /* The next job; NULL at the end. */
-static struct agent_job *take(struct worker_pool *pool)
+static struct worker_job *take(struct worker_pool *pool)
 {
     CHECK(pthread_mutex_lock(&pool->lock) == 0);
     while (pool->first == NULL && !pool->ending)
         CHECK(pthread_cond_wait(&pool->wake, &pool->lock) == 0);
-    struct agent_job *job = pool->first;
+    struct worker_job *job = pool->first;
     if (job != NULL) {
         pool->first = job->next;
         pool->last = pool->first == NULL ? &pool->first : pool->last;
@@ -36,29 +35,30 @@ static struct agent_job *take(struct worker_pool *pool)
 
 static void *work(void *arg)
 {
-    struct agent_job *job = NULL;
+    struct worker_job *job = NULL;
     thread_set_name("agent-worker");
     while ((job = take(arg)) != NULL)
         job->run(job);
     return NULL;
 }
 
-struct worker_pool *worker_pool_new(uint32_t n_workers)
+struct worker_pool *worker_pool_new(uint32_t n_workers, uint32_t waiting_max)
 {
     struct worker_pool *pool = mem_calloc(1, sizeof *pool + n_workers * sizeof pool->workers[0]);
     CHECK(pthread_mutex_init(&pool->lock, NULL) == 0);
     CHECK(pthread_cond_init(&pool->wake, NULL) == 0);
     pool->last = &pool->first;
     pool->n_workers = n_workers;
+    pool->waiting_max = waiting_max;
     for (uint32_t i = 0; i < n_workers; i++)
         CHECK(pthread_create(&pool->workers[i], NULL, work, pool) == 0);
     return pool;
 }
 
-bool worker_pool_submit(struct worker_pool *pool, struct agent_job *job)
+bool worker_pool_submit(struct worker_pool *pool, struct worker_job *job)
 {
     CHECK(pthread_mutex_lock(&pool->lock) == 0);
-    bool taken = !pool->ending && pool->waiting < LIMIT_AGENT_WAITING;
+    bool taken = !pool->ending && pool->waiting < pool->waiting_max;
     if (taken) {
         job->next = NULL;
         *pool->last = job;

@@ -3,8 +3,8 @@
  *   lapse proxy --config FILE --execv, same arguments--> lapse-proxy, in the directory of lapse
  *
  * Loading the libraries of databases and HTTP servers takes longer than a revocation. So `lapse` links none of them, and each
- * executable links only those that it uses. `lapse` keeps the flags and the help of these commands. An executable in
- * executables/ defines a `cli_commands` that lists only its own command, and parses the arguments again. */
+ * executable links only those that it uses. `lapse` keeps the flags and the help of these commands. The main.c of an
+ * executable defines a `cli_commands` that lists only its own command, and parses the arguments again. */
 #ifndef LAPSE_CLIENT_CLI_EXECUTABLE_H
 #define LAPSE_CLIENT_CLI_EXECUTABLE_H
 

@@ -1,4 +1,4 @@
-#include "client/cli/executables/point_check.h"
+#include "client/cli/point_check.h"
 
 void check_print_fault(void *arg, const char *where, const char *fault)
 {

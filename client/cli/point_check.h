@@ -1,6 +1,6 @@
 /* The --check, --check-config and --example flags, which lapse-agent, lapse-proxy and lapse-provisioner share. */
-#ifndef LAPSE_CLIENT_CLI_EXECUTABLES_POINT_CHECK_H
-#define LAPSE_CLIENT_CLI_EXECUTABLES_POINT_CHECK_H
+#ifndef LAPSE_CLIENT_CLI_POINT_CHECK_H
+#define LAPSE_CLIENT_CLI_POINT_CHECK_H
 
 #include "client/cli/cli.h"
 

@@ -66,7 +66,7 @@ static void conclude(struct session_task *task, json_t *body, const struct lapse
     session_task_free(task);
 }
 
-static void run_open(struct agent_job *job)
+static void run_open(struct worker_job *job)
 {
     struct session_task *task = CONTAINER_OF(job, struct session_task, job);
     struct session *session = task->session;
@@ -156,7 +156,7 @@ static lapse_result enter(const struct session_task *task, struct person **perso
     return person_new(&credentials, &task->exchange->console->feeds, person, error);
 }
 
-static void run_enter(struct agent_job *job)
+static void run_enter(struct worker_job *job)
 {
     struct session_task *task = CONTAINER_OF(job, struct session_task, job);
     struct session *session = task->session;

@@ -19,14 +19,15 @@
 
 #include "base/check.h"
 #include "client/console/internal.h"
-#include "client/enforce/common/worker_pool.h"
+#include "base/worker_pool.h"
 #include "client/lib/program/program.h"
+#include "client/enforce/common/limits.h"
 
 #define WORKERS 4
 #define ARGUMENTS_MAX 32
 
 struct document {
-    struct agent_job job;
+    struct worker_job job;
     TAILQ_ENTRY(document) entry;
     struct documents *documents;
     struct exchange *exchange;
@@ -111,7 +112,7 @@ static void unmap(struct slice bytes)
 }
 
 /* A document may report a problem: then the exit code isn't 0, either. */
-static void run(struct agent_job *job)
+static void run(struct worker_job *job)
 {
     struct document *document = CONTAINER_OF(job, struct document, job);
     struct exchange *exchange = document->exchange;
@@ -250,7 +251,7 @@ struct documents *documents_new(const char *lapse_path)
     documents->environment = program_environment((const char *const[]){"LAPSE_ERRORS=json", NULL});
     TAILQ_INIT(&documents->running);
     CHECK(pthread_mutex_init(&documents->lock, NULL) == 0);
-    documents->pool = worker_pool_new(WORKERS);
+    documents->pool = worker_pool_new(WORKERS, LIMIT_AGENT_WAITING);
     return documents;
 }
 

@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "client/enforce/common/limits.h"
 
 #define WORKERS 8
 /* Time to log in at the issuer, and to return to an open page. */
@@ -171,7 +172,7 @@ void session_task_free(struct session_task *task)
     free(task);
 }
 
-bool session_submit(struct session *session, void (*run)(struct agent_job *job), struct exchange *exchange,
+bool session_submit(struct session *session, void (*run)(struct worker_job *job), struct exchange *exchange,
                     const char *code)
 {
     struct session_task *task = mem_calloc(1, sizeof *task);
@@ -188,7 +189,7 @@ bool session_submit(struct session *session, void (*run)(struct agent_job *job),
     return taken;
 }
 
-static void run_end(struct agent_job *job)
+static void run_end(struct worker_job *job)
 {
     struct session_task *task = CONTAINER_OF(job, struct session_task, job);
     session_free(task->session);
@@ -209,7 +210,7 @@ void session_retire(struct session *session)
 
 /* ---- Keeping */
 
-static void run_renew(struct agent_job *job)
+static void run_renew(struct worker_job *job)
 {
     struct session_task *task = CONTAINER_OF(job, struct session_task, job);
     struct session *session = task->session;
@@ -271,7 +272,7 @@ void sessions_init(struct sessions *sessions, const char *directory, pthread_mut
     (void)snprintf(sessions->directory, sizeof sessions->directory, "%s", directory);
     (void)mkdir(directory, 0700);
     remove_sessions(directory);
-    sessions->pool = worker_pool_new(WORKERS);
+    sessions->pool = worker_pool_new(WORKERS, LIMIT_AGENT_WAITING);
 }
 
 void sessions_destroy(struct sessions *sessions)

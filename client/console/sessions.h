@@ -15,7 +15,7 @@
 #include "client/console/exchange.h"
 #include "client/console/person.h"
 #include "client/cli/login/login.h"
-#include "client/enforce/common/worker_pool.h"
+#include "base/worker_pool.h"
 
 #define SESSION_COOKIE "__Host-lapse"
 
@@ -45,7 +45,7 @@ struct sessions {
 
 /* A worker's task for a session. */
 struct session_task {
-    struct agent_job job;
+    struct worker_job job;
     struct session *session;
     struct exchange *exchange; /* waits for the result, or NULL */
     char *code;                /* from the issuer, or NULL */
@@ -81,7 +81,7 @@ struct session *session_find_attempt(struct sessions *sessions, const struct exc
 void session_enter(struct session *session);
 /* Gives a task to a worker. `exchange` (or NULL) waits for its answer; without a free worker it gets an error. Copies
  * `code`, or NULL. `run` frees the task. */
-bool session_submit(struct session *session, void (*run)(struct agent_job *job), struct exchange *exchange,
+bool session_submit(struct session *session, void (*run)(struct worker_job *job), struct exchange *exchange,
                     const char *code);
 void session_task_free(struct session_task *task);
 /* Removes the session from the table, and has a worker end it. */

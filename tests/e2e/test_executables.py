@@ -29,6 +29,15 @@ class Executables(unittest.TestCase):
         self.assertEqual(loaded_libraries("lapse-agent") & large, {"microhttpd", "systemd"})
         self.assertEqual(loaded_libraries("lapse-proxy") & large, {"microhttpd", "pq", "systemd"})
 
+    def test_the_agent_contains_no_code_of_other_programs(self):
+        """The agent for PAM runs as root. Each prefix is also checked against the program that does contain it."""
+        def symbols(name):
+            return execute("nm", "--defined-only", "--format=just-symbols", LAPSE.with_name(name)).stdout
+
+        for prefix, owner in {"mcp_": "lapse-mcp", "pg_": "lapse-proxy", "provisioner_run": "lapse-provisioner", "cmd_revoke": "lapse"}.items():
+            self.assertRegex(symbols(owner), f"(?m)^{prefix}")
+            self.assertEqual(re.findall(f"(?m)^{prefix}.*", symbols("lapse-agent")), [])
+
     def test_an_executable_behaves_like_its_command(self):
         for command in COMMANDS:
             for argument, code in ("--help", 0), ("--no-such-flag", 64):

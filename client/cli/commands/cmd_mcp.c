@@ -1,4 +1,4 @@
-/* The flags and help of lapse mcp. Its code is in client/cli/executables/mcp.c. */
+/* The flags and help of lapse mcp. Its code is in client/enforce/mcp/. */
 #include "client/cli/command.h"
 
 /* clang-format off */

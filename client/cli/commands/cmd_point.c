@@ -1,4 +1,4 @@
-/* The flags and help of lapse agent, proxy and provisioner. Their code is in client/cli/executables/. */
+/* The flags and help of lapse agent, proxy and provisioner. Their code is in client/enforce/. */
 #include "client/cli/command.h"
 
 /* clang-format off */

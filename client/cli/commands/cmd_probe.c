@@ -1,4 +1,4 @@
-/* The flags and help of lapse probe. Its code is in client/cli/executables/probe.c. */
+/* The flags and help of lapse probe. Its code is in client/enforce/probe/. */
 #include "client/cli/command.h"
 
 /* clang-format off */

@@ -19,6 +19,7 @@
 #include "client/enforce/common/location.h"
 #include "client/enforce/common/own_directory.h"
 #include "client/enforce/common/point.h"
+#include "client/enforce/common/limits.h"
 
 struct agent {
     struct point point;
@@ -318,7 +319,7 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
         return result;
     }
     agent.decider = agent_decider_new(agent.point.guard, &agent.point.counters, &config->maps);
-    agent.pool = worker_pool_new(LIMIT_AGENT_WORKERS);
+    agent.pool = worker_pool_new(LIMIT_AGENT_WORKERS, LIMIT_AGENT_WAITING);
     result = open_connections(&agent, error);
     if (lapse_is_ok(result))
         result = open_programs(&agent, error);

@@ -6,7 +6,7 @@
 #include "client/enforce/agent/agent.h"
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
-#include "client/cli/executables/point_check.h"
+#include "client/cli/point_check.h"
 
 #define EXAMPLE_MAX (16u * 1024)
 

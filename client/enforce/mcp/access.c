@@ -15,6 +15,7 @@
 #include "client/enforce/mcp/access_internal.h"
 #include "client/enforce/mcp/limits.h"
 #include "proto/grant/reasons.h"
+#include "client/enforce/common/limits.h"
 
 /* How often a call that waits for an approver asks the cluster. Guards hear nothing of requests. */
 #define LOOK_AGAIN_MS 500
@@ -92,7 +93,7 @@ lapse_result mcp_access_identify(struct mcp_access *access, struct mcp_agent *ag
 
 /* ---- Uses */
 
-static void end_used_up(struct agent_job *job)
+static void end_used_up(struct worker_job *job)
 {
     struct mcp_uses *uses = CONTAINER_OF(job, struct mcp_uses, job);
     const struct lapse_use_args args = {.grant_id = uses->grant, .lasts = true};
@@ -204,7 +205,7 @@ static void refuse_busy(struct mcp_ask *ask)
     answer(ask);
 }
 
-static void work(struct agent_job *job)
+static void work(struct worker_job *job)
 {
     struct mcp_ask *ask = CONTAINER_OF(job, struct mcp_ask, job);
     /* No limit counts the calls that were given up, so they must cost neither a worker's time nor a use. */
@@ -546,8 +547,8 @@ lapse_result mcp_access_new(struct point *point, const char *server, const struc
     access->point = point;
     access->config = *config;
     (void)snprintf(access->server, sizeof access->server, "mcp/%s", server);
-    access->askers = worker_pool_new(LIMIT_MCP_ACCESS_WORKERS);
-    access->spenders = worker_pool_new(LIMIT_MCP_ACCESS_WORKERS);
+    access->askers = worker_pool_new(LIMIT_MCP_ACCESS_WORKERS, LIMIT_AGENT_WAITING);
+    access->spenders = worker_pool_new(LIMIT_MCP_ACCESS_WORKERS, LIMIT_AGENT_WAITING);
     CHECK(pthread_mutex_init(&access->lock, NULL) == 0 && uv_timer_init(&point->loop, &access->timer) == 0);
     access->timer.data = access;
     TAILQ_INIT(&access->ready);

@@ -15,7 +15,7 @@
 #include "base/async_notify.h"
 #include "client/enforce/mcp/access.h"
 #include "client/enforce/mcp/limits.h"
-#include "client/enforce/common/worker_pool.h"
+#include "base/worker_pool.h"
 #include "proto/grant/grant.h"
 
 /* The arguments that the gateway adds to each tool, and takes out of each call. */
@@ -54,7 +54,7 @@ struct mcp_agent_state {
 /* The uses of a grant that are under way here. When the last one is over, a grant that is used up ends. */
 struct mcp_uses {
     LIST_ENTRY(mcp_uses) entry;
-    struct agent_job job;
+    struct worker_job job;
     struct mcp_access *access;
     char grant[GRANT_ID_TEXT_SIZE];
     uint32_t n;
@@ -115,7 +115,7 @@ struct mcp_ask {
     size_t n_listed;
 
     /* On a worker. */
-    struct agent_job job;
+    struct worker_job job;
     int64_t job_until_ms;
 };
 

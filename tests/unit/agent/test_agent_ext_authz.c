@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "base/wire.h"
+#include "client/enforce/common/limits.h"
 #include "client/enforce/agent/http/ext_authz.h"
 #include "net/grpc/grpc_client.h"
 #include "net/tcp_stream.h"
@@ -177,7 +178,7 @@ static void start(void)
     set("resource", "web/${path}");
     set("action", "read");
     t.decider = agent_decider_new(&t.guard, &t.counters, &t.maps);
-    t.pool = worker_pool_new(1);
+    t.pool = worker_pool_new(1, LIMIT_AGENT_WAITING);
     expect_eq(uv_loop_init(&t.loop), 0);
     expect(lapse_is_ok(ext_authz_start(&t.loop, "127.0.0.1:0", &callers, t.decider, t.pool, &t.ext_authz, &error)));
     (void)snprintf(address, sizeof address, "127.0.0.1:%u", ext_authz_port(t.ext_authz));

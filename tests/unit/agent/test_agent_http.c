@@ -14,6 +14,7 @@
 
 #include "base/check.h"
 #include "base/log.h"
+#include "client/enforce/common/limits.h"
 #include "client/enforce/agent/http/http.h"
 #include "client/enforce/agent/limits.h"
 #include "client/enforce/common/point.h"
@@ -60,7 +61,7 @@ static void start(void)
     set("resource", "web/${path}");
     set("action", "${method}");
     decider = agent_decider_new(&guard, &point.counters, &config.maps);
-    pool = worker_pool_new(2);
+    pool = worker_pool_new(2, LIMIT_AGENT_WAITING);
     http = listen_at("127.0.0.1:0");
     (void)snprintf(config.point.metrics, sizeof config.point.metrics, "127.0.0.1:0");
     point.config = &config.point;
@@ -242,7 +243,7 @@ Test(agent_http, stopping_answers_what_waits)
     (void)read_all(fd);
     http = NULL;
     point.metrics.http.daemon = NULL;
-    pool = worker_pool_new(1);
+    pool = worker_pool_new(1, LIMIT_AGENT_WAITING);
     decider = NULL;
 }
 

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/log.h"
+#include "client/enforce/common/limits.h"
 #include "client/enforce/agent/http/http.h"
 #include "client/enforce/agent/programs/program_files.h"
 #include "tests/unit/agent/fake_guard.h"
@@ -30,7 +31,7 @@ static void start(void)
     log_setup(LOG_ERROR, LOG_TEXT, STDERR_FILENO);
     guard.n_scans = 0;
     decider = agent_decider_new(&guard, &counters, &config.maps);
-    pool = worker_pool_new(1);
+    pool = worker_pool_new(1, LIMIT_AGENT_WAITING);
     expect(lapse_is_ok(programs_open(directory, &guard, &programs, &error)), "%s", error.message);
     agent_decider_set_programs(decider, programs);
     programs_scan(programs);

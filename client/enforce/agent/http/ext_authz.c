@@ -24,7 +24,7 @@ struct connection {
 };
 
 struct waiting {
-    struct agent_job job;
+    struct worker_job job;
     struct ext_authz *owner;
     struct grpc_call *call; /* NULL: it ended meanwhile */
     struct agent_question question;
@@ -59,7 +59,7 @@ static void reply(struct grpc_call *call, const struct agent_answer *answer)
 }
 
 /* On a worker. */
-static void run_waiting(struct agent_job *job)
+static void run_waiting(struct worker_job *job)
 {
     struct waiting *waiting = CONTAINER_OF(job, struct waiting, job);
     struct ext_authz *owner = waiting->owner;

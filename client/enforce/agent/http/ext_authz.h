@@ -7,7 +7,7 @@
 
 #include "client/enforce/agent/http/decide.h"
 #include "client/enforce/agent/config/callers.h"
-#include "client/enforce/common/worker_pool.h"
+#include "base/worker_pool.h"
 
 struct ext_authz;
 

@@ -29,7 +29,7 @@ struct agent_http {
 
 /* A request that has a body or waits. */
 struct exchange {
-    struct agent_job job;
+    struct worker_job job;
     struct agent_http *http;
     struct MHD_Connection *connection;
     struct agent_question question;
@@ -90,7 +90,7 @@ static enum MHD_Result answer(const struct exchange *exchange)
 }
 
 /* On a worker. The connection, and with it the exchange, is the HTTP thread's again from the last line on. */
-static void run_waiting(struct agent_job *job)
+static void run_waiting(struct worker_job *job)
 {
     struct exchange *exchange = CONTAINER_OF(job, struct exchange, job);
     agent_decide_waiting(exchange->http->options.decider, &exchange->question, &exchange->answer);

@@ -12,7 +12,7 @@
 
 #include "client/enforce/agent/http/decide.h"
 #include "client/enforce/agent/config/config.h"
-#include "client/enforce/common/worker_pool.h"
+#include "base/worker_pool.h"
 
 struct agent_http;
 

@@ -35,7 +35,7 @@ struct local_client {
 
 /* A decision on the pool. */
 struct local_wait {
-    struct agent_job job;
+    struct worker_job job;
     struct agent_local *local;
     struct local_client *client; /* NULL: it has gone; the local thread's */
     struct local_request request;
@@ -154,7 +154,7 @@ static void answer_decided(struct local_client *client, const struct local_reque
 }
 
 /* On a worker. */
-static void run_waiting(struct agent_job *job)
+static void run_waiting(struct worker_job *job)
 {
     const uint64_t one = 1;
     struct local_wait *wait = CONTAINER_OF(job, struct local_wait, job);

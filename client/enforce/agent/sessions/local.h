@@ -8,7 +8,7 @@
 
 #include "client/enforce/agent/http/decide.h"
 #include "client/enforce/agent/config/config.h"
-#include "client/enforce/common/worker_pool.h"
+#include "base/worker_pool.h"
 
 /* The guard waits so long for a session that must end, in a lease of 3 s and more; in a shorter one five sixths. What
  * could not be ended is told before, with the reason (after 1,700 ms or 11/20). */

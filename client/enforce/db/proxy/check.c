@@ -288,7 +288,7 @@ uint32_t proxy_check(const struct proxy_config *config, proxy_fault_cb each, voi
 /* ---- While the proxy runs */
 
 struct check_job {
-    struct agent_job job;
+    struct worker_job job;
     struct proxy_config config;
 };
 
@@ -299,7 +299,7 @@ static void log_fault(void *arg, const char *database, const char *text)
              LOG_STR("database", database), LOG_STR("error", text));
 }
 
-static void run_check(struct agent_job *job)
+static void run_check(struct worker_job *job)
 {
     struct check_job *check = CONTAINER_OF(job, struct check_job, job);
     (void)check_all(&check->config, &(struct checking){.each = log_fault, .asks_only = true});

@@ -4,7 +4,7 @@
 #include "base/bytes.h"
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
-#include "client/cli/executables/point_check.h"
+#include "client/cli/point_check.h"
 #include "client/enforce/db/proxy/proxy.h"
 
 static int cmd_proxy(struct cli *cli)

@@ -14,6 +14,7 @@
 #include "client/enforce/db/proxy/limits.h"
 #include "client/enforce/db/proxy/scan.h"
 #include "client/enforce/db/proxy/session.h"
+#include "client/enforce/common/limits.h"
 
 /* After a revocation the server has so long to end a session, before the session becomes an exposure. */
 #define SESSION_END_MS 2000u
@@ -371,7 +372,7 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
     for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++)
         result = watchdog_start(&config->databases[i], application, &upstreams[i].watchdog, error);
     for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++) {
-        upstreams[i].logins = worker_pool_new(LIMIT_PROXY_LOGINS);
+        upstreams[i].logins = worker_pool_new(LIMIT_PROXY_LOGINS, LIMIT_AGENT_WAITING);
         upstreams[i].open_roles = open_roles_new();
         proxy->scans[i] = scan_new(config, i, application);
         if (config->databases[i].statements[0] != '\0')

@@ -11,7 +11,7 @@
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_PROXY_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROXY_PROXY_H
 
-#include "client/enforce/common/worker_pool.h"
+#include "base/worker_pool.h"
 #include "client/enforce/db/proxy/config.h"
 #include "client/enforce/db/scanner/scanner.h"
 

@@ -35,7 +35,7 @@ struct scan {
     const char *watchdog;
     int64_t started_us; /* 0: no scan is running */
     _Atomic(int64_t) verified_us;
-    struct agent_job job;
+    struct worker_job job;
     _Atomic(bool) is_working; /* the worker owns `started_us` and the members below */
     struct proxy_database database;
     char roles[SERVER_NAMES_SIZE(LIMIT_DATABASE_ROLES)];
@@ -176,7 +176,7 @@ static bool visit_server(const struct scan *scan, struct scanned_server *server,
     return has_advanced;
 }
 
-static void run_step(struct agent_job *job)
+static void run_step(struct worker_job *job)
 {
     struct scan *scan = CONTAINER_OF(job, struct scan, job);
     struct lapse_error error = {.message = ""};

@@ -16,7 +16,7 @@
 #include "base/async_notify.h"
 #include "client/limits.h"
 #include "client/enforce/common/point.h"
-#include "client/enforce/common/worker_pool.h"
+#include "base/worker_pool.h"
 #include "client/enforce/db/proxy/config.h"
 #include "client/enforce/db/proxy/open_roles.h"
 #include "client/enforce/db/proxy/statement_log.h"

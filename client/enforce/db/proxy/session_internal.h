@@ -71,7 +71,7 @@ struct session {
     uint64_t revision; /* at which its grant ended; 0: it hasn't, or at its deadline */
 
     /* Getting access and logging in: a worker's while `working`. */
-    struct agent_job job;
+    struct worker_job job;
     bool working;
     int64_t login_us; /* when the login was submitted */
     struct lapse_guard_decision decision;

@@ -83,7 +83,7 @@ static lapse_result log_in(struct session *session)
 }
 
 /* On a worker. */
-static void run_login(struct agent_job *job)
+static void run_login(struct worker_job *job)
 {
     struct session *session = CONTAINER_OF(job, struct session, job);
     /* Denials are counted where the client is told. */
