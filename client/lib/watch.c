@@ -117,7 +117,7 @@ static void move_to(struct lapse_watch *watch, uint64_t epoch, uint64_t revision
     watch->options.snapshot = false;
 }
 
-static void tell_progress(struct lapse_watch *watch, uint64_t epoch, const struct watch_mark *mark)
+static void tell_progress(struct lapse_watch *watch, uint64_t epoch, const struct watch_position *mark)
 {
     if (watch->callbacks.on_progress != NULL)
         watch->callbacks.on_progress(watch->arg, epoch, mark->revision, mark->time_ms);
@@ -199,7 +199,7 @@ static void take_snapshot_item(struct lapse_watch *watch, const struct watch_mes
 
 static void take_snapshot_end(struct lapse_watch *watch, const struct watch_message *message)
 {
-    const struct watch_mark *end = &message->snapshot_end;
+    const struct watch_position *end = &message->snapshot_end;
     if (!watch->in_snapshot) {
         leave(watch, "the end of a snapshot that never began");
         return;

@@ -239,7 +239,7 @@ bool history_is_frozen(void)
 
 /* --- The subscriber --- */
 
-static void on_event(void *arg, uint64_t epoch, const struct lapse_event *event)
+static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *event)
 {
     const struct recorded_event *committed = &history.events[event->revision];
     if (history.is_frozen)
@@ -248,8 +248,9 @@ static void on_event(void *arg, uint64_t epoch, const struct lapse_event *event)
         oracle_report(GAPLESS_WATCH, "the subscriber received revision %" PRIu64 " after %" PRIu64, event->revision,
                       subscriber.revision);
     else if ((int)event->type != (int)committed->type || event->time_ms != committed->time_ms ||
-             (committed->grant != NULL && (strcmp(event->grant.id, committed->grant->id_text) != 0 ||
-                                           (int)event->grant.state != (int)committed->state)))
+             (committed->grant != NULL &&
+              (event->grant == NULL || strcmp(event->grant->id, committed->grant->id_text) != 0 ||
+               (int)event->grant->state != (int)committed->state)))
         oracle_report(GAPLESS_WATCH, "the subscriber's event %" PRIu64 " is not the committed one", event->revision);
     subscriber.revision = event->revision;
 }
