@@ -68,7 +68,7 @@ Test(cli, refuses_a_timeout_that_it_could_not_keep)
     expect(lapse_is_ok(parse(&cli, "lapse get x --timeout 1h" REMOTE, &error)), "%s", error.message);
     expect_eq(cli_number(&cli, "timeout"), 3600000);
     expect_eq(parse(&cli, "lapse get x --timeout 61m" REMOTE, &error).code, LAPSE_INVALID_ARGUMENT);
-    expect_str_eq(error.message, "--timeout: \"61m\" is not at most 1h");
+    expect_str_eq(error.message, "--timeout: \"61m\" is not a duration of at most 1h");
     expect_eq(parse(&cli, "lapse console --timeout 2h" REMOTE, &error).code, LAPSE_INVALID_ARGUMENT);
 }
 
@@ -428,9 +428,8 @@ Test(cli, every_command_can_be_found_and_has_examples_that_parse)
         expect(command->examples != NULL || strcmp(command->name, "version") == 0, "%s has no example", command->name);
         for (const struct cli_example *e = command->examples; e != NULL && e->what != NULL; e++)
             expect_not_null(strstr(e->text, command->name), "an example of %s: %s", command->name, e->text);
-        if (command->remote)
-            expect(!lapse_is_ok(parse(&cli, "lapse", &error)));
     }
+    expect(lapse_is_ok(parse(&cli, "lapse", &error)) && cli.help && cli.command == NULL);
 }
 
 static void print_overview(FILE *out, const void *all)
@@ -487,7 +486,7 @@ Test(cli, bash_completes_commands_flags_and_values)
                  {"lapse clu", "cluster\n"},
                  {"lapse audit ex", "export\n"},
                  {"lapse lock ''", "subject resource point\n"},
-                 {"lapse sessions e", "end\n"},
+                 {"lapse sessions t", "terminate\n"},
                  {"lapse sessions terminate S --rea", "--reason\n"},
                  {"lapse revoke --tick", "--ticket\n"},
                  {"lapse audit query --fol", "--follow\n"},
