@@ -1,6 +1,5 @@
 #include "node/http.h"
 
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -9,18 +8,15 @@
 #include "base/limits.h"
 #include "net/http1/http1_server.h"
 #include "net/listen.h"
-#include "node/http_evaluation.h"
 #include "node/limits.h"
 #include "node/shared/metrics.h"
-#include "proto/api/authzen.h"
 
 struct http_server {
     struct http1_server http;
     uint16_t port;
-    _Atomic(struct http_evaluator *) evaluator; /* NULL: evaluations aren't served */
 };
 
-static char seen; /* the state of a request that needs none of its own */
+static char seen; /* Its address marks a request whose headers have been received. */
 
 struct answer {
     unsigned status;
@@ -113,26 +109,14 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
                                   const char *version, const char *upload, size_t *upload_size, void **state)
 {
     struct http_server *server = arg;
-    struct http_evaluator *evaluator = atomic_load(&server->evaluator);
-    (void)version;
+    (void)version, (void)upload, (void)upload_size;
     if (*state == NULL)
         visitors_heard(&server->http.visitors, http1_visitor(connection));
-    if (evaluator != NULL && strcmp(url, AUTHZEN_PATH) == 0)
-        return http_evaluate(evaluator, connection, method, upload, upload_size, state);
     if (*state == NULL && !http1_announces_body(connection)) {
         *state = &seen;
         return MHD_YES;
     }
     return answer_request(connection, url, method);
-}
-
-static void on_completed(void *arg, struct MHD_Connection *connection, void **state,
-                         enum MHD_RequestTerminationCode why)
-{
-    (void)arg, (void)connection, (void)why;
-    if (*state != &seen)
-        http_evaluation_end(*state);
-    *state = NULL;
 }
 
 lapse_result http_start(const char *host, uint16_t port, struct http_server **server, struct lapse_error *error)
@@ -144,7 +128,6 @@ lapse_result http_start(const char *host, uint16_t port, struct http_server **se
     struct http_server *made = mem_calloc(1, sizeof *made);
     const struct http1_options options = {.thread = "http",
                                           .on_request = on_request,
-                                          .on_completed = on_completed,
                                           .arg = made,
                                           .connections = LIMIT_HTTP_CONNECTIONS,
                                           .idle_s = LIMIT_HTTP_TIMEOUT_S,
@@ -158,18 +141,6 @@ lapse_result http_start(const char *host, uint16_t port, struct http_server **se
     return result;
 }
 
-void http_serve_evaluations(struct http_server *server, struct http_evaluator *evaluator)
-{
-    CHECK(atomic_exchange(&server->evaluator, evaluator) == NULL);
-}
-
-void http_close_evaluations(struct http_server *server)
-{
-    struct http_evaluator *evaluator = server == NULL ? NULL : atomic_load(&server->evaluator);
-    if (evaluator != NULL)
-        http_evaluator_close(evaluator);
-}
-
 uint16_t http_port(const struct http_server *server)
 {
     return server->port;
@@ -180,6 +151,5 @@ void http_stop(struct http_server *server)
     if (server == NULL)
         return;
     MHD_stop_daemon(server->http.daemon);
-    http_evaluator_free(atomic_load(&server->evaluator));
     free(server);
 }

@@ -4,8 +4,6 @@
  *   /healthz   200 while the process lives
  *   /readyz    200 while the node serves linearizable calls (METRIC_READY), else 503 and a line that says why
  *
- * and, where it is switched on, POST /access/v1/evaluation (http_evaluation.h).
- *
  * libmicrohttpd with one thread of its own. Clear text and no authentication: nothing secret is served, and the default
  * address is loopback. Connections, their memory and their idle time are bounded (LIMIT_HTTP_*). */
 #ifndef LAPSE_NODE_HTTP_H
@@ -22,11 +20,6 @@ struct http_server;
 lapse_result http_start(const char *host, uint16_t port, struct http_server **server,
                         struct lapse_error *error) LAPSE_MUST_USE;
 uint16_t http_port(const struct http_server *server);
-struct http_evaluator;
-/* Evaluations are served from now on; takes the evaluator over. Once. */
-void http_serve_evaluations(struct http_server *server, struct http_evaluator *evaluator);
-/* Stops serving evaluations; call it before the core is closed. Accepts NULL. */
-void http_close_evaluations(struct http_server *server);
 /* Ends all connections, joins the thread and frees. Accepts NULL. */
 void http_stop(struct http_server *server);
 

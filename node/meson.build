@@ -57,7 +57,7 @@ node_lib = static_library('lapse-node', lease_sources, audit_codecs,
     'api/service_parse.c', 'api/service_points.c', 'api/service_unary.c',
     'api/service_watch.c'),
   files(
-    'certificates.c', 'http.c', 'http_evaluation.c', 'node.c'),
+    'certificates.c', 'http.c', 'node.c'),
   c_args: version_args, implicit_include_directories: false, dependencies: node_deps)
 node_dep = declare_dependency(link_with: node_lib, sources: [lease_codecs[0], audit_codecs[0]], dependencies: node_deps)
 

@@ -22,7 +22,6 @@
 #include "node/certificates.h"
 #include "node/edge/edge.h"
 #include "node/http.h"
-#include "node/http_evaluation.h"
 #include "node/limits.h"
 #include "node/identity/login_port/login_port.h"
 #include "node/identity/scim_port/scim_port.h"
@@ -107,7 +106,6 @@ static void on_drained(void *arg)
     CHECK(node->still_draining > 0);
     if (--node->still_draining > 0)
         return;
-    http_close_evaluations(node->http);
     login_port_close(node->login);
     scim_port_close(node->scim);
     core_record_last_uses(node->core, close_core, node);
@@ -337,8 +335,6 @@ lapse_result node_start(const struct config *config, struct node **out, struct l
         result = scim_port_start(&node->loop, &node->config, node->core, &node->scim, error);
     if (!lapse_is_ok(result))
         return result;
-    if (config->http_evaluation)
-        http_serve_evaluations(node->http, http_evaluator_new(node->core, config->http_hosts));
     CHECK(uv_async_init(&node->loop, &node->stop, on_stop) == 0);
     CHECK(uv_async_init(&node->loop, &node->reload, on_reload) == 0);
     node->stop.data = node->reload.data = node;

@@ -46,11 +46,6 @@ const struct setting settings[] = {
     {"listen", "scim", .fallback = "off", ADDRESS_OR_OFF(scim),
      .help = "Where identity providers say who has left (SCIM 2.0 over HTTPS), or off"},
 
-    {"http", "evaluation", .fallback = "no", .parse = setting_switch, MEMBER(http_evaluation),
-     .help = "Whether listen.http answers POST /access/v1/evaluation (AuthZEN), to whoever connects; on loopback only"},
-    {"http", "hosts", .fallback = "", PATH(http_hosts),
-     .help = "Names by which programs call it, beside localhost; with commas between"},
-
     {"tls", "certificate", .fallback = "", PATH(certificate), .live = true,
      .help = "PEM file of this node's certificate, leaf first; its SPIFFE ID ends in /lapse/node/ID"},
     {"tls", "key", .fallback = "", PATH(key), .live = true,

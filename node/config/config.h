@@ -10,7 +10,6 @@
 #include "base/log.h"
 #include "base/result.h"
 #include "node/config/host_port.h"
-#include "proto/api/local_http.h"
 
 #define CONFIG_PATH_SIZE 512
 
@@ -26,9 +25,6 @@ struct config {
     struct host_port http;             /* metrics and health, default 127.0.0.1:7402; without a host: off */
     struct host_port login;            /* default off, as http */
     struct host_port scim;             /* likewise */
-    /* [http] */
-    bool http_evaluation;                   /* evaluation: no */
-    char http_hosts[LOCAL_HTTP_HOSTS_SIZE]; /* hosts: names for it beside loopback's; may be empty */
     /* [tls] PEM files; deny_list may be empty */
     char certificate[CONFIG_PATH_SIZE];
     char key[CONFIG_PATH_SIZE];

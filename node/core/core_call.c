@@ -128,7 +128,7 @@ static void answer_check(struct core_call *call)
     if (!allowed)
         core_refusals_check(call, verdict, found ? &grant : NULL);
     /* The nearest miss may be about another resource. */
-    found = found && (call->op == CORE_EVALUATE || core_call_may_see(call, &grant));
+    found = found && core_call_may_see(call, &grant);
     core_call_finish(call,
                      PROTO_ENCODE(&call->response, check_response, PROTO_POINT(position), .allowed = allowed,
                                   .verdict = slice_str(grant_verdict_name(verdict)), .grant = found ? &grant : NULL,
@@ -309,7 +309,6 @@ static const struct {
     [CORE_OFFERS] = {core_offers_list, .quorum = true, .stale = true, .is_long = true},
     [CORE_FIND_OFFER] = {core_offers_find, .quorum = true, .is_long = true},
     [CORE_EXPLAIN] = {core_explain, .quorum = true, .is_long = true},
-    [CORE_EVALUATE] = {answer_check, .quorum = true, .unasked = true},
     [CORE_CALLER] = {core_call_answer},
     [CORE_MEMBERS] = {core_membership_list, .unasked = true},
     [CORE_MEMBERS_LINEARIZABLE] = {core_membership_list, .quorum = true, .unasked = true},

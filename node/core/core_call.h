@@ -23,7 +23,6 @@ enum core_op {
     CORE_OFFERS,     /* `scan.cursor` -> ListOffersResponse */
     CORE_FIND_OFFER, /* `offer` -> FindOfferResponse */
     CORE_EXPLAIN,    /* `explain` -> ExplainResponse */
-    CORE_EVALUATE,   /* the same without a caller: who asks was admitted by the configuration (http_evaluation.h) */
     CORE_CALLER,     /* -> `roles`; without a quorum, unless there are none */
     CORE_MEMBERS,    /* -> Membership; answered without a quorum */
     CORE_MEMBERS_LINEARIZABLE,

@@ -1,4 +1,4 @@
-/* The use of grants at this node: checks that it answers for a door, because an enforcer asks or by its HTTP evaluation.
+/* The use of grants at this node: the checks that it allows for an enforcer.
  * They are counted in memory, and go into the log in batches (docs/decisions/0062-use.md). On the core loop. */
 #ifndef LAPSE_NODE_CORE_CORE_USES_H
 #define LAPSE_NODE_CORE_CORE_USES_H

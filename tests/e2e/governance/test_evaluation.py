@@ -1,6 +1,5 @@
 #!/usr/bin/python3
-"""What programs ask enforcement points in other words: AuthZEN at the agent (from memory) and at a node (by a quorum), bearer tokens in the Authorization header, and
-what the agent keeps of the cluster's history, by which a cluster that was put back to an old backup is found out."""
+"""Tests of the agent: AuthZEN, bearer tokens in the Authorization header, and the detection of a cluster that was restored from an old backup."""
 
 import base64
 import json
@@ -45,7 +44,7 @@ level = debug
 
 class WithAgent(unittest.TestCase):
     def setUp(self):
-        self.cluster = Cluster(settings={"http-evaluation": "on", **LONG_LEASES}, recovery_key=True).__enter__()
+        self.cluster = Cluster(settings=LONG_LEASES, recovery_key=True).__enter__()
         self.addCleanup(self.close)
         self.port, self.metrics = free_ports(2)
         certificate, key, ca = self.cluster.pki.files("proxy1")
@@ -73,38 +72,32 @@ class WithAgent(unittest.TestCase):
     def question(action="read", **context):
         return {"subject": {"type": "user", "id": "dev1"}, "resource": {"type": "database", "id": "db/prod/orders"}, "action": {"name": action}, "context": context}
 
-    def evaluate(self, port, question):
-        status, headers, body = fetch(port, "/access/v1/evaluation", {"Content-Type": "application/json", "X-Request-ID": "42"}, "POST", json.dumps(question))
+    def evaluate(self, question):
+        status, headers, body = fetch(self.port, "/access/v1/evaluation", {"Content-Type": "application/json", "X-Request-ID": "42"}, "POST", json.dumps(question))
         self.assertEqual((status, headers["X-Request-ID"]), (200, "42"), body)
         return json.loads(body)
 
     def agent_says(self, question):
-        answer = self.evaluate(self.port, question)
+        answer = self.evaluate(question)
         return answer["decision"], answer["context"]["reason"]
 
     # --- AuthZEN
 
-    def test_AuthZEN_at_the_agent_and_at_every_node(self):
+    def test_AuthZEN_is_served_by_the_agent_and_not_by_nodes(self):
         self.wait_ready()
         grant = self.cluster.request_active(subject="user:dev1", duration_ms=600_000)
         eventually("the agent permits", lambda: self.agent_says(self.question()) == (True, "ALLOWS"))
-        for node in self.cluster.nodes:
-            said = self.evaluate(node.http_port, self.question())
-            self.assertTrue(said["decision"], said)
-            self.assertEqual((said["context"]["grant"], said["context"]["subject"]), (grant.id, "user:dev1"))
-            self.assertGreater(said["context"]["valid_for_ms"], 0)
-            self.assertFalse(self.evaluate(node.http_port, self.question("drop"))["decision"])
+        context = self.evaluate(self.question())["context"]
+        self.assertEqual((context["grant"], context["subject"]), (grant.id, "user:dev1"))
+        self.assertGreater(context["valid_for_ms"], 0)
         self.assertFalse(self.agent_says(self.question("drop"))[0])
         done = cli(self.cluster, "operator", "lock", "subject", "user:dev1", "--reason", "stolen", "--until", "received")
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertEqual(self.agent_says(self.question()), (False, "LOCKED"))
-        for node in self.cluster.nodes:
-            said = self.evaluate(node.http_port, self.question())
-            self.assertEqual((said["decision"], said["context"]["reason"]), (False, "LOCKED"))
-        for port in (self.port, self.cluster.nodes[0].http_port):
-            for type_, body, status in (("application/json", "{", 400), ("application/json", "{}", 400), ("text/plain", "{}", 415), ("application/json", " " * 20000, 413)):
-                self.assertEqual(fetch(port, "/access/v1/evaluation", {"Content-Type": type_}, "POST", body)[0], status, (type_, body[:20]))
-            self.assertEqual(fetch(port, "/access/v1/evaluation")[0], 405)
+        for type_, body, status in (("application/json", "{", 400), ("application/json", "{}", 400), ("text/plain", "{}", 415), ("application/json", " " * 20000, 413)):
+            self.assertEqual(fetch(self.port, "/access/v1/evaluation", {"Content-Type": type_}, "POST", body)[0], status, (type_, body[:20]))
+        self.assertEqual(fetch(self.port, "/access/v1/evaluation")[0], 405)
+        self.assertEqual(fetch(self.cluster.nodes[0].http_port, "/access/v1/evaluation")[0], 404)
 
     # --- tokens
 
@@ -125,8 +118,7 @@ class WithAgent(unittest.TestCase):
             self.assertIn("invalid_token", headers["WWW-Authenticate"])
         by_token = dict(self.question(), subject={"type": "token", "id": token})
         self.assertEqual(self.agent_says(by_token), (True, "ALLOWS"))
-        for node in self.cluster.nodes:
-            self.assertEqual(self.evaluate(node.http_port, by_token)["context"]["subject"], principal("dev1"))
+        self.assertEqual(self.evaluate(by_token)["context"]["subject"], principal("dev1"))
         self.cluster.grants("operator", "Revoke", grant_id=grant.id, reason="over", wait="RECEIVED")
         self.assertEqual((ask()[0], ask()[1]["X-Lapse-Reason"]), (401, "UNKNOWN_TOKEN"))
         logs = "".join(file.read_text(errors="replace") for file in self.cluster.dir.rglob("*.log"))

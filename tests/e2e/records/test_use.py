@@ -4,7 +4,6 @@ campaigns begin with what was never used, and say "never" only where it is known
 
 import concurrent.futures
 import contextlib
-import http.client
 import json
 import pathlib
 import shlex
@@ -85,7 +84,7 @@ class Reporter(Point):
 class Use(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Cluster(settings={"http-evaluation": "on", **LONG_LEASES}))
+        cls.cluster = cls.enterClassContext(Cluster(settings=LONG_LEASES))
         cls.dir = cls.cluster.dir
         cls.dir.chmod(0o755)
         (cls.dir / "users").write_text("dev1:{PLAIN}pw\ndev2:{PLAIN}pw\n")
@@ -266,9 +265,10 @@ class Use(unittest.TestCase):
         eventually("the child's end lies before the period", is_long_ago, pause_s=0.5)
         self.assertEqual(self.verdicts("family/", "--since", "1s"), [("NEVER_USED", planted)])
 
-    def evaluate(self, port, resource):
-        question = {"subject": {"type": "user", "id": "dev1"}, "resource": {"type": "page", "id": resource}, "action": {"name": "read"}}
-        return json.loads(fetch(port, "/access/v1/evaluation", {"Content-Type": "application/json"}, "POST", json.dumps(question))[2])["decision"]
+    def check_as_enforcer(self, node, resource):
+        """Sends one Check to the node, without a retry, and returns whether access is allowed."""
+        request = messages("grants").CheckRequest(subject="user:dev1", resource=resource, action="read")
+        return self.cluster.stub("proxy1", "Grants", node).Check(request, timeout=30).allowed
 
     def test_a_node_records_the_checks_of_doors_and_not_those_of_people_who_ask(self):
         grant, node = self.grant("node/x"), self.cluster.followers()[0]
@@ -276,7 +276,7 @@ class Use(unittest.TestCase):
             self.assertTrue(self.cluster.grants(who, "Check", node, subject="user:dev1", resource="node/x", action="read").allowed)
         self.cluster.lapse("auditor", "why", "user:dev1", "node/x", "read", code=None)
         eventually("the first ones are on record", lambda: self.times_used(grant) > 0)
-        self.assertTrue(self.evaluate(node.http_port, "node/x"))
+        self.assertTrue(self.check_as_enforcer(node, "node/x"))
         node.kill(signal.SIGTERM)  # before that one is due
         node.start()
         self.cluster.wait_ready()
@@ -284,7 +284,7 @@ class Use(unittest.TestCase):
 
     def test_a_node_that_is_stopped_records_what_it_permits_up_to_its_last_answer(self):
         grant, node = self.grant("batch/stop"), self.cluster.followers()[0]
-        eventually("the node has it", lambda: self.evaluate(node.http_port, "batch/stop"))
+        self.assertTrue(self.cluster.grants("proxy1", "Check", node, subject="user:dev1", resource="batch/stop", action="read").allowed)
         permitted = 1
         certificate, key, ca = self.cluster.pki.files("dev1")
         tls = ssl.create_default_context(cafile=ca)
@@ -295,9 +295,9 @@ class Use(unittest.TestCase):
             silent.send(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0")
             silent.recv(1)
             node.process.send_signal(signal.SIGTERM)
-            with contextlib.suppress(ValueError, KeyError, http.client.HTTPException):  # no decision any more
+            with contextlib.suppress(grpc.RpcError):  # the node has stopped serving
                 while True:
-                    permitted += self.evaluate(node.http_port, "batch/stop")
+                    permitted += self.check_as_enforcer(node, "batch/stop")
             node.wait_exit()
         node.start()
         self.cluster.wait_ready()

@@ -36,6 +36,21 @@ Test(agent_config, the_least_that_is_needed_gets_defaults)
     expect_eq(config.maps.n, 0);
 }
 
+Test(agent_config, a_boolean_setting_accepts_yes_no_on_and_off)
+{
+    const struct {
+        const char *word;
+        bool value;
+    } cases[] = {{"yes", true}, {"on", true}, {"no", false}, {"off", false}};
+    struct lapse_error error;
+    char text[1024];
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        (void)snprintf(text, sizeof text, HEAD "[cluster]\ndiscover-endpoints = %s\n", cases[i].word);
+        expect(lapse_is_ok(load(text, &error)), "%s", error.message);
+        expect_eq(config.point.discover_endpoints, cases[i].value);
+    }
+}
+
 Test(agent_config, the_example_is_right_and_names_every_default)
 {
     struct lapse_error error;

@@ -533,9 +533,10 @@ static const char *evaluate(const char *json)
     return evaluate_as("application/json\r\n", "", json);
 }
 
-#define EVALUATION(action)                                                                                             \
-    "{\"subject\":{\"type\":\"user\",\"id\":\"dev1\"},\"resource\":{\"type\":\"database\",\"id\":\"db/orders\"},"      \
-    "\"action\":{\"name\":\"" action "\"}}"
+#define EVALUATION_WITH(resource, action, more)                                                                        \
+    "{\"subject\":{\"type\":\"user\",\"id\":\"dev1\"},\"resource\":{\"type\":\"database\",\"id\":\"" resource "\"},"   \
+    "\"action\":{\"name\":\"" action "\"}" more "}"
+#define EVALUATION(action) EVALUATION_WITH("db/orders", action, "")
 
 Test(agent_http, an_evaluation_is_decided_as_authzen_has_it)
 {
@@ -551,6 +552,21 @@ Test(agent_http, an_evaluation_is_decided_as_authzen_has_it)
     assert_says(evaluate_as("application/json; charset=utf-8\r\n", "X-Request-ID: 7f-1\r\n", EVALUATION("read")),
                 "X-Request-ID: 7f-1\r\n");
     expect_null(strstr(evaluate_as("application/json\r\n", "X-Request-ID: a b\r\n", EVALUATION("read")), "a b"));
+}
+
+Test(agent_http, an_evaluation_uses_the_address_of_its_context)
+{
+    fake_guard_grant(&guard, "user:dev1", "db/orders", "read")->address = "192.0.2.7";
+    assert_says(evaluate(EVALUATION_WITH("db/orders", "read", ",\"context\":{\"address\":\"192.0.2.7\"}")),
+                "\"decision\":true");
+    assert_says(evaluate(EVALUATION_WITH("db/orders", "read", ",\"context\":{\"address\":\"192.0.2.8\"}")),
+                "\"decision\":false");
+}
+
+Test(agent_http, an_evaluation_of_an_invalid_resource_is_denied)
+{
+    assert_says(evaluate(EVALUATION_WITH("db/../hr", "read", "")),
+                "{\"decision\":false,\"context\":{\"reason\":\"BAD_VALUE\"");
 }
 
 Test(agent_http, an_evaluation_waits_for_a_use_as_any_check)
@@ -573,6 +589,7 @@ Test(agent_http, an_evaluation_that_is_none_gets_the_right_status)
     memset(long_question, ' ', sizeof long_question - 1);
     assert_says(evaluate(long_question), "HTTP/1.1 413 ");
     assert_says(ask_at(agent_http_port(http), "GET /access/v1/evaluation HTTP/1.1\r\n" END), "HTTP/1.1 405 ");
+    assert_says(reply, "Allow: POST\r\n");
     assert_says(ask_at(point.metrics.port, "POST /access/v1/evaluation HTTP/1.1\r\nContent-Length: 2\r\n" END "{}"),
                 "HTTP/1.1 405 ");
 }

@@ -13,7 +13,6 @@ unit_programs += {
   'subscription-scheduler': [files('test_subscription_scheduler.c'), node_dep],
   'edge-reload': [files('test_edge_reload.c'), node_dep],
   'visibility': [files('test_visibility.c') + store_fixture, node_dep],
-  'http-evaluation': [files('test_http_evaluation.c'), [node_dep, jansson_dep]],
   'core-barrier': [files('test_core_barrier.c', '../../../node/core/core_barrier.c', '../../../node/core/core_barrier_answer.c',
       '../../../node/core/core_question.c', '../../../node/shared/call_metrics.c', '../../../node/shared/mailbox.c', '../../../node/shared/metrics.c') + store_fixture,
     [proto_dep, raft_room_dep, threads_dep], '-DLAPSE_VERSION="test"'],

@@ -161,23 +161,6 @@ Test(config, every_setting_can_be_given_as_a_variable_and_as_a_flag)
     }
 }
 
-Test(config, a_switch_is_yes_or_no_and_its_old_words_stay_accepted)
-{
-    const struct {
-        const char *text;
-        bool yes;
-    } cases[] = {{"yes", true}, {"on", true}, {"no", false}, {"off", false}};
-    struct config config;
-    struct lapse_error error;
-    char text[64];
-    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-        (void)snprintf(text, sizeof text, "[http]\nevaluation = %s\n", cases[i].text);
-        expect(lapse_is_ok(load_file(text, &config, &error)), "%s", error.message);
-        expect_eq(config.http_evaluation, cases[i].yes);
-    }
-    assert_refused("[http]\nevaluation = maybe\n", "accepted: yes or no");
-}
-
 Test(config, node_settings_have_short_names)
 {
     struct config config;
