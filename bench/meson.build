@@ -1,7 +1,5 @@
 # What the store costs: memory a grant, commands a second, pauses.
 store_bench = executable('store-bench', 'micro/store_bench.c', dependencies: [node_dep, threads_dep])
-# What revoking 100,000 of a million grants costs, by each of the ways in which they come about.
-executable('provenance-bench', 'micro/provenance_bench.c', dependencies: [store_dep])
 executable('store-points-bench', 'micro/store_points_bench.c', dependencies: [store_dep])
 # Stores and leases of three nodes with as many simulated points as a cluster takes.
 many_points_bench = executable('many-points-bench', 'micro/many_points_bench.c', dependencies: node_dep)
