@@ -2,12 +2,13 @@
  * once more after a suspension. */
 #include "client/console/http.h"
 
-#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/base64.h"
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/sha256.h"
 #include "client/console/internal.h"
 #include "client/console/limits.h"
 #include "client/console/routes.h"
@@ -27,11 +28,11 @@ struct console_http {
 /* The policy allows no inline code except the style of reports. */
 static void make_policy(char policy[POLICY_SIZE])
 {
-    uint8_t digest[32];
-    char base64[45];
-    struct slice style = slice_str(html_style());
-    CHECK(EVP_Digest(style.data, style.len, digest, NULL, EVP_sha256(), NULL) == 1);
-    (void)EVP_EncodeBlock((unsigned char *)base64, digest, sizeof digest);
+    uint8_t digest[SHA256_BYTES];
+    char base64[BASE64_SIZE(SHA256_BYTES)];
+    const struct slice style = slice_str(html_style());
+    sha256_of(&style, 1, digest);
+    base64_encode(slice_of(digest, sizeof digest), base64);
     (void)snprintf(policy, POLICY_SIZE,
                    "default-src 'none'; script-src 'self'; style-src 'self' 'sha256-%s'; img-src 'self' data:; "
                    "font-src 'self'; connect-src 'self'; manifest-src 'self'; frame-src 'self'; base-uri 'none'; "

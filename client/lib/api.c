@@ -5,6 +5,7 @@
 #include <openssl/rand.h>
 #include <string.h>
 
+#include "base/base64.h"
 #include "base/check.h"
 #include "base/random.h"
 #include "client/lib/call.h"
@@ -81,20 +82,15 @@ static const char token_prefix[] = TOKEN_PREFIX;
 #define TOKEN_TEXT 43 /* of them, without padding */
 _Static_assert(sizeof token_prefix - 1 + TOKEN_TEXT + 1 == LAPSE_TOKEN_SIZE, "as the header says");
 
-/* RFC 4648, section 5. */
-static const char alphabet[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-
 void lapse_token_make(char token[LAPSE_TOKEN_SIZE])
 {
-    uint8_t bytes[TOKEN_BYTES + 1] = {0};
+    uint8_t bytes[TOKEN_BYTES];
+    char text[BASE64_SIZE(TOKEN_BYTES)];
     CHECK(RAND_bytes(bytes, TOKEN_BYTES) == 1);
+    CHECK(base64url_encode(slice_of(bytes, sizeof bytes), text) == TOKEN_TEXT);
     memcpy(token, token_prefix, sizeof token_prefix - 1);
-    char *text = token + sizeof token_prefix - 1;
-    for (size_t bit = 0; bit < 6 * TOKEN_TEXT; bit += 6) {
-        unsigned window = (unsigned)bytes[bit / 8] << 8 | bytes[bit / 8 + 1];
-        *text++ = alphabet[window >> (10 - bit % 8) & 63];
-    }
-    *text = '\0';
+    memcpy(token + sizeof token_prefix - 1, text, TOKEN_TEXT + 1);
+    OPENSSL_cleanse(text, sizeof text);
     OPENSSL_cleanse(bytes, sizeof bytes);
 }
 

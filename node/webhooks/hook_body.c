@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "base/base64.h"
 #include "base/check.h"
 #include "node/webhooks/hook_event.h"
 #include "proto/api/json.h"
@@ -19,20 +20,6 @@
 static void format_id(const struct hook_record *record, char id[ID_SIZE])
 {
     (void)snprintf(id, ID_SIZE, "%" PRIu64 "-%" PRIu64, record->epoch, record->revision);
-}
-
-/* `url`: with the alphabet for addresses, and without padding. */
-static lapse_result put_base64(struct slice bytes, bool url, struct buf *out)
-{
-    uint8_t *text = mem_alloc(4 * (bytes.len / 3 + 1) + 1);
-    int len = EVP_EncodeBlock(text, bytes.data, (int)bytes.len);
-    for (int i = 0; url && i < len; i++)
-        text[i] = text[i] == '+' ? '-' : text[i] == '/' ? '_' : text[i];
-    while (url && len > 0 && text[len - 1] == '=')
-        len--;
-    lapse_result result = buf_append(out, text, (size_t)len);
-    free(text);
-    return result;
 }
 
 /* --- json --------------------------------------------------------------------------------------------------------- */
@@ -66,7 +53,7 @@ static void put_signature(const struct hook_options *hook, const char *id, int64
     CHECK(HMAC(EVP_sha256(), hook->secret, (int)hook->secret_len, signed_bytes.data, signed_bytes.len, mac, &len) !=
           NULL);
     CHECK(lapse_is_ok(buf_printf(headers, "webhook-signature: v1,")));
-    CHECK(lapse_is_ok(put_base64(slice_of(mac, len), false, headers)) && lapse_is_ok(buf_append(headers, "\n", 1)));
+    CHECK(lapse_is_ok(base64_append(headers, slice_of(mac, len))) && lapse_is_ok(buf_append(headers, "\n", 1)));
     buf_free(&signed_bytes);
 }
 
@@ -139,9 +126,9 @@ static void put_key_id(const struct hook_options *hook, struct buf *out)
     buf_init(&json, 256);
     CHECK(EVP_PKEY_get_raw_public_key(hook->signing_key, key, &len) == 1 && len == sizeof key);
     CHECK(lapse_is_ok(buf_printf(&json, "{\"crv\":\"Ed25519\",\"kty\":\"OKP\",\"x\":\"")) &&
-          lapse_is_ok(put_base64(slice_of(key, len), true, &json)) && lapse_is_ok(buf_append(&json, "\"}", 2)));
+          lapse_is_ok(base64url_append(&json, slice_of(key, len))) && lapse_is_ok(buf_append(&json, "\"}", 2)));
     CHECK(EVP_Digest(json.data, json.len, digest, &digest_len, EVP_sha256(), NULL) == 1);
-    CHECK(lapse_is_ok(put_base64(slice_of(digest, digest_len), true, out)));
+    CHECK(lapse_is_ok(base64url_append(out, slice_of(digest, digest_len))));
     buf_free(&json);
 }
 
@@ -163,7 +150,7 @@ static lapse_result put_part(json_t *value, struct buf *out)
     buf_init(&text, out->max);
     lapse_result result = json_of_value(value, &text);
     if (lapse_is_ok(result))
-        result = put_base64(buf_slice(&text), true, out);
+        result = base64url_append(out, buf_slice(&text));
     buf_free(&text);
     return result;
 }
@@ -181,7 +168,7 @@ static bool put_token(const struct hook_options *hook, json_t *claims, struct bu
           EVP_DigestSign(context, signature, &len, out->data, out->len) == 1);
     EVP_MD_CTX_free(context);
     fits = lapse_is_ok(buf_append(out, ".", 1)) && fits;
-    return lapse_is_ok(put_base64(slice_of(signature, len), true, out)) && fits;
+    return lapse_is_ok(base64url_append(out, slice_of(signature, len))) && fits;
 }
 
 static enum hook_body make_caep(const struct hook_options *hook, const struct hook_record *record,

@@ -2,9 +2,9 @@
  * message has one encoding. */
 #include <errno.h>
 #include <inttypes.h>
-#include <openssl/evp.h>
 #include <stdlib.h>
 
+#include "base/base64.h"
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/wire.h"
@@ -97,20 +97,6 @@ static lapse_result read_number(const struct parser *parser, const struct schema
 
 /* ---- Texts, bytes, messages */
 
-/* OpenSSL's decoder accepts blanks and ignores spare bits. So the result is encoded again and must equal the text. */
-static bool decode_base64(const char *text, size_t size, uint8_t *out, size_t *len)
-{
-    int decoded = size % 4 == 0 ? EVP_DecodeBlock(out, (const unsigned char *)text, (int)size) : -1;
-    if (decoded < 0)
-        return false;
-    *len = (size_t)decoded - (size > 0 && text[size - 1] == '=') - (size > 1 && text[size - 2] == '=');
-    unsigned char *again = mem_alloc(size + 1);
-    EVP_EncodeBlock(again, out, (int)*len);
-    bool same = memcmp(again, text, size) == 0;
-    free(again);
-    return same;
-}
-
 /* An element of a list counts even when it is empty. */
 static void put_bytes(struct parser *parser, const struct schema_field *field, struct slice bytes)
 {
@@ -123,10 +109,10 @@ static void put_bytes(struct parser *parser, const struct schema_field *field, s
 static lapse_result take_bytes(struct parser *parser, const struct schema_field *field, const json_t *value)
 {
     size_t size = json_string_length(value), len = 0;
-    if (!json_is_string(value) || size > INT32_MAX)
+    if (!json_is_string(value))
         return refuse(parser, field, "a string in base64");
-    uint8_t *bytes = mem_alloc(size / 4 * 3 + 4); /* OpenSSL writes whole groups of three */
-    bool good = decode_base64(json_string_value(value), size, bytes, &len);
+    uint8_t *bytes = mem_alloc(size / 4 * 3 + 1);
+    bool good = base64_decode(slice_of(json_string_value(value), size), bytes, &len);
     if (good)
         put_bytes(parser, field, slice_of(bytes, len));
     free(bytes);

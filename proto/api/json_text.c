@@ -2,9 +2,9 @@
 #include "proto/api/json_text.h"
 
 #include <inttypes.h>
-#include <openssl/evp.h>
 #include <stdio.h>
 
+#include "base/base64.h"
 #include "base/wire.h"
 #include "proto/api/json.h"
 
@@ -51,13 +51,8 @@ static void put_text(struct writing *writing, struct slice text)
 
 static void put_base64(struct writing *writing, struct slice bytes)
 {
-    size_t len = (bytes.len + 2) / 3 * 4;
     put(writing, "\"", 1);
-    writing->failed =
-        writing->failed || !lapse_is_ok(buf_reserve(writing->out, len + 1)); /* EVP_EncodeBlock also writes a NUL */
-    if (!writing->failed)
-        writing->out->len +=
-            (size_t)EVP_EncodeBlock(writing->out->data + writing->out->len, bytes.data, (int)bytes.len);
+    writing->failed = writing->failed || !lapse_is_ok(base64_append(writing->out, bytes));
     put(writing, "\"", 1);
 }
 

@@ -1,9 +1,9 @@
 /* Converts a message's bytes to JSON in one pass, with a member for each field as it comes. */
 #include <inttypes.h>
-#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/base64.h"
 #include "base/check.h"
 #include "base/wire.h"
 #include "proto/api/json.h"
@@ -53,9 +53,8 @@ static json_t *text_json(struct slice text)
 
 static json_t *base64_json(struct slice bytes)
 {
-    char *text = mem_alloc((bytes.len + 2) / 3 * 4 + 1);
-    int len = EVP_EncodeBlock((unsigned char *)text, bytes.data, (int)bytes.len);
-    json_t *json = json_stringn_nocheck(text, (size_t)len);
+    char *text = base64_encode_new(bytes);
+    json_t *json = json_string_nocheck(text);
     free(text);
     return json;
 }

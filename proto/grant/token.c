@@ -2,10 +2,7 @@
 
 #include <openssl/sha.h>
 
-static bool is_base64url(uint8_t c)
-{
-    return (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_';
-}
+#include "base/base64.h"
 
 bool token_is_meant(struct slice text)
 {
@@ -14,10 +11,9 @@ bool token_is_meant(struct slice text)
 
 bool token_hash(struct slice text, uint8_t sha256[TOKEN_HASH_BYTES])
 {
-    if (text.len != TOKEN_LENGTH || !token_is_meant(text))
+    const size_t prefix_len = sizeof TOKEN_PREFIX - 1;
+    if (text.len != TOKEN_LENGTH || !token_is_meant(text) ||
+        !base64url_is_valid(slice_of(text.data + prefix_len, text.len - prefix_len)))
         return false;
-    for (size_t i = sizeof TOKEN_PREFIX - 1; i < text.len; i++)
-        if (!is_base64url(text.data[i]))
-            return false;
     return SHA256(text.data, text.len, sha256) != NULL;
 }

@@ -1,11 +1,11 @@
 #include "client/audit/auditor/audit_event.h"
 
 #include <inttypes.h>
-#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/base64.h"
 #include "base/check.h"
 #include "client/lib/api.h"
 #include "proto/api/json.h"
@@ -101,22 +101,20 @@ char *audit_join(const json_t *array, const char *between)
 
 const char *audit_hex(const json_t *object, const char *path, char out[AUDIT_HEX_SIZE])
 {
-    const char *text = audit_text(object, path);
-    uint8_t bytes[LAPSE_AUDIT_HASH_BYTES + 3];
-    size_t size = strlen(text), padding = size - strcspn(text, "=");
+    const struct slice text = slice_str(audit_text(object, path));
+    uint8_t bytes[LAPSE_AUDIT_HASH_BYTES + 2];
+    size_t len;
     *out = '\0';
-    if (size / 4 * 3 > sizeof bytes || EVP_DecodeBlock(bytes, (const unsigned char *)text, (int)size) < 0)
-        return out;
-    for (size_t i = 0; i < size / 4 * 3 - padding && i < LAPSE_AUDIT_HASH_BYTES; i++)
-        (void)snprintf(out + 2 * i, 3, "%02x", bytes[i]);
+    if (text.len < BASE64_SIZE(LAPSE_AUDIT_HASH_BYTES) && base64_decode(text, bytes, &len) &&
+        len <= LAPSE_AUDIT_HASH_BYTES)
+        slice_to_hex(slice_of(bytes, len), out);
     return out;
 }
 
 json_t *audit_base64(struct lapse_bytes bytes)
 {
-    char *text = mem_alloc((bytes.len + 2) / 3 * 4 + 1);
-    int len = EVP_EncodeBlock((unsigned char *)text, bytes.data, (int)bytes.len);
-    json_t *json = json_stringn(text, (size_t)len);
+    char *text = base64_encode_new(slice_of(bytes.data, bytes.len));
+    json_t *json = json_string(text);
     free(text);
     return json;
 }

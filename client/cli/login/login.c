@@ -22,6 +22,7 @@
 #include <openssl/pem.h>
 
 #include "base/arena.h"
+#include "base/base64.h"
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/random.h"
@@ -35,7 +36,7 @@
 
 #define URL_MAX 8192
 #define SLOWER_MS 5000 /* RFC 8628, section 3.5 */
-#define SECRET_SIZE 44 /* 32 bytes in base64url, without padding, and a NUL */
+#define SECRET_SIZE BASE64_SIZE(SHA256_BYTES)
 /* The keeper looks so often whether the certificate is due, and pauses longer after each failure. */
 #define LOOK_MS 1000
 #define PAUSE_MS_MAX 60000
@@ -80,22 +81,12 @@ static int64_t number_of(const json_t *object, const char *name)
 
 /* --- the key, and secrets ----------------------------------------------------------------------------------------- */
 
-/* RFC 4648, section 5, without padding. */
-static void base64url(const uint8_t bytes[SHA256_BYTES], char out[SECRET_SIZE])
-{
-    uint8_t text[SECRET_SIZE + 1];
-    (void)EVP_EncodeBlock(text, bytes, SHA256_BYTES);
-    for (size_t i = 0; i < SECRET_SIZE - 1; i++)
-        out[i] = (char)(text[i] == '+' ? '-' : text[i] == '/' ? '_' : text[i]);
-    out[SECRET_SIZE - 1] = '\0';
-}
-
 static void hash_secret(const char *secret, char hash[SECRET_SIZE])
 {
     uint8_t bytes[SHA256_BYTES];
     const struct slice text = slice_str(secret);
     sha256_of(&text, 1, bytes);
-    base64url(bytes, hash);
+    base64url_encode(slice_of(bytes, SHA256_BYTES), hash);
 }
 
 static void hash_key(EVP_PKEY *key, uint8_t hash[SHA256_BYTES])
@@ -141,8 +132,7 @@ static char *request_certificate(EVP_PKEY *key)
           X509_REQ_set_pubkey(request, key) == 1 && X509_REQ_sign(request, key, EVP_sha256()) > 0);
     int len = i2d_X509_REQ(request, &der);
     CHECK(len > 0);
-    char *text = mem_alloc(((size_t)len + 2) / 3 * 4 + 1);
-    (void)EVP_EncodeBlock((uint8_t *)text, der, len);
+    char *text = base64_encode_new(slice_of(der, (size_t)len));
     OPENSSL_free(der);
     X509_REQ_free(request);
     return text;
@@ -301,7 +291,7 @@ static void make_url(struct login_attempt *attempt)
     CURL *escaper = curl_easy_init();
     bool consent = json_is_true(json_object_get(attempt->issuer, "consent"));
     hash_key(attempt->key, key);
-    base64url(key, nonce);
+    base64url_encode(slice_of(key, SHA256_BYTES), nonce);
     hash_secret(attempt->verifier, challenge);
     const char *const parameters[][2] = {
         {"response_type", "code"},
@@ -345,8 +335,8 @@ static lapse_result begin_browser(struct login_attempt *attempt, struct lapse_er
     attempt->described = described;
     result = choose_issuer(attempt, error);
     random_bytes(secrets, sizeof secrets);
-    base64url(secrets[0], attempt->state);
-    base64url(secrets[1], attempt->verifier);
+    base64url_encode(slice_of(secrets[0], SHA256_BYTES), attempt->state);
+    base64url_encode(slice_of(secrets[1], SHA256_BYTES), attempt->verifier);
     if (lapse_is_ok(result))
         make_url(attempt);
     return result;

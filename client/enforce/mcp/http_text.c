@@ -1,8 +1,8 @@
 #include "client/enforce/mcp/http_text.h"
 
-#include <openssl/evp.h>
 #include <stdlib.h>
 
+#include "base/base64.h"
 #include "base/text.h"
 
 #define ENCODED_BEGIN "=?base64?"
@@ -56,9 +56,9 @@ lapse_result event_reader_next(struct event_reader *reader, struct slice *bytes,
 static char *in_base64(const char *value)
 {
     size_t len = strlen(value), begin = strlen(ENCODED_BEGIN);
-    char *text = mem_alloc(begin + (len + 2) / 3 * 4 + sizeof ENCODED_END);
+    char *text = mem_alloc(begin + BASE64_SIZE(len) + sizeof ENCODED_END);
     memcpy(text, ENCODED_BEGIN, begin);
-    int written = EVP_EncodeBlock((uint8_t *)text + begin, (const uint8_t *)value, (int)len);
+    size_t written = base64_encode(slice_of(value, len), text + begin);
     memcpy(text + begin + written, ENCODED_END, sizeof ENCODED_END);
     return text;
 }

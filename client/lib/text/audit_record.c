@@ -1,8 +1,8 @@
 #include "client/lib/text/audit_record.h"
 
-#include <openssl/evp.h>
 #include <stdlib.h>
 
+#include "base/base64.h"
 #include "base/check.h"
 #include "client/limits.h"
 #include "client/rpc.h"
@@ -83,12 +83,9 @@ static bool take(struct slice *line, const char *before, struct slice *value)
 /* Appends the decoded bytes. Their address is known only when all were added: the buffer may move. */
 static bool decode(struct slice text, struct buf *out, size_t *len)
 {
-    if (text.len == 0 || text.len % 4 != 0 || !lapse_is_ok(buf_reserve(out, text.len / 4 * 3)))
+    if (text.len == 0 || !lapse_is_ok(buf_reserve(out, text.len / 4 * 3)) ||
+        !base64_decode(text, out->data + out->len, len))
         return false;
-    int n = EVP_DecodeBlock(out->data + out->len, text.data, (int)text.len);
-    if (n < 0)
-        return false;
-    *len = (size_t)n - (text.data[text.len - 1] == '=') - (text.data[text.len - 2] == '=');
     out->len += *len;
     return true;
 }

@@ -1,8 +1,8 @@
 /* One login: sends what the client presented to the provider, and gets the client's identity back. */
 #include <openssl/crypto.h>
-#include <openssl/evp.h>
 #include <stdlib.h>
 
+#include "base/base64.h"
 #include "base/check.h"
 #include "base/clock.h"
 #include "node/identity/login/limits.h"
@@ -48,13 +48,11 @@ static struct curl_slist *basic_authorization(struct turn *turn)
     buf_init(&header, FORM_BYTES_MAX);
     CHECK(lapse_is_ok(buf_printf(&text, "%s:%s", user, secret)));
     CHECK(lapse_is_ok(buf_printf(&header, "Authorization: Basic ")) &&
-          lapse_is_ok(buf_reserve(&header, (text.len + 2) / 3 * 4 + 1)));
-    (void)EVP_EncodeBlock(header.data + header.len, text.data, (int)text.len);
+          lapse_is_ok(base64_append(&header, buf_slice(&text))));
     struct curl_slist *headers = curl_slist_append(NULL, (const char *)header.data);
     OPENSSL_cleanse(secret, strlen(secret));
     curl_free(user);
     curl_free(secret);
-    header.len += (text.len + 2) / 3 * 4;
     buf_wipe(&text);
     buf_wipe(&header);
     CHECK(headers != NULL);

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/base64.h"
 #include "base/check.h"
 #include "base/limits.h"
 #include "node/identity/login/limits.h"
@@ -17,44 +18,18 @@
 
 /* ---- base64url, which libcjose 0.6.2 must not be given with a fault: it ends the process */
 
-static bool is_base64url(struct slice text)
-{
-    for (size_t i = 0; i < text.len; i++) {
-        uint8_t c = text.data[i];
-        bool letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
-        if (!letter && !(c >= '0' && c <= '9') && c != '-' && c != '_')
-            return false;
-    }
-    return text.len % 4 != 1;
-}
-
-static int value_of(uint8_t letter)
-{
-    return letter == '-'   ? 62
-           : letter == '_' ? 63
-           : letter < 'A'  ? letter - '0' + 52
-           : letter < 'a'  ? letter - 'A'
-                           : letter - 'a' + 26;
-}
-
-/* The last letter has bits that mean nothing: they are zero, or one signature could be written in several ways. */
-static bool has_one_spelling(struct slice text)
-{
-    static const int spare[] = {0, 0, 0xf, 0x3};
-    return text.len % 4 == 0 || (value_of(text.data[text.len - 1]) & spare[text.len % 4]) == 0;
-}
-
-/* Three parts; that of the signature is empty where there is none. */
+/* Returns true if the token has three parts. The signature may be empty. It must be canonical, because otherwise one
+ * signature could be written in several ways. */
 static bool has_form(struct slice token)
 {
     uint32_t parts = 1;
     for (const uint8_t *dot; (dot = memchr(token.data, '.', token.len)) != NULL; parts++) {
         size_t len = (size_t)(dot - token.data);
-        if (!is_base64url(slice_of(token.data, len)))
+        if (!base64url_is_valid(slice_of(token.data, len)))
             return false;
         token = slice_of(dot + 1, token.len - len - 1);
     }
-    return parts == 3 && is_base64url(token) && has_one_spelling(token);
+    return parts == 3 && base64url_is_canonical(token);
 }
 
 static struct slice signature_of(struct slice token)
@@ -129,7 +104,7 @@ static cjose_jwk_t *import_key(const json_t *value)
     for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
         json_t *number = json_object_get(value, numbers[i]);
         good = good && (number == NULL || (json_is_string(number) && json_string_length(number) > 0 &&
-                                           is_base64url(slice_str(json_string_value(number)))));
+                                           base64url_is_valid(slice_str(json_string_value(number)))));
         if (good && number != NULL)
             CHECK(json_object_set(public, numbers[i], number) == 0);
     }
@@ -319,13 +294,11 @@ static lapse_result check_times(const json_t *claims, int64_t now_ms, struct lap
 static lapse_result check_nonce(const json_t *claims, const struct token_terms *terms, struct lapse_error *error)
 {
     const json_t *nonce = json_object_get(claims, "nonce");
-    char *wanted = NULL;
-    size_t len = 0;
+    char wanted[BASE64_SIZE(sizeof terms->key)];
     if (terms->nonce == NONCE_IGNORED || (nonce == NULL && terms->nonce == NONCE_IF_PRESENT))
         return lapse_ok();
-    CHECK(cjose_base64url_encode(terms->key, sizeof terms->key, &wanted, &len, NULL));
-    bool same = json_is_string(nonce) && slice_equal(slice_str(json_string_value(nonce)), slice_of(wanted, len));
-    free(wanted);
+    base64url_encode(slice_of(terms->key, sizeof terms->key), wanted);
+    bool same = json_is_string(nonce) && strcmp(json_string_value(nonce), wanted) == 0;
     return same ? lapse_ok()
                 : REFUSE(error, "the token was made for another key (nonce); log in again, from this machine");
 }

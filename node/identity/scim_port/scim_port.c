@@ -1,7 +1,7 @@
+#include "base/base64.h"
 #include "node/limits.h"
 #include "node/identity/scim_port/scim_port_internal.h"
 
-#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -42,8 +42,10 @@ static struct slice token_of(const char *header, uint8_t room[CREDENTIALS_MAX + 
     const struct slice credentials = slice_str(blank + strspn(blank, " "));
     if (strncasecmp(header, "Bearer ", 7) == 0)
         return credentials;
-    int len = strncasecmp(header, "Basic ", 6) == 0 ? EVP_DecodeBlock(room, credentials.data, (int)credentials.len) : 0;
-    room[len > 0 ? len : 0] = '\0';
+    size_t len;
+    if (strncasecmp(header, "Basic ", 6) != 0 || !base64_decode(credentials, room, &len))
+        return (struct slice){0};
+    room[len] = '\0';
     const char *colon = strchr((const char *)room, ':');
     return slice_str(colon == NULL ? NULL : colon + 1);
 }
