@@ -183,9 +183,9 @@ static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connecti
     if (strcmp(path, "/auth") == 0)
         return serve_auth(http, connection, state);
     if (strcmp(path, "/v1/check") == 0 || strcmp(path, AUTHZEN_PATH) == 0)
-        return http_answer_text(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "POST a question in JSON");
+        return http_answer_wrong_method(connection, "POST");
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
-        return http_answer_text(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET and HEAD");
+        return http_answer_wrong_method(connection, "GET, HEAD");
     if (strcmp(path, PROGRAM_EVENTS_PATH) == 0 && strcmp(method, MHD_HTTP_METHOD_GET) == 0) {
         enum MHD_Result refused = MHD_NO;
         if (!may_ask(http, connection, false, &refused))

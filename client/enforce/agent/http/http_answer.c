@@ -25,6 +25,14 @@ enum MHD_Result http_answer_text(struct MHD_Connection *connection, unsigned sta
     return http1_answer(connection, status, HTTP1_TEXT, NULL, 0, slice_of(line, (size_t)len));
 }
 
+enum MHD_Result http_answer_wrong_method(struct MHD_Connection *connection, const char *allowed)
+{
+    const char *const headers[][2] = {{MHD_HTTP_HEADER_ALLOW, allowed}};
+    char line[64];
+    (void)snprintf(line, sizeof line, "this method is not allowed; use %s\n", allowed);
+    return http1_answer(connection, MHD_HTTP_METHOD_NOT_ALLOWED, HTTP1_TEXT, headers, 1, slice_str(line));
+}
+
 enum MHD_Result http_answer_events(struct MHD_Connection *connection, MHD_ContentReaderCallback reader, void *arg,
                                    MHD_ContentReaderFreeCallback release)
 {

@@ -9,6 +9,8 @@
 #include "client/enforce/agent/config/config.h"
 
 enum MHD_Result http_answer_text(struct MHD_Connection *connection, unsigned status, const char *text);
+/* Sends status 405. `allowed` is the value of the Allow header. */
+enum MHD_Result http_answer_wrong_method(struct MHD_Connection *connection, const char *allowed);
 /* Server-sent events: `reader` writes them until it says MHD_CONTENT_READER_END_OF_STREAM; `release` gets `arg` in any
  * case. */
 enum MHD_Result http_answer_events(struct MHD_Connection *connection, MHD_ContentReaderCallback reader, void *arg,
