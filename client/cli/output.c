@@ -74,14 +74,17 @@ void output_json_message_plain(FILE *out, const struct codec_message *message, c
     print_message(out, message, object, true);
 }
 
-void output_document(const struct cli *cli, json_t *document, void (*print_text)(FILE *out, const json_t *document),
-                     void (*print_html)(FILE *out, const json_t *document))
+void output_document(const struct cli *cli, json_t *document, layout_builder build)
 {
     const char *format = cli_text(cli, "format");
-    if (strcmp(format, "json") == 0 || cli_output(cli) == CLI_JSON)
-        output_json_line(cli->out, json_incref(document));
-    else
-        (strcmp(format, "html") == 0 ? print_html : print_text)(cli->out, document);
+    if (strcmp(format, "json") == 0 || cli_output(cli) == CLI_JSON) {
+        output_json_line(cli->out, document);
+        return;
+    }
+    struct layout layout = {0};
+    build(&layout, document);
+    (strcmp(format, "html") == 0 ? layout_print_html : layout_print_text)(cli->out, &layout);
+    layout_free(&layout);
     json_decref(document);
 }
 

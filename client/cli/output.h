@@ -5,6 +5,7 @@
 #include <jansson.h>
 #include <stdio.h>
 
+#include "client/audit/reports/layout.h"
 #include "client/cli/cli.h"
 #include "client/lib/text/message_json.h"
 #include "client/lib/text/output_table.h"
@@ -19,8 +20,7 @@ void output_json_answer(FILE *out, const struct codec_message *message, const vo
 /* The same, but 64-bit numbers are numbers and not strings. */
 void output_json_message_plain(FILE *out, const struct codec_message *message, const void *object);
 /* Prints a document in the form given by --format (DOCUMENT_FLAG) and --output. Takes over `document`. */
-void output_document(const struct cli *cli, json_t *document, void (*print_text)(FILE *out, const json_t *document),
-                     void (*print_html)(FILE *out, const json_t *document));
+void output_document(const struct cli *cli, json_t *document, layout_builder build);
 
 /* Prints one field of a grant or task, with its name; nothing if it is empty or 0. */
 void output_line(FILE *out, const char *name, const char *text);

@@ -126,7 +126,7 @@ class Exposures(unittest.TestCase):
         eventually("the barrier is complete", lambda: self.lapse("barrier", grant.id, code=None).returncode == 7)
         for user in ("auditor", "dev1"):
             self.assertFalse(self.evidence(grant, 7, user)[0])
-        self.assertRegex(self.lapse("report", code=7).stdout, rf"(?s)Exposures: [1-9]\d* open.*exposure {exposure} \(ABSENT at awaited\) is open")
+        self.assertRegex(self.lapse("report", code=7).stdout, rf"(?s)Exposures\n[1-9]\d* open.*exposure {exposure} \(ABSENT at awaited\) is open")
         self.assertIsNone(waiting.poll())
 
         self.lapse("exposures", "resolve", exposure, "--reason", "the host is off")

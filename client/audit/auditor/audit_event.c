@@ -126,6 +126,16 @@ const char *audit_clock(int64_t unix_ms, char out[AUDIT_CLOCK_SIZE])
     return value_format_moment(unix_ms, true, out);
 }
 
+const char *audit_period(int64_t from_ms, int64_t to_ms, char out[AUDIT_PERIOD_SIZE])
+{
+    char from[AUDIT_CLOCK_SIZE], to[AUDIT_CLOCK_SIZE];
+    if (from_ms == 0)
+        snprintf(out, AUDIT_PERIOD_SIZE, "until %s", audit_clock(to_ms, to));
+    else
+        snprintf(out, AUDIT_PERIOD_SIZE, "%s to %s", audit_clock(from_ms, from), audit_clock(to_ms, to));
+    return out;
+}
+
 const char *audit_duration(int64_t ms, char out[AUDIT_CLOCK_SIZE])
 {
     int64_t s = ms / 1000, min = s / 60, h = min / 60, d = h / 24;

@@ -48,4 +48,14 @@ const char *audit_clock(int64_t unix_ms, char out[AUDIT_CLOCK_SIZE]);
 /* "450 ms", "32 s", "14 min", "2 h 5 min", "3 d 4 h": two units at most. Returns `out`. */
 const char *audit_duration(int64_t ms, char out[AUDIT_CLOCK_SIZE]);
 
+#define AUDIT_PERIOD_SIZE (2 * AUDIT_CLOCK_SIZE + 8)
+/* Writes "FROM to TO", or "until TO" if the period has no start (`from_ms` is 0). Returns `out`. */
+const char *audit_period(int64_t from_ms, int64_t to_ms, char out[AUDIT_PERIOD_SIZE]);
+
+/* Returns the suffix of a regular noun that follows the number `n`. */
+static inline const char *audit_plural(int64_t n)
+{
+    return n == 1 ? "" : "s";
+}
+
 #endif

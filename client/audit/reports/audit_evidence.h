@@ -1,7 +1,6 @@
 /* The history of one grant, gathered from records into one JSON document, from which all formats are made.
  *
- *   records --evidence_add--> story --evidence_document--> JSON --+--> evidence_print_text
- *                                                                 '--> evidence_print_html
+ *   records --evidence_add--> evidence --evidence_document--> JSON --evidence_layout--> text or HTML
  *
  * The document (lapse-audit(5)): "grant" in its last state, "policy", "approvals", "sessions", "uses", "use", "enforcement"
  * with receipts, "exposures", "review", "timeline", "checks" (which evidence is present or missing), "complete", "proof";
@@ -10,8 +9,8 @@
 #define LAPSE_CLIENT_AUDIT_REPORTS_AUDIT_EVIDENCE_H
 
 #include <jansson.h>
-#include <stdio.h>
 
+#include "client/audit/reports/layout.h"
 #include "client/audit/reports/unused.h"
 #include "client/rpc.h"
 
@@ -52,8 +51,9 @@ struct evidence_proof {
 /* Returns a new object. `made_ms`: the time of the document. */
 json_t *evidence_document(const struct evidence *evidence, const struct evidence_proof *proof, int64_t made_ms);
 
-/* client/audit/reports/audit_evidence_text.c, audit_evidence_html.c */
-void evidence_print_text(FILE *out, const json_t *document);
-void evidence_print_html(FILE *out, const json_t *document);
+/* Lays out a result of evidence_document. A layout_builder. */
+void evidence_layout(struct layout *layout, const json_t *document);
+/* Returns the meaning of a receipt's level. */
+const char *evidence_explain_receipt(const json_t *receipt);
 
 #endif

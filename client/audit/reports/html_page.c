@@ -27,8 +27,8 @@ static const char style[] =
     ".table,.figure,.verdict,.message{border:1px solid var(--line);border-radius:10px;background:var(--card)}"
     ".table{margin:.6rem 0;overflow-x:auto}table{border-collapse:collapse;width:100%;font-size:13px}"
     "th,td{text-align:left;vertical-align:top;padding:.5rem .7rem}td{border-top:1px solid var(--line)}"
-    "th{font-size:12px;font-weight:500;color:var(--soft)}td.word,.checks td:first-child{white-space:nowrap}"
-    "td.text,.checks td:last-child{min-width:14rem;overflow-wrap:anywhere}"
+    "th{font-size:12px;font-weight:500;color:var(--soft)}td.word{white-space:nowrap}"
+    "td.text{min-width:14rem;overflow-wrap:anywhere}"
     ".badge{display:inline-block;border:1px solid;border-radius:10px;padding:0 .5rem;font-weight:500;"
     "font-size:12px;white-space:nowrap}"
     ".good{color:var(--good)}.bad{color:var(--bad)}.open{color:var(--open)}.plain{color:var(--soft)}"
@@ -168,7 +168,7 @@ void html_facts_end(FILE *out)
 
 void html_table(FILE *out, int n, const char *const *titles)
 {
-    fputs(HTML_TABLE_FRAME "<table>\n<thead><tr>", out);
+    fputs("<div class=\"table\" tabindex=\"0\"><table>\n<thead><tr>", out);
     for (int i = 0; i < n; i++) {
         fputs("<th>", out);
         html_text(out, titles[i]);
@@ -177,27 +177,25 @@ void html_table(FILE *out, int n, const char *const *titles)
     fputs("</tr>\n</thead>\n<tbody>\n", out);
 }
 
+void html_cell(FILE *out, const char *text, const char *badge)
+{
+    const bool is_long = strlen(text) > WORD_BYTES;
+    fputs(is_long ? "<td class=\"text\">" : strchr(text, ' ') == NULL ? "<td class=\"word\">" : "<td>", out);
+    if (badge != NULL)
+        fprintf(out, "<span class=\"badge %s\">", badge);
+    html_text(out, text);
+    fputs(badge != NULL ? "</span></td>" : "</td>", out);
+}
+
 void html_cells(FILE *out, int n, const char *const *cells)
 {
     fputs("<tr>", out);
-    for (int i = 0; i < n; i++) {
-        const char *cell = cells[i] == NULL ? "" : cells[i];
-        bool is_long = strlen(cell) > WORD_BYTES;
-        fputs(is_long ? "<td class=\"text\">" : strchr(cell, ' ') == NULL ? "<td class=\"word\">" : "<td>", out);
-        html_text(out, cell);
-        fputs("</td>", out);
-    }
+    for (int i = 0; i < n; i++)
+        html_cell(out, cells[i] == NULL ? "" : cells[i], NULL);
     fputs("</tr>\n", out);
 }
 
 void html_table_end(FILE *out)
 {
     fputs("</tbody>\n</table></div>\n", out);
-}
-
-void html_badge(FILE *out, const char *tone, const char *text)
-{
-    fprintf(out, "<span class=\"badge %s\">", tone);
-    html_text(out, text);
-    fputs("</span>", out);
 }

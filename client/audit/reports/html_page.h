@@ -28,15 +28,11 @@ void html_facts(FILE *out);
 void html_fact(FILE *out, const char *name, const char *value);
 void html_facts_end(FILE *out);
 
-/* Comes before <table>, and html_table_end closes it: a table that is too wide scrolls, and no word is cut. */
-#define HTML_TABLE_FRAME "<div class=\"table\" tabindex=\"0\">"
-
-/* A table: begin with `n` titles, html_cells for each row, end. */
+/* A table: begin with `n` titles, html_cells for each row, end. A table that is too wide scrolls. */
 void html_table(FILE *out, int n, const char *const *titles);
 void html_cells(FILE *out, int n, const char *const *cells);
+/* Writes one cell of a row. `badge` is NULL, or the style of a coloured frame: "good", "bad", "open" or "plain". */
+void html_cell(FILE *out, const char *text, const char *badge);
 void html_table_end(FILE *out);
-
-/* A word in a coloured frame. `tone`: "good", "bad", "open", "plain". */
-void html_badge(FILE *out, const char *tone, const char *text);
 
 #endif

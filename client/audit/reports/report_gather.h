@@ -1,6 +1,6 @@
 /* Counts access in a period from records, into one JSON document, from which all formats are made.
  *
- *   records, live grants --report_add--> what stands, each grant as it was last --report_document--> JSON --> _text, _html
+ *   records, live grants --report_add--> what stands, each grant as it was last --report_document--> JSON --> report_layout
  *
  * A grant's last record has its whole state: who requested, approved and ended it, when and why. So REQUESTED,
  * APPROVED and ACTIVATED are needed for active grants only, and report_add_grant replaces them. Of all other types
@@ -10,8 +10,8 @@
 #define LAPSE_CLIENT_AUDIT_REPORTS_REPORT_GATHER_H
 
 #include <jansson.h>
-#include <stdio.h>
 
+#include "client/audit/reports/layout.h"
 #include "client/audit/reports/record_range.h"
 #include "client/audit/reports/unused.h"
 
@@ -49,8 +49,7 @@ json_t *report_document(struct report *report, const struct record_range *record
 /* The percentile of `n` sorted values: the smallest one that at least `percent` of them don't exceed; 0 for none. */
 int64_t report_percentile(const int64_t *sorted, size_t n, double percent);
 
-/* client/audit/reports/report_text.c, report_html.c */
-void report_print_text(FILE *out, const json_t *document);
-void report_print_html(FILE *out, const json_t *document);
+/* Lays out a result of report_document. A layout_builder. */
+void report_layout(struct layout *layout, const json_t *document);
 
 #endif

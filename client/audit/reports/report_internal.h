@@ -82,10 +82,8 @@ json_t *report_doors_json(const struct report *report, int64_t from_ms, int64_t 
 
 /* The event STANDING_SCANNED. */
 void report_take_standing(struct report *report, const json_t *event);
-/* A new array for the document, and the section that shows it. */
+/* Returns a new array for the document. */
 json_t *report_standing_json(const struct report *report, int64_t from_ms, int64_t end_ms);
-void report_print_standing_text(FILE *out, const json_t *databases);
-void report_print_standing_html(FILE *out, const json_t *databases);
 
 /* ---- client/audit/reports/report_grants.c */
 

@@ -8,13 +8,7 @@
 
 #include "base/check.h"
 #include "client/audit/auditor/audit_event.h"
-#include "client/audit/reports/html_page.h"
 #include "client/audit/reports/report_internal.h"
-#include "client/lib/text/output_table.h"
-
-#define TITLE "Standing access beside Lapse"
-#define NO_SCANS "Not known: no proxy or provisioner has reported about a database."
-#define FIRST_SEEN "Databases don't keep when something was given: \"first seen\" is when Lapse first found it."
 
 static json_t *finding_json(const json_t *finding)
 {
@@ -142,96 +136,4 @@ json_t *report_standing_json(const struct report *report, int64_t from_ms, int64
             json_array_append_new(array, database_json(entry, end_ms));
     }
     return array;
-}
-
-/* ---- As text, and as a page */
-
-static const char *const titles[] = {"Kind", "Account", "What it has", "First seen", "Gone"};
-
-/* `clocks` holds the last two. */
-static void cells_of(const json_t *finding, const char *cells[5], char clocks[2][AUDIT_CLOCK_SIZE])
-{
-    cells[0] = audit_text(finding, "kind");
-    cells[1] = audit_text(finding, "account");
-    cells[2] = audit_text(finding, "detail");
-    cells[3] = audit_clock(audit_number(finding, "first_seen_ms"), clocks[0]);
-    cells[4] = audit_clock(audit_number(finding, "gone_ms"), clocks[1]);
-}
-
-static void print_lines(FILE *out, const json_t *findings, int64_t n)
-{
-    static const char *const heads[] = {"KIND", "ACCOUNT", "FIRST SEEN", "WHAT IT HAS"};
-    struct output_table *table = output_table_new(4, heads);
-    char clocks[2][AUDIT_CLOCK_SIZE];
-    const char *cells[5];
-    for (size_t i = 0; (int64_t)i < n && i < REPORT_LIST; i++) {
-        cells_of(json_array_get(findings, i), cells, clocks);
-        output_table_texts(table, cells[0], cells[1], cells[3], cells[2], NULL);
-    }
-    if (n > 0)
-        output_table_print(table, out, "");
-    if (n > REPORT_LIST)
-        fprintf(out, "  and %" PRId64 " more: the JSON and the page have all\n", n - REPORT_LIST);
-    output_table_free(table);
-}
-
-void report_print_standing_text(FILE *out, const json_t *databases)
-{
-    size_t i;
-    json_t *database;
-    fprintf(out, "\n" TITLE "\n  %s\n", json_array_size(databases) == 0 ? NO_SCANS : FIRST_SEEN);
-    json_array_foreach (databases, i, database) {
-        fputs("\n  ", out);
-        output_text(out, audit_text(database, "resource"));
-        fputs(", by ", out);
-        output_text(out, audit_text(database, "reported_by"));
-        fputs(": ", out);
-        output_text(out, audit_text(database, "summary"));
-        fprintf(out, "; gone in the period: %" PRId64 "\n", audit_number(database, "gone_count"));
-        print_lines(out, audit_member(database, "findings"), audit_number(database, "found"));
-    }
-}
-
-static void print_table(FILE *out, const char *lead, const json_t *findings, size_t from, size_t to, int n_columns)
-{
-    char clocks[2][AUDIT_CLOCK_SIZE];
-    const char *cells[5];
-    if (from == to)
-        return;
-    if (lead != NULL)
-        html_paragraph(out, lead);
-    html_table(out, n_columns, titles);
-    for (size_t i = from; i < to; i++) {
-        cells_of(json_array_get(findings, i), cells, clocks);
-        html_cells(out, n_columns, cells);
-    }
-    html_table_end(out);
-}
-
-void report_print_standing_html(FILE *out, const json_t *databases)
-{
-    size_t i;
-    json_t *database;
-    html_section(out, TITLE);
-    html_paragraph(out, json_array_size(databases) == 0 ? NO_SCANS : FIRST_SEEN);
-    json_array_foreach (databases, i, database) {
-        const json_t *findings = audit_member(database, "findings"), *gone = audit_member(database, "gone");
-        const size_t n = (size_t)audit_number(database, "found");
-        fputs("<h3>", out);
-        html_text(out, audit_text(database, "resource"));
-        fputs("</h3>\n", out);
-        html_facts(out);
-        html_fact(out, "Result", audit_text(database, "summary"));
-        html_fact(out, "Reported by", audit_text(database, "reported_by"));
-        html_facts_end(out);
-        print_table(out, NULL, findings, 0, n, 4);
-        print_table(out, "Expected, by the settings of the enforcement point:", findings, n, json_array_size(findings),
-                    4);
-        print_table(out,
-                    audit_number(database, "gone_count") > (int64_t)json_array_size(gone)
-                        ? "Some of what has gone in the period:"
-                        : "Gone in the period:",
-                    gone, 0, json_array_size(gone), 5);
-    }
-    html_section_end(out);
 }

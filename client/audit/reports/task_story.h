@@ -19,10 +19,4 @@ uint64_t task_story_first(const struct task_story *story);
 /* Turns the document of the task's first grant into that of the task. */
 void task_story_extend(const struct task_story *story, const struct evidence_proof *proof, json_t *document);
 
-/* task_story_print.c: the sections about `document`'s task. It must have one. */
-void task_story_print_text(FILE *out, const json_t *document);
-void task_story_print_html(FILE *out, const json_t *document);
-/* "user:dev1 (named by the login)", or "" when nobody is responsible for the grant. Returns `out`. */
-const char *responsible_words(const json_t *grant, char *out, size_t size);
-
 #endif

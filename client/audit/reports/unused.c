@@ -401,3 +401,17 @@ json_t *unused_campaign_items(struct unused *unused, const struct lapse_campaign
 {
     return find(unused, 0, 0, campaign); /* no grant lies in this period */
 }
+
+void unused_layout(struct layout *layout, const char *title, const json_t *findings, size_t total)
+{
+    static const struct field columns[] = {{"Finding", "finding"},         {"Subject", "who"},
+                                           {"Resource", "what"},           {"Detail", "detail"},
+                                           {"Eligibility", "eligibility"}, {0}};
+    layout_add(layout, BLOCK_SECTION, "%s", title);
+    if (!layout_table(layout, findings, columns))
+        layout_add(layout, BLOCK_PARAGRAPH, "None.");
+    if (total > json_array_size(findings))
+        layout_add(layout, BLOCK_PARAGRAPH,
+                   "These are the first %zu of %zu findings. `lapse review` lists all of them.",
+                   json_array_size(findings), total);
+}

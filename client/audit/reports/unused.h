@@ -16,6 +16,7 @@
 #include <jansson.h>
 #include <stdio.h>
 
+#include "client/audit/reports/layout.h"
 #include "client/audit/reports/use_gaps.h"
 #include "client/rpc.h"
 
@@ -50,8 +51,7 @@ json_t *unused_campaign_items(struct unused *unused, const struct lapse_campaign
 /* For a grant without recorded use: whether it is known that it was never used. `detail` says it in words. */
 bool unused_is_never(struct use_gaps *gaps, const struct use_span *span, char detail[UNUSED_DETAIL_SIZE]);
 
-/* client/audit/reports/unused_print.c: a table under a heading. `total`: how many there are, if `findings` has only the first. */
-void unused_print_text(FILE *out, const char *title, const json_t *findings, size_t total);
-void unused_print_html(FILE *out, const char *title, const json_t *findings, size_t total);
+/* Adds a section with a table of findings. `total` is their number if `findings` has only the first ones. */
+void unused_layout(struct layout *layout, const char *title, const json_t *findings, size_t total);
 
 #endif

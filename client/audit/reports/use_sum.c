@@ -2,7 +2,6 @@
 
 #include <inttypes.h>
 
-#include "base/limits.h"
 #include "base/minmax.h"
 #include "client/audit/auditor/audit_event.h"
 
@@ -33,21 +32,19 @@ bool use_sum_add(json_t *sum, const json_t *event)
     return is_first;
 }
 
-void use_sum_tell(FILE *out, void (*fact)(FILE *out, const char *name, const char *text), const char *name,
-                  const json_t *sum, const char *none)
+void use_sum_layout(struct layout *layout, const json_t *sum, const char *none)
 {
-    char text[LIMIT_POINT_ID + 2 * AUDIT_CLOCK_SIZE + 64], first[AUDIT_CLOCK_SIZE], last[AUDIT_CLOCK_SIZE];
+    char first[AUDIT_CLOCK_SIZE], last[AUDIT_CLOCK_SIZE];
     const char *point;
-    json_t *there;
+    json_t *use;
     if (audit_number(sum, "count") == 0)
-        fact(out, name, none);
-    json_object_foreach (audit_member(sum, "points"), point, there) {
-        audit_clock(audit_number(there, "first_ms"), first);
-        if (audit_number(there, "count") == 1)
-            snprintf(text, sizeof text, "once at %s, %s", point, first);
+        layout_fact(layout, "Use", "%s", none);
+    json_object_foreach (audit_member(sum, "points"), point, use) {
+        audit_clock(audit_number(use, "first_ms"), first);
+        if (audit_number(use, "count") == 1)
+            layout_fact(layout, "Use", "once at %s, %s", point, first);
         else
-            snprintf(text, sizeof text, "%" PRId64 " times at %s, from %s to %s", audit_number(there, "count"), point,
-                     first, audit_clock(audit_number(there, "last_ms"), last));
-        fact(out, name, text);
+            layout_fact(layout, "Use", "%" PRId64 " times at %s, from %s to %s", audit_number(use, "count"), point,
+                        first, audit_clock(audit_number(use, "last_ms"), last));
     }
 }

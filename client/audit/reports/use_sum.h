@@ -6,14 +6,14 @@
 
 #include <jansson.h>
 #include <stdbool.h>
-#include <stdio.h>
+
+#include "client/audit/reports/layout.h"
 
 /* Returns a new sum of nothing. */
 json_t *use_sum_new(void);
 /* Adds an event USE_RECORDED. Returns whether it is the first one of its point. */
 bool use_sum_add(json_t *sum, const json_t *event);
-/* Calls `fact` with `name` for each point: "12 times at edge-1, from ... to ...". Without any it says `none`. */
-void use_sum_tell(FILE *out, void (*fact)(FILE *out, const char *name, const char *text), const char *name,
-                  const json_t *sum, const char *none);
+/* Adds a fact for each point: "12 times at edge-1, from ... to ...". Adds `none` if there is no use. */
+void use_sum_layout(struct layout *layout, const json_t *sum, const char *none);
 
 #endif

@@ -1,7 +1,7 @@
 /* Finds who had access to a resource in a period from records, into one JSON document, from which all formats are
  * made.
  *
- *   records --who_add--> grants, their sessions and receipts --who_document--> JSON --> who_print_text, _html
+ *   records --who_add--> grants, their sessions and receipts --who_document--> JSON --> who_layout
  *
  * A grant gives access to its resource from its activation to its end or deadline. Each record has the grant's whole
  * state, so grants may come in any order, and records twice. Pure: no clock, no files. */
@@ -9,8 +9,8 @@
 #define LAPSE_CLIENT_AUDIT_REPORTS_WHO_H
 
 #include <jansson.h>
-#include <stdio.h>
 
+#include "client/audit/reports/layout.h"
 #include "client/audit/reports/record_range.h"
 
 struct who;
@@ -32,8 +32,7 @@ uint64_t who_first(const struct who *who);
 /* Returns a new object. "missing" describes access that the records can't show. */
 json_t *who_document(const struct who *who, const struct record_range *records, int64_t made_ms);
 
-/* client/audit/reports/who_print.c */
-void who_print_text(FILE *out, const json_t *document);
-void who_print_html(FILE *out, const json_t *document);
+/* Lays out a result of who_document. A layout_builder. */
+void who_layout(struct layout *layout, const json_t *document);
 
 #endif

@@ -7,37 +7,17 @@
 #include "client/cli/nobody.h"
 #include "client/cli/output.h"
 #include "client/audit/records/use_source.h"
-#include "client/audit/reports/html_page.h"
 #include "client/rpc.h"
 
-#define ITEMS "Eligibility that ends unless it is certified"
-#define ROLES "Standing roles that it waits for: `lapse cluster roles list --standing`."
-
-static void title_of(const json_t *document, char *title, size_t size)
+static void campaign_layout(struct layout *layout, const json_t *document)
 {
     char clock[AUDIT_CLOCK_SIZE];
-    snprintf(title, size, "Campaign %s, due %s", audit_text(document, "campaign.name"),
-             audit_clock(audit_number(document, "campaign.due_ms"), clock));
-}
-
-static void print_text(FILE *out, const json_t *document)
-{
-    char title[160];
-    title_of(document, title, sizeof title);
-    output_text(out, title);
-    fputc('\n', out);
-    unused_print_text(out, ITEMS, audit_member(document, "items"), 0);
-    fputs("\n" ROLES "\n", out);
-}
-
-static void print_html(FILE *out, const json_t *document)
-{
-    char title[160];
-    title_of(document, title, sizeof title);
-    html_begin(out, title);
-    unused_print_html(out, ITEMS, audit_member(document, "items"), 0);
-    html_paragraph(out, ROLES);
-    html_end(out, "`lapse eligibility certify NAME` keeps one. Times are the cluster's, in UTC.");
+    layout_add(layout, BLOCK_TITLE, "Campaign %s, due %s", audit_text(document, "campaign.name"),
+               audit_clock(audit_number(document, "campaign.due_ms"), clock));
+    unused_layout(layout, "Eligibility that is removed unless it is certified", audit_member(document, "items"), 0);
+    layout_add(layout, BLOCK_FOOTER,
+               "`lapse eligibility certify NAME` keeps an eligibility. `lapse cluster roles list --standing` lists the "
+               "standing roles that need certification. Times are cluster time, in UTC.");
 }
 
 static int cmd_campaign_show(struct cli *cli)
@@ -57,7 +37,7 @@ static int cmd_campaign_show(struct cli *cli)
         output_document(cli,
                         json_pack("{s:o, s:o}", "campaign", message_json(&schema_campaign, list.campaigns), "items",
                                   unused_campaign_items(unused, list.campaigns)),
-                        print_text, print_html);
+                        campaign_layout);
     unused_free(unused);
     lapse_campaign_list_free(&list);
     return lapse_is_ok(result) ? CLI_OK : nobody_fail(cli, &cli_campaigns, &error);

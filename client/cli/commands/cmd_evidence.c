@@ -227,7 +227,7 @@ static int print(struct cli *cli, const struct story *story)
                                          .signed_ms = v->signed_ms};
     json_t *document = evidence_document(story->evidence, &proof, clock_wall_ms());
     const int code = exit_code_of(document);
-    output_document(cli, document, evidence_print_text, evidence_print_html);
+    output_document(cli, document, evidence_layout);
     return code;
 }
 

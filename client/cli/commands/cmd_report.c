@@ -45,7 +45,7 @@ static int print(const struct reporting *reporting)
     json_t *document = report_document(reporting->report, &reporting->records, (int64_t)time(NULL) * 1000);
     bool goes_on = audit_number(document, "exposures.count") > 0 ||
                    json_array_size(audit_member(document, "not_ended_at")) > 0 || has_open_door(document);
-    output_document(cli, document, report_print_text, report_print_html);
+    output_document(cli, document, report_layout);
     return goes_on ? CLI_NOT_ENDED : CLI_OK;
 }
 

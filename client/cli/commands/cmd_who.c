@@ -53,7 +53,12 @@ static int print(const struct asking *asking)
     int code = json_array_size(audit_member(document, "missing")) > 0   ? CLI_CONFLICT
                : json_array_size(audit_member(document, "access")) == 0 ? CLI_NOBODY
                                                                         : CLI_OK;
-    output_document(cli, document, only_ids ? print_grants : who_print_text, only_ids ? print_grants : who_print_html);
+    if (only_ids && strcmp(cli_text(cli, "format"), "json") != 0) {
+        print_grants(cli->out, document);
+        json_decref(document);
+    } else {
+        output_document(cli, document, who_layout);
+    }
     if (code == CLI_NOBODY && !cli_given(cli, "export"))
         nobody_tell(cli, LAPSE_LOCK_RESOURCE, cli->operands[0]);
     return code;

@@ -78,7 +78,7 @@ class Extend(unittest.TestCase):
             self.lapse("approve", second, user="oncall")
             eventually("the point has both", lambda: {first, second} <= set(point.grants))
             self.assertRegex(self.lapse("get", first), rf"extended by +{second}")
-            self.assertRegex(self.lapse("get", second), rf"extends +{first}")
+            self.assertRegex(self.lapse("get", second), rf"Extends +{first}")
             self.lapse("revoke", first, "--reason", "laptop lost", "--timeout", "60s", user="operator")
             self.assertEqual([self.grant(grant)["state"] for grant in (first, second)], ["REVOKED", "REVOKED"])
             self.assertFalse({first, second} & set(point.grants))

@@ -35,10 +35,10 @@ class Doors(unittest.TestCase):
 
     def test_the_report_names_faults_first_and_its_exit_code_says_so(self):
         text = self.cluster.lapse("auditor", "report", code=7).stdout
-        self.assertLess(text.index("web, by user:dev2: BROKEN PROMISE (1)"), text.index("orders-db, by user:dev2: tested 60 times, closed within 9 ms"), text)
+        self.assertRegex(text, r"(?m)^web +\S+ +user:dev2 +BROKEN PROMISE \(1\)(?s:.*)^orders-db +\S+ +user:dev2 +tested 60 times, closed within 9 ms")
         self.assertIn("a page was still shown", text)
         page = self.cluster.lapse("auditor", "report", "--format", "html", code=7).stdout
-        self.assertIn("Doors, tested from outside", page)
+        self.assertIn("Probe results", page)
 
     def test_they_are_found_by_their_resource_and_verified_offline(self):
         found = self.cluster.said("auditor", "audit", "query", "--resource", "db/prod/*", "--type", "DOOR_TESTED")

@@ -67,7 +67,7 @@ class Report(unittest.TestCase):
 
     def test_text_says_it_in_words(self):
         text = self.report()
-        for word in ("Complete evidence: 100.0% (4 of 4", "revocation to the last point", "long or wide grant"):
+        for word in ("Complete evidence: 100.0% (4 of 4", "Until the last enforcement point", "Active grants for more than eight hours"):
             self.assertIn(word, text)
 
 

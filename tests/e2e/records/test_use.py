@@ -188,7 +188,7 @@ class Use(unittest.TestCase):
         self.assertIn("no use on record", self.cluster.said("auditor", "get", planted))
 
         text = self.cluster.lapse("auditor", "report", code=None).stdout
-        section = text[text.index("What was not used"):text.index("What happened")]
+        section = text[text.index("Unused access"):text.index("== Exposures")]
         self.assertIn(f"active grant {planted}: never used, up to", section)
         self.assertNotIn(used, section)
 
@@ -197,7 +197,7 @@ class Use(unittest.TestCase):
             console.log_in()
             self.assertEqual([(item["finding"], item["eligibility"]) for item in console.ask("/console/campaign/2026-q1?format=json").json["items"]], items)
             self.assertRegex(console.ask("/console/campaign/2026-q1").body, "(?s)c-unused.*b-unasked.*a-used")
-            self.assertIn("How it was used", console.ask(f"/console/evidence/{used}").body)
+            self.assertIn("<h2>Usage</h2>", console.ask(f"/console/evidence/{used}").body)
         self.cluster.lapse("operator", "eligibility", "certify", "a-used", "--expires", "+90d")
         self.assertNotIn("a-used", self.documented("lapse campaign show 2026-q1"))
         self.assertIn("no campaign", self.cluster.lapse("auditor", "campaign", "show", "2026", code=None).stderr)

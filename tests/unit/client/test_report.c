@@ -106,12 +106,15 @@ static struct command session(enum command_type type, uint64_t number, uint64_t 
                             .text = slice_str(type == COMMAND_SESSION_BEGIN ? "psql from 10.2.0.9" : "")};
 }
 
-static char *printed(void (*print)(FILE *out, const json_t *document), const json_t *document)
+static char *render(void (*print)(FILE *out, const struct layout *layout), layout_builder build, const json_t *document)
 {
+    struct layout layout = {0};
     char *text = NULL;
     size_t size;
     FILE *out = open_memstream(&text, &size);
-    print(out, document);
+    build(&layout, document);
+    print(out, &layout);
+    layout_free(&layout);
     fclose(out);
     return text;
 }
@@ -319,9 +322,9 @@ Test(evidence, tells_the_deadline_as_the_end_and_when_it_was_recorded)
     expect_eq(audit_number(document, "grant.ended_ms"), deadline);
     expect_eq(audit_number(document, "end.time_ms"), deadline);
     expect_eq(audit_number(document, "end.recorded_ms"), fixture.now_ms);
-    char *text = printed(evidence_print_text, document);
+    char *text = render(layout_print_text, evidence_layout, document);
     expect_not_null(strstr(text, "recorded 9 min 1 s later"), "%s", text);
-    expect_not_null(strstr(text, "duration        1 min"), "%s", text);
+    expect_not_null(strstr(text, "  Duration   1 min\n"), "%s", text);
     free(text);
     json_decref(document);
 }
@@ -468,7 +471,7 @@ Test(evidence, makes_a_page_that_loads_and_runs_nothing_whatever_people_write)
     export_fixture_do(&fixture, fixture_about(COMMAND_APPROVE, 1, "user:app1"));
     revoke_at_point(1, 5, 12, RECEIPT_FAILED);
     json_t *document = document_from(1, 1);
-    char *page = printed(evidence_print_html, document);
+    char *page = render(layout_print_html, evidence_layout, document);
     must_be_harmless(page);
     expect_not_null(strstr(page, "&lt;script&gt;alert(document.domain)"));
     expect_not_null(strstr(page, "the backend did not exit"));
@@ -529,7 +532,7 @@ Test(report, finds_what_was_in_force_though_it_began_before_and_ended_after)
     const json_t *row = json_array_get(audit_member(document, "by_resource"), 0);
     expect_str_eq(audit_text(row, "name"), "db/prod/orders");
     expect_eq(audit_number(row, "in_force"), 1);
-    char *text = printed(report_print_text, document);
+    char *text = render(layout_print_text, report_layout, document);
     expect_not_null(strstr(text, grant_text(1)));
     free(text);
     json_decref(document);
@@ -774,7 +777,7 @@ Test(report, shows_standing_access)
     expect_eq(json_array_size(audit_member(document, "offboarded")), 1u);
     expect_eq(json_array_size(audit_member(document, "reviews_open")), 1u);
     must_count(document, "misused", 1);
-    char *page = printed(report_print_html, document);
+    char *page = render(layout_print_html, report_layout, document);
     must_be_harmless(page);
     expect_not_null(strstr(page, "subject:user:b"));
     free(page);
@@ -797,7 +800,7 @@ Test(report, of_no_records_is_empty)
 {
     struct report *report = report_new(0, INT64_MAX);
     json_t *document = document_of_odd(report, 1, T0 + 1000);
-    char *page = printed(report_print_html, document);
+    char *page = render(layout_print_html, report_layout, document);
     expect_eq(audit_number(document, "evidence.ended"), 0);
     expect_not_null(strstr(page, "</html>"));
     free(page);
@@ -888,8 +891,8 @@ Test(report, counts_an_open_exposure_and_shows_its_attestation)
     export_fixture_do(&fixture, fixture_attest(exposure, (struct exposure_selector){0}));
     document = report_of(0, INT64_MAX, 1);
     expect_eq(audit_number(document, "evidence.complete"), 1);
-    char *text = printed(report_print_text, document);
-    expect_not_null(strstr(text, "Exposures: 0 open, 0 resolved by evidence, 1 attested\n"));
+    char *text = render(layout_print_text, report_layout, document);
+    expect_not_null(strstr(text, "Exposures\n0 open, 0 resolved by evidence, 1 attested\n"));
     expect_not_null(strstr(text, "(SESSION at edge-5) was attested by user:ops"));
     free(text);
     json_decref(document);
