@@ -818,7 +818,7 @@ time.sleep(1000)
         session = self.sudo_session("continued")
         second = self.grant(USER, "host/web1", "sudo")
         eventually("it has moved", lambda: "session goes on under another grant" in self.agent.log())
-        for grant, words in ((first, f"goes on under grant {second.id}"), (second, f"came from grant {first.id}")):
+        for grant, words in ((first, f"continues under grant {second.id}"), (second, f"moved from grant {first.id}")):
             evidence = lambda: harness.run(LAPSE, "evidence", grant.id, env=self.cluster.environment("auditor"), check=False).stdout
             eventually(f"the evidence says: {words}", lambda: words in evidence())
         self.assertEqual(len(session.alive()), 4)

@@ -83,7 +83,7 @@ class Sessions(unittest.TestCase):
         again = cli(self.cluster, "operator", "sessions", "terminate", session)
         self.assertEqual(again.returncode, 3, again.stderr)
         self.assertIn("no such session is open", again.stderr)
-        self.assertIn("ends a session at edge-1", cli(self.cluster, "operator", "evidence", grant.id).stdout)
+        self.assertIn("requested the termination of a session at edge-1", cli(self.cluster, "operator", "evidence", grant.id).stdout)
         self.lapse("dev1", "sessions", "terminate", other)
         self.first.wait_for("end_session", number=second)
 

@@ -86,7 +86,7 @@ find_a_revocation() {
   printed "method=Grants/Revoke code=OK"
   printed "session ended grant=$grant .*REVOKED: found it"
   on_machine db1 <<<"GRANT=$grant; ${steps[3]}" | tee "$work/printed"
-  printed "No enforcement point permits it any more: 1 of 1 confirmed"
+  printed "All enforcement points deny access: 1 of 1 confirmed"
 }
 
 move_to_other_addresses() {

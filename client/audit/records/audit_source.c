@@ -99,7 +99,7 @@ static void describe(const struct audit_source *source, struct audit_proof *proo
                  "records %" PRIu64 " to %" PRIu64 " form one chain without a gap, and node %" PRIu64
                  " signed its end at %s%s",
                  v->first, v->last, v->signed_by, audit_clock(v->signed_ms, clock),
-                 source->keys != NULL ? "" : ", with the key that the cluster says is its own");
+                 source->keys != NULL ? "" : ", with a key that the cluster itself supplied");
 }
 
 /* Reads only one directory in part: the next source must continue it. */

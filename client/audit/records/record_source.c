@@ -26,11 +26,11 @@ lapse_result record_source_check(struct lapse_client *client, uint32_t timeout_m
     return lapse_audit_tail(client, &args, timeout_ms, &callbacks, NULL, error);
 }
 
-/* Reads two records: the very first one has no time. */
+/* Reads three records, because the initialization and the starter policy have no time. */
 lapse_result record_source_first(struct lapse_client *client, uint32_t timeout_ms, struct record_range *range,
                                  struct lapse_error *error)
 {
-    static const struct lapse_audit_query_args args = {.page_size = 2};
+    static const struct lapse_audit_query_args args = {.page_size = 3};
     struct lapse_audit_page page;
     lapse_result result = lapse_audit_query(client, &args, timeout_ms, &page, error);
     if (!lapse_is_ok(result))
@@ -50,7 +50,7 @@ lapse_result record_source_first(struct lapse_client *client, uint32_t timeout_m
 lapse_result record_source_open(struct lapse_client *client, uint32_t timeout_ms, struct record_source *source,
                                 struct lapse_error *error)
 {
-    *source = (struct record_source){.range = {.proof = "as its nodes tell"}};
+    *source = (struct record_source){.range = {.proof = "read from the cluster without verification"}};
     lapse_result result = lapse_audit_head(client, NULL, timeout_ms, &source->newest, error);
     if (lapse_is_ok(result))
         result = record_source_check(client, timeout_ms, source->newest.head.revision, error);

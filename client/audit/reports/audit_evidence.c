@@ -147,7 +147,7 @@ static void tell_used(struct evidence *evidence, const struct lapse_audit_record
         evidence->uses_first_ms = evidence->uses_last_ms;
     if (++evidence->uses_told > USES_SHOWN)
         return;
-    snprintf(title, sizeof title, "Used (%" PRId64 " in all)", audit_number(event, "grant.uses"));
+    snprintf(title, sizeof title, "Used (%" PRId64 " in total)", audit_number(event, "grant.uses"));
     tell(evidence, record, event, "access", title,
          evidence->uses_told == USES_SHOWN ? "further uses are counted, not shown" : "");
 }
@@ -196,13 +196,13 @@ static void tell_end(struct evidence *evidence, const struct lapse_audit_record 
 {
     static const struct {
         const char *type, *words;
-    } ends[] = {{"EVENT_EXPIRED", "Its time was over"},
+    } ends[] = {{"EVENT_EXPIRED", "Expired"},
                 {"EVENT_REVOKED", "Revoked by"},
                 {"EVENT_COMPLETED", "Completed by"},
-                {"EVENT_EXHAUSTED", "Its uses were used up"},
+                {"EVENT_EXHAUSTED", "The use limit was reached"},
                 {"EVENT_DENIED", "Denied by"},
                 {"EVENT_CANCELLED", "Withdrawn or cancelled by"},
-                {"EVENT_LAPSED", "Nobody decided in time"}};
+                {"EVENT_LAPSED", "The request timed out without a decision"}};
     const char *type = audit_text(event, "type"), *by = audit_text(event, "grant.ended_by");
     char title[512] = "Ended", late[2 * AUDIT_CLOCK_SIZE + 32];
     for (size_t i = 0; i < ARRAY_LEN(ends); i++)
@@ -216,7 +216,7 @@ static void tell_end(struct evidence *evidence, const struct lapse_audit_record 
     if (*by == '\0' && *reason != '\0' && strcmp(type, "EVENT_DENIED") == 0)
         snprintf(title, sizeof title, "Denied by the rules");
     else if (*reason != '\0' && strcmp(type, "EVENT_LAPSED") == 0)
-        snprintf(title, sizeof title, "Its time was over");
+        snprintf(title, sizeof title, "Expired");
     tell(evidence, record, event, "end", title, *reason == '\0' ? late_record(event, late) : reason);
     json_decref(evidence->end);
     evidence->end = json_pack("{s:s, s:s, s:s, s:I, s:I, s:I}", "type", type, "by", by, "reason", reason, "time_ms",
@@ -252,7 +252,7 @@ static void tell_grant(struct evidence *evidence, const struct lapse_audit_recor
         tell_used(evidence, record, event);
     } else if (strcmp(type, "EVENT_TOKEN_SET") == 0) {
         /* The requester may take the token, and then acts in the subject's name. */
-        snprintf(title, sizeof title, "%s took its bearer token", audit_text(event, "actor"));
+        snprintf(title, sizeof title, "%s obtained the bearer token", audit_text(event, "actor"));
         tell(evidence, record, event, "access", title, "");
     } else if (audit_number(event, "grant.ended_ms") != 0) {
         tell_end(evidence, record, event);
@@ -274,7 +274,7 @@ static void tell_extension(struct evidence *evidence, const struct lapse_audit_r
 static void tell_session_ending(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     char title[512];
-    snprintf(title, sizeof title, "%s ends a session at %s", audit_text(event, "actor"),
+    snprintf(title, sizeof title, "%s requested the termination of a session at %s", audit_text(event, "actor"),
              audit_text(event, "session.point"));
     tell(evidence, record, event, "access", title, audit_text(event, "session.reason"));
 }
@@ -304,7 +304,7 @@ static void tell_session(struct evidence *evidence, const struct lapse_audit_rec
         snprintf(title, sizeof title, "A session %s at %s", began ? "began" : "ended", audit_text(session, "point"));
     else
         snprintf(title, sizeof title,
-                 began ? "A session came from grant %s, at %s" : "A session goes on under grant %s, at %s", other,
+                 began ? "A session moved from grant %s, at %s" : "A session continues under grant %s, at %s", other,
                  audit_text(session, "point"));
     snprintf(detail, sizeof detail, "%s%s%s", audit_text(session, "description"), *record_text == '\0' ? "" : "; ",
              record_text);
@@ -321,9 +321,9 @@ static void tell_review(struct evidence *evidence, const struct lapse_audit_reco
     json_decref(evidence->review);
     evidence->review = json_deep_copy(audit_member(event, "review"));
     if (strcmp(type, "EVENT_REVIEW_OPENED") == 0)
-        snprintf(title, sizeof title, "Break-glass: its review is open");
+        snprintf(title, sizeof title, "Break-glass: the review is open");
     else if (strcmp(type, "EVENT_REVIEW_OVERDUE") == 0)
-        snprintf(title, sizeof title, "Break-glass: its review is overdue");
+        snprintf(title, sizeof title, "Break-glass: the review is overdue");
     else
         snprintf(title, sizeof title, "Break-glass: reviewed by %s as %s", audit_text(event, "review.closed_by"),
                  audit_word(event, "review.verdict"));
@@ -336,10 +336,10 @@ static void take_enforced(struct evidence *evidence, const struct lapse_audit_re
     char title[160];
     if (!evidence_take_barrier(evidence, event))
         return;
-    snprintf(title, sizeof title, "No enforcement point permits it any more: %" PRId64 " of %" PRId64 " confirmed",
+    snprintf(title, sizeof title, "All enforcement points deny access: %" PRId64 " of %" PRId64 " confirmed",
              audit_number(barrier, "enforced"), audit_number(barrier, "points"));
     if (audit_number(barrier, "lapsed") > 0)
-        snprintf(title + strlen(title), sizeof title - strlen(title), ", %" PRId64 " waited out",
+        snprintf(title + strlen(title), sizeof title - strlen(title), ", %" PRId64 " with an expired lease",
                  audit_number(barrier, "lapsed"));
     const char *outcome = audit_text(barrier, "outcome");
     tell(evidence, record, event, "enforcement", title,

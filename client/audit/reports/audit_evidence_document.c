@@ -39,11 +39,11 @@ static void check_request(struct checks *checks, const struct evidence *evidence
 {
     const char *why = audit_text(evidence->grant, "justification");
     if (!evidence->requested)
-        check_add(checks, "Request", "MISSING", "its record is not among those at hand");
+        check_add(checks, "Request", "MISSING", "the record is not among the available records");
     else if (*why == '\0')
-        check_add(checks, "Request", "MISSING", "it has no justification");
+        check_add(checks, "Request", "MISSING", "the request has no reason");
     else
-        check_add(checks, "Request", "PRESENT", "requester, justification and terms are recorded");
+        check_add(checks, "Request", "PRESENT", "the requester, the reason and the requested access are recorded");
 }
 
 static size_t approvals_needed(const json_t *grant)
@@ -60,12 +60,12 @@ static void check_policy(struct checks *checks, const struct evidence *evidence)
     const char *policy = audit_text(evidence->grant, "policy");
     char detail[DETAIL];
     if (*policy == '\0') {
-        check_add(checks, "Policy", "PRESENT", "the built-in rule: no policy was in force, one approver decides");
+        check_add(checks, "Policy", "PRESENT", "no policy existed, so the built-in rule required one approver");
         return;
     }
     snprintf(detail, sizeof detail, "policy %s, version %" PRId64 ", rule %s%s%s", policy,
              audit_number(evidence->grant, "policy_version"), audit_text(evidence->grant, "rule"),
-             *audit_text(evidence->policy, "source") == '\0' ? "" : ", kept at ",
+             *audit_text(evidence->policy, "source") == '\0' ? "" : ", source ",
              audit_text(evidence->policy, "source"));
     check_add(checks, "Policy", *audit_text(evidence->grant, "rule") == '\0' ? "MISSING" : "PRESENT", detail);
 }
@@ -78,15 +78,15 @@ static void check_decision(struct checks *checks, const struct evidence *evidenc
     bool decided = audit_number(grant, "approved_ms") != 0;
     char detail[DETAIL];
     if (strcmp(end, "EVENT_DENIED") == 0 || (evidence->end != NULL && !decided)) {
-        check_add(checks, "Decision", "PRESENT", "it was never approved");
+        check_add(checks, "Decision", "PRESENT", "the request was never approved");
     } else if (json_is_true(audit_member(grant, "automatic"))) {
         check_add(checks, "Decision", *audit_text(grant, "rule") == '\0' ? "MISSING" : "PRESENT",
                   "approved by a rule, without an approver");
     } else if (!decided) {
-        check_add(checks, "Decision", "OPEN", "it waits for an approver");
+        check_add(checks, "Decision", "OPEN", "the request is waiting for an approver");
     } else {
-        snprintf(detail, sizeof detail, "%zu of %zu approvals, %zu of them with a record of their own", have, needed,
-                 evidence->approvals_told);
+        snprintf(detail, sizeof detail, "%zu of %zu required approval%s, %zu recorded separately", have, needed,
+                 audit_plural((int64_t)needed), evidence->approvals_told);
         check_add(checks, "Decision", have >= needed && evidence->approvals_told >= have ? "PRESENT" : "MISSING",
                   detail);
     }
@@ -99,10 +99,9 @@ static void check_access(struct checks *checks, const struct evidence *evidence)
     bool began = audit_number(evidence->grant, "activated_ms") != 0;
     if (began)
         check_add(checks, "Beginning", evidence->activated ? "PRESENT" : "MISSING",
-                  evidence->activated ? "the moment at which access began is recorded"
-                                      : "its record is not among those at hand");
+                  evidence->activated ? "the activation is recorded" : "the record is not among the available records");
     else
-        check_add(checks, "Beginning", evidence->end != NULL ? "NOT_NEEDED" : "OPEN", "access never began");
+        check_add(checks, "Beginning", evidence->end != NULL ? "NOT_NEEDED" : "OPEN", "the grant was never activated");
 }
 
 static void check_end(struct checks *checks, const struct evidence *evidence)
@@ -110,12 +109,12 @@ static void check_end(struct checks *checks, const struct evidence *evidence)
     char detail[DETAIL];
     if (evidence->end == NULL) {
         check_add(checks, "End", audit_number(evidence->grant, "ended_ms") != 0 ? "MISSING" : "OPEN",
-                  "no end is recorded: the story is not over");
+                  "no end of the grant is recorded");
         return;
     }
     const char *by = audit_text(evidence->end, "by"), *reason = audit_text(evidence->end, "reason");
     snprintf(detail, sizeof detail, "%s, %s%s%s", audit_word(evidence->end, "type"),
-             *by == '\0' ? "by the clock" : "by ", by,
+             *by == '\0' ? "automatically" : "by ", by,
              strcmp(audit_text(evidence->end, "type"), "EVENT_REVOKED") == 0 && *reason == '\0' ? ", without a reason"
                                                                                                 : "");
     check_add(checks, "End", "PRESENT", detail);
@@ -181,8 +180,9 @@ static void check_sessions(struct checks *checks, const struct evidence *evidenc
         allowed_ms = may_ms > allowed_ms ? may_ms : allowed_ms;
     }
     snprintf(detail, sizeof detail,
-             "%zu sessions, %zu without an end, %zu longer than the grant (a point has %s to end them)",
-             json_object_size(evidence->sessions), open, late, audit_duration(allowed_ms, allowed));
+             "%zu session%s, %zu without a recorded end, %zu outlived the grant (a point has %s to terminate them)",
+             json_object_size(evidence->sessions), audit_plural((int64_t)json_object_size(evidence->sessions)), open,
+             late, audit_duration(allowed_ms, allowed));
     if (shown != NULL)
         snprintf(detail + strlen(detail), sizeof detail - strlen(detail), "; %zu at an absent point%s %s", resolved,
                  resolved == 1 ? ":" : ", of which one was", describe_termination(shown, text));
@@ -191,7 +191,7 @@ static void check_sessions(struct checks *checks, const struct evidence *evidenc
               : open == 0                               ? (exposure_is_attested(shown) ? "ATTESTED" : "PRESENT")
               : evidence->end == NULL                   ? "OPEN"
                                                         : "MISSING",
-              json_object_size(evidence->sessions) == 0 ? "no enforcement point reported one" : detail);
+              json_object_size(evidence->sessions) == 0 ? "no enforcement point reported a session" : detail);
 }
 
 /* Returns true if the records have the resolution of the session's exposure. */
@@ -223,7 +223,7 @@ static void check_calls(struct checks *checks, const struct evidence *evidence)
     checks->not_ended |= may_be_running;
     if (sum.advisory == NULL && evidence->advisory == NULL)
         return;
-    snprintf(detail, sizeof detail, "the agent could get past it, so there may be calls without a record: %s",
+    snprintf(detail, sizeof detail, "the AI agent could bypass the gateway, so there may be calls without a record: %s",
              sum.advisory != NULL ? sum.advisory : audit_text(evidence->advisory, "advisory"));
     check_add(checks, "Gateway", "ADVISORY", detail);
 }
@@ -242,8 +242,8 @@ static void check_statements(struct checks *checks, const struct evidence *evide
     }
     if (written == 0)
         return;
-    snprintf(detail, sizeof detail, "of %zu sessions they were written down, of %zu of these incompletely", written,
-             partly);
+    snprintf(detail, sizeof detail, "logged for %zu session%s, incompletely for %zu", written,
+             audit_plural((int64_t)written), partly);
     check_add(checks, "Statements", partly == 0 ? "PRESENT" : "MISSING", detail);
 }
 
@@ -276,10 +276,10 @@ static void check_unrecorded(struct checks *checks, const struct evidence *evide
     bool done = json_is_true(audit_member(barrier, "done")), none = needs_no_confirmation(evidence, barrier);
     if (done && none && evidence->from_start && evidence->points_in_scope > 0)
         check_add(checks, "Enforcement", "MISSING",
-                  "a node says that nobody had to confirm, but the records have enforcement points in scope");
+                  "a node reports that no confirmation was required, but the records show enforcement points in scope");
     else if (done && none)
         check_add(checks, "Enforcement", "NOT_NEEDED",
-                  "a node says that no enforcement point for this resource was registered when it was revoked");
+                  "a node reports that no enforcement point for this resource was registered when it was revoked");
     else
         check_add(checks, "Enforcement", "OPEN",
                   done ? "a node reports that the barrier is complete, but these records do not show that yet"
@@ -305,7 +305,7 @@ static void check_not_ended(struct checks *checks, const struct evidence *eviden
 {
     char names[DETAIL / 2], detail[DETAIL];
     name_not_ended(evidence, barrier, names, sizeof names);
-    snprintf(detail, sizeof detail, "ended everywhere but at %s, where existing sessions may be open",
+    snprintf(detail, sizeof detail, "access has ended everywhere except at %s, where existing sessions may be open",
              names[0] == '\0' ? "some enforcement points" : names);
     check_add(checks, "Enforcement", "NOT_ENDED", detail);
     checks->not_ended = true;
@@ -315,10 +315,12 @@ static void check_barrier(struct checks *checks, const struct evidence *evidence
 {
     char detail[DETAIL];
     snprintf(detail, sizeof detail,
-             "%" PRId64 " enforcement points were in scope: %" PRId64 " confirmed, %" PRId64
-             " could not end a session, %" PRId64 " had an expired lease, %" PRId64 " had left; outcome: %s",
-             audit_number(barrier, "points"), audit_number(barrier, "enforced"), audit_number(barrier, "failed"),
-             audit_number(barrier, "lapsed"), audit_number(barrier, "left"),
+             "%" PRId64 " enforcement point%s in scope: %" PRId64 " confirmed, %" PRId64
+             " could not terminate a session, %" PRId64 " had an expired lease, %" PRId64
+             " had deregistered; outcome: %s",
+             audit_number(barrier, "points"), audit_plural(audit_number(barrier, "points")),
+             audit_number(barrier, "enforced"), audit_number(barrier, "failed"), audit_number(barrier, "lapsed"),
+             audit_number(barrier, "left"),
              has_outcome(evidence, barrier, "") ? "not in these records"
                                                 : schema_short_name(evidence_outcome(evidence, barrier)));
     check_add(checks, "Enforcement", has_outcome(evidence, barrier, "OUTCOME_ENFORCED") ? "PRESENT" : "MISSING",
@@ -329,13 +331,12 @@ static void check_enforcement(struct checks *checks, const struct evidence *evid
 {
     const json_t *barrier = barrier_of(evidence);
     if (evidence->end == NULL || strcmp(audit_text(evidence->end, "type"), "EVENT_REVOKED") != 0)
-        check_add(checks, "Enforcement", "NOT_NEEDED",
-                  "it was not revoked: enforcement points see such an end themselves");
+        check_add(checks, "Enforcement", "NOT_NEEDED", "the grant was not revoked, so no receipts are required");
     else if (audit_number(evidence->grant, "activated_ms") == 0)
-        check_add(checks, "Enforcement", "NOT_NEEDED", "access never began");
+        check_add(checks, "Enforcement", "NOT_NEEDED", "the grant was never activated");
     else if (json_is_true(audit_member(barrier, "untracked")))
         check_add(checks, "Enforcement", "MISSING",
-                  "too many revocations were open when it was revoked: nobody kept who has confirmed");
+                  "receipts were not tracked, because too many revocations were in progress");
     else if (json_is_true(audit_member(barrier, "unrecorded")))
         check_unrecorded(checks, evidence, barrier);
     else if (has_outcome(evidence, barrier, "OUTCOME_NOT_ENDED"))
@@ -349,7 +350,7 @@ static void check_enforcement(struct checks *checks, const struct evidence *evid
         check_add(checks, "Enforcement", "MISSING",
                   evidence->from_start
                       ? "enforcement points were registered, and not all have confirmed in these records"
-                      : "these records don't tell which enforcement points had to confirm");
+                      : "these records do not show which enforcement points had to confirm");
 }
 
 /* Adds a check for each exposure, whether the grant was revoked or has expired. */
@@ -379,8 +380,8 @@ static void check_timeline(struct checks *checks, const struct evidence *evidenc
     char detail[DETAIL];
     if (evidence->untold == 0)
         return;
-    snprintf(detail, sizeof detail, "%" PRIu64 " further records are not shown; lapse audit query --grant lists them",
-             evidence->untold);
+    snprintf(detail, sizeof detail, "%" PRIu64 " more record%s not shown; see lapse audit query --grant",
+             evidence->untold, evidence->untold == 1 ? " is" : "s are");
     check_add(checks, "Timeline", "MISSING", detail);
 }
 
@@ -392,10 +393,10 @@ static void check_review(struct checks *checks, const struct evidence *evidence)
         return;
     }
     if (evidence->review == NULL)
-        check_add(checks, "Review", "MISSING", "break-glass, and no review is recorded");
+        check_add(checks, "Review", "MISSING", "no review of this break-glass access is recorded");
     else if (audit_number(evidence->review, "closed_ms") == 0)
         check_add(checks, "Review", json_is_true(audit_member(evidence->review, "overdue")) ? "MISSING" : "OPEN",
-                  json_is_true(audit_member(evidence->review, "overdue")) ? "overdue" : "it is still open");
+                  json_is_true(audit_member(evidence->review, "overdue")) ? "overdue" : "the review is still open");
     else
         check_add(checks, "Review", "PRESENT", audit_word(evidence->review, "verdict"));
 }

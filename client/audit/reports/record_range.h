@@ -9,7 +9,7 @@
 struct record_range {
     const char *cluster, *proof; /* as text: the cluster, and how the records were verified */
     uint64_t first, last;        /* revisions; 0: no records */
-    int64_t first_ms;            /* time of the first record */
+    int64_t first_ms;            /* Time of the first record that has one, or 0. */
     int64_t until_ms;            /* there are no later records up to this time */
 };
 

@@ -64,6 +64,8 @@ static json_t *activity_json(const struct grant_counts *counts, int64_t from_ms,
                                     86400000LL, 7 * 86400000LL, 30 * 86400000LL, 365 * 86400000LL};
     size_t i = 0;
     json_t *array = json_array();
+    if (from_ms == 0) /* No record has a time yet. */
+        return array;
     while (i + 1 < ARRAY_LEN(steps) && (to_ms - from_ms) / steps[i] >= BUCKETS_MAX)
         i++;
     for (int64_t at = from_ms - from_ms % steps[i]; at < to_ms && json_array_size(array) <= BUCKETS_MAX;

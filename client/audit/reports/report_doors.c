@@ -126,7 +126,7 @@ static json_t *written(FILE *out, char **text)
     return string;
 }
 
-/* "user:probe had 60 short grants, 5 min in all, to test db/prod/orders: read". */
+/* "user:probe had 60 short grants, 5 min in total, to test db/prod/orders: read". */
 static json_t *probe_summary(const json_t *probe)
 {
     char *text = NULL, held[AUDIT_CLOCK_SIZE];
@@ -135,16 +135,16 @@ static json_t *probe_summary(const json_t *probe)
     json_t *value;
     FILE *out = open_memstream(&text, &size);
     CHECK(out != NULL);
-    fprintf(out, "%s had %" PRId64 " short grants, %s in all, to test %s", audit_text(probe, "prober"),
-            audit_number(probe, "grants"), audit_duration(audit_number(probe, "held_ms"), held),
-            audit_text(probe, "resource"));
+    fprintf(out, "%s had %" PRId64 " short grant%s, %s in total, to test %s", audit_text(probe, "prober"),
+            audit_number(probe, "grants"), audit_plural(audit_number(probe, "grants")),
+            audit_duration(audit_number(probe, "held_ms"), held), audit_text(probe, "resource"));
     json_object_foreach (audit_member(probe, "actions"), action, value) {
         fprintf(out, "%s%s", before, action);
         before = ", ";
     }
     /* The round that was under way when the last report was written has a grant and isn't counted yet. */
     if (audit_number(probe, "more") > 1)
-        fprintf(out, "; %" PRId64 " MORE than it has reported: has somebody else used its certificate?",
+        fprintf(out, "; %" PRId64 " MORE than it has reported: check whether its certificate is compromised",
                 audit_number(probe, "more"));
     return written(out, &text);
 }

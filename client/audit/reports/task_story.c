@@ -121,7 +121,7 @@ static void take_grant(const struct evidence *first, const struct lapse_audit_re
         if (json_is_true(audit_member(grant, "held")))
             note_refused(story, event, grant, "held",
                          *audit_text(grant, "held_reason") != '\0' ? audit_text(grant, "held_reason")
-                                                                   : "its subject has asked for much lately");
+                                                                   : "the subject has made many requests recently");
     }
     struct evidence *own = find_grant(story, id);
     if (own != NULL)
@@ -276,7 +276,7 @@ static void check_task(struct joining *joining, const struct task_story *story)
         add_check(joining, "Calls", calls.asked > 0 && joining->not_ended ? "NOT_ENDED" : "PRESENT",
                   call_sum_text(&calls, detail));
     if (joining->faults > FAULTS_SHOWN) {
-        snprintf(detail, sizeof detail, "%zu more findings; `lapse evidence` tells each grant's by its id",
+        snprintf(detail, sizeof detail, "findings not shown: %zu; run `lapse evidence` with the ID of each grant",
                  joining->faults - FAULTS_SHOWN);
         add_check(joining, "Other grants",
                   !joining->complete   ? "MISSING"
@@ -285,11 +285,11 @@ static void check_task(struct joining *joining, const struct task_story *story)
                   detail);
     }
     if (found < counted)
-        snprintf(detail, sizeof detail, "it has %zu grants, and only %zu of them are among the records at hand",
-                 counted, found);
+        snprintf(detail, sizeof detail, "grants of the task: %zu, in the available records: %zu", counted, found);
     else
-        snprintf(detail, sizeof detail, "%zu grants, %zu of them without an end; %s", found, live,
-                 ended ? "its own end is recorded" : "no end of the task is recorded");
+        snprintf(detail, sizeof detail, "%zu grant%s, %zu without a recorded end; %s", found,
+                 audit_plural((int64_t)found), live,
+                 ended ? "the end of the task is recorded" : "no end of the task is recorded");
     add_check(joining, "Task", found < counted ? "MISSING" : ended && live == 0 ? "PRESENT" : "OPEN", detail);
 }
 

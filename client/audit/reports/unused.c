@@ -321,14 +321,14 @@ static enum verdict judge(const struct unused *unused, const struct known_eligib
                                  : e->requests == 0                          ? NEVER_ASKED
                                                                              : NEVER_USED;
     if (verdict == NEVER_ASKED)
-        snprintf(detail, size, "never asked for since it was put, %s", audit_clock(e->it.put_ms, clock));
+        snprintf(detail, size, "never requested since it was set at %s", audit_clock(e->it.put_ms, clock));
     else if (verdict == USED)
         snprintf(detail, size, "grants that were used: %" PRIu64 " of %" PRIu64, e->verdicts[USED], e->grants);
     else if (verdict == NEVER_USED)
-        snprintf(detail, size, "asked for, and never used; requests: %" PRIu64 ", grants: %" PRIu64, e->requests,
+        snprintf(detail, size, "requested, and never used; requests: %" PRIu64 ", grants: %" PRIu64, e->requests,
                  e->grants);
     else
-        snprintf(detail, size, "no use on record; grants that were looked at: %" PRIu64 "%s", e->grants,
+        snprintf(detail, size, "no use on record; grants checked: %" PRIu64 "%s", e->grants,
                  has_all ? "" : ", and there may be older ones");
     return verdict;
 }

@@ -157,17 +157,18 @@ static const char *lack_of(const struct place *place, int64_t from_ms, int64_t t
     if (place->is_complete || place->through_ms >= to_ms)
         return NULL;
     if (place->through_ms == 0)
-        return "has not said that it reports all use";
+        return "has not declared that it reports all use";
     return place->ended_ms != 0 ? "ended without its last report" : NULL;
 }
 
 int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span, char why[USE_WHY_SIZE])
 {
     char clock[AUDIT_CLOCK_SIZE];
-    const char *lack = power_role_of(slice_str(span->resource)) != 0 ? "a role at Lapse itself passes no door"
-                       : !gaps->has_all                              ? "the enforcement points are not all known here"
-                       : span->activated_ms < gaps->since_ms         ? gaps->before
-                                                                     : NULL;
+    const char *lack = power_role_of(slice_str(span->resource)) != 0
+                           ? "no enforcement point reports the use of a Lapse role"
+                       : !gaps->has_all                      ? "the enforcement points are not all known here"
+                       : span->activated_ms < gaps->since_ms ? gaps->before
+                                                             : NULL;
     if (lack != NULL) {
         snprintf(why, USE_WHY_SIZE, "%s", lack);
         return 0;
@@ -193,6 +194,6 @@ int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span,
     if (waits_for_point)
         snprintf(why, USE_WHY_SIZE, "%s has not reported since %s", gaps->slowest->id, audit_clock(until_ms, clock));
     else
-        snprintf(why, USE_WHY_SIZE, "its last use may be still to come on record");
+        snprintf(why, USE_WHY_SIZE, "its latest use may not be recorded yet");
     return 0;
 }

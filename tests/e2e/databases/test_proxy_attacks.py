@@ -142,7 +142,7 @@ class AttackTest(ProxyCase):
         line = next(line for line in map(json.loads, self.proxy.statements.read_text().splitlines()) if "by dev2" in line["statement"])
         self.assertEqual((line["subject"], line["requester"]), (principal("dev1"), principal("dev2")))
         evidence = self.cluster.lapse("auditor", "evidence", grant, code=None).stdout
-        self.assertIn(f"{principal('dev2')} took its bearer token", evidence)
+        self.assertIn(f"{principal('dev2')} obtained the bearer token", evidence)
         self.assertIn(f"by a token that may be with {principal('dev2')}", evidence)
         self.assertIn(f"Locked: subject:{principal('dev2')}", evidence)
 

@@ -106,7 +106,7 @@ class Responsible(unittest.TestCase):
 
         # The agent may not read what its helper asked for, and its story says so.
         partly = json.loads(run(LAPSE, "evidence", task, "--format", "json", check=False, env=agent.environment()).stdout)
-        self.assertIn("it has 3 grants, and only 2", [check["detail"][:27] for check in partly["checks"] if check["standing"] == "MISSING"])
+        self.assertIn("grants of the task: 3, in the available records: 2", [check["detail"] for check in partly["checks"] if check["standing"] == "MISSING"])
 
     def test_G5_offboarding_the_person_ends_the_access_of_their_agents_before_it_returns(self):
         self.cluster.said("operator", "cluster", "roles", "set", "user:dev3", "requester", "--yes")

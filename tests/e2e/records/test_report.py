@@ -71,5 +71,13 @@ class Report(unittest.TestCase):
             self.assertIn(word, text)
 
 
+class NewCluster(unittest.TestCase):
+    def test_the_period_does_not_start_at_the_placeholder_time_of_the_first_records(self):
+        with Cluster(nodes=1, roles=False, starter=True) as cluster:
+            self.assertRegex(cluster.said("operator", "report"), r"Period: (until )?2\d{3}-")
+            cluster.said("operator", "cluster", "roles", "set", "user:dev1", "requester")
+            self.assertRegex(cluster.said("operator", "report"), r"Period: 2\d{3}-")
+
+
 if __name__ == "__main__":
     unittest.main()

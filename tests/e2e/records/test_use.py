@@ -178,7 +178,7 @@ class Use(unittest.TestCase):
         self.cluster.lapse("operator", "campaign", "start", "2026-q1", "--due", "+14d", "--resource", "shop/*", "--reason", "each quarter")
         agent = self.agent("shop")
         used, planted = self.grant("shop/a-used"), self.grant("shop/c-unused")
-        self.assertIn("shop has not said that it reports all use", self.use(planted)["summary"], "it may have been used a moment ago")
+        self.assertIn("shop has not declared that it reports all use", self.use(planted)["summary"], "it may have been used a moment ago")
         expected = [("NEVER_USED", planted), ("NEVER_USED", "c-unused"), ("NEVER_ASKED", "b-unasked")]
         eventually("the agent has reported", lambda: self.visit(agent, "/a-used", 1) or self.verdicts("shop/") == expected, pause_s=0.5)
         self.assertEqual(self.review("shop/")[0]["grant"], planted)

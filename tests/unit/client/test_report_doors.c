@@ -153,7 +153,7 @@ Test(report_doors, counts_a_probes_grants_apart)
     fixture.now_ms += HOUR_MS;
     report("user:probe", five);
     json_t *document = document_until(INT64_MAX);
-    says(document, "probes", 0, "user:probe had 5 short grants, 0 ms in all, to test db/prod/orders: read");
+    says(document, "probes", 0, "user:probe had 5 short grants, 0 ms in total, to test db/prod/orders: read");
     expect_eq(audit_number(document, "in_force.count"), 1);
     expect_eq(audit_number(document, "counts.activated"), 1);
     expect_eq(json_array_size(audit_member(document, "standing.renewed")), 0u);
@@ -209,7 +209,7 @@ Test(report_doors, hides_no_break_glass_behind_a_probe)
                                 .ended_ms = T0 + MINUTE_MS};
     report("user:probe", sound("orders-db"));
     json_t *document = document_with(&grant, INT64_MAX);
-    says(document, "probes", 0, "user:probe had 1 short grants, 1 min in all, to test db/prod/orders: read");
+    says(document, "probes", 0, "user:probe had 1 short grant, 1 min in total, to test db/prod/orders: read");
     json_decref(document);
     grant.break_glass = true;
     document = document_with(&grant, INT64_MAX);
@@ -229,7 +229,7 @@ Test(report_doors, says_when_a_probe_had_more_grants_than_rounds)
     report("user:probe", two);
     json_t *document = document_until(INT64_MAX);
     says(document, "probes", 0,
-         "user:probe had 5 short grants, 0 ms in all, to test db/prod/orders: read; 3 MORE than it has reported: has "
-         "somebody else used its certificate?");
+         "user:probe had 5 short grants, 0 ms in total, to test db/prod/orders: read; 3 MORE than it has reported: "
+         "check whether its certificate is compromised");
     json_decref(document);
 }

@@ -64,11 +64,11 @@ Test(use_gaps, never_used_takes_the_word_of_each_point_in_scope_up_to_the_grants
 
 Test(use_gaps, an_old_point_or_a_provisioner_knows_nothing)
 {
-    expect_says(gaps_with(point(0), 0), expired, "edge-1 has not said that it reports all use");
-    expect_says(gaps_with(point(0), 12 * HOUR), active, "edge-1 has not said that it reports all use");
+    expect_says(gaps_with(point(0), 0), expired, "edge-1 has not declared that it reports all use");
+    expect_says(gaps_with(point(0), 12 * HOUR), active, "edge-1 has not declared that it reports all use");
     expect_says(gaps_with(point(0), 9 * HOUR), expired, "never used");
     expect_says(gaps_with(point(NOW), 0), (struct use_span){"lapse/roles/auditor", HOUR, 2 * HOUR, 2 * HOUR},
-                "no door");
+                "use of a Lapse role");
 }
 
 Test(use_gaps, a_point_that_lapsed_or_dropped_uses_leaves_a_gap_and_one_that_left_in_order_none)
