@@ -78,13 +78,13 @@ class Extend(unittest.TestCase):
             self.lapse("approve", second, user="oncall")
             eventually("the point has both", lambda: {first, second} <= set(point.grants))
             self.assertRegex(self.lapse("get", first), rf"extended by +{second}")
-            self.assertRegex(self.lapse("get", second), rf"Extends +{first}")
+            self.assertRegex(self.lapse("get", second), rf"extends +{first}")
             self.lapse("revoke", first, "--reason", "laptop lost", "--timeout", "60s", user="operator")
             self.assertEqual([self.grant(grant)["state"] for grant in (first, second)], ["REVOKED", "REVOKED"])
             self.assertFalse({first, second} & set(point.grants))
         story = self.lapse("evidence", first, user="auditor")
         self.assertRegex(story, rf"Extended until .*{second}")
-        self.assertRegex(self.lapse("evidence", second, user="auditor"), rf"extends +{first}")
+        self.assertRegex(self.lapse("evidence", second, user="auditor"), rf"Extends +{first}")
 
     def test_a_session_under_the_extension_that_goes_on_is_told_to_who_revokes_the_first_grant(self):
         with Point(self.cluster, "edge-1") as point, concurrent.futures.ThreadPoolExecutor() as threads:

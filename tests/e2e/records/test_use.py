@@ -265,6 +265,10 @@ class Use(unittest.TestCase):
         eventually("the child's end lies before the period", is_long_ago, pause_s=0.5)
         self.assertEqual(self.verdicts("family/", "--since", "1s"), [("NEVER_USED", planted)])
 
+    def evaluate(self, port, resource):
+        question = {"subject": {"type": "user", "id": "dev1"}, "resource": {"type": "page", "id": resource}, "action": {"name": "read"}}
+        return json.loads(fetch(port, "/access/v1/evaluation", {"Content-Type": "application/json"}, "POST", json.dumps(question))[2])["decision"]
+
     def check_as_enforcer(self, node, resource):
         """Sends one Check to the node, without a retry, and returns whether access is allowed."""
         request = messages("grants").CheckRequest(subject="user:dev1", resource=resource, action="read")
