@@ -81,4 +81,17 @@ int64_t audit_count(const struct audit_node *node);
 /* SHA-256 of all records and links, as text. */
 void audit_digest(const struct audit_node *node, char out[65]);
 
+static inline bool has_all(const struct audit_node *node, uint64_t revision)
+{
+    struct audit_status status = audit_now(node);
+    return status.revision == revision && status.newest == revision;
+}
+
+static inline struct audit_world *world_with(uint32_t events)
+{
+    struct audit_world *world = audit_world_new();
+    chain_grow(&world->chain, events);
+    return world;
+}
+
 #endif

@@ -12,24 +12,11 @@
 #include "tests/unit/node/audit/audit_fixture.h"
 #include "tests/unit/unit.h"
 
-static bool has_all(const struct audit_node *node, uint64_t revision)
-{
-    struct audit_status status = audit_now(node);
-    return status.revision == revision && status.newest == revision;
-}
-
 static void start_with(struct audit_world *world, uint32_t i, uint64_t revision)
 {
     audit_node_start(world, i, 0);
     audit_node_tell(&world->nodes[i], revision);
     AUDIT_EVENTUALLY(has_all(&world->nodes[i], revision));
-}
-
-static struct audit_world *world_with(uint32_t events)
-{
-    struct audit_world *world = audit_world_new();
-    chain_grow(&world->chain, events);
-    return world;
 }
 
 /* The store was replaced by a snapshot. */

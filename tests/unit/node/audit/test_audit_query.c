@@ -8,7 +8,7 @@
 #include "tests/unit/node/audit/audit_fixture.h"
 #include "tests/unit/unit.h"
 
-static struct audit_world *world_with(uint32_t events)
+static struct audit_world *running_world_with(uint32_t events)
 {
     struct audit_world *world = audit_world_new();
     chain_grow(&world->chain, events);
@@ -73,7 +73,7 @@ static void expect_pages(struct audit_node *node, bool descending, bool of_one)
 
 Test(audit_query, pages_hold_every_record_that_matches_once_in_both_directions)
 {
-    struct audit_world *world = world_with(1000);
+    struct audit_world *world = running_world_with(1000);
     for (int i = 0; i < 4; i++)
         expect_pages(&world->nodes[0], (i & 1) != 0, (i & 2) != 0);
     audit_world_free(world);
@@ -195,7 +195,7 @@ static void expect_each_tenth(struct audit_node *node, struct audit_filter filte
 Test(audit_query, what_is_asked_for_is_found_in_each_segment)
 {
     enum { EVENTS = 40000 };
-    struct audit_world *world = world_with(EVENTS);
+    struct audit_world *world = running_world_with(EVENTS);
     for (int descending = 0; descending < 2; descending++) {
         expect_each_tenth(&world->nodes[0], (struct audit_filter){.subject = slice_str("user:dev3")}, descending,
                           EVENTS);
@@ -210,7 +210,7 @@ Test(audit_query, what_is_asked_for_is_found_in_each_segment)
 
 Test(audit_query, all_that_a_filter_has_must_hold)
 {
-    struct audit_world *world = world_with(1000);
+    struct audit_world *world = running_world_with(1000);
     struct audit_job job = query(1000);
     struct grant_id grant = made_grant_id(3);
     uint64_t got[1000];
@@ -238,7 +238,7 @@ Test(audit_query, all_that_a_filter_has_must_hold)
 
 Test(audit_query, a_question_waits_for_the_revision_that_it_must_see_and_no_longer_than_its_deadline)
 {
-    struct audit_world *world = world_with(100);
+    struct audit_world *world = running_world_with(100);
     struct audit_job job = query(10);
     job.upto = 101;
     job.deadline_us = clock_boot_us() + 50 * 1000;
@@ -251,7 +251,7 @@ Test(audit_query, a_question_waits_for_the_revision_that_it_must_see_and_no_long
 
 Test(audit_query, what_lies_in_a_gap_is_not_left_out_silently)
 {
-    struct audit_world *world = world_with(100);
+    struct audit_world *world = running_world_with(100);
     struct audit_node *node = &world->nodes[0];
     struct audit_job job = query(1000);
     uint64_t got[1000];
@@ -273,7 +273,7 @@ Test(audit_query, what_lies_in_a_gap_is_not_left_out_silently)
 
 Test(audit_query, a_tail_goes_on_where_it_was_and_ends_at_its_last)
 {
-    struct audit_world *world = world_with(100);
+    struct audit_world *world = running_world_with(100);
     struct audit_node *node = &world->nodes[0];
     struct audit_job job;
     uint64_t got[100], next = 1;
