@@ -60,7 +60,7 @@
 /* Maximum number of role bindings. */
 #define LIMIT_ROLE_BINDINGS 4096u
 /* Default lifetime of a standing binding of the role approver, operator or auditor. */
-#define LIMIT_ROLE_TERM_MS_DEFAULT (365LL * 24 * 3600 * 1000)
+#define LIMIT_ROLE_EXPIRY_MS_DEFAULT (365LL * 24 * 3600 * 1000)
 /* How many due timers one ADVANCE command handles, or grants of a bulk revocation it ends, so that a million of them
  * never hold the loop. It takes 2 ms in the store, and 10 ms with everything that the events cause (ring, audit) where
  * three nodes share two cores. Twice as many delay others' writes twice as long and finish no sooner.
@@ -166,9 +166,9 @@
 /* Maximum number of issuers. */
 #define LIMIT_ISSUERS 64u
 /* Maximum number of SCIM clients (docs/decisions/0060-scim.md). */
-#define LIMIT_SCIM_SENDERS 16u
+#define LIMIT_SCIM_CLIENTS 16u
 /* Maximum length of a SCIM client's name. */
-#define LIMIT_SCIM_SENDER_NAME 48
+#define LIMIT_SCIM_CLIENT_NAME 48
 /* Maximum time for which a SCIM client's old token stays valid after a rotation. */
 #define LIMIT_SCIM_OVERLAP_MS_MAX (30LL * 24 * 3600 * 1000)
 /* Maximum length of a SCIM userName or displayName. */
@@ -186,7 +186,7 @@
 /* Number of sets in which a guard keeps unreported refusals. The subject's name selects the set. */
 #define LIMIT_GUARD_REFUSAL_SETS 32u
 /* Minimum interval between two reports of one prober about the same probe target. */
-#define LIMIT_DOOR_REPORT_MS 10000
+#define LIMIT_PROBE_REPORT_MS 10000
 /* One principal's share of LIMIT_STANDING_SCANS, so that it cannot exhaust the capacity. */
 #define LIMIT_STANDING_SCANS_PER_PRINCIPAL 128u
 /* Maximum number of standing access findings of one database. */
@@ -269,7 +269,7 @@
 /* Maximum length of a task's description, and of the reason for its end. */
 #define LIMIT_TASK_TEXT 256
 /* Maximum length of the reason why a task's request needs manual approval. */
-#define LIMIT_TASK_HELD_REASON 320
+#define LIMIT_TASK_MANUAL_APPROVAL_REASON 320
 /* Maximum pause that follows the end of a task. */
 #define LIMIT_TASK_PAUSE_MS_MAX (24 * 3600 * 1000LL)
 

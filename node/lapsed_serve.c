@@ -27,7 +27,7 @@ static void raise_descriptors(struct config *config)
     rlim_t spare = (rlim_t)(2 + config->edge_threads) * LIMIT_STRANGERS + LIMIT_HTTP_CONNECTIONS +
                    LIMIT_LOGIN_CONNECTIONS + LIMIT_LOGIN_VISITS + 192;
     if (config->scim.host[0] != '\0')
-        spare += LIMIT_SCIM_CONNECTIONS + LIMIT_SCIM_SENDERS * LIMIT_SCIM_REQUESTS;
+        spare += LIMIT_SCIM_CONNECTIONS + LIMIT_SCIM_CLIENTS * LIMIT_SCIM_REQUESTS;
     rlim_t wanted = config->connections_max + spare;
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= wanted)
         return;

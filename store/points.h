@@ -3,7 +3,7 @@
  *   REGISTER --> LIVE --another instance of its id registers--> FENCED
  *                  \                                              |
  *                   '--END_POINT----------------------------------+--> gone: POINT_ENDED,
- *                                                                      and LAPSED for all its open barriers
+ *                                                                      and LEASE_EXPIRED for all its open barriers
  *
  *   REVOKE, or the end of a bulk revocation --> barrier open: the points in scope are counted
  *                                     --a receipt of each--> done: ENFORCED
@@ -21,7 +21,7 @@
  *   - A receipt for a barrier that is unknown, done, or has one of that instance already, or for an instance that is
  *     not in scope, is ignored: leaders may repeat themselves.
  *   - An instance that ended can't register again while a barrier that is kept names it (FAILED_PRECONDITION).
- *   - An instance that ends is taken out of all open barriers with a receipt LAPSED (LEFT after a goodbye), and its
+ *   - An instance that ends is taken out of all open barriers with a receipt LEASE_EXPIRED (LEFT after a goodbye), and its
  *     sessions are forgotten. If its work may continue, the same command opens an exposure (store/exposures.h).
  *   - Each receipt is in one event RECEIPTS, before the barrier's ENFORCED. Such an event is emitted as soon as it is
  *     full, and the last one when the barrier is done.

@@ -34,17 +34,17 @@ enum store_event_type {
     STORE_EVENT_EXHAUSTED = 8,
     STORE_EVENT_DENIED = 9,
     STORE_EVENT_CANCELLED = 10,
-    STORE_EVENT_LAPSED = 11,
+    STORE_EVENT_TIMED_OUT = 11,
     STORE_EVENT_ROLES_CHANGED = 12,
     STORE_EVENT_INITIALIZED = 13,
     STORE_EVENT_POINT_REGISTERED = 14,
     STORE_EVENT_POINT_FENCED = 15,
     STORE_EVENT_POINT_ENDED = 16,
-    STORE_EVENT_ENFORCED = 17, /* a barrier is done; `grant` is its grant, if it has one that is still here */
-    STORE_EVENT_SESSION_BEGAN = 18,
+    STORE_EVENT_BARRIER_COMPLETED = 17, /* a barrier is done; `grant` is its grant, if it has one that is still here */
+    STORE_EVENT_SESSION_STARTED = 18,
     STORE_EVENT_SESSION_ENDED = 19,
-    STORE_EVENT_SWEEP_BEGAN = 20,
-    STORE_EVENT_SWEEP_ENDED = 21,
+    STORE_EVENT_BULK_REVOCATION_STARTED = 20,
+    STORE_EVENT_BULK_REVOCATION_COMPLETED = 21,
     STORE_EVENT_POLICY_APPLIED = 22,
     STORE_EVENT_POLICY_REMOVED = 23,
     STORE_EVENT_LOCKED = 24,
@@ -62,10 +62,10 @@ enum store_event_type {
     STORE_EVENT_OFFBOARDED = 36,
     STORE_EVENT_DOMAINS_CHANGED = 37,
     STORE_EVENT_SESSION_ENDING = 38, /* its point is to end it */
-    STORE_EVENT_EPOCH_BEGAN = 39,
+    STORE_EVENT_EPOCH_STARTED = 39,
     STORE_EVENT_CLUSTER_OPENED = 40,
     STORE_EVENT_LEVEL_RAISED = 41,
-    STORE_EVENT_TIME_DOUBTED = 42,
+    STORE_EVENT_TIME_UNVERIFIED = 42,
     STORE_EVENT_TIME_SET = 43,
     STORE_EVENT_LOGGED_IN = 44,
     STORE_EVENT_LOGIN_RENEWED = 45,
@@ -75,20 +75,20 @@ enum store_event_type {
     STORE_EVENT_RESERVED = 49, /* No event has this number. */
     STORE_EVENT_ACCOUNT_BOUND = 50,
     STORE_EVENT_ACCOUNT_REMOVED = 51,
-    STORE_EVENT_DOOR_TESTED = 52,
+    STORE_EVENT_PROBE_RESULT = 52,
     STORE_EVENT_STANDING_SCANNED = 53,
     STORE_EVENT_LIFECYCLE_SET = 54,
     STORE_EVENT_HOLD_OPENED = 55,
     STORE_EVENT_HOLD_ENDED = 56,
     STORE_EVENT_USE_RECORDED = 57,
-    STORE_EVENT_SCIM_SENDER_CHANGED = 58,
+    STORE_EVENT_SCIM_CLIENT_CHANGED = 58,
     STORE_EVENT_SCIM_CHANGED = 59,
     STORE_EVENT_GROUP_LEFT = 60,
     STORE_EVENT_DISABLED = 61,
     STORE_EVENT_NOT_DISABLED = 62,
     STORE_EVENT_ENABLED = 63,
     STORE_EVENT_RETIRED = 64,
-    STORE_EVENT_TASK_BEGAN = 65,
+    STORE_EVENT_TASK_STARTED = 65,
     STORE_EVENT_TASK_REFUSED = 66,
     STORE_EVENT_TASK_ENDED = 67,
     STORE_EVENT_CHANGES_APPLIED = 68,
@@ -161,7 +161,7 @@ void store_free(struct store *store);
 /* What follows from a grant's terms:
  *   - A request lapses at pending_until, or at the absolute deadline it asks for if that is earlier: a grant is never
  *     approved for a time that is over.
- *   - From its deadline on a grant counts as EXPIRED (a request from its pending_until on as LAPSED, a grant below an
+ *   - From its deadline on a grant counts as EXPIRED (a request from its pending_until on as TIMED_OUT, a grant below an
  *     ended one as REVOKED) for every command, though the event comes with the next ADVANCE (G3).
  *   - A child has its parent's binding in each member that it leaves empty; it may bind more narrowly, not otherwise.
  *     One that is passed on to another subject is bound to that one's identity instead of its holder's.
@@ -171,9 +171,9 @@ void store_free(struct store *store);
  *   - Grants that extend one another are one access: REVOKE or COMPLETE of one ends all that are live, in the same
  *     command, before it; a PENDING one is CANCELLED. REVOKE_MATCHING doesn't: it takes what matches.
  *   - REVOKE_MATCHING revokes the grants that are live and match when it is applied (a PENDING one is cancelled), and
- *     those below them as above. A few grants that an index finds end in the same command, between SWEEP_BEGAN and
- *     SWEEP_ENDED. More of them end in slices, with ADVANCE, which is due at once; several such commands run one after
- *     the other. From SWEEP_BEGAN on, whose revision is the outcome's, all these grants count as ended.
+ *     those below them as above. A few grants that an index finds end in the same command, between BULK_REVOCATION_STARTED and
+ *     BULK_REVOCATION_COMPLETED. More of them end in slices, with ADVANCE, which is due at once; several such commands run one after
+ *     the other. From BULK_REVOCATION_STARTED on, whose revision is the outcome's, all these grants count as ended.
  *   - An ended grant is removed when its retention is over, or earlier when too many or too large ones are kept, but never
  *     before its children. There is no event for that. */
 
@@ -277,7 +277,7 @@ uint32_t store_roles_at(const struct store *store, struct slice principal, struc
 uint32_t store_standing_roles(const struct store *store, struct slice principal, struct slice key, int64_t now_ms);
 struct store_power_counts {
     uint32_t temporary; /* active role grants */
-    uint32_t ending;    /* terms that end within LIMIT_ROLE_TERM_WARN_MS, by themselves or by a campaign */
+    uint32_t ending;    /* terms that end within LIMIT_ROLE_EXPIRY_WARN_MS, by themselves or by a campaign */
     uint32_t kept;      /* terms that are over, and kept as the last way in */
 };
 /* Looks at each term and role grant. */
@@ -345,10 +345,10 @@ struct store_previewer {
     bool any_login; /* what a rule wants of the login counts as given: they can log in again */
 };
 /* What a request for this would come to at `now_ms`; it changes nothing. Adds to `*looked` how many grants it has
- * looked at. The prospect's slices are valid until the next apply or preview, its refusal lies in `error`.
+ * looked at. The access_preview's slices are valid until the next apply or preview, its refusal lies in `error`.
  * PERMISSION_DENIED, FAILED_PRECONDITION: this caller is told nothing about the presenter. */
 lapse_result store_preview(const struct store *store, const struct store_previewer *who, struct slice resource,
-                           struct slice action, int64_t now_ms, struct prospect *prospect, uint32_t *looked,
+                           struct slice action, int64_t now_ms, struct access_preview *access_preview, uint32_t *looked,
                            struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Offers: what enforcement points serve, as far as the caller has it or may ask for it (docs/decisions/0073-catalogs.md).
@@ -362,7 +362,7 @@ bool store_list_offers(const struct store *store, const struct store_previewer *
 struct offer_question {
     struct slice resource;
     struct slice actions; /* a space between each */
-    bool connects;
+    bool connectable;
 };
 struct offer_answer {
     bool missing;

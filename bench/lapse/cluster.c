@@ -24,17 +24,17 @@ static bool is_here(void)
 static void end_all_items(struct cluster *cluster)
 {
     char label[sizeof CLUSTER_LABEL + sizeof cluster->run];
-    struct lapse_matching_revocation ended;
+    struct lapse_bulk_revoke_result ended;
     struct lapse_error error;
     lapse_result result = lapse_ok();
     snprintf(label, sizeof label, CLUSTER_LABEL "=%s", cluster->run);
-    const struct lapse_revoke_matching_args args = {.filter = {.label = label}, .reason = "the benchmark is over"};
+    const struct lapse_bulk_revoke_args args = {.filter = {.label = label}, .reason = "the benchmark is over"};
     for (int in_vain = 0; in_vain < 2; usleep(LATE_US)) {
-        result = lapse_revoke_matching(cluster->admin, &args, CLUSTER_PATIENCE_MS, &ended, &error);
+        result = lapse_bulk_revoke(cluster->admin, &args, CLUSTER_PATIENCE_MS, &ended, &error);
         if (!lapse_is_ok(result))
             break;
         in_vain = ended.barrier.grants > 0 ? 0 : in_vain + 1;
-        lapse_matching_revocation_free(&ended);
+        lapse_bulk_revoke_result_free(&ended);
     }
     if (!lapse_is_ok(result))
         fprintf(stderr, "lapse-bench: grants of this run stay for up to %u s: %s. To end them: " END_COMMAND "\n",

@@ -83,7 +83,7 @@ static void take_event(struct watcher *watcher, struct slice bytes)
         } else if (field.number == EVENT_TYPE) {
             type = field.value;
         } else if (field.number == EVENT_GRANT) {
-            if (type >= LAPSE_EVENT_EXPIRED && type <= LAPSE_EVENT_LAPSED)
+            if (type >= LAPSE_EVENT_EXPIRED && type <= LAPSE_EVENT_TIMED_OUT)
                 take_grant(watcher, field.bytes);
             return;
         }

@@ -131,7 +131,7 @@ static lapse_result point_open(struct guarded *guarded, struct client_thread *th
     const struct lapse_guard_options options = {.id = id,
                                                 .scope = scope,
                                                 .n_scope = ARRAY_LEN(scope),
-                                                .ends = LAPSE_POINT_ENDS_ALWAYS,
+                                                .termination = LAPSE_TERMINATION_ALWAYS,
                                                 .lease_ms = guarded->options.lease_ms,
                                                 .client = user.options};
     point->guarded = guarded;

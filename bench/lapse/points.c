@@ -57,7 +57,7 @@ static lapse_result point_open(struct client_thread *thread, const struct cluste
     struct lapse_guard_options options = {.id = id,
                                           .scope = scope,
                                           .n_scope = ARRAY_LEN(scope),
-                                          .ends = LAPSE_POINT_ENDS_ALWAYS,
+                                          .termination = LAPSE_TERMINATION_ALWAYS,
                                           .session_end_ms = END_MS,
                                           .lease_ms = lease_ms,
                                           .client = user->options};

@@ -317,7 +317,7 @@ static void register_points(void)
                                 .instance = instance_of(i),
                                 .scope = slice_str(scope),
                                 .lease_ms = LEASE_MS,
-                                .ends = POINT_ENDS_ALWAYS,
+                                .ends = TERMINATION_ALWAYS,
                                 .count = level_newest()});
         if (i % 256 == 255 || i + 1 == world.n_points) {
             run(TURN_MS);
@@ -358,7 +358,7 @@ static void expect_done(uint64_t id, int64_t within_ms, uint32_t enforced, uint3
         CHECK(within_ms > 0);
         run(TURN_MS);
     }
-    CHECK(barrier.id == id && barrier.done && barrier.enforced == enforced && barrier.lapsed == lapsed);
+    CHECK(barrier.id == id && barrier.done && barrier.enforced == enforced && barrier.lease_expired == lapsed);
     CHECK(barrier.points == enforced + lapsed);
     lease_node_unfollow(world.leader->leases, id);
 }

@@ -152,7 +152,7 @@ static void measure_receipts(struct store *store)
 
 static void measure_end(const char *what, struct store *store, uint64_t instance)
 {
-    struct command command = {.type = COMMAND_END_POINT, .instance = id_of(instance), .count = POINT_END_LAPSED};
+    struct command command = {.type = COMMAND_END_POINT, .instance = id_of(instance), .count = POINT_END_LEASE_EXPIRED};
     int64_t from = now_ns();
     (void)apply(store, &command);
     printf("%-38s %9.3f ms\n", what, (double)(now_ns() - from) / 1e6);

@@ -38,9 +38,9 @@ enum known {
     TERMS,   /* their owner and end, where they have one */
     LOST_ROLES,
     SHORTENED,
-    SWEEPS,  /* bulk revocations that had not finished in the export */
-    BY_HAND, /* changes that an operator has to repeat, as text */
-    REMOVED, /* a set for each of `removals` */
+    BULK_REVOCATIONS, /* bulk revocations that had not finished in the export */
+    BY_HAND,          /* changes that an operator has to repeat, as text */
+    REMOVED,          /* a set for each of `removals` */
     KNOWN = REMOVED + ARRAY_LEN(removals)
 };
 
@@ -96,13 +96,13 @@ static void note_roles(struct since *since, const json_t *event)
     const char *member = audit_text(event, "roles.member");
     json_object_set(since->known[ROLES], member, audit_member(event, "roles"));
     json_object_del(since->known[TERMS], member);
-    if (audit_member(event, "role_term") != NULL && audit_text(event, "role_term.ended")[0] == '\0')
-        json_object_set(since->known[TERMS], member, audit_member(event, "role_term"));
+    if (audit_member(event, "role_expiry") != NULL && audit_text(event, "role_expiry.ended")[0] == '\0')
+        json_object_set(since->known[TERMS], member, audit_member(event, "role_expiry"));
 }
 
 static void note_object(struct since *since, const char *type, const json_t *event)
 {
-    const char *word = audit_word(event, "type"), *sweep = audit_text(event, "sweep.id");
+    const char *word = audit_word(event, "type"), *bulk_id = audit_text(event, "bulk_revocation.id");
     bool of_account = strncmp(type, "EVENT_ACCOUNT_", 14) == 0;
     if (of_account && audit_text(event, "actor")[0] == '\0') /* bound by a login, and will be again */
         return;
@@ -119,18 +119,19 @@ static void note_object(struct since *since, const char *type, const json_t *eve
         note_by_hand(since, word, audit_text(event, "policy.name"));
     else if (strcmp(type, "EVENT_ACCOUNT_BOUND") == 0)
         note_by_hand(since, word, audit_text(event, "account.name"));
-    else if (strcmp(type, "EVENT_SCIM_SENDER_CHANGED") == 0)
-        note_by_hand(since, word, audit_text(event, "scim_sender.name"));
+    else if (strcmp(type, "EVENT_SCIM_CLIENT_CHANGED") == 0)
+        note_by_hand(since, word, audit_text(event, "scim_client.name"));
     else if (strcmp(type, "EVENT_DISABLED") == 0 || strcmp(type, "EVENT_ENABLED") == 0)
         note_leaver(since, type, event);
     else if (strcmp(type, "EVENT_DOMAINS_CHANGED") == 0)
         note_by_hand(since, word, audit_text(event, "domains"));
     else if (strcmp(type, "EVENT_TASK_ENDED") == 0 && audit_number(event, "task.barrier_id") != 0)
         note_by_hand(since, word, audit_text(event, "task.id"));
-    else if (strcmp(type, "EVENT_SWEEP_BEGAN") == 0)
-        json_object_set_new(since->known[SWEEPS], sweep, json_string(audit_text(event, "sweep.reason")));
-    else if (strcmp(type, "EVENT_SWEEP_ENDED") == 0)
-        json_object_del(since->known[SWEEPS], sweep);
+    else if (strcmp(type, "EVENT_BULK_REVOCATION_STARTED") == 0)
+        json_object_set_new(since->known[BULK_REVOCATIONS], bulk_id,
+                            json_string(audit_text(event, "bulk_revocation.reason")));
+    else if (strcmp(type, "EVENT_BULK_REVOCATION_COMPLETED") == 0)
+        json_object_del(since->known[BULK_REVOCATIONS], bulk_id);
 }
 
 static void on_record(void *arg, const struct lapse_audit_record *record, const json_t *event)
@@ -288,13 +289,13 @@ struct term_walk {
 static lapse_result compare_term(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
     const struct term_walk *walk = arg;
-    const struct lapse_role_term *now = item;
+    const struct lapse_role_expiry *now = item;
     struct since *since = walk->since;
     const json_t *then = json_object_get(since->known[TERMS], now->member);
-    const int64_t ends_ms = audit_number(then, "ends_ms");
-    if (then == NULL || (ends_ms == now->ends_ms && strcmp(audit_text(then, "owner"), now->owner) == 0))
+    const int64_t expires_ms = audit_number(then, "expires_ms");
+    if (then == NULL || (expires_ms == now->expires_ms && strcmp(audit_text(then, "owner"), now->owner) == 0))
         return lapse_ok();
-    const bool shortens = ends_ms < now->ends_ms && strcmp(now->member, since->caller) != 0;
+    const bool shortens = expires_ms < now->expires_ms && strcmp(now->member, since->caller) != 0;
     if (shortens)
         json_object_set_new(since->known[SHORTENED], now->member, json_true());
     else
@@ -303,12 +304,13 @@ static lapse_result compare_term(void *arg, const void *item, int64_t now_ms, st
         return lapse_ok();
     struct lapse_change change;
     struct cli *cli = walk->cli;
-    struct lapse_set_role_term_args args = {
-        .binding.member = now->member, .owner = audit_text(then, "owner"), .ends_ms = ends_ms > now_ms ? ends_ms : -1};
-    lapse_result result = lapse_set_role_term(cli->client, &args, cli->timeout_ms, &change, error);
+    struct lapse_set_role_expiry_args args = {.binding.member = now->member,
+                                              .owner = audit_text(then, "owner"),
+                                              .expires_ms = expires_ms > now_ms ? expires_ms : -1};
+    lapse_result result = lapse_set_role_expiry(cli->client, &args, cli->timeout_ms, &change, error);
     if (result.code == LAPSE_OUT_OF_RANGE) { /* it has passed just now */
-        args.ends_ms = -1;
-        result = lapse_set_role_term(cli->client, &args, cli->timeout_ms, &change, error);
+        args.expires_ms = -1;
+        result = lapse_set_role_expiry(cli->client, &args, cli->timeout_ms, &change, error);
     }
     return go_on(finish(result, &change), error);
 }
@@ -318,7 +320,7 @@ static lapse_result compare_terms(struct cli *cli, struct since *since, bool act
     const struct lapse_list_objects_args all = {.page_token = cli->page_token};
     if (json_object_size(since->known[TERMS]) == 0)
         return lapse_ok();
-    return cli_list_each(cli, &cli_role_terms, &all, compare_term, &(struct term_walk){cli, since, acts}, error);
+    return cli_list_each(cli, &cli_role_expiries, &all, compare_term, &(struct term_walk){cli, since, acts}, error);
 }
 
 /* --- logouts ------------------------------------------------------------------------------------------------------ */
@@ -453,7 +455,7 @@ static lapse_result compare(struct cli *cli, struct since *since, struct lapse_e
         if (until_ms != 0 && until_ms <= since->status->time_ms)
             json_object_del(since->known[LOCKS], name);
     }
-    json_object_foreach (since->known[SWEEPS], name, value) {
+    json_object_foreach (since->known[BULK_REVOCATIONS], name, value) {
         note_by_hand(since, "REVOKE_MATCHING", json_string_value(value));
     }
     lapse_result result = cli_own_name(cli, since->caller, error);

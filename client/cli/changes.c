@@ -76,14 +76,14 @@ static lapse_result add_bindings(struct cli *cli, struct folder *cluster, struct
 static lapse_result add_term(void *arg, const void *object, int64_t now_ms, struct lapse_error *error)
 {
     struct folder *cluster = arg;
-    const struct lapse_role_term *term = object;
+    const struct lapse_role_expiry *term = object;
     const struct folder_entry *found = folder_find(cluster, ITEM_ROLES, slice_str(term->member));
     (void)now_ms, (void)error;
     if (found == NULL || (member_roles_bits(&found->item.roles) & POWER_ROLES) == 0) /* bound a moment ago */
         return lapse_ok();
     struct folder_entry *entry = &cluster->entries[found - cluster->entries];
     entry->item.roles.owner = arena_copy(&cluster->arena, slice_str(term->owner));
-    entry->until_ms = entry->item.roles.ends_ms = term->ends_ms;
+    entry->until_ms = entry->item.roles.expires_ms = term->expires_ms;
     return lapse_ok();
 }
 
@@ -109,7 +109,7 @@ lapse_result changes_read_cluster(struct cli *cli, struct changes *changes, stru
     for (struct slice rest = changes->domains; lapse_is_ok(result) && scope_next(&rest, &domain);)
         result = folder_add(&changes->cluster, &(struct change_item){ITEM_DOMAIN, domain}, NULL, error);
     folder_sort(&changes->cluster);
-    return lapse_is_ok(result) ? cli_list_each(cli, &cli_role_terms, &args, add_term, &changes->cluster, error)
+    return lapse_is_ok(result) ? cli_list_each(cli, &cli_role_expiries, &args, add_term, &changes->cluster, error)
                                : result;
 }
 
@@ -126,7 +126,7 @@ static bool differs(const struct change_item *item, const struct change_item *wa
     if (item->kind == ITEM_ROLES)
         return member_roles_bits(&item->roles) != member_roles_bits(&was->roles) ||
                !slice_equal(item->roles.scope, was->roles.scope) || item->roles.owner.len > 0 ||
-               item->roles.ends_ms != 0;
+               item->roles.expires_ms != 0;
     if (item->kind != ITEM_POLICY)
         return !slice_equal(item->issuer, was->issuer) || !slice_equal(item->eligibility, was->eligibility);
     CHECK(lapse_is_ok(policy_decode(was->policy, &before, NULL)) &&
@@ -144,11 +144,11 @@ static void compare(struct changes *changes, const struct folder_entry *was, con
         wanted != NULL ? wanted->item : (struct change_item){was->item.kind, was->item.name, true};
     if (was != NULL) {
         item.version = was->item.version;
-        item.had = was->item.roles;
+        item.expected_roles = was->item.roles;
         /* Naming an end certifies the roles, so an end that stays is not named. */
-        if (item.roles.ends_ms == item.had.ends_ms)
-            item.roles.ends_ms = 0;
-        if (slice_equal(item.roles.owner, item.had.owner))
+        if (item.roles.expires_ms == item.expected_roles.expires_ms)
+            item.roles.expires_ms = 0;
+        if (slice_equal(item.roles.owner, item.expected_roles.owner))
             item.roles.owner = (struct slice){0};
     }
     if (was != NULL && wanted != NULL && !differs(&item, &was->item))
@@ -212,9 +212,9 @@ static void note_end(void *arg, const struct lapse_audit_record *record)
     if (!lapse_is_ok(codec_decode(&schema_event, slice_of(record->event.data, record->event.len), &event, &error)))
         return;
     const bool of_roles = event.type == LAPSE_EVENT_ROLES_CHANGED;
-    const struct slice name = slice_str(of_roles ? event.role_term.member : event.eligibility.name);
-    const char *ended = of_roles ? event.role_term.ended : event.eligibility.ended;
-    const int64_t was_ms = of_roles ? event.role_term.ends_ms : event.eligibility.expires_ms;
+    const struct slice name = slice_str(of_roles ? event.role_expiry.member : event.eligibility.name);
+    const char *ended = of_roles ? event.role_expiry.ended : event.eligibility.ended;
+    const int64_t was_ms = of_roles ? event.role_expiry.expires_ms : event.eligibility.expires_ms;
     const bool by_itself = strcmp(ended, "NOT_CERTIFIED") == 0 || strcmp(ended, "EXPIRED") == 0;
     for (struct change *change = changes->all; change < ARRAY_END(changes->all, changes->n); change++)
         if (change->item.kind == (of_roles ? ITEM_ROLES : ITEM_ELIGIBILITY) && slice_equal(change->item.name, name) &&

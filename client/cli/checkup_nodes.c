@@ -151,7 +151,7 @@ static void check_clock(struct checkup *checkup, const struct checkup_node *node
     char by[VALUE_TIME_SIZE];
     checkup_about(checkup, "clock", "node %" PRIu64, node->status.node_id);
     duration_format(llabs(node->clock_ahead_ms), by, sizeof by);
-    if (node->status.cluster_time.in_doubt)
+    if (node->status.cluster_time.unverified)
         checkup_say(checkup, CHECKUP_FAILED, "Set the nodes' clocks: docs/operations/incidents.md#clocks-are-wrong",
                     "cluster time is in doubt, so all access is denied");
     else if (llabs(node->clock_ahead_ms) > CLI_CLOCK_DIFFERS_MS)
@@ -181,15 +181,15 @@ static void check_certificates(struct checkup *checkup)
     for (size_t i = 0; i < checkup->n_nodes; i++) {
         const struct checkup_node *node = &checkup->nodes[i];
         checkup_about(checkup, "certificate", "node %" PRIu64, node->status.node_id);
-        say_end(checkup, "the first of its certificates", node->status.certificates_end_ms, renew);
-        authority_ms = min_i64(authority_ms, node->status.authority_ends_ms);
+        say_end(checkup, "the first of its certificates", node->status.first_certificate_expires_ms, renew);
+        authority_ms = min_i64(authority_ms, node->status.ca_expires_ms);
     }
     checkup_about(checkup, "certificate", "authorities");
     say_end(checkup, "the first of them", authority_ms,
             "Replace it: docs/operations/certificates.md#replace-the-authority");
     for (size_t i = 0; i < status->n_certificates; i++) {
         checkup_about(checkup, "certificate", "%s", status->certificates[i].name);
-        say_end(checkup, "the offline one", status->certificates[i].ends_ms, renew);
+        say_end(checkup, "the offline one", status->certificates[i].expires_ms, renew);
     }
 }
 

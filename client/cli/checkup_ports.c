@@ -111,10 +111,10 @@ static void try_issuer(struct checkup *checkup, const struct lapse_issuer *issue
             continue;
         bool answered = lapse_is_ok(lapse_try_issuer(node->client, &args, checkup->cli->timeout_ms, &trial, &error));
         asked += trial.login;
-        if (!answered || trial.fault[0] != '\0') {
+        if (!answered || trial.error[0] != '\0') {
             faults++;
             checkup_say(checkup, CHECKUP_FAILED, remedy, "at node %" PRIu64 ": %s", node->status.node_id,
-                        answered ? trial.fault : error.message);
+                        answered ? trial.error : error.message);
         }
         lapse_issuer_trial_free(&trial);
     }

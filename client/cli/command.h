@@ -13,7 +13,7 @@
 #define OWN_EXECUTABLE NULL
 
 #define GRANT_ID "GRANT-ID"
-#define STATES "PENDING APPROVED ACTIVE EXPIRED REVOKED COMPLETED EXHAUSTED DENIED CANCELLED LAPSED"
+#define STATES "PENDING APPROVED ACTIVE EXPIRED REVOKED COMPLETED EXHAUSTED DENIED CANCELLED TIMED_OUT"
 /* The settings of a profile. */
 #define CLUSTER_FLAGS \
     {.name = "endpoints", .value = "HOST:PORT,...", .kind = CLI_TEXT, .environment = "LAPSE_ENDPOINTS", .setting = PROFILE_ENDPOINTS, .required = true, \
@@ -194,6 +194,6 @@ extern const struct cli_command command_help;
 extern const struct cli_command command_version;
 
 /* Runs `lapse cluster roles list --standing`. Returns an exit code. */
-int cmd_role_terms(struct cli *cli);
+int cmd_role_expiries(struct cli *cli);
 
 #endif

@@ -113,7 +113,7 @@ static lapse_result read_calls(void *arg, const void *item, int64_t now_ms, stru
             /* A gateway that has missed the event names no barrier. */
             if ((uint64_t)audit_number(session, "barrier") == barrier->id ||
                 (json_object_get(reading->revoked, audit_text(session, "grant_id")) != NULL &&
-                 *call_verdict(session) != '\0' && audit_number(session, "ended_ms") >= barrier->time_ms)) {
+                 *tool_call_outcome(session) != '\0' && audit_number(session, "ended_ms") >= barrier->time_ms)) {
                 const int64_t after_ms = max_i64(0, audit_number(session, "ended_ms") - barrier->time_ms);
                 json_object_set_new(session, "after_ms", json_integer(after_ms));
                 json_array_append(reading->calls, session);
@@ -153,7 +153,7 @@ static void print_table(FILE *out, const json_t *calls, const struct call_sum *s
     json_t *call;
     json_array_foreach (calls, i, call)
         output_table_texts(table, audit_text(call, "description"), audit_text(call, "grant_id"),
-                           audit_text(call, "point"), call_verdict(call),
+                           audit_text(call, "point"), tool_call_outcome(call),
                            audit_duration(audit_number(call, "after_ms"), after), call_detail(call), NULL);
     output_table_print(table, out, "No gateway has reported a call that it has cut short.");
     output_table_free(table);

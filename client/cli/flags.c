@@ -9,7 +9,7 @@ void cli_filter_take(const struct cli *cli, struct cli_filter *out)
 {
     char **names;
     size_t n = cli_list(cli, "state", &names);
-    bool taken[LAPSE_STATE_LAPSED + 1] = {false};
+    bool taken[LAPSE_STATE_TIMED_OUT + 1] = {false};
     out->filter = (struct lapse_filter){.subject = cli_text(cli, "subject"),
                                         .resource = cli_text(cli, "resource"),
                                         .requester = cli_text(cli, "requester"),
@@ -25,7 +25,7 @@ void cli_filter_take(const struct cli *cli, struct cli_filter *out)
                                         .responsible = cli_text(cli, "responsible"),
                                         .states = out->states};
     for (size_t i = 0; i < n; i++)
-        for (int state = LAPSE_STATE_PENDING; state <= LAPSE_STATE_LAPSED; state++)
+        for (int state = LAPSE_STATE_PENDING; state <= LAPSE_STATE_TIMED_OUT; state++)
             if (!taken[state] && strcasecmp(lapse_grant_state_name((enum lapse_grant_state)state), names[i]) == 0) {
                 taken[state] = true;
                 out->states[out->filter.n_states++] = (enum lapse_grant_state)state;

@@ -19,16 +19,16 @@ static bool try_at(struct cli *cli, const char *endpoint, const struct lapse_try
                                                  .authorities = cli_text(cli, "ca"),
                                                  .fixed_endpoints = true};
     struct lapse_client *client = NULL;
-    struct lapse_issuer_trial trial = {.fault = ""};
+    struct lapse_issuer_trial trial = {.error = ""};
     struct lapse_error error;
     lapse_result result = lapse_client_new(&options, &client, &error);
     if (lapse_is_ok(result))
         result = lapse_try_issuer(client, args, TRY_MS, &trial, &error);
-    bool good = !lapse_is_ok(result) || trial.fault[0] == '\0';
+    bool good = !lapse_is_ok(result) || trial.error[0] == '\0';
     if (result.code == LAPSE_UNAVAILABLE || result.code == LAPSE_DEADLINE_EXCEEDED)
         fprintf(stderr, "lapse: not tested from %s, which doesn't answer\n", endpoint);
     else if (!good)
-        fprintf(stderr, "lapse: node %" PRIu64 ": %s\n", trial.node_id, trial.fault);
+        fprintf(stderr, "lapse: node %" PRIu64 ": %s\n", trial.node_id, trial.error);
     if (lapse_is_ok(result))
         lapse_issuer_trial_free(&trial);
     lapse_client_free(client);

@@ -33,9 +33,9 @@ LIST(offers, lapse_list_offers, offer, resource, CLI_ID_STRING);
 LIST(points, lapse_list_points, point, id, CLI_ID_STRING);
 LIST(policies, lapse_list_policies, policy, name, CLI_ID_STRING);
 LIST(reviews, lapse_list_reviews, review, name, CLI_ID_STRING);
-LIST(role_terms, lapse_list_role_terms, role_term, member, CLI_ID_STRING);
+LIST(role_expiries, lapse_list_role_expiries, role_expiry, member, CLI_ID_STRING);
 LIST(scim_resources, lapse_list_scim_resources, scim_resource, name, CLI_ID_STRING);
-LIST(scim_senders, lapse_list_scim_senders, scim_sender, name, CLI_ID_STRING);
+LIST(scim_clients, lapse_list_scim_clients, scim_client, name, CLI_ID_STRING);
 LIST(sessions, lapse_list_sessions, session, id, CLI_ID_BYTES);
 LIST(tasks, lapse_list_tasks, task, id, CLI_ID_STRING);
 

@@ -18,8 +18,8 @@ struct cli_list {
     enum cli_id_type { CLI_ID_STRING, CLI_ID_BYTES, CLI_ID_UINT64 } id_type;
 };
 extern const struct cli_list cli_accounts, cli_campaigns, cli_eligibilities, cli_grants, cli_held, cli_holds,
-    cli_issuers, cli_locks, cli_logins, cli_points, cli_policies, cli_reviews, cli_role_terms, cli_sessions;
-extern const struct cli_list cli_exposures, cli_leavers, cli_offers, cli_scim_resources, cli_scim_senders, cli_tasks;
+    cli_issuers, cli_locks, cli_logins, cli_points, cli_policies, cli_reviews, cli_role_expiries, cli_sessions;
+extern const struct cli_list cli_exposures, cli_leavers, cli_offers, cli_scim_resources, cli_scim_clients, cli_tasks;
 
 /* `now_ms`: the cluster's time; 0 where the list doesn't tell. */
 typedef lapse_result (*cli_list_visit)(void *arg, const void *item, int64_t now_ms, struct lapse_error *error);

@@ -103,11 +103,11 @@ static void tell(struct cli *cli, const char *name, const struct login_done *don
             value_format_moment(done->until_ms, false, until));
     if (done->groups[0] != '\0')
         fprintf(cli->out, "Groups: %s\n", done->groups);
-    if (done->groups_left_out > 0)
+    if (done->groups_omitted > 0)
         fprintf(stderr,
                 "lapse: %" PRIu32
                 " of your groups don't count here: their names are not valid, or there are too many\n",
-                done->groups_left_out);
+                done->groups_omitted);
     if (cli->profiles.in_use == NULL || strcmp(cli->profiles.in_use, name) != 0)
         fprintf(stderr, "To use this cluster from now on: lapse profile use %s\n", name);
 }

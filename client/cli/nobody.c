@@ -59,11 +59,11 @@ static void print_unknown(const char *begin, enum lapse_lock_kind kind, const st
     fprintf(stderr, "%s%s %s ", begin, whom[kind], pattern ? "matches" : "is called");
     output_text(stderr, found->name);
     fputs(" yet", stderr);
-    for (size_t i = 0; i < found->n_near; i++) {
-        fputs(i == 0 ? "; did you mean " : i + 1 == found->n_near ? " or " : ", ", stderr);
-        output_text(stderr, found->near[i]);
+    for (size_t i = 0; i < found->n_suggestions; i++) {
+        fputs(i == 0 ? "; did you mean " : i + 1 == found->n_suggestions ? " or " : ", ", stderr);
+        output_text(stderr, found->suggestions[i]);
     }
-    fputs(found->n_near > 0 ? "?\n" : "\n", stderr);
+    fputs(found->n_suggestions > 0 ? "?\n" : "\n", stderr);
 }
 
 int nobody_check(struct cli *cli, enum lapse_lock_kind kind, const char *name, char one_form[CLI_TARGET_SIZE])

@@ -23,12 +23,12 @@
 #define APPEND(text, ...) (void)snprintf((text) + strlen(text), CELL_SIZE - strlen(text), __VA_ARGS__)
 
 /* "user:lead-* or group:dba, then 2 of any approvers" */
-static void describe_approval(const struct lapse_prospect *prospect, char text[CELL_SIZE])
+static void describe_approval(const struct lapse_access_preview *access_preview, char text[CELL_SIZE])
 {
-    if (prospect->n_steps == 0)
+    if (access_preview->n_steps == 0)
         APPEND(text, "any approver");
-    for (size_t i = 0; i < prospect->n_steps; i++) {
-        const struct lapse_grant_step *step = &prospect->steps[i];
+    for (size_t i = 0; i < access_preview->n_steps; i++) {
+        const struct lapse_grant_step *step = &access_preview->steps[i];
         struct slice patterns = slice_str(step->approvers), pattern;
         APPEND(text, "%s", i > 0 ? ", then " : "");
         if (step->count > 1)
@@ -57,11 +57,12 @@ static lapse_result add_row(void *arg, const void *item, int64_t now_ms, struct 
 {
     struct listing *listing = arg;
     const struct lapse_offer *offer = item;
-    const struct lapse_prospect *prospect = &offer->prospect;
-    const bool has = prospect->outlook == LAPSE_OUTLOOK_HAS;
-    const bool can_ask =
-        prospect->outlook == LAPSE_OUTLOOK_AT_ONCE || prospect->outlook == LAPSE_OUTLOOK_NEEDS_APPROVAL;
-    const int64_t longest_ms = prospect->max_duration_ms > 0 ? prospect->max_duration_ms : LIMIT_DURATION_MS_MAX;
+    const struct lapse_access_preview *access_preview = &offer->access_preview;
+    const bool has = access_preview->availability == LAPSE_AVAILABILITY_GRANTED;
+    const bool can_ask = access_preview->availability == LAPSE_AVAILABILITY_AUTOMATIC ||
+                         access_preview->availability == LAPSE_AVAILABILITY_NEEDS_APPROVAL;
+    const int64_t longest_ms =
+        access_preview->max_duration_ms > 0 ? access_preview->max_duration_ms : LIMIT_DURATION_MS_MAX;
     char duration[32], time[CELL_SIZE] = "", approval[CELL_SIZE] = "", notes[CELL_SIZE] = "";
     (void)error;
     duration_format(has ? (offer->deadline_ms - now_ms) / 1000 * 1000 : longest_ms, duration, sizeof duration);
@@ -69,22 +70,22 @@ static lapse_result add_row(void *arg, const void *item, int64_t now_ms, struct 
         APPEND(time, has ? "%s left" : "up to %s", duration);
     if (has)
         APPEND(approval, "you have access");
-    else if (prospect->outlook == LAPSE_OUTLOOK_AT_ONCE)
+    else if (access_preview->availability == LAPSE_AVAILABILITY_AUTOMATIC)
         APPEND(approval, "none needed");
-    else if (can_ask || prospect->outlook == LAPSE_OUTLOOK_WAITS)
-        describe_approval(prospect, approval);
+    else if (can_ask || access_preview->availability == LAPSE_AVAILABILITY_PENDING)
+        describe_approval(access_preview, approval);
     else
-        APPEND(notes, "; not now: %s", prospect->refusal);
-    if (prospect->outlook == LAPSE_OUTLOOK_WAITS)
-        APPEND(notes, "; you have asked: lapse get %s", prospect->grant_id);
-    if (prospect->needs_ticket)
+        APPEND(notes, "; not now: %s", access_preview->refusal);
+    if (access_preview->availability == LAPSE_AVAILABILITY_PENDING)
+        APPEND(notes, "; you have asked: lapse get %s", access_preview->grant_id);
+    if (access_preview->needs_ticket)
         APPEND(notes, "; needs --ticket");
-    if (!offer->connects)
+    if (!offer->connectable)
         APPEND(notes, "; by `lapse request` and your own client");
-    if (offer->away)
+    if (offer->offline)
         APPEND(notes, "; its enforcement point is down");
     output_table_texts(listing->table, offer->resource, offer->action, time, approval, *notes ? notes + 2 : "", NULL);
-    if (listing->command[0] != '\0' || !offer->connects || !(has || can_ask) || !is_plain(offer->resource))
+    if (listing->command[0] != '\0' || !offer->connectable || !(has || can_ask) || !is_plain(offer->resource))
         return lapse_ok();
     const int64_t minutes = longest_ms / 60000;
     APPEND(listing->command, "lapse connect %s --action %s", offer->resource, offer->action);
@@ -93,7 +94,7 @@ static lapse_result add_row(void *arg, const void *item, int64_t now_ms, struct 
                (int)(minutes == 0   ? longest_ms / 1000
                      : minutes < 15 ? minutes
                                     : 15),
-               minutes == 0 ? "s" : "m", prospect->needs_ticket ? " --ticket TICKET" : "");
+               minutes == 0 ? "s" : "m", access_preview->needs_ticket ? " --ticket TICKET" : "");
     return lapse_ok();
 }
 
@@ -182,7 +183,7 @@ int offers_find_action(struct cli *cli, const char *resource, char action[LIMIT_
 {
     struct lapse_offer_found found;
     char list[LIMIT_CATALOG_ACTIONS * (LIMIT_ACTION + 4)];
-    int code = find(cli, &(struct lapse_find_offer_args){.resource = resource, .connects = true}, &found);
+    int code = find(cli, &(struct lapse_find_offer_args){.resource = resource, .connectable = true}, &found);
     if (code == CLI_OK && found.n_actions == 0) {
         if (found.message[0] == '\0') /* otherwise that has said it */
             fprintf(stderr, "lapse: %s is not in the list of what you may open\n", resource);

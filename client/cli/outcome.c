@@ -64,7 +64,7 @@ static lapse_result count_successors(void *arg, const void *item, int64_t now_ms
     struct successor_search *search = arg;
     const struct lapse_point *point = item;
     (void)now_ms, (void)error;
-    for (size_t i = 0; i < search->view->n_exposures && point->gone_ms == 0 && !point->fenced; i++)
+    for (size_t i = 0; i < search->view->n_exposures && point->absent_since_ms == 0 && !point->fenced; i++)
         search->n += strcmp(search->view->exposures[i].point, point->id) == 0;
     return lapse_ok();
 }
@@ -161,7 +161,7 @@ static void follow_exposures(void *arg, const struct lapse_audit_record *record)
 /* Only operators and auditors can read these events. For other callers, the barrier's first outcome is the only hint. */
 static void print_attestations(struct cli *cli, const struct lapse_barrier_view *view, FILE *out)
 {
-    static const enum lapse_event_type types[] = {LAPSE_EVENT_ENFORCED, LAPSE_EVENT_EXPOSURE_OPENED,
+    static const enum lapse_event_type types[] = {LAPSE_EVENT_BARRIER_COMPLETED, LAPSE_EVENT_EXPOSURE_OPENED,
                                                   LAPSE_EVENT_EXPOSURE_RESOLVED};
     static const struct lapse_audit_callbacks callbacks = {follow_exposures, NULL};
     const struct lapse_audit_tail_args args = {
@@ -294,7 +294,7 @@ int outcome_report_change(struct outcome *outcome, const char *name, const char 
     outcome_await(outcome, &done->barrier);
     struct lapse_barrier barrier = done->barrier;
     barrier.grant_id = ""; /* output_change releases `done` */
-    done->repeated_call = done->repeated_call && outcome->failure.code == LAPSE_OK;
+    done->replayed = done->replayed && outcome->failure.code == LAPSE_OK;
     (void)output_change(outcome->cli, name, what, done);
     return outcome_finish(outcome, &barrier);
 }

@@ -163,8 +163,9 @@ static void lines_of_policy(FILE *out, const struct lapse_grant *grant)
              grant->break_glass ? " (break-glass)" : "");
     output_line(out, "policy", text);
     output_line(out, "held",
-                grant->held && *grant->held_reason == '\0' ? "past a limit of its rule: an approver has to decide"
-                                                           : grant->held_reason);
+                grant->needs_manual_approval && *grant->manual_approval_reason == '\0'
+                    ? "past a limit of its rule: an approver has to decide"
+                    : grant->manual_approval_reason);
     output_line(out, "approved by",
                 grant->automatic && grant->state != LAPSE_STATE_PENDING ? "the rule, automatically" : "");
 }
@@ -180,7 +181,7 @@ static size_t approvals_of(const struct lapse_grant *grant, size_t step)
 
 size_t output_approvals_needed(const struct lapse_grant *grant)
 {
-    size_t needed = grant->n_steps > 0 || (grant->automatic && !grant->held) ? 0 : 1;
+    size_t needed = grant->n_steps > 0 || (grant->automatic && !grant->needs_manual_approval) ? 0 : 1;
     for (size_t i = 0; i < grant->n_steps; i++)
         needed += grant->steps[i].count;
     return needed;
@@ -286,7 +287,7 @@ void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
     output_line(out, "justification", grant->justification);
     print_attributes(out, grant);
     output_line(out, "requester", grant->requester);
-    output_line(out, "through", grant->through);
+    output_line(out, "via", grant->requested_via);
     output_line(out, "responsible", grant->responsible);
     for (size_t i = 0; i < grant->n_claims; i++)
         output_line(out, "login said", grant->claims[i]);
@@ -297,7 +298,7 @@ void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
     lines_of_approvals(out, grant, now_ms);
     lines_of_steps(out, grant);
     output_line_time(out, "begins", grant->activated_ms == 0 ? grant->not_before_ms : 0, now_ms);
-    output_line_time(out, "access since", grant->access_began_ms, now_ms);
+    output_line_time(out, "access since", grant->access_started_ms, now_ms);
     output_line_time(out, "active since", grant->activated_ms, now_ms);
     lines_of_use(out, grant, now_ms);
     output_line_time(out, "deadline", grant->deadline_ms, now_ms);
@@ -378,9 +379,9 @@ void output_barrier(FILE *out, const struct lapse_barrier *barrier)
     fprintf(out, "  grants ended    %" PRIu64 "\n", barrier->grants);
     fprintf(out,
             "  points          %" PRIu32 ": %" PRIu32 " %s, %" PRIu32 " only deny, %" PRIu32 " failed, %" PRIu32
-            " lapsed, %" PRIu32 " left\n",
+            " lease expired, %" PRIu32 " left\n",
             barrier->points, barrier->enforced, barrier->outcome == LAPSE_OUTCOME_ENFORCED ? "enforced" : "confirmed",
-            barrier->received, barrier->failed, barrier->lapsed, barrier->left);
+            barrier->received, barrier->failed, barrier->lease_expired, barrier->left);
     if (barrier->done && barrier->done_ms >= barrier->time_ms)
         fprintf(out, "  done after      %" PRId64 " ms\n", barrier->done_ms - barrier->time_ms);
 }
@@ -394,7 +395,7 @@ int output_change(struct cli *cli, const char *name, const char *what, struct la
     } else {
         output_text(cli->out, name);
         fprintf(cli->out, " %s, at revision %" PRIu64 "%s\n", what, done->revision,
-                done->repeated_call ? " (by an earlier call with this request-id)" : "");
+                done->replayed ? " (by an earlier call with this request-id)" : "");
         if (done->barrier.points > 0 || output_has_exposures(&done->barrier))
             output_barrier(cli->out, &done->barrier);
     }

@@ -106,7 +106,7 @@ void info_serve(struct exchange *exchange)
     int64_t login_ends_s;
     struct validity validity = person_validity(info->person, &login_ends_s);
     if (validity.until_s != 0)
-        set(info, "certificate_ends_ms", json_integer(validity.until_s * 1000));
+        set(info, "certificate_expires_ms", json_integer(validity.until_s * 1000));
     if (login_ends_s != 0)
         set(info, "login_ends_ms", json_integer(login_ends_s * 1000));
     exchange_wait(exchange);

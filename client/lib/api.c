@@ -20,7 +20,7 @@ static struct lapse_follow_args follow_with_request_id(const struct lapse_follow
 {
     struct lapse_follow_args copy = *args;
     bool single = copy.revoke.grant_id != NULL && *copy.revoke.grant_id != '\0';
-    const char **given = single ? &copy.revoke.request_id : &copy.revoke_matching.request_id;
+    const char **given = single ? &copy.revoke.request_id : &copy.bulk_revoke.request_id;
     if (*given == NULL || **given == '\0') {
         lapse_request_id_make(id);
         *given = id;
@@ -56,7 +56,7 @@ void lapse_grant_copy(const struct lapse_grant *grant, struct lapse_grant *copy)
 
 bool lapse_grant_state_is_ended(enum lapse_grant_state state)
 {
-    return state >= LAPSE_STATE_EXPIRED && state <= LAPSE_STATE_LAPSED;
+    return state >= LAPSE_STATE_EXPIRED && state <= LAPSE_STATE_TIMED_OUT;
 }
 
 void lapse_request_id_make(char id[LAPSE_REQUEST_ID_SIZE])

@@ -29,7 +29,7 @@
 #define P6_WANT 10    /* a want that is repeated while its admission is under way is no withdrawal */
 #define P6_LIFE 11    /* a node tells how old its process is: an earlier one may have promised until then */
 #define P6_SESSION 12 /* what an earlier process has reported doesn't count any more */
-#define P7_REPORT 13  /* LAPSED only when the last promise has run out that the node has reported, */
+#define P7_REPORT 13  /* LEASE_EXPIRED only when the last promise has run out that the node has reported, */
 #define P7_LEASE 14   /* ... when the lease of an admitted point's node has, and what it promised last, */
 #define P7_TERM 15    /* ... when promises of earlier terms have run out, or the node has told of them */
 #define P7_FAR 16     /* ... which takes longer once older evidence is enough */
@@ -195,7 +195,7 @@ active proctype steps()
         report = 0; repeated = false }
     :: d_step { old_report > 0 ->
         lets = false; reported = (old_report > 1 -> WAIT(old_report - 1) : 0); old_report = 0 }
-    /* LAPSED: for this revocation, or one before. */
+    /* LEASE_EXPIRED: for this revocation, or one before. */
     :: d_step { registered > 0 && !OVER && (complete -> REPORTED_RAN_OUT && LEASED_RAN_OUT : EARLIER_RAN_OUT) ->
         proposed = true; decided = !won }
 

@@ -94,7 +94,7 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
                                     .scope = scope,
                                     .instance = stream->instance,
                                     .lease_ms = stream->lease_ms,
-                                    .ends = (enum point_ends)registration->ends,
+                                    .ends = (enum termination_mode)registration->termination,
                                     .grace_ms = registration->grace_ms,
                                     .address = slice_str(registration->address),
                                     .process = process,
@@ -257,10 +257,10 @@ static struct point_write *new_session_write(struct point_stream *stream, struct
     return write;
 }
 
-static lapse_result handle_session_began(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
-                                         struct lapse_error *error)
+static lapse_result handle_session_started(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
+                                           struct lapse_error *error)
 {
-    const lapse_v1_SessionBegan *began = &message->kind.session_began;
+    const lapse_v1_SessionStarted *began = &message->kind.session_started;
     struct random_id session;
     lapse_result result = random_id_of("session", began->session.bytes, began->session.size, &session, error);
     if (!lapse_is_ok(result))
@@ -277,7 +277,7 @@ static lapse_result handle_session_began(struct point_stream *stream, const laps
                               .text = slice_str(began->description),
                               .instance = stream->instance,
                               .session = session,
-                              .until_ms = began->began_ms < 0 ? 0 : began->began_ms};
+                              .until_ms = began->started_ms < 0 ? 0 : began->started_ms};
     begin_report(stream, new_session_write(stream, session, began->sequence), &command,
                  parse_grant_id(began->grant_id, &command.grant, error), error);
     return result;
@@ -299,12 +299,12 @@ static lapse_result handle_session_ended(struct point_stream *stream, const laps
                               .text = slice_str(ended->record),
                               .instance = stream->instance,
                               .session = session,
-                              .count = (uint32_t)ended->call_end,
+                              .count = (uint32_t)ended->tool_call_outcome,
                               .barrier = ended->barrier,
                               .advisory = slice_str(ended->advisory),
                               .failure = slice_str(ended->failure),
                               .description = slice_str(ended->description),
-                              .began_ms = ended->began_ms,
+                              .started_ms = ended->started_ms,
                               .until_ms = ended->ended_ms < 0 ? 0 : ended->ended_ms};
     begin_report(stream, new_session_write(stream, session, ended->sequence), &command,
                  ended->grant_id[0] == '\0' ? lapse_ok() : parse_grant_id(ended->grant_id, &command.grant, error),
@@ -431,7 +431,7 @@ static const struct {
     [lapse_v1_SubscribeRequest_registration_tag] = {handle_registration, .any_time = true},
     [lapse_v1_SubscribeRequest_ping_tag] = {handle_ping, .any_time = true},
     [lapse_v1_SubscribeRequest_ack_tag] = {handle_ack},
-    [lapse_v1_SubscribeRequest_session_began_tag] = {handle_session_began},
+    [lapse_v1_SubscribeRequest_session_started_tag] = {handle_session_started},
     [lapse_v1_SubscribeRequest_session_ended_tag] = {handle_session_ended},
     [lapse_v1_SubscribeRequest_use_tag] = {handle_use},
     [lapse_v1_SubscribeRequest_use_batch_tag] = {.handle_encoded = handle_use_batch},

@@ -182,7 +182,7 @@ static bool may_read(struct audit_call *call)
     const struct core_call *asked = call->asked;
     const struct audit_job *job = &call->job;
     const bool about_doors = job->op == AUDIT_QUERY && !job->in_force && event_types_count(job->filter.types) == 1 &&
-                             event_types_have(job->filter.types, STORE_EVENT_DOOR_TESTED);
+                             event_types_have(job->filter.types, STORE_EVENT_PROBE_RESULT);
     if ((asked->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0 || ((asked->roles & ROLE_APPROVER) != 0 && about_doors))
         return true;
     if (!call->opened)

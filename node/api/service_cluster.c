@@ -66,12 +66,13 @@ static lapse_result prepare_set_domain(const struct unary_request *request, stru
     if (!lapse_is_ok(result))
         return result;
     /* The store knows names, not certificates. So whoever removes a domain stays an operator, and can add it again. */
-    if (!message.own && slice_equal(principal_trust_domain(slice_str(request->certified)), slice_str(message.domain)))
+    if (!message.is_local &&
+        slice_equal(principal_trust_domain(slice_str(request->certified)), slice_str(message.domain)))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "your own certificate is of this domain, so you would lock yourself out; ask an operator "
                           "whose certificate is of another one");
     struct command command = {
-        .type = COMMAND_SET_DOMAIN, .name = slice_str(message.domain), .count = message.own ? 1 : 0};
+        .type = COMMAND_SET_DOMAIN, .name = slice_str(message.domain), .count = message.is_local ? 1 : 0};
     return parse_command(call, &command, message.request_id, NULL, error);
 }
 
@@ -83,7 +84,7 @@ static lapse_result prepare_register_certificate(const struct unary_request *req
     lapse_result result = proto_decode(lapse_v1_RegisterCertificateRequest_fields, request->bytes, &message, error);
     if (!lapse_is_ok(result))
         return result;
-    struct command command = {.type = COMMAND_REGISTER_CERTIFICATE, .until_ms = call->certificate_ends_ms};
+    struct command command = {.type = COMMAND_REGISTER_CERTIFICATE, .until_ms = call->certificate_expires_ms};
     return parse_command(call, &command, message.request_id, NULL, error);
 }
 
@@ -91,10 +92,10 @@ static lapse_result prepare_report_door(const struct unary_request *request, str
                                         struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_REPORT_DOOR};
-    lapse_v1_ReportDoorRequest message;
-    lapse_result result = proto_decode(lapse_v1_ReportDoorRequest_fields, request->bytes, &message, error);
+    lapse_v1_ReportProbeRequest message;
+    lapse_result result = proto_decode(lapse_v1_ReportProbeRequest_fields, request->bytes, &message, error);
     if (lapse_is_ok(result))
-        result = parse_nested(request->bytes, lapse_v1_ReportDoorRequest_report_tag, "report", &command.value, error);
+        result = parse_nested(request->bytes, lapse_v1_ReportProbeRequest_report_tag, "report", &command.value, error);
     return lapse_is_ok(result) ? parse_command(call, &command, message.request_id, NULL, error) : result;
 }
 
@@ -115,15 +116,15 @@ static lapse_result prepare_set_time(const struct unary_request *request, struct
 {
     lapse_v1_SetTimeRequest message;
     lapse_result result = proto_decode(lapse_v1_SetTimeRequest_fields, request->bytes, &message, error);
-    if (lapse_is_ok(result) && message.keep_grants && message.end_grants)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "keep_grants and end_grants: say one of the two");
+    if (lapse_is_ok(result) && message.keep_grants && message.revoke_grants)
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "keep_grants and revoke_grants: say one of the two");
     if (!lapse_is_ok(result))
         return result;
     struct command command = {.type = COMMAND_SET_TIME,
                               .until_ms = message.time_ms,
-                              .count = message.keep_grants  ? TIME_GRANTS_KEPT
-                                       : message.end_grants ? TIME_GRANTS_ENDED
-                                                            : TIME_GRANTS_UNSAID};
+                              .count = message.keep_grants     ? TIME_GRANTS_KEPT
+                                       : message.revoke_grants ? TIME_GRANTS_ENDED
+                                                               : TIME_GRANTS_UNSAID};
     return parse_command(call, &command, message.request_id, NULL, error);
 }
 
@@ -195,7 +196,7 @@ static lapse_result prepare_add_node(const struct unary_request *request, struct
         return result;
     call->node.id = message.node_id;
     call->node.address = core_call_keep(call, message.address, strlen(message.address));
-    call->node.moves = message.moves;
+    call->node.update_address = message.update_address;
     return lapse_ok();
 }
 
@@ -236,18 +237,18 @@ static lapse_result prepare_confirm_backup(const struct unary_request *request, 
 /* Each with a space behind it but the last. */
 static struct slice join_points(struct core_call *call, const lapse_v1_UpgradeRequest *message)
 {
-    char text[sizeof message->leave_behind];
+    char text[sizeof message->skip_points];
     size_t len = 0;
-    for (pb_size_t i = 0; i < message->leave_behind_count; i++)
-        len += (size_t)snprintf(text + len, sizeof text - len, "%s%s", i == 0 ? "" : " ", message->leave_behind[i]);
+    for (pb_size_t i = 0; i < message->skip_points_count; i++)
+        len += (size_t)snprintf(text + len, sizeof text - len, "%s%s", i == 0 ? "" : " ", message->skip_points[i]);
     return core_call_keep(call, text, len);
 }
 
 static lapse_result check_points(const lapse_v1_UpgradeRequest *message, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
-    for (pb_size_t i = 0; i < message->leave_behind_count && lapse_is_ok(result); i++)
-        result = point_id_validate(slice_str(message->leave_behind[i]), error);
+    for (pb_size_t i = 0; i < message->skip_points_count && lapse_is_ok(result); i++)
+        result = point_id_validate(slice_str(message->skip_points[i]), error);
     return result;
 }
 
@@ -262,9 +263,9 @@ static lapse_result prepare_upgrade(const struct unary_request *request, struct 
         return result;
     call->upgrade = (struct core_upgrade){.level = message.level == 0 ? level_newest() : message.level,
                                           .dry_run = message.dry_run,
-                                          .left_behind = join_points(call, &message)};
+                                          .skip_points = join_points(call, &message)};
     struct command command = {
-        .type = COMMAND_SET_LEVEL, .count = call->upgrade.level, .scope = call->upgrade.left_behind};
+        .type = COMMAND_SET_LEVEL, .count = call->upgrade.level, .scope = call->upgrade.skip_points};
     /* Every cluster is at the first level already: there is no command for it. */
     return command.count == LEVEL_FIRST ? result : parse_command(call, &command, message.request_id, NULL, error);
 }
@@ -275,7 +276,7 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Cluster/SetRoles", CORE_SET_ROLES, prepare_set_roles),
     UNARY_METHOD("/lapse.v1.Cluster/SetDomain", CORE_SET_ROLES, prepare_set_domain),
     UNARY_METHOD("/lapse.v1.Cluster/RegisterCertificate", CORE_SET_ROLES, prepare_register_certificate),
-    UNARY_METHOD("/lapse.v1.Cluster/ReportDoor", CORE_SET_ROLES, prepare_report_door),
+    UNARY_METHOD("/lapse.v1.Cluster/ReportProbe", CORE_SET_ROLES, prepare_report_door),
     UNARY_METHOD("/lapse.v1.Cluster/Open", CORE_SET_ROLES, prepare_open),
     UNARY_METHOD("/lapse.v1.Cluster/SetTime", CORE_SET_ROLES, prepare_set_time),
     UNARY_METHOD("/lapse.v1.Cluster/Find", CORE_FIND, prepare_find),

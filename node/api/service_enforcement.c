@@ -96,7 +96,7 @@ static bool wants(struct subscription *subscription, const struct ring_event *ev
     stream->in_revocation = stream->in_revocation && event->state != 0 && grant_state_is_ended(event->state);
     if (wanted)
         stream->owes_mark = false;
-    else if (stream->in_revocation || event->type == STORE_EVENT_SWEEP_ENDED)
+    else if (stream->in_revocation || event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED)
         stream->owes_mark = true;
     return wanted;
 }
@@ -225,9 +225,9 @@ static void send_pong(struct point_stream *stream)
     if (!stream->owes_pong || !subscription->writable)
         return;
     stream->owes_pong = false;
-    pong.return_ms = (uint32_t)(metric_get(METRIC_POINT_STREAMS) * 1000 / RETURNS_PER_SECOND);
+    pong.reconnect_window_ms = (uint32_t)(metric_get(METRIC_POINT_STREAMS) * 1000 / RETURNS_PER_SECOND);
     if (2 * metric_get(METRIC_POINT_STREAMS) <= subscription->edge->config->standby_connections)
-        pong.standby_window_ms = STANDBY_WINDOW_MS_MIN + STANDBY_WINDOW_FACTOR * pong.return_ms;
+        pong.standby_window_ms = STANDBY_WINDOW_MS_MIN + STANDBY_WINDOW_FACTOR * pong.reconnect_window_ms;
     if (stream->marks_in_pongs && subscription->stage == SUBSCRIPTION_STREAMING && !stream->owes_mark) {
         subscription->sent_ms = clock_boot_ms();
         if (subscription->revision > subscription->told)
@@ -252,7 +252,7 @@ void point_answer_ping(void *owner, uint64_t sequence, struct promise promise)
     send_pong(stream);
 }
 
-_Static_assert((int)LEASE_END_LAPSED == (int)lapse_v1_PointEnded_Cause_LAPSED &&
+_Static_assert((int)LEASE_END_EXPIRED == (int)lapse_v1_PointEnded_Cause_LEASE_EXPIRED &&
                    (int)LEASE_END_FENCED == (int)lapse_v1_PointEnded_Cause_FENCED &&
                    (int)LEASE_END_LOCKED == (int)lapse_v1_PointEnded_Cause_LOCKED &&
                    (int)LEASE_END_UNKNOWN == (int)lapse_v1_PointEnded_Cause_UNKNOWN,
@@ -262,8 +262,8 @@ static const struct {
     enum lapse_code code;
     const char *message;
 } endings[] = {
-    [LEASE_END_LAPSED] = {LAPSE_ABORTED, "this instance was waited out: it had not confirmed a revocation in time; "
-                                         "register as a new instance"},
+    [LEASE_END_EXPIRED] = {LAPSE_ABORTED, "this instance was waited out: it had not confirmed a revocation in time; "
+                                          "register as a new instance"},
     [LEASE_END_FENCED] = {LAPSE_FAILED_PRECONDITION,
                           "a newer instance has registered under this id: if both are meant to run, give them two ids"},
     [LEASE_END_UNKNOWN] = {LAPSE_ABORTED, "this instance is not registered any more, or not with these terms: "
@@ -278,7 +278,7 @@ static void end_instance(void *owner, enum lease_end why)
     CHECK((size_t)why < ARRAY_LEN(endings) && endings[why].message != NULL);
     if (stream->subscription.stage == SUBSCRIPTION_ENDED)
         return;
-    if (stream->left && (why == LEASE_END_LAPSED || why == LEASE_END_UNKNOWN)) {
+    if (stream->left && (why == LEASE_END_EXPIRED || why == LEASE_END_UNKNOWN)) {
         subscription_end(&stream->subscription, LAPSE_OK, NULL);
         return;
     }

@@ -103,10 +103,10 @@ static lapse_result parse(struct core_call *call, struct slice bytes, struct lap
         ;
     else if (message->which_what == lapse_v1_RevokeAndFollowRequest_revoke_tag)
         result = parse_revoke(call, &message->what.revoke, error);
-    else if (message->which_what == lapse_v1_RevokeAndFollowRequest_revoke_matching_tag)
-        result = parse_revoke_matching(call, &message->what.revoke_matching, error);
+    else if (message->which_what == lapse_v1_RevokeAndFollowRequest_bulk_revoke_tag)
+        result = parse_bulk_revoke(call, &message->what.bulk_revoke, error);
     else
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "say what to revoke: revoke or revoke_matching");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "say what to revoke: revoke or bulk_revoke");
     free(message);
     return result;
 }

@@ -119,11 +119,11 @@ static lapse_result prepare_certify(const struct unary_request *request, struct 
     return result;
 }
 
-static lapse_result prepare_set_role_term(const struct unary_request *request, struct core_call *call,
-                                          struct lapse_error *error)
+static lapse_result prepare_set_role_expiry(const struct unary_request *request, struct core_call *call,
+                                            struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_SET_ROLE_TERM};
-    DECODE(lapse_v1_SetRoleTermRequest, message, request->bytes, error);
+    DECODE(lapse_v1_SetRoleExpiryRequest, message, request->bytes, error);
     if (lapse_is_ok(result))
         result = proto_roles_borrow(&message->binding, &command.roles, error);
     if (lapse_is_ok(result))
@@ -131,7 +131,7 @@ static lapse_result prepare_set_role_term(const struct unary_request *request, s
     if (lapse_is_ok(result)) {
         command.member = slice_str(message->binding.member);
         command.name = slice_str(message->owner);
-        command.until_ms = message->ends_ms;
+        command.until_ms = message->expires_ms;
         command.text = slice_str(message->reason);
         result = parse_command(call, &command, message->request_id, NULL, error);
     }
@@ -305,18 +305,18 @@ static lapse_result prepare_confirm_hold(const struct unary_request *request, st
     return result;
 }
 
-static lapse_result prepare_put_scim_sender(const struct unary_request *request, struct core_call *call,
+static lapse_result prepare_put_scim_client(const struct unary_request *request, struct core_call *call,
                                             struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_PUT_SCIM_SENDER};
-    DECODE(lapse_v1_PutScimSenderRequest, message, request->bytes, error);
+    DECODE(lapse_v1_PutScimClientRequest, message, request->bytes, error);
     if (lapse_is_ok(result) && (message->overlap_ms < 0 || message->overlap_ms > LIMIT_SCIM_OVERLAP_MS_MAX))
         result = lapse_fail(error, LAPSE_OUT_OF_RANGE, "overlap_ms: from 0 to %lld days",
                             LIMIT_SCIM_OVERLAP_MS_MAX / 86400000);
     if (lapse_is_ok(result)) {
         command.count = message->rotate;
         command.until_ms = -message->overlap_ms;
-        result = parse_nested(request->bytes, PUT_SCIM_SENDER, "sender", &command.value, error);
+        result = parse_nested(request->bytes, PUT_SCIM_SENDER, "scim_client", &command.value, error);
     }
     if (lapse_is_ok(result))
         result = parse_command(call, &command, message->request_id, NULL, error);
@@ -376,8 +376,8 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Eligibilities/CloseCampaign", CORE_CHANGE, prepare_remove,
                  .command = COMMAND_CLOSE_CAMPAIGN),
     UNARY_METHOD("/lapse.v1.Eligibilities/ListCampaigns", CORE_OBJECTS, prepare_list, .list = OBJECT_CAMPAIGN),
-    UNARY_METHOD("/lapse.v1.RoleTerms/Set", CORE_CHANGE, prepare_set_role_term),
-    UNARY_METHOD("/lapse.v1.RoleTerms/List", CORE_OBJECTS, prepare_list, .list = OBJECT_ROLE_TERM),
+    UNARY_METHOD("/lapse.v1.RoleExpiries/Set", CORE_CHANGE, prepare_set_role_expiry),
+    UNARY_METHOD("/lapse.v1.RoleExpiries/List", CORE_OBJECTS, prepare_list, .list = OBJECT_ROLE_EXPIRY),
     UNARY_METHOD("/lapse.v1.Reviews/Close", CORE_CHANGE, prepare_close_review),
     UNARY_METHOD("/lapse.v1.Reviews/List", CORE_OBJECTS, prepare_list, .list = OBJECT_REVIEW),
     UNARY_METHOD("/lapse.v1.Standing/Report", CORE_CHANGE, prepare_report_standing),
@@ -401,9 +401,9 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Logins/AddAccount", CORE_CHANGE, prepare_add_account),
     UNARY_METHOD("/lapse.v1.Logins/RemoveAccount", CORE_CHANGE, prepare_remove, .command = COMMAND_REMOVE_ACCOUNT),
     UNARY_METHOD("/lapse.v1.Logins/ListAccounts", CORE_OBJECTS, prepare_list, .list = OBJECT_ACCOUNT),
-    UNARY_METHOD("/lapse.v1.Scim/PutSender", CORE_CHANGE, prepare_put_scim_sender),
-    UNARY_METHOD("/lapse.v1.Scim/RemoveSender", CORE_CHANGE, prepare_remove, .command = COMMAND_REMOVE_SCIM_SENDER),
-    UNARY_METHOD("/lapse.v1.Scim/ListSenders", CORE_OBJECTS, prepare_list, .list = OBJECT_SCIM_SENDER),
+    UNARY_METHOD("/lapse.v1.Scim/PutClient", CORE_CHANGE, prepare_put_scim_client),
+    UNARY_METHOD("/lapse.v1.Scim/RemoveClient", CORE_CHANGE, prepare_remove, .command = COMMAND_REMOVE_SCIM_SENDER),
+    UNARY_METHOD("/lapse.v1.Scim/ListClients", CORE_OBJECTS, prepare_list, .list = OBJECT_SCIM_CLIENT),
     UNARY_METHOD("/lapse.v1.Scim/ListResources", CORE_OBJECTS, prepare_list, .list = OBJECT_SCIM_RESOURCE),
     UNARY_METHOD("/lapse.v1.Scim/ListLeavers", CORE_OBJECTS, prepare_list, .list = OBJECT_LEAVER),
     UNARY_METHOD("/lapse.v1.Scim/Enable", CORE_CHANGE, prepare_remove, .command = COMMAND_ENABLE),

@@ -23,7 +23,7 @@ static lapse_result prepare_request(const struct unary_request *request, struct 
             result =
                 lapse_fail(error, LAPSE_INVALID_ARGUMENT, "subject: leave it out, since the presenter gets access");
         command.terms.subject = slice_str(presenter->subject);
-        command.terms.through = slice_str(call->principal);
+        command.terms.requested_via = slice_str(call->principal);
     }
     if (lapse_is_ok(result)) {
         command.shown_login = slice_of(message->presenter.login_sha256.bytes, message->presenter.login_sha256.size);
@@ -74,12 +74,12 @@ static lapse_result prepare_revoke(const struct unary_request *request, struct c
     return result;
 }
 
-static lapse_result prepare_revoke_matching(const struct unary_request *request, struct core_call *call,
-                                            struct lapse_error *error)
+static lapse_result prepare_bulk_revoke(const struct unary_request *request, struct core_call *call,
+                                        struct lapse_error *error)
 {
-    DECODE(lapse_v1_RevokeMatchingRequest, message, request->bytes, error);
+    DECODE(lapse_v1_BulkRevokeRequest, message, request->bytes, error);
     if (lapse_is_ok(result))
-        result = parse_revoke_matching(call, message, error);
+        result = parse_bulk_revoke(call, message, error);
     free(message);
     return result;
 }
@@ -89,8 +89,8 @@ static lapse_result prepare_use(const struct unary_request *request, struct core
     struct command command = {.type = COMMAND_USE};
     DECODE(lapse_v1_UseRequest, message, request->bytes, error);
     if (lapse_is_ok(result)) {
-        command.lasts = message->lasts;
-        command.count = message->count == 0 && !message->lasts ? 1 : message->count;
+        command.lasts = message->long_running;
+        command.count = message->count == 0 && !message->long_running ? 1 : message->count;
         result = parse_command(call, &command, message->request_id, message->grant_id, error);
     }
     free(message);
@@ -187,7 +187,7 @@ static lapse_result prepare_find_offer(const struct unary_request *request, stru
     }
     if (lapse_is_ok(result))
         call->offer = (struct offer_question){core_call_keep(call, message.resource, strlen(message.resource)),
-                                              core_call_keep(call, actions, len), message.connects};
+                                              core_call_keep(call, actions, len), message.connectable};
     return result;
 }
 
@@ -200,7 +200,7 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Grants/Use", CORE_WRITE, prepare_use, .takes_turns = true),
     UNARY_METHOD("/lapse.v1.Grants/Complete", CORE_WRITE, prepare_end, .command = COMMAND_COMPLETE),
     UNARY_METHOD("/lapse.v1.Grants/Revoke", CORE_WRITE, prepare_revoke),
-    UNARY_METHOD("/lapse.v1.Grants/RevokeMatching", CORE_REVOKE_MATCHING, prepare_revoke_matching),
+    UNARY_METHOD("/lapse.v1.Grants/BulkRevoke", CORE_BULK_REVOKE, prepare_bulk_revoke),
     UNARY_METHOD("/lapse.v1.Grants/SetToken", CORE_WRITE, prepare_set_token, .takes_turns = true),
     UNARY_METHOD("/lapse.v1.Grants/Get", CORE_GET, prepare_get),
     UNARY_METHOD("/lapse.v1.Grants/List", CORE_LIST, prepare_list),

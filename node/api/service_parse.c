@@ -336,8 +336,8 @@ lapse_result parse_revoke(struct core_call *call, const lapse_v1_EndRequest *mes
     return result;
 }
 
-lapse_result parse_revoke_matching(struct core_call *call, const lapse_v1_RevokeMatchingRequest *message,
-                                   struct lapse_error *error)
+lapse_result parse_bulk_revoke(struct core_call *call, const lapse_v1_BulkRevokeRequest *message,
+                               struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_REVOKE_MATCHING, .text = slice_str(message->reason)};
     lapse_result result = parse_wait(call, (uint32_t)message->wait, message->wait_ms, error);

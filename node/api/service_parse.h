@@ -47,8 +47,8 @@ lapse_result parse_explain(struct core_call *call, lapse_v1_ExplainRequest *mess
 /* `call->timeout_ms` and `call->open_ended` are set. */
 lapse_result parse_revoke(struct core_call *call, const lapse_v1_EndRequest *message,
                           struct lapse_error *error) LAPSE_MUST_USE;
-lapse_result parse_revoke_matching(struct core_call *call, const lapse_v1_RevokeMatchingRequest *message,
-                                   struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result parse_bulk_revoke(struct core_call *call, const lapse_v1_BulkRevokeRequest *message,
+                               struct lapse_error *error) LAPSE_MUST_USE;
 
 /* What a change waits for (a lapse.v1.WaitLevel), and for how long. */
 lapse_result parse_wait(struct core_call *call, uint32_t wait, uint32_t wait_ms,

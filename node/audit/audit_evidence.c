@@ -138,7 +138,7 @@ static lapse_result find_end(struct finding *finding, const uint8_t grant[16], s
         .grant = grant,
         .each = take_end,
         .arg = ending};
-    _Static_assert(STORE_EVENT_EXPIRED == 5 && STORE_EVENT_LAPSED == 11, "the types of ends");
+    _Static_assert(STORE_EVENT_EXPIRED == 5 && STORE_EVENT_TIMED_OUT == 11, "the types of ends");
     return search_all(finding, finding->first, &search);
 }
 

@@ -31,7 +31,7 @@ static lapse_result sift_segment(struct audit_in_force *in_force, struct audit_s
         return result;
     (void)snprintf(sql, sizeof sql,
                    "SELECT 1 FROM %s WHERE grant_id = ?1 AND type BETWEEN %d AND %d AND revision < ?2 LIMIT 1", grants,
-                   STORE_EVENT_EXPIRED, STORE_EVENT_LAPSED);
+                   STORE_EVENT_EXPIRED, STORE_EVENT_TIMED_OUT);
     struct sqlite3_stmt *end = sqlite_prepare(&segment->file, sql, error);
     if (end == NULL)
         return lapse_failed(error->code);

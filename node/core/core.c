@@ -82,7 +82,7 @@ static void count_event(const struct core *core, const struct store_event *event
         metric_took(HISTOGRAM_EXPIRY_LATENESS, (event->time_ms - event->grant->deadline_ms) * 1000);
     } else if (event->type == STORE_EVENT_REVOKED) {
         metric_add(METRIC_REVOKED, 1);
-    } else if (event->type == STORE_EVENT_ENFORCED && event->barrier->points > 0) {
+    } else if (event->type == STORE_EVENT_BARRIER_COMPLETED && event->barrier->points > 0) {
         metric_took(HISTOGRAM_ENFORCEMENT, (event->time_ms - event->barrier->time_ms) * 1000);
     }
 }
@@ -123,7 +123,7 @@ static void warn_of_leaver(const struct store_event *event)
     CHECK(leaver_read(event->object->value, &leaver));
     if (leaver.state == LEAVER_LAST_OPERATOR)
         log_error("a SCIM sender has disabled the last operator, who still gets in: bind another operator",
-                  LOG_SLICE("principal", leaver.person), LOG_SLICE("sender", leaver.sender));
+                  LOG_SLICE("principal", leaver.person), LOG_SLICE("sender", leaver.scim_client));
 }
 
 static void on_event(void *arg, const struct store_event *event)
@@ -132,11 +132,11 @@ static void on_event(void *arg, const struct store_event *event)
     uint64_t epoch = store_epoch(replica_store(core->replica));
     if (event->type == STORE_EVENT_INITIALIZED)
         ring_set_epoch(core->ring, epoch);
-    else if (event->type == STORE_EVENT_EPOCH_BEGAN) /* nobody goes on from the one before */
+    else if (event->type == STORE_EVENT_EPOCH_STARTED) /* nobody goes on from the one before */
         ring_reset(core->ring, epoch, event->revision - 1, NULL);
     if (event->type == STORE_EVENT_INITIALIZED || event->type == STORE_EVENT_DOMAINS_CHANGED)
         publish_domains(core, replica_store(core->replica));
-    if (event->type == STORE_EVENT_SCIM_SENDER_CHANGED)
+    if (event->type == STORE_EVENT_SCIM_CLIENT_CHANGED)
         publish_senders(core);
     if (event->type == STORE_EVENT_NOT_DISABLED)
         warn_of_leaver(event);
@@ -297,7 +297,7 @@ static void on_gone(void *arg, uint64_t id)
 {
     struct core *core = arg;
     log_warn("peer's process is gone", LOG_U64("peer", id));
-    atomic_store_explicit(&core->peer_gone_ms, clock_boot_ms(), memory_order_relaxed);
+    atomic_store_explicit(&core->peer_absent_since_ms, clock_boot_ms(), memory_order_relaxed);
     replica_peer_gone(core->replica, id);
 }
 
@@ -630,9 +630,9 @@ struct ring *core_ring(struct core *core)
     return core->ring;
 }
 
-int64_t core_peer_gone_ms(const struct core *core)
+int64_t core_peer_absent_since_ms(const struct core *core)
 {
-    return atomic_load_explicit(&core->peer_gone_ms, memory_order_relaxed);
+    return atomic_load_explicit(&core->peer_absent_since_ms, memory_order_relaxed);
 }
 
 struct mailbox *core_mailbox(struct core *core)

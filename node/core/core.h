@@ -36,7 +36,7 @@ struct ring *core_ring(struct core *core);
  * 0: this process has not known it yet; it does once a quorum has answered a read. */
 int64_t core_time_ms(const struct core *core);
 /* Any thread: when the process of another node has last ended, by clock_boot_ms(); 0: never. */
-int64_t core_peer_gone_ms(const struct core *core);
+int64_t core_peer_absent_since_ms(const struct core *core);
 /* Any thread: updates a copy (zeroed at first) to the current list of own domains. Cheap if it is up to date. */
 void core_own_domains(struct core *core, struct own_domains *copy);
 

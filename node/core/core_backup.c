@@ -174,7 +174,7 @@ void core_backup_read(struct core_call *call)
 
 void core_backup_kept(struct core_call *call)
 {
-    const lapse_v1_ConfirmBackupResponse message = {.noted = true};
+    const lapse_v1_ConfirmBackupResponse message = {.recorded = true};
     struct core_backup *backup = call->core->backup;
     if (!is_operator(call))
         return;

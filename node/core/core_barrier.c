@@ -139,15 +139,15 @@ static lapse_result encode_write(struct core_call *call, const struct barrier *b
 {
     struct position position = core_call_position(call);
     struct grant grant;
-    if (call->op == CORE_REVOKE_MATCHING)
-        return PROTO_ENCODE(&call->response, revoke_matching_response, PROTO_POINT(position), .barrier = barrier,
-                            .repeated_call = call->repeated);
+    if (call->op == CORE_BULK_REVOKE)
+        return PROTO_ENCODE(&call->response, bulk_revoke_response, PROTO_POINT(position), .barrier = barrier,
+                            .replayed = call->repeated);
     if (call->op == CORE_CHANGE)
         return PROTO_ENCODE(&call->response, change_response, PROTO_POINT(position), .barrier = barrier,
-                            .repeated_call = call->repeated);
+                            .replayed = call->repeated);
     bool found = store_get(core_call_store(call), call->grant, &grant);
     return PROTO_ENCODE(&call->response, mutation_response, PROTO_POINT(position), .grant = found ? &grant : NULL,
-                        .repeated_call = call->repeated, .barrier = barrier);
+                        .replayed = call->repeated, .barrier = barrier);
 }
 
 /* The end of the wait, with what call->error says by now. */
@@ -303,9 +303,9 @@ void core_barriers_event(struct core *core, const struct store_event *event)
 {
     struct core_barriers *barriers = core->barriers;
     /* A bulk revocation's barrier that no point is in scope of is done with the bulk revocation. */
-    if (event->type == STORE_EVENT_ENFORCED)
+    if (event->type == STORE_EVENT_BARRIER_COMPLETED)
         mark_changed(barriers, find(barriers, event->barrier->id));
-    else if (event->type == STORE_EVENT_SWEEP_ENDED)
+    else if (event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED)
         mark_changed(barriers, find(barriers, event->bulk_revocation->id));
 }
 

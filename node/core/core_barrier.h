@@ -1,4 +1,4 @@
-/* Calls that wait for a barrier: Revoke and RevokeMatching with `wait`, and the progress of RevokeAndFollow.
+/* Calls that wait for a barrier: Revoke and BulkRevoke with `wait`, and the progress of RevokeAndFollow.
  *
  *   revocation applied here --+--> nothing to wait for, or done already ----------------> answered
  *                             '--> WAITING --barrier done in the local store, or every

@@ -156,14 +156,14 @@ static void run_preview(struct core_call *call)
     lapse_result result = PROTO_ENCODE(&call->response, preview_response, PROTO_POINT(position));
     for (uint32_t looked = 0; looked < LIMIT_POLICY_LOOKS && lapse_is_ok(result) && scope_next(&items, &resource) &&
                               scope_next(&items, &action);) {
-        struct prospect prospect;
+        struct access_preview access_preview;
         struct lapse_error why;
-        if (!lapse_is_ok(store_preview(core_call_store(call), &who, resource, action, call->time_ms, &prospect, &looked,
-                                       &why))) {
+        if (!lapse_is_ok(store_preview(core_call_store(call), &who, resource, action, call->time_ms, &access_preview,
+                                       &looked, &why))) {
             core_call_refuse(call, why.code, why.message);
             return;
         }
-        result = PROTO_ENCODE_ITEM(&call->response, prospect, ANSWER_PREVIEW_RESPONSE_PROSPECTS, &prospect);
+        result = PROTO_ENCODE_ITEM(&call->response, access_preview, ANSWER_PREVIEW_RESPONSE_PREVIEWS, &access_preview);
     }
     core_call_finish(call, result);
 }
@@ -324,7 +324,7 @@ static const struct {
     [CORE_UPGRADE] = {core_upgrade},
     [CORE_WATCH_OPEN] = {run_watch_open, .quorum = true},
     [CORE_GUARD_OPEN] = {run_guard_open, .quorum = true},
-    [CORE_REVOKE_MATCHING] = {.writes = true},
+    [CORE_BULK_REVOKE] = {.writes = true},
     [CORE_REVOKE_FOLLOW] = {.writes = true},
     [CORE_FOLLOW] = {core_barrier_follow, .unasked = true}, /* its revocation was allowed */
     [CORE_POINTS] = {core_points_list, .quorum = true, .stale = true, .is_long = true},
@@ -392,7 +392,7 @@ static bool has_old_names(const struct core_call *call)
 static bool is_watch_suspended(const struct core_call *call)
 {
     return call->is_watch && (call->roles & (ROLE_ENFORCER | ROLE_OPERATOR)) == ROLE_ENFORCER &&
-           store_cluster_time(core_call_store(call))->in_doubt;
+           store_cluster_time(core_call_store(call))->unverified;
 }
 
 void core_call_run_now(struct core_call *call)
@@ -446,7 +446,7 @@ static void on_written(struct replica_write *write, const struct store_outcome *
     call->revision = call->written = outcome->revision;
     call->repeated = outcome->repeated;
     call->time_ms = outcome->time_ms;
-    const lapse_v1_SetRolesResponse message = {call->epoch, call->revision, call->time_ms};
+    const lapse_v1_CommitResponse message = {call->epoch, call->revision, call->time_ms};
     if (call->op == CORE_END_SESSION)
         core_session_wait(call, outcome->grant);
     else if (call->op == CORE_LOG_IN)
@@ -454,7 +454,7 @@ static void on_written(struct replica_write *write, const struct store_outcome *
     else if (call->op == CORE_OWN_WRITE)
         core_call_answer(call);
     else if (call->op == CORE_SET_ROLES || call->op == CORE_SEED_ROLES || call->op == CORE_PREFER)
-        core_call_finish(call, proto_encode(lapse_v1_SetRolesResponse_fields, &message, &call->response));
+        core_call_finish(call, proto_encode(lapse_v1_CommitResponse_fields, &message, &call->response));
     else
         core_barrier_committed(call, outcome); /* a write that is no revocation has no barrier, and waits for none */
 }

@@ -14,7 +14,7 @@
 
 enum core_op {
     CORE_WRITE,      /* `command` -> MutationResponse */
-    CORE_SET_ROLES,  /* `command` of the cluster itself -> SetRolesResponse */
+    CORE_SET_ROLES,  /* `command` of the cluster itself -> CommitResponse */
     CORE_SEED_ROLES, /* the same without a caller: in the name of the cluster's first operator (`lapsed --dev`) */
     CORE_GET,        /* `grant` -> GetResponse */
     CORE_LIST,       /* `scan` -> ListResponse */
@@ -33,15 +33,15 @@ enum core_op {
     CORE_FIND,         /* `find` -> FindResponse */
     CORE_FIND_LEAVERS, /* `find.name`: names, a NUL behind each -> FindLeaversResponse */
     CORE_TRANSFER,     /* `node` -> TransferLeadershipResponse */
-    CORE_PREFER,       /* `command` -> SetRolesResponse; likewise on the leader only */
+    CORE_PREFER,       /* `command` -> CommitResponse; likewise on the leader only */
     CORE_ADD_NODE,     /* `node` -> AddNodeResponse; likewise */
     CORE_REMOVE_NODE,  /* `node` -> RemoveNodeResponse */
     CORE_UPGRADE,      /* `upgrade`, and `command` if there is anything to raise -> UpgradeResponse; likewise */
     CORE_WATCH_OPEN,   /* -> `revision`, `epoch`, `time_ms`, and what the caller may see; linearizable */
-    CORE_GUARD_OPEN, /* the same for an enforcement point; PERMISSION_DENIED unless the caller may guard all of `scope`
+    CORE_GUARD_OPEN,  /* the same for an enforcement point; PERMISSION_DENIED unless the caller may guard all of `scope`
                        */
-    CORE_REVOKE_MATCHING, /* `command` -> RevokeMatchingResponse */
-    CORE_REVOKE_FOLLOW,   /* `command` of a revocation -> its first RevokeProgress, `barrier` and `version` */
+    CORE_BULK_REVOKE, /* `command` -> BulkRevokeResponse */
+    CORE_REVOKE_FOLLOW, /* `command` of a revocation -> its first RevokeProgress, `barrier` and `version` */
     CORE_FOLLOW, /* `barrier`, `version` -> a newer RevokeProgress when there is one, or the `last`: core_barrier.h */
     CORE_POINTS, /* `scan` -> ListPointsResponse */
     CORE_EXPOSURES,   /* `grant`, `scan` -> ListExposuresResponse */
@@ -90,13 +90,13 @@ struct core_scan {
 struct core_node {
     uint64_t id;
     struct slice address;
-    bool moves;
+    bool update_address;
 };
 
 struct core_upgrade {
     uint32_t level;
     bool dry_run;
-    struct slice left_behind; /* points' ids, a space between each */
+    struct slice skip_points; /* points' ids, a space between each */
 };
 
 struct core_ending {
@@ -143,9 +143,9 @@ struct core_call {
     char principal[LIMIT_PRINCIPAL + 1];   /* in its one form (proto/grant/principal.h) */
     uint8_t login[LOGIN_KEY_BYTES];        /* the key by which they have logged in, if `by_login` */
     bool by_login;
-    int64_t certificate_ends_ms;   /* of the one that the call came with */
-    uint64_t names;                /* the revision of the list by which it, and all names in here, were made */
-    const struct own_domains *own; /* that list; valid until core_ask */
+    int64_t certificate_expires_ms; /* of the one that the call came with */
+    uint64_t names;                 /* the revision of the list by which it, and all names in here, were made */
+    const struct own_domains *own;  /* that list; valid until core_ask */
     int64_t timeout_ms;
     bool stale;    /* an answer from this node's own store will do, if it only reads */
     bool is_watch; /* The call belongs to a Grants.Watch stream. */

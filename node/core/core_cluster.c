@@ -31,7 +31,7 @@ static void fill_member(const struct core *core, const struct replica_member *me
                    (size_t)member->role < ARRAY_LEN(roles) ? roles[member->role] : "unknown");
     (void)snprintf(node->link, sizeof node->link, "%s", link_of(core, member->id));
     struct validity certificate;
-    node->certificate_ends_ms =
+    node->certificate_expires_ms =
         peers_certificate(core->peers, member->id, &certificate) ? certificate.until_s * 1000 : 0;
     struct peer_program program = core_program_of(core, member->id);
     (void)snprintf(node->version, sizeof node->version, "%s", program.release);
@@ -116,11 +116,11 @@ static void fill_certificates(struct core_call *call, lapse_v1_StatusResponse *m
     if ((call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) == 0)
         return;
     for (uint32_t i = 0; store_role_at(core_call_store(call), i, &binding); i++) {
-        if (binding.certificate_ends_ms == 0 || message->certificates_count == ARRAY_LEN(message->certificates))
+        if (binding.certificate_expires_ms == 0 || message->certificates_count == ARRAY_LEN(message->certificates))
             continue;
         lapse_v1_OfflineCertificate *certificate = &message->certificates[message->certificates_count++];
         CHECK(slice_to_cstr(binding.member, certificate->name, sizeof certificate->name));
-        certificate->ends_ms = binding.certificate_ends_ms;
+        certificate->expires_ms = binding.certificate_expires_ms;
     }
 }
 
@@ -130,21 +130,21 @@ void core_cluster_status(struct core_call *call)
     (void)snprintf(message->cluster, sizeof message->cluster, "%s", call->core->cluster);
     (void)snprintf(message->version, sizeof message->version, "%s", LAPSE_VERSION);
     message->node_id = call->core->config.node_id;
-    message->authority_ends_ms = tls_identity_authority_validity(peers_identity(call->core->peers)).until_s * 1000;
+    message->ca_expires_ms = tls_identity_authority_validity(peers_identity(call->core->peers)).until_s * 1000;
     message->watchers = (uint64_t)metric_get(METRIC_WATCHERS);
     fill_replica(call->core, message);
     fill_store(core_call_store(call), message);
     fill_epoch(core_call_store(call), message);
     const struct cluster_time *time = store_cluster_time(core_call_store(call));
     message->has_cluster_time = true;
-    message->cluster_time.in_doubt = time->in_doubt;
+    message->cluster_time.unverified = time->unverified;
     message->cluster_time.slow_until_ms = time->slow_until_ms > message->time_ms ? time->slow_until_ms : 0;
     message->wall_ms = clock_wall_ms();
     fill_certificates(call, message);
     message->disk_free_bytes = log_free_bytes(call->core->log);
     message->disk_is_low = metric_get(METRIC_LOW_ON_SPACE) != 0;
     message->last_backup_ms = metric_get(METRIC_LAST_BACKUP_S) * 1000;
-    message->certificates_end_ms = tls_time_ms() + metric_get(METRIC_CERTIFICATE_LEFT_S) * 1000;
+    message->first_certificate_expires_ms = tls_time_ms() + metric_get(METRIC_CERTIFICATE_LEFT_S) * 1000;
     char who[REPLICA_SPACE_SIZE];
     if (replica_short_of_space(call->core->replica, who, sizeof who))
         (void)snprintf(message->warnings[message->warnings_count++], sizeof message->warnings[0],
@@ -291,7 +291,7 @@ static bool is_member_at(const struct core *core, uint64_t id, const char *addre
 
 void core_cluster_add_node(struct core_call *call)
 {
-    const lapse_v1_AddNodeResponse message = {.begun = true};
+    const lapse_v1_AddNodeResponse message = {.started = true};
     char address[HOST_PORT_SIZE];
     if (!may_change_members(call)) {
         core_call_answer(call);
@@ -301,7 +301,7 @@ void core_cluster_add_node(struct core_call *call)
     lapse_result begun = lapse_ok();
     if (is_member_at(call->core, call->node.id, address))
         begun = lapse_ok(); /* a repeated call */
-    else if (call->node.moves)
+    else if (call->node.update_address)
         begun = replica_move(call->core->replica, call->node.id, address, &call->error);
     else
         begun = replica_add(call->core->replica, call->node.id, address, &call->error);
@@ -335,7 +335,7 @@ static bool leaves_majority(struct core_call *call, uint64_t id)
 
 void core_cluster_remove_node(struct core_call *call)
 {
-    const lapse_v1_RemoveNodeResponse message = {.begun = true};
+    const lapse_v1_RemoveNodeResponse message = {.started = true};
     if (!may_change_members(call))
         core_call_answer(call);
     else if (leaves_majority(call, call->node.id))

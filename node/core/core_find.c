@@ -78,7 +78,8 @@ static void answer(struct core_call *call, const struct search *search)
         if ((roles & role) != 0)
             (void)snprintf(message->roles[message->roles_count++], sizeof message->roles[0], "%s", role_name(role));
     for (uint32_t i = 0; !search->known && i < search->n_near; i++)
-        (void)snprintf(message->near[message->near_count++], sizeof message->near[0], "%s", search->near[i].name);
+        (void)snprintf(message->suggestions[message->suggestions_count++], sizeof message->suggestions[0], "%s",
+                       search->near[i].name);
     core_call_finish(call, proto_encode(lapse_v1_FindResponse_fields, message, &call->response));
     free(message);
 }

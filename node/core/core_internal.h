@@ -18,7 +18,7 @@
 /* A periodic linearizable read. Its success shows that the node is ready, and how fresh the event ring is. */
 struct core_probe {
     struct replica_read read;
-    int64_t began_ms; /* Boot time. */
+    int64_t started_ms; /* Boot time. */
     bool is_pending;
 };
 /* Maximum number of probes in flight. Probes overlap only if a read is slow, as it is between distant nodes. */
@@ -142,7 +142,7 @@ struct core {
     void *closed_arg;
 
     _Atomic(int64_t) time_offset_ms; /* from the boot clock to core_time_ms; CLOCK_NONE: not known yet */
-    _Atomic(int64_t) peer_gone_ms;
+    _Atomic(int64_t) peer_absent_since_ms;
 };
 
 /* housekeeping.c: gauges, readiness, watchdog, newcomers: everything that is looked at every now and then. */

@@ -243,7 +243,7 @@ void core_on_try_issuer(struct core *core, core_issuer_trial trial, void *arg)
 static void answer_trial(struct core_call *call, bool login, const char *fault)
 {
     lapse_v1_TryIssuerResponse message = {.node_id = call->core->config.node_id, .login = login};
-    (void)snprintf(message.fault, sizeof message.fault, "%s", fault);
+    (void)snprintf(message.error, sizeof message.error, "%s", fault);
     core_call_finish(call, proto_encode(lapse_v1_TryIssuerResponse_fields, &message, &call->response));
 }
 

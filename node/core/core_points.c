@@ -49,8 +49,8 @@ static bool add_absent_point(void *arg, const struct exposure *exposure, struct 
                            .id = exposure->point,
                            .principal = exposure->principal,
                            .scope = exposure->scope,
-                           .ends = POINT_ENDS_SESSIONS,
-                           .gone_ms = exposure->since_ms};
+                           .termination = TERMINATION_WHILE_RUNNING,
+                           .absent_since_ms = exposure->since_ms};
     page->result = PROTO_ENCODE_ITEM(&page->call->response, point, ANSWER_LIST_POINTS_RESPONSE_POINTS, &point);
     return core_page_takes_more(page);
 }

@@ -127,7 +127,7 @@ void core_refusals_call(struct core_call *call)
     if (command.type != COMMAND_REQUEST && code != LAPSE_PERMISSION_DENIED)
         return;
     struct refusal refusal = refusal_to(call);
-    refusal.stranger = store_roles_bound(core_call_store(call), slice_str(call->principal)) == 0;
+    refusal.caller_has_no_role = store_roles_bound(core_call_store(call), slice_str(call->principal)) == 0;
     refusal.reason = slice_str(lapse_code_name(code));
     refusal.message = slice_str(call->error.message);
     if (command.type == COMMAND_REQUEST) {

@@ -142,7 +142,7 @@ void core_session_wait(struct core_call *call, struct grant_id grant)
 static void point_is_over(struct core_call *call, const struct point *point)
 {
     stop_waiting(call);
-    if (!point_leaves_open(point->ends, point->ended)) {
+    if (!point_leaves_open(point->termination, point->ended)) {
         answer_over(call);
         return;
     }
@@ -168,7 +168,9 @@ void core_sessions_event(struct core *core, const struct store_event *event)
         } else if (ended && random_id_equal(&event->session->id, &call->ending.session)) {
             stop_waiting(call);
             if (event->session->failure.len > 0)
-                answer_unverified(call, event->session->call_end == CALL_ASKED ? OUTCOME_NOT_ENDED : OUTCOME_FAILED,
+                answer_unverified(call,
+                                  event->session->tool_call_outcome == TOOL_CALL_CANCEL_REQUESTED ? OUTCOME_NOT_ENDED
+                                                                                                  : OUTCOME_FAILED,
                                   event->session->point, event->session->failure);
             else
                 answer_over(call);

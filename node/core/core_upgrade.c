@@ -55,7 +55,7 @@ static lapse_result add_old_nodes(struct core_call *call, uint32_t *n_old)
 
 static bool is_left_behind(const struct core_call *call, struct slice id)
 {
-    struct slice rest = call->upgrade.left_behind, one;
+    struct slice rest = call->upgrade.skip_points, one;
     while (scope_next(&rest, &one))
         if (slice_equal(one, id))
             return true;
@@ -82,7 +82,7 @@ static lapse_result add_old_points(struct core_call *call, uint32_t *n_old)
 static lapse_result begin_answer(struct core_call *call)
 {
     return PROTO_ENCODE(&call->response, upgrade_response, .level = store_level(core_call_store(call)),
-                        .wanted = call->upgrade.level);
+                        .requested_level = call->upgrade.level);
 }
 
 static void on_raised(struct replica_write *write, const struct store_outcome *outcome)

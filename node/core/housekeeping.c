@@ -44,7 +44,7 @@ static void on_probe(struct replica_read *read, lapse_result result, int64_t tim
     if (lapse_is_ok(result)) {
         core->silent_rounds = 0;
         core->has_served = true;
-        ring_confirm(core->ring, probe->began_ms);
+        ring_confirm(core->ring, probe->started_ms);
     }
     core_set_ready(core, lapse_is_ok(result));
 }
@@ -76,7 +76,7 @@ static struct core_probe *find_due_probe(struct core *core, int64_t now_ms)
     for (struct core_probe *probe = core->probes; probe < core->probes + CORE_PROBES; probe++) {
         if (!probe->is_pending)
             unused = probe;
-        else if (now_ms - probe->began_ms < PROBE_OVERLAP_MS)
+        else if (now_ms - probe->started_ms < PROBE_OVERLAP_MS)
             return NULL;
     }
     return unused;
@@ -90,7 +90,7 @@ static void start_probe(struct core *core)
         return;
     struct replica_status status;
     replica_get_status(core->replica, &status);
-    *probe = (struct core_probe){.read = {.done = on_probe, .owner = core}, .began_ms = now_ms, .is_pending = true};
+    *probe = (struct core_probe){.read = {.done = on_probe, .owner = core}, .started_ms = now_ms, .is_pending = true};
     replica_read(core->replica, &probe->read, PROBE_TIMEOUT_MS + PROBE_TRIPS * status.round_trip_us / 1000);
 }
 
@@ -113,7 +113,7 @@ static void set_gauges(struct core *core)
     replica_get_status(core->replica, &status);
     store_counts(replica_store(core->replica), &counts);
     core_time_note(core, status.time_ms);
-    metric_set(METRIC_TIME_IN_DOUBT, store_cluster_time(replica_store(core->replica))->in_doubt);
+    metric_set(METRIC_TIME_IN_DOUBT, store_cluster_time(replica_store(core->replica))->unverified);
     metric_set(METRIC_TIME_AHEAD_MS, status.time_ms == 0 ? 0 : status.time_ms - clock_wall_ms());
     metric_set(METRIC_COMMIT_INDEX, (int64_t)status.commit_index);
     metric_set(METRIC_APPLIED_INDEX, (int64_t)status.applied_index);

@@ -16,7 +16,7 @@
 struct row {
     uint8_t *bytes; /* NULL: to be dropped */
     uint32_t len;
-    bool stranger;
+    bool caller_has_no_role;
     uint64_t hash, caller, subject; /* of the bytes and the names */
     int64_t first_ms, last_ms;
     uint64_t count;
@@ -159,8 +159,8 @@ static void make_room(struct refusals *refusals)
     struct seat *seats = mem_alloc(refusals->n * sizeof *seats);
     for (uint32_t i = 0; i < refusals->n; i++) {
         const struct row *row = &refusals->rows[i];
-        seats[i] = (struct seat){row->stranger ? 0 : row->caller, row->stranger ? row->caller : row->subject,
-                                 row->last_ms, 0, i};
+        seats[i] = (struct seat){row->caller_has_no_role ? 0 : row->caller,
+                                 row->caller_has_no_role ? row->caller : row->subject, row->last_ms, 0, i};
     }
     qsort(seats, refusals->n, sizeof *seats, by_subject);
     set_ranks(seats, refusals->n, true);
@@ -203,7 +203,7 @@ static void add_row(struct refusals *refusals, const struct refusal *refusal, st
     struct row *row = &refusals->rows[refusals->n++];
     *row = (struct row){.bytes = mem_alloc(bytes.len),
                         .len = (uint32_t)bytes.len,
-                        .stranger = refusal->stranger,
+                        .caller_has_no_role = refusal->caller_has_no_role,
                         .hash = hash,
                         .caller = hash_chain_text(0, refusal->caller),
                         .subject = hash_chain_text(0, refusal->subject),
@@ -256,7 +256,7 @@ static bool answers(const struct row *row, const struct refusals_question *quest
     const struct refusal refusal = refusal_of(row);
     if (!slice_equal(refusal.caller, question->subject) && !slice_equal(refusal.subject, question->subject))
         return false;
-    if (question->resource.len == 0 || (refusal.stranger && refusal.resource.len == 0))
+    if (question->resource.len == 0 || (refusal.caller_has_no_role && refusal.resource.len == 0))
         return true;
     return refusal.resource.len > 0 && slice_equal(refusal.action, question->action) &&
            resource_overlaps(refusal.resource, cut(question->resource, LIMIT_RESOURCE));

@@ -43,7 +43,7 @@ struct core_call *edge_ask(enum core_op op, struct edge_connection *connection, 
     const struct stream_peer *peer = grpc_connection_peer(connection->grpc);
     struct core_call *asked = core_call_new(op, connection->principal, timeout_ms);
     asked->by_login = peer->login;
-    asked->certificate_ends_ms = peer->validity.until_s * 1000;
+    asked->certificate_expires_ms = peer->validity.until_s * 1000;
     memcpy(asked->login, peer->key_sha256, sizeof asked->login);
     asked->names = edge->own.revision;
     asked->own = &edge->own;

@@ -46,8 +46,8 @@ static void join_line(struct edge_connection *connection)
 /* Those of a node that has ended, within their leases (decision 0078). */
 static bool do_points_return(const struct edge *edge)
 {
-    int64_t gone_ms = core_peer_gone_ms(edge->core);
-    return !edge->draining && gone_ms != 0 && clock_boot_ms() - gone_ms < edge->config->lease_ms_max;
+    int64_t absent_since_ms = core_peer_absent_since_ms(edge->core);
+    return !edge->draining && absent_since_ms != 0 && clock_boot_ms() - absent_since_ms < edge->config->lease_ms_max;
 }
 
 static void take_place(struct edge_connection *connection, enum place wanted)

@@ -162,9 +162,9 @@ static bool changes_roles(const struct subscription *subscription, const struct 
     const enum store_event_type type = event->type;
     if (event->gives_role)
         return slice_equal(event->subject, slice_str(subscription->asked->principal));
-    if (type == STORE_EVENT_TIME_DOUBTED && !subscription->handler->is_point)
+    if (type == STORE_EVENT_TIME_UNVERIFIED && !subscription->handler->is_point)
         return true; /* The recheck closes the watch of an enforcer. */
-    if (type == STORE_EVENT_SWEEP_BEGAN || type == STORE_EVENT_TIME_DOUBTED)
+    if (type == STORE_EVENT_BULK_REVOCATION_STARTED || type == STORE_EVENT_TIME_UNVERIFIED)
         return subscription->asked->roles_until_us != 0;
     if (type == STORE_EVENT_LOGIN_RENEWED || type == STORE_EVENT_LOGIN_ENDED)
         return subscription->asked->by_login;

@@ -207,7 +207,7 @@ static enum lease_end why_unregistered(const struct lease_node *node, const stru
     if (entry->registered == 0 || entry->goodbye)
         return LEASE_END_UNKNOWN;
     return lease_has_successor(node->store, slice_str(entry->point), entry->registered) ? LEASE_END_FENCED
-                                                                                        : LEASE_END_LAPSED;
+                                                                                        : LEASE_END_EXPIRED;
 }
 
 void lease_cut_registration(struct lease_node *node, struct lease_entry *entry)

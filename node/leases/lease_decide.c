@@ -1,12 +1,12 @@
 /* Decides which points are waited out, and when.
  *
- *   a barrier waits for it, and it has not received     LAPSED   once its bound has passed
+ *   a barrier waits for it, and it has not received     LEASE_EXPIRED   once its bound has passed
  *   ... has received, and does not confirm              FAILED   a lease later (the store opens an exposure)
  *   a newer instance of its id is registered            FENCED   once its bound has passed
- *   it has no stream anywhere for a minute              LAPSED   once its bound has passed
+ *   it has no stream anywhere for a minute              LEASE_EXPIRED   once its bound has passed
  *   it said goodbye                                     LEFT     at once
  *
- * LAPSED, FENCED and LEFT end the instance. From that decision on it is never admitted again in this term, also when
+ * LEASE_EXPIRED, FENCED and LEFT end the instance. From that decision on it is never admitted again in this term, also when
  * the proposal got lost: whether it did is not known for sure. */
 #include "node/leases/lease_leader_internal.h"
 #include "node/limits.h"
@@ -85,7 +85,7 @@ static void decide(struct lease_leader *leader, struct lease_point *point, enum 
             continue;
         slot->ends = lease_grow(slot->ends, slot->n_ends, &slot->ends_capacity, sizeof *slot->ends);
         slot->ends[slot->n_ends++] =
-            (struct lease_ending){point->link.id, end == POINT_END_FENCED ? LEASE_END_FENCED : LEASE_END_LAPSED};
+            (struct lease_ending){point->link.id, end == POINT_END_FENCED ? LEASE_END_FENCED : LEASE_END_EXPIRED};
         slot->answer_due = true;
     }
     lease_watch(leader, point, now_us + WATCH_US);
@@ -94,7 +94,7 @@ static void decide(struct lease_leader *leader, struct lease_point *point, enum 
 static void decide_end(struct lease_leader *leader, struct lease_point *point, enum point_end end, int64_t now_us)
 {
     decide(leader, point, end, now_us);
-    leader->decided_levels[point->goodbye ? RECEIPT_LEFT : RECEIPT_LAPSED]++;
+    leader->decided_levels[point->goodbye ? RECEIPT_LEFT : RECEIPT_LEASE_EXPIRED]++;
     propose_end(leader, point, now_us);
 }
 
@@ -134,7 +134,7 @@ static bool decide_waited_out(struct lease_leader *leader, struct lease_point *p
     if (point->fenced) {
         decide_end(leader, point, POINT_END_FENCED, now_us);
     } else if (lease_point_blocks_barrier(leader, point) || is_absent(point, now_us)) {
-        decide_end(leader, point, POINT_END_LAPSED, now_us);
+        decide_end(leader, point, POINT_END_LEASE_EXPIRED, now_us);
     } else if (point->blocks > point->received) {
         point->blocks = point->received; /* none of them waits for it; those that it has received may */
     }

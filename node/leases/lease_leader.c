@@ -299,7 +299,7 @@ static void answer_request(struct lease_leader *leader, const struct admission_r
     else if (point->fenced || point->decided == POINT_END_FENCED)
         add_end(slot, &request->instance, LEASE_END_FENCED);
     else if (point->decided != 0 && !is_broken(leader))
-        add_end(slot, &request->instance, LEASE_END_LAPSED);
+        add_end(slot, &request->instance, LEASE_END_EXPIRED);
     else
         admit(leader, slot, point);
 }
@@ -347,7 +347,7 @@ static int64_t lease_of(struct lease_leader *leader, const struct lease_slot *sl
     if (!slot->reported || !slot->echo_counts || !leader->ready)
         return 0;
     *lack = LEASE_LACK_TIME;
-    if (store_cluster_time(leader->store)->in_doubt)
+    if (store_cluster_time(leader->store)->unverified)
         return 0;
     *lack = LEASE_LACK_BEHIND;
     if (slot->applied < lease_barriers_overdue(leader, now_us))
@@ -446,7 +446,7 @@ void lease_leader_get_status(const struct lease_leader *leader, int64_t now_us, 
     *status = (struct lease_leader_status){.points = leader->points.n,
                                            .receipts_enforced = leader->decided_levels[RECEIPT_ENFORCED],
                                            .receipts_failed = leader->decided_levels[RECEIPT_FAILED],
-                                           .receipts_lapsed = leader->decided_levels[RECEIPT_LAPSED],
+                                           .receipts_lapsed = leader->decided_levels[RECEIPT_LEASE_EXPIRED],
                                            .receipts_left = leader->decided_levels[RECEIPT_LEFT]};
     if (!leader->leading)
         return;

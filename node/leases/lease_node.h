@@ -25,7 +25,7 @@ struct lease_node;
 struct lease_stream; /* one stream of a point; owned by lease_node */
 
 enum lease_end {
-    LEASE_END_LAPSED = 1,
+    LEASE_END_EXPIRED = 1,
     LEASE_END_FENCED,
     LEASE_END_UNKNOWN,
     LEASE_END_LOCKED,  /* fenced by a lock on the point's ID */

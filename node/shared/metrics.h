@@ -67,7 +67,7 @@
     X(METRIC_RECEIPTS_FAILED, counter, "lapse_receipts_failed_total",                                                  \
       "Receipts FAILED that this node has proposed as leader")                                                         \
     X(METRIC_RECEIPTS_LAPSED, counter, "lapse_receipts_lapsed_total",                                                  \
-      "Receipts LAPSED that this node has proposed as leader")                                                         \
+      "Receipts LEASE_EXPIRED that this node has proposed as leader")                                                  \
     X(METRIC_RECEIPTS_LEFT, counter, "lapse_receipts_left_total",                                                      \
       "Receipts LEFT that this node has proposed as leader")                                                           \
     X(METRIC_NO_POLICY, gauge, "lapse_no_policy", "1 while no policy is in force: one approver can give anything")     \

@@ -168,7 +168,7 @@ void ring_append(struct ring *ring, struct ring_event *event)
         drop_oldest(ring);
     ring->newest = event->revision;
     if (event->type != STORE_EVENT_POINT_REGISTERED && event->type != STORE_EVENT_RECEIPTS &&
-        event->type != STORE_EVENT_ENFORCED && event->type != STORE_EVENT_SESSION_BEGAN &&
+        event->type != STORE_EVENT_BARRIER_COMPLETED && event->type != STORE_EVENT_SESSION_STARTED &&
         event->type != STORE_EVENT_SESSION_ENDED && event->type != STORE_EVENT_USE_RECORDED &&
         event->type != STORE_EVENT_EXPOSURE_RESOLVED &&
         (event->type != STORE_EVENT_EXPOSURE_OPENED || !random_id_is_zero(&event->instance))) {

@@ -202,7 +202,7 @@ static bool is_quiet(const struct hook_options *hook, enum store_event_type type
 {
     if (hook_is_chat(hook))
         return type == STORE_EVENT_EXPIRED || type == STORE_EVENT_COMPLETED || type == STORE_EVENT_EXHAUSTED;
-    return type == STORE_EVENT_RECEIPTS || type == STORE_EVENT_USED || type == STORE_EVENT_SESSION_BEGAN ||
+    return type == STORE_EVENT_RECEIPTS || type == STORE_EVENT_USED || type == STORE_EVENT_SESSION_STARTED ||
            type == STORE_EVENT_SESSION_ENDED || type == STORE_EVENT_USE_RECORDED;
 }
 
@@ -241,7 +241,7 @@ static lapse_result complete(const char *file, struct hook_options *hook, struct
             event_types_add(&hook->types, type);
     /* People are told of many revocations as of one. */
     if (hook_is_chat(hook) && event_types_have(hook->types, STORE_EVENT_REVOKED))
-        event_types_add(&hook->types, STORE_EVENT_SWEEP_ENDED);
+        event_types_add(&hook->types, STORE_EVENT_BULK_REVOCATION_COMPLETED);
     return lapse_ok();
 }
 

@@ -20,7 +20,7 @@ bool hook_event_read(struct slice bytes, struct hook_event *event)
     if (value == NULL)
         return false;
     *event = (struct hook_event){.value = value, .type = type_of(value), .time_ms = hook_number(value, "time_ms")};
-    if (event->type == STORE_EVENT_EXPIRED || event->type == STORE_EVENT_LAPSED)
+    if (event->type == STORE_EVENT_EXPIRED || event->type == STORE_EVENT_TIMED_OUT)
         event->time_ms = hook_number(json_object_get(value, "grant"), "ended_ms");
     return true;
 }

@@ -26,10 +26,10 @@ static const struct {
     [STORE_EVENT_EXHAUSTED] = {"used up grants", "used up the access", "of"},
     [STORE_EVENT_DENIED] = {"denials", "denied the request", "of"},
     [STORE_EVENT_CANCELLED] = {"cancelled requests", "cancelled the request", "of"},
-    [STORE_EVENT_LAPSED] = {"requests that nobody decided", "Nobody decided in time about the request", "of",
-                            .by_itself = true},
+    [STORE_EVENT_TIMED_OUT] = {"requests that nobody decided", "Nobody decided in time about the request", "of",
+                               .by_itself = true},
     [STORE_EVENT_ROLES_CHANGED] = {.plural = "roles that have lapsed"},
-    [STORE_EVENT_SWEEP_ENDED] = {.plural = "revocations of many grants"},
+    [STORE_EVENT_BULK_REVOCATION_COMPLETED] = {.plural = "revocations of many grants"},
     [STORE_EVENT_LOCKED] = {.plural = "locks"},
     [STORE_EVENT_UNLOCKED] = {.plural = "lifted locks"},
     [STORE_EVENT_REVIEW_OPENED] = {.plural = "uses of break-glass"},
@@ -39,7 +39,7 @@ static const struct {
     [STORE_EVENT_HOLD_ENDED] = {.plural = "holds that have ended"},
     [STORE_EVENT_DISABLED] = {.plural = "disabled people"},
     [STORE_EVENT_NOT_DISABLED] = {.plural = "last operators who have left"},
-    [STORE_EVENT_TASK_BEGAN] = {.plural = "new tasks"},
+    [STORE_EVENT_TASK_STARTED] = {.plural = "new tasks"},
     [STORE_EVENT_TASK_REFUSED] = {.plural = "refusals in tasks"},
     [STORE_EVENT_TASK_ENDED] = {.plural = "tasks that have ended"},
 };
@@ -52,7 +52,7 @@ const char *hook_note_plural(enum store_event_type type)
 bool hook_note_calls(enum store_event_type type)
 {
     return type == STORE_EVENT_REQUESTED || type == STORE_EVENT_REVIEW_OPENED || type == STORE_EVENT_REVIEW_OVERDUE ||
-           type == STORE_EVENT_HOLD_OPENED || type == STORE_EVENT_NOT_DISABLED || type == STORE_EVENT_TASK_BEGAN;
+           type == STORE_EVENT_HOLD_OPENED || type == STORE_EVENT_NOT_DISABLED || type == STORE_EVENT_TASK_STARTED;
 }
 
 /* --- runs --------------------------------------------------------------------------------------------------------- */
@@ -224,7 +224,8 @@ static int64_t length_of(const struct hook_event *event, const json_t *grant)
 
 static bool is_automatic(const json_t *grant)
 {
-    return json_is_true(json_object_get(grant, "automatic")) && !json_is_true(json_object_get(grant, "held"));
+    return json_is_true(json_object_get(grant, "automatic")) &&
+           !json_is_true(json_object_get(grant, "needs_manual_approval"));
 }
 
 /* How many approvals are missing. */
@@ -255,8 +256,8 @@ static void say_sentence(struct hook_note *note, const struct hook_event *event,
         say(note, " ");
     }
     say(note, arrived ? "The first login has begun the access"
-              : event->type == STORE_EVENT_LAPSED && *hook_text(grant, "reason") != '\0' ? "Time ended the request"
-              : approved && is_automatic(grant)                                          ? "has access by the policy"
+              : event->type == STORE_EVENT_TIMED_OUT && *hook_text(grant, "reason") != '\0' ? "Time ended the request"
+              : approved && is_automatic(grant)                                             ? "has access by the policy"
               : approved && is_undecided(grant) ? "gave one of several approvals for the request"
                                                 : told[event->type].did);
     if (told[event->type].by_itself || strcmp(actor, subject) != 0) {
@@ -301,7 +302,7 @@ static bool write_grant(struct hook_note *note, const struct hook_event *event, 
     add_fact(note, "Comment", event->type == STORE_EVENT_APPROVED && by_somebody ? last_comment(grant) : "");
     add_fact(note, "Ticket", hook_text(grant, "ticket"));
     add_name(note, "Responsible", hook_text(grant, "responsible"));
-    add_fact(note, "Held", asks ? hook_text(grant, "held_reason") : "");
+    add_fact(note, "Held", asks ? hook_text(grant, "manual_approval_reason") : "");
     if (asks)
         say_approvers(note, grant);
     say_where(note, console, "request", id, asks ? "Decide" : "More", asks ? "approve" : "get", asks ? "deny" : NULL);
@@ -330,15 +331,15 @@ static bool write_lock(struct hook_note *note, const struct hook_event *event)
 
 static bool write_bulk_revocation(struct hook_note *note, const struct hook_event *event)
 {
-    const json_t *sweep = json_object_get(event->value, "sweep");
-    int64_t grants = hook_number(sweep, "grants");
+    const json_t *bulk = json_object_get(event->value, "bulk_revocation");
+    int64_t grants = hook_number(bulk, "grants");
     char text[64];
-    if (grants == 0 || *hook_text(sweep, "task_id") != '\0') /* the task's end tells it */
+    if (grants == 0 || *hook_text(bulk, "task_id") != '\0') /* the task's end tells it */
         return false;
-    name(note, hook_text(sweep, "by"));
+    name(note, hook_text(bulk, "by"));
     (void)snprintf(text, sizeof text, " revoked %" PRId64 " grant%s at once", grants, grants == 1 ? "" : "s");
     say(note, text);
-    add_fact(note, "Why", hook_text(sweep, "reason"));
+    add_fact(note, "Why", hook_text(bulk, "reason"));
     return true;
 }
 
@@ -393,7 +394,7 @@ static bool write_hold(struct hook_note *note, const struct hook_event *event)
 /* Only where no operator has taken the roles away. */
 static bool write_lapsed_roles(struct hook_note *note, const struct hook_event *event)
 {
-    const json_t *term = json_object_get(event->value, "role_term"), *role;
+    const json_t *term = json_object_get(event->value, "role_expiry"), *role;
     bool expired = strcmp(hook_text(term, "ended"), "EXPIRED") == 0;
     size_t i;
     if (!expired && strcmp(hook_text(term, "ended"), "NOT_CERTIFIED") != 0)
@@ -418,7 +419,7 @@ static bool write_leaver(struct hook_note *note, const struct hook_event *event)
     if (*hook_text(leaver, "person") == '\0' || strcmp(hook_text(leaver, "state"), "LEAVER_HELD") == 0)
         return false;
     say(note, "The SCIM sender ");
-    name(note, hook_text(leaver, "sender"));
+    name(note, hook_text(leaver, "scim_client"));
     say(note, disabled ? " disabled " : " wants to disable ");
     name(note, hook_text(leaver, "person"));
     say(note, disabled ? "" : ", who is the last operator and still gets in: bind another operator");
@@ -431,7 +432,7 @@ static bool write_task(struct hook_note *note, const struct hook_event *event, c
     const json_t *task = json_object_get(event->value, "task"), *refusals = json_object_get(task, "refusals");
     const json_t *refusal = json_array_get(refusals, json_array_size(refusals) - 1);
     const char *id = hook_text(task, "id"), *by = hook_text(task, "ended_by");
-    if (event->type == STORE_EVENT_TASK_BEGAN) {
+    if (event->type == STORE_EVENT_TASK_STARTED) {
         name(note, hook_text(task, "agent"));
         say(note, " begins a task on ");
         name(note, hook_text(task, "scope"));
@@ -471,13 +472,13 @@ static bool write_any(struct hook_note *note, const struct hook_event *event, co
     case STORE_EVENT_DISABLED:
     case STORE_EVENT_NOT_DISABLED:
         return write_leaver(note, event);
-    case STORE_EVENT_TASK_BEGAN:
+    case STORE_EVENT_TASK_STARTED:
     case STORE_EVENT_TASK_REFUSED:
     case STORE_EVENT_TASK_ENDED:
         return write_task(note, event, console);
     case STORE_EVENT_ROLES_CHANGED:
         return write_lapsed_roles(note, event);
-    case STORE_EVENT_SWEEP_ENDED:
+    case STORE_EVENT_BULK_REVOCATION_COMPLETED:
         return write_bulk_revocation(note, event);
     case STORE_EVENT_REVIEW_OPENED:
     case STORE_EVENT_REVIEW_OVERDUE:

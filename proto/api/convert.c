@@ -33,7 +33,7 @@ static void borrow_binding(const lapse_v1_Binding *message, struct grant_binding
 
 static bool state_is_known(lapse_v1_GrantState state)
 {
-    return (int)state >= GRANT_PENDING && (int)state <= GRANT_LAPSED;
+    return (int)state >= GRANT_PENDING && (int)state <= GRANT_TIMED_OUT;
 }
 
 lapse_result proto_filter_borrow(const lapse_v1_Filter *message, struct store_filter *filter, struct lapse_error *error)

@@ -14,7 +14,7 @@ enum time_grants {
 };
 
 struct cluster_time {
-    bool in_doubt;         /* access is denied, since any deadline may have passed */
+    bool unverified;       /* access is denied, since any deadline may have passed */
     int64_t slow_until_ms; /* the time was ahead and runs at half speed until this moment; 0: it keeps pace */
 };
 

@@ -61,7 +61,7 @@ uint32_t command_content_hash(const struct command *command)
     hash = hash_chain_text(hash, command->member);
     hash = hash_chain_text(hash, command->cluster);
     /* Other commands hash as they did before doors could ask. */
-    if (command->type == COMMAND_REQUEST && command->terms.through.len > 0)
+    if (command->type == COMMAND_REQUEST && command->terms.requested_via.len > 0)
         hash = hash_chain_text(hash_chain_text(hash, command->shown_login), command->shown_token);
     if (command->lasts)
         hash = hash_chain(hash, "lasts", sizeof "lasts");

@@ -58,7 +58,7 @@ enum command_type {
     COMMAND_ADD_ACCOUNT = 44,          /* `value`: whose it is; of one that is expected, by that person */
     COMMAND_REMOVE_ACCOUNT = 45,       /* `name`, `text` */
     COMMAND_ALLOW_FAR_NODES = 46,      /* internal, for good: leases may rest on older evidence (0010, P4) */
-    COMMAND_REPORT_DOOR = 47,          /* `value`: a lapse.v1.DoorReport; by a prober */
+    COMMAND_REPORT_DOOR = 47,          /* `value`: a lapse.v1.ProbeReport; by a prober */
     COMMAND_REPORT_STANDING = 48,      /* `value`: a lapse.v1.StandingScan; by an enforcement point */
     COMMAND_SET_LIFECYCLE = 49,        /* `value`: lapse.v1.LifecycleSettings */
     COMMAND_CONFIRM_HOLD = 50,         /* `name`, `text`; `count`: the most people that it may list, 0: any */
@@ -118,23 +118,28 @@ enum receipt_level {
     RECEIPT_ENFORCED = 1, /* it denies, and its sessions are ended */
     RECEIPT_FAILED = 2,   /* it denies, but a session may still run */
     /* Never in a command. */
-    RECEIPT_LAPSED = 3,   /* its lease expired, and the instance has ended */
-    RECEIPT_LEFT = 4,     /* it deregistered, and the instance has ended */
-    RECEIPT_RECEIVED = 5, /* it denies, and ends nothing; in reports of progress: its sessions are being ended */
-    RECEIPT_WAITING = 6   /* only in reports of progress: nothing is known yet */
+    RECEIPT_LEASE_EXPIRED = 3, /* its lease expired, and the instance has ended */
+    RECEIPT_LEFT = 4,          /* it deregistered, and the instance has ended */
+    RECEIPT_RECEIVED = 5,      /* it denies, and ends nothing; in reports of progress: its sessions are being ended */
+    RECEIPT_WAITING = 6        /* only in reports of progress: nothing is known yet */
 };
 
 /* What a point ends when access ends, of the sessions that it had let in. The numbers are those of
- * lapse.v1.PointEnds. */
-enum point_ends {
-    POINT_ENDS_NOTHING = 0,
-    POINT_ENDS_SESSIONS = 1, /* while its process runs */
-    POINT_ENDS_ALWAYS = 2,   /* also when its lease runs out or its process dies */
-    POINT_ENDS_ASKS = 3      /* it can only ask a server to stop */
+ * lapse.v1.TerminationMode. */
+enum termination_mode {
+    TERMINATION_NONE = 0,
+    TERMINATION_WHILE_RUNNING = 1, /* while its process runs */
+    TERMINATION_ALWAYS = 2,        /* also when its lease runs out or its process dies */
+    TERMINATION_CANCEL_ONLY = 3    /* it can only ask a server to stop */
 };
 
-/* The numbers are those of lapse.v1.CallEnd. */
-enum call_end { CALL_ANSWERED = 1, CALL_KILLED = 2, CALL_UNSENT = 3, CALL_ASKED = 4 };
+/* The numbers are those of lapse.v1.ToolCallOutcome. */
+enum tool_call_outcome {
+    TOOL_CALL_COMPLETED = 1,
+    TOOL_CALL_KILLED = 2,
+    TOOL_CALL_NOT_SENT = 3,
+    TOOL_CALL_CANCEL_REQUESTED = 4
+};
 
 /* One receipt of COMMAND_RECEIPTS. */
 struct receipt {
@@ -153,7 +158,7 @@ struct receipt {
 };
 
 enum point_end {
-    POINT_END_LAPSED = 1,
+    POINT_END_LEASE_EXPIRED = 1,
     POINT_END_LEFT = 2,
     POINT_END_FENCED = 3,
     POINT_END_LEFT_OPEN = 4 /* as LEFT, but something that it had let in goes on */
@@ -180,17 +185,17 @@ struct command {
     /* REGISTER: `text` is the point's id. SESSION_*: the instance that reports. END_POINT. */
     struct random_id instance;
     uint32_t lease_ms;
-    enum point_ends ends;
+    enum termination_mode ends;
     uint32_t grace_ms;      /* How long a revocation waits for the point after its lease has expired. */
     struct slice address;   /* where programs reach what it guards */
     struct slice locations; /* these four as in lapse.v1.Registration */
     struct random_id process;
     uint32_t max_work_ms, max_stale_ms;
     /* SESSION_*, with `grant`. SESSION_BEGIN: `text` is the description. SESSION_END: `text` is the record, and `count` an
-     * enum call_end. */
+     * enum tool_call_outcome. */
     struct random_id session;
     struct slice description, failure; /* SESSION_END: these three as in lapse.v1.SessionEnded */
-    int64_t began_ms;
+    int64_t started_ms;
     struct slice advisory;      /* why callers can get past the point */
     uint64_t barrier;           /* SESSION_END: the one that has cut the call short */
     struct slice receipts;      /* RECEIPTS: encoded, read with receipts_next */

@@ -39,7 +39,7 @@ void point_write_scope(struct wire_writer *out, uint32_t number, const struct po
 
 void point_write_ended(struct wire_writer *out, uint32_t number, const struct point *point)
 {
-    static const char *const names[] = {"", [POINT_END_LAPSED] = "LAPSED", [POINT_END_LEFT] = "LEFT",
+    static const char *const names[] = {"", [POINT_END_LEASE_EXPIRED] = "LEASE_EXPIRED", [POINT_END_LEFT] = "LEFT",
                                         [POINT_END_FENCED] = "FENCED", [POINT_END_LEFT_OPEN] = "LEFT"};
     wire_put_bytes(out, number, slice_str(names[point->ended]));
 }
@@ -90,11 +90,11 @@ void event_write_later_object(struct wire_writer *out, uint32_t number, const st
     static const uint32_t fields[OBJECT_KINDS] = {[OBJECT_ISSUER] = FIELD_EVENT_ISSUER,
                                                   [OBJECT_LOGIN] = FIELD_EVENT_LOGIN,
                                                   [OBJECT_ACCOUNT] = FIELD_EVENT_ACCOUNT,
-                                                  [OBJECT_SCIM_SENDER] = FIELD_EVENT_SCIM_SENDER,
+                                                  [OBJECT_SCIM_CLIENT] = FIELD_EVENT_SCIM_CLIENT,
                                                   [OBJECT_SCIM_RESOURCE] = FIELD_EVENT_SCIM_RESOURCE,
                                                   [OBJECT_LEAVER] = FIELD_EVENT_LEAVER,
                                                   [OBJECT_HOLD] = FIELD_EVENT_HOLD,
-                                                  [OBJECT_DOOR] = FIELD_EVENT_DOOR,
+                                                  [OBJECT_PROBE_REPORT] = FIELD_EVENT_PROBE,
                                                   [OBJECT_STANDING_SCAN] = FIELD_EVENT_STANDING};
     if (event->object == NULL || fields[event->object->kind] == 0)
         return;
@@ -102,9 +102,9 @@ void event_write_later_object(struct wire_writer *out, uint32_t number, const st
     wire_put_bytes(out, fields[event->object->kind], event->object->value);
 }
 
-void event_write_role_term(struct wire_writer *out, uint32_t number, const struct event_message *event)
+void event_write_role_expiry(struct wire_writer *out, uint32_t number, const struct event_message *event)
 {
-    if (event->object != NULL && event->object->kind == OBJECT_ROLE_TERM)
+    if (event->object != NULL && event->object->kind == OBJECT_ROLE_EXPIRY)
         wire_put_bytes(out, number, event->object->value);
 }
 

@@ -11,9 +11,9 @@
 /* What one member of the cluster may do. */
 struct role_binding {
     struct slice member;
-    uint32_t roles;              /* bits of enum role */
-    struct slice scope;          /* of an enforcer; empty: all */
-    int64_t certificate_ends_ms; /* when an operator's offline certificate ends; 0: none is registered */
+    uint32_t roles;                 /* bits of enum role */
+    struct slice scope;             /* of an enforcer; empty: all */
+    int64_t certificate_expires_ms; /* when an operator's offline certificate ends; 0: none is registered */
 };
 
 /* `type` is an enum store_event_type, which equals lapse.v1.EventType. Pointers are NULL when the event has nothing of
@@ -58,7 +58,7 @@ void event_write_cluster_time(struct wire_writer *out, uint32_t number, const st
 void event_write_lifecycle(struct wire_writer *out, uint32_t number, const struct event_message *event);
 void event_write_preference(struct wire_writer *out, uint32_t number, const struct event_message *event);
 void event_write_later_object(struct wire_writer *out, uint32_t number, const struct event_message *event);
-void event_write_role_term(struct wire_writer *out, uint32_t number, const struct event_message *event);
+void event_write_role_expiry(struct wire_writer *out, uint32_t number, const struct event_message *event);
 void event_write_task(struct wire_writer *out, uint32_t number, const struct event_message *event);
 void event_write_exposure(struct wire_writer *out, uint32_t number, const struct event_message *event);
 void event_write_exposures(struct wire_writer *out, uint32_t number, const struct event_message *event);

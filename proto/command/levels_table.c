@@ -37,7 +37,7 @@
     ROW(LEVEL_WORKLOAD_RULE, FIELD_WORKLOAD_RULE_HIGHEST, 7)                                                           \
     ROW(LEVEL_LOGIN, FIELD_LOGIN_HIGHEST, 18)                                                                          \
     ROW(LEVEL_ACCOUNT, FIELD_ACCOUNT_HIGHEST, 16)                                                                      \
-    ROW(LEVEL_SCIM_SENDER, FIELD_SCIM_SENDER_HIGHEST, 9)                                                               \
+    ROW(LEVEL_SCIM_CLIENT, FIELD_SCIM_CLIENT_HIGHEST, 9)                                                               \
     ROW(LEVEL_SCIM_RESOURCE, FIELD_SCIM_RESOURCE_HIGHEST, 11)                                                          \
     ROW(LEVEL_USE_BATCH, FIELD_USE_BATCH_HIGHEST, 5)                                                                   \
     ROW(LEVEL_GRANT_USE, FIELD_GRANT_USE_HIGHEST, 7)                                                                   \
@@ -46,7 +46,7 @@
     ROW(LEVEL_CHANGE_SET, FIELD_CHANGE_SET_HIGHEST, 4)                                                                 \
     ROW(LEVEL_CHANGE_ITEM, FIELD_CHANGE_ITEM_HIGHEST, 10)                                                              \
     ROW(LEVEL_MEMBER_ROLES, FIELD_MEMBER_ROLES_HIGHEST, 4)                                                             \
-    ROW(LEVEL_DOOR_REPORT, FIELD_DOOR_REPORT_HIGHEST, 12)                                                              \
+    ROW(LEVEL_PROBE_REPORT, FIELD_PROBE_REPORT_HIGHEST, 12)                                                            \
     ROW(LEVEL_LEADER_PREFERENCE, FIELD_LEADER_PREFERENCE_HIGHEST, 2)                                                   \
     ROW(LEVEL_PREFERRED_NODE, FIELD_PREFERRED_NODE_HIGHEST, 1)                                                         \
     ROW(LEVEL_CATALOG, FIELD_CATALOG_HIGHEST, 3)                                                                       \

@@ -22,14 +22,14 @@ enum object_kind {
     OBJECT_LOGIN = 9,
     OBJECT_ACCOUNT = 10,
     OBJECT_POINT_OWNER = 11,
-    OBJECT_DOOR = 12,
+    OBJECT_PROBE_REPORT = 12,
     OBJECT_STANDING_SCAN = 13,    /* lapse.v1.StandingScan, without changes */
     OBJECT_STANDING_FINDING = 14, /* lapse.v1.StandingFinding */
     OBJECT_HOLD = 15,
     OBJECT_HELD = 16,  /* lapse.v1.HeldPerson */
     OBJECT_MOVER = 17, /* store/lifecycle/movers.c */
-    OBJECT_ROLE_TERM = 18,
-    OBJECT_SCIM_SENDER = 19,
+    OBJECT_ROLE_EXPIRY = 18,
+    OBJECT_SCIM_CLIENT = 19,
     OBJECT_SCIM_RESOURCE = 20,
     OBJECT_SCIM_MEMBER = 21, /* only a name, as the next: proto/policy/scim.h */
     OBJECT_SCIM_KEY = 22,
@@ -46,7 +46,7 @@ struct object {
     enum object_kind kind;
     struct slice name;
     /* The bytes by kind. A point: its principal. Policy, Lock, Eligibility, Campaign, Review, Issuer, Login,
-     * Account, DoorReport: the lapse.v1 message. A hook: its revision, 8 bytes, big-endian. OBJECT_CLUSTER: see below. */
+     * Account, ProbeReport: the lapse.v1 message. A hook: its revision, 8 bytes, big-endian. OBJECT_CLUSTER: see below. */
     struct slice value;
     int64_t due_ms; /* when its module must act on it; 0: never */
 };

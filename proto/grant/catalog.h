@@ -16,7 +16,7 @@ struct catalog {
     struct slice point;
     struct catalog_entry entries[LIMIT_CATALOG_ENTRIES];
     uint32_t n_entries;
-    bool connects;
+    bool connectable;
 };
 
 /* Strict, as lock_decode. INVALID_ARGUMENT names the member. */

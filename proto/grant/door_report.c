@@ -4,13 +4,13 @@
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 
-lapse_result door_report_decode(struct slice bytes, struct door_report *out, struct lapse_error *error)
+lapse_result probe_report_decode(struct slice bytes, struct probe_report *out, struct lapse_error *error)
 {
-    struct door_report report = {0};
-    if (!door_report_read(bytes, &report))
+    struct probe_report report = {0};
+    if (!probe_report_read(bytes, &report))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "report: a field is unknown, empty, out of order or too long; see lapse.v1.DoorReport");
-    lapse_result result = object_name_validate(report.door, "door", error);
+                          "report: a field is unknown, empty, out of order or too long; see lapse.v1.ProbeReport");
+    lapse_result result = object_name_validate(report.target, "target", error);
     if (lapse_is_ok(result))
         result = object_name_validate(report.kind, "kind", error);
     if (lapse_is_ok(result))

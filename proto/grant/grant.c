@@ -96,13 +96,13 @@ int grant_id_compare(struct grant_id a, struct grant_id b)
 
 bool grant_state_is_ended(enum grant_state state)
 {
-    return state >= GRANT_EXPIRED && state <= GRANT_LAPSED;
+    return state >= GRANT_EXPIRED && state <= GRANT_TIMED_OUT;
 }
 
 const char *grant_state_name(enum grant_state state)
 {
-    static const char *const names[] = {NULL,        "PENDING",   "APPROVED", "ACTIVE",    "EXPIRED", "REVOKED",
-                                        "COMPLETED", "EXHAUSTED", "DENIED",   "CANCELLED", "LAPSED"};
+    static const char *const names[] = {NULL,        "PENDING",   "APPROVED", "ACTIVE",    "EXPIRED",  "REVOKED",
+                                        "COMPLETED", "EXHAUSTED", "DENIED",   "CANCELLED", "TIMED_OUT"};
     return state >= GRANT_PENDING && (unsigned)state < ARRAY_LEN(names) ? names[state] : "UNKNOWN";
 }
 
@@ -155,7 +155,7 @@ uint32_t grant_approvals_needed(const struct grant *grant)
     uint32_t n = 0;
     for (uint32_t i = 0; i < grant->n_steps; i++)
         n += grant->steps[i].count;
-    return grant->n_steps > 0 ? n : grant->automatic && !grant->held ? 0 : 1;
+    return grant->n_steps > 0 ? n : grant->automatic && !grant->needs_manual_approval ? 0 : 1;
 }
 
 bool scope_overlaps(struct slice scope, struct slice resource)

@@ -36,7 +36,7 @@ int grant_id_compare(struct grant_id a, struct grant_id b);
 
 /*                 +--> DENIED     (an approver)
  *                 +--> CANCELLED  (the requester)
- *                 +--> LAPSED     (nobody decided in time)
+ *                 +--> TIMED_OUT     (nobody decided in time)
  *   PENDING ------+--> APPROVED --+--> CANCELLED / REVOKED
  *                                 +--> ACTIVE --+--> EXPIRED    (its deadline)
  *                                               +--> REVOKED    (an operator, its approver, its requester)
@@ -53,7 +53,7 @@ enum grant_state {
     GRANT_EXHAUSTED = 7,
     GRANT_DENIED = 8,
     GRANT_CANCELLED = 9,
-    GRANT_LAPSED = 10
+    GRANT_TIMED_OUT = 10
 };
 
 bool grant_state_is_ended(enum grant_state state);
@@ -98,7 +98,7 @@ struct grant_basis {
 
 /* lapse.v1.ResponsibleBy, where the values are explained. */
 enum responsible_by {
-    RESPONSIBLE_BY_NOBODY = 0,
+    RESPONSIBLE_BY_NONE = 0,
     RESPONSIBLE_BY_INHERITANCE = 1,
     RESPONSIBLE_BY_LOGIN = 2,
     RESPONSIBLE_BY_REQUEST = 3,
@@ -123,9 +123,9 @@ struct grant {
 #undef STRING_MEMBER
 #undef NUMBER_MEMBER
     struct slice requester;
-    struct slice through;     /* the door that has requested it in the requester's name; empty: none did */
-    struct slice responsible; /* the person who answers for it; empty: nobody */
-    uint32_t responsible_by;  /* enum responsible_by */
+    struct slice requested_via; /* the door that has requested it in the requester's name; empty: none did */
+    struct slice responsible;   /* the person who answers for it; empty: nobody */
+    uint32_t responsible_by;    /* enum responsible_by */
     struct slice claims[LIMIT_KEPT_CLAIMS]; /* of the requester's login: "NAME=VALUE" */
     uint32_t n_claims;
     struct grant_approval approvals[LIMIT_APPROVALS];
@@ -141,7 +141,7 @@ struct grant {
     struct slice rule;
     struct grant_step steps[LIMIT_STEPS];
     uint32_t n_steps; /* 0: one approver, or none when `automatic` */
-    bool automatic, self_approval, held;
+    bool automatic, self_approval, needs_manual_approval;
     uint32_t delegation_depth; /* generations of grants that may be derived from it */
     int64_t review_within_ms;  /* break_glass */
     struct slice reviewers;    /* patterns of principals, as in a step */
@@ -149,12 +149,12 @@ struct grant {
     int64_t login_within_ms;   /* the greatest age of an approver's login; 0: any */
     struct slice login_by;     /* the accepted ways to log in, one space between each; empty: any */
     struct grant_basis basis;
-    struct grant_id task_id;  /* zero: none. The cluster decides it, unlike the text `task` (0067) */
-    bool task_root;           /* it began that task, or extends the grant that did */
-    struct slice held_reason; /* why its task holds it */
+    struct grant_id task_id;             /* zero: none. The cluster decides it, unlike the text `task` (0067) */
+    bool task_root;                      /* it began that task, or extends the grant that did */
+    struct slice manual_approval_reason; /* why its task holds it */
     /* The grant that this one extends (zero: none), and when the first grant of that series began. */
     struct grant_id extends;
-    int64_t access_began_ms;
+    int64_t access_started_ms;
     struct slice token_sha256; /* 32 bytes or none */
     int64_t duration_ms;       /* the requested duration; 0: an absolute deadline was requested */
     int64_t not_before_ms;
@@ -184,7 +184,7 @@ int64_t time_of_caller(int64_t asked_ms, int64_t now_ms);
  * left. */
 static inline bool grant_deadline_is_fixed(const struct grant *grant)
 {
-    return grant->duration_ms == 0 || grant->access_began_ms > 0;
+    return grant->duration_ms == 0 || grant->access_started_ms > 0;
 }
 
 /* How many approvals the grant needs in all. Without steps it is one, or none when the rule is automatic and the

@@ -7,19 +7,19 @@
 /* Doors ask in another's name only for what lies below this. */
 #define DOORS_ASK_FOR "mcp/*"
 
-/* lapse.v1.Outlook, where the values are explained. */
-enum outlook {
-    OUTLOOK_REFUSED = 1,
-    OUTLOOK_PARTLY,
-    OUTLOOK_NEEDS_APPROVAL,
-    OUTLOOK_AT_ONCE,
-    OUTLOOK_WAITS,
-    OUTLOOK_HAS
+/* lapse.v1.Availability, where the values are explained. */
+enum availability {
+    AVAILABILITY_REFUSED = 1,
+    AVAILABILITY_PARTIAL,
+    AVAILABILITY_NEEDS_APPROVAL,
+    AVAILABILITY_AUTOMATIC,
+    AVAILABILITY_PENDING,
+    AVAILABILITY_GRANTED
 };
 
-/* As lapse.v1.Prospect, where the members are explained; slices are borrowed. */
-struct prospect {
-    enum outlook outlook;
+/* As lapse.v1.AccessPreview, where the members are explained; slices are borrowed. */
+struct access_preview {
+    enum availability availability;
     struct grant_id grant_id;
     struct slice resource;
     uint32_t max_uses;
@@ -28,15 +28,15 @@ struct prospect {
     struct grant_step steps[LIMIT_STEPS];
     uint32_t n_steps;
     struct slice refusal;
-    bool held;
+    bool needs_manual_approval;
 };
 
 /* As lapse.v1.Offer, likewise. */
 struct offer {
     struct slice resource, action;
-    struct prospect prospect;
+    struct access_preview access_preview;
     int64_t deadline_ms;
-    bool connects, away;
+    bool connectable, offline;
 };
 
 #endif

@@ -67,7 +67,7 @@ static const struct reason {
     {"COMPLETED", "it was given back", ASK_AGAIN},
     {"EXHAUSTED", "its uses are spent", ASK_AGAIN},
     {"CANCELLED", "it was withdrawn", ASK_AGAIN},
-    {"LAPSED", "nobody decided in time", ASK_AGAIN},
+    {"TIMED_OUT", "nobody decided in time", ASK_AGAIN},
     {"ENDED", "this session was ended, or its grant", "See whether you still have the grant: lapse get GRANT-ID"},
 
     /* Evidence, and revocations that are not over */

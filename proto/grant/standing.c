@@ -21,7 +21,7 @@ static lapse_result validate_report(const struct standing_scan *scan, struct lap
     struct standing_finding finding;
     lapse_result result = lapse_ok();
     bool is_stamped = scan->name.len > 0 || scan->reported_by.len > 0 || scan->findings != 0 ||
-                      (scan->first_ms | scan->reported_ms | scan->complete_ms | scan->paid_until_ms) != 0;
+                      (scan->first_ms | scan->reported_ms | scan->complete_ms | scan->rate_limit_ms) != 0;
     for (uint32_t n = 0; lapse_is_ok(result) && standing_finding_next(&changes, &finding); n++) {
         is_stamped = is_stamped || finding.first_seen_ms != 0 || finding.scan.len > 0;
         result = n < LIMIT_STANDING_BATCH
@@ -52,7 +52,7 @@ lapse_result standing_scan_decode(struct slice bytes, bool is_kept, struct stand
         result = printable_validate(scan.database, LIMIT_STANDING_ACCOUNT, "database", error);
     if (lapse_is_ok(result))
         result = printable_validate(scan.problem, LIMIT_REASON, "problem", error);
-    if (lapse_is_ok(result) && (scan.every_ms == 0 || scan.every_ms > LIMIT_STANDING_EVERY_MS))
+    if (lapse_is_ok(result) && (scan.interval_ms == 0 || scan.interval_ms > LIMIT_STANDING_EVERY_MS))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "every_ms: from 1 to %u", LIMIT_STANDING_EVERY_MS);
     if (lapse_is_ok(result) && !is_kept)
         result = validate_report(&scan, error);

@@ -25,7 +25,7 @@ struct standing_finding {
 
 struct standing_scan {
     struct slice resource, program, database;
-    uint32_t every_ms;
+    uint32_t interval_ms;
     struct slice problem;
     bool more;
     struct slice changes; /* encoded; standing_finding_next() takes them one by one */
@@ -33,7 +33,7 @@ struct standing_scan {
     struct slice name, reported_by;
     int64_t first_ms, reported_ms, complete_ms;
     uint32_t findings;
-    int64_t paid_until_ms;
+    int64_t rate_limit_ms;
 };
 
 /* Strict, as lock_decode. `is_kept`: it comes from the store; otherwise from a point, without what the cluster sets.

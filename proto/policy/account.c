@@ -52,7 +52,7 @@ static bool is_stored(const struct account *account)
     char name[ACCOUNT_NAME_SIZE];
     struct slice right = account->key.len > 0 ? account_expected_name(account->key, name)
                                               : account_name(account->issuer, account->id, name);
-    return slice_equal(account->name, right) && account->origin >= ACCOUNT_CAME_FIRST &&
+    return slice_equal(account->name, right) && account->origin >= ACCOUNT_FIRST_LOGIN &&
            account->origin <= ACCOUNT_BY_CERTIFICATE && account->bound_by.len > 0 && account->since_ms > 0 &&
            account->revision > 0 && account->n_groups + account->n_left_groups <= LIMIT_LOGIN_GROUPS &&
            (account->key.len > 0) == (account->until_ms > 0);
@@ -61,8 +61,8 @@ static bool is_stored(const struct account *account)
 static bool is_new(const struct account *account)
 {
     return account->name.len == 0 && account->origin == 0 && account->bound_by.len == 0 && account->since_ms == 0 &&
-           account->revision == 0 && account->called.len == 0 && account->sub.len == 0 && account->n_groups == 0 &&
-           account->confirmed_ms == 0 && account->n_left_groups == 0 &&
+           account->revision == 0 && account->external_name.len == 0 && account->sub.len == 0 &&
+           account->n_groups == 0 && account->confirmed_ms == 0 && account->n_left_groups == 0 &&
            (account->key.len > 0) == (account->until_ms != 0);
 }
 

@@ -6,7 +6,7 @@
 #include "proto/policy/login.h"
 
 /* Numbers of lapse.v1.AccountOrigin. */
-enum account_origin { ACCOUNT_CAME_FIRST = 1, ACCOUNT_ADDED = 2, ACCOUNT_BY_CERTIFICATE = 3 };
+enum account_origin { ACCOUNT_FIRST_LOGIN = 1, ACCOUNT_ADDED = 2, ACCOUNT_BY_CERTIFICATE = 3 };
 
 /* As lapse.v1.Account, where the members are explained; slices are borrowed. */
 struct account {
@@ -15,7 +15,7 @@ struct account {
     struct slice bound_by;
     int64_t since_ms;
     uint64_t revision;
-    struct slice called, sub;
+    struct slice external_name, sub;
     struct slice groups[LIMIT_LOGIN_GROUPS]; /* "group:dba", sorted, unique */
     uint32_t n_groups;
     int64_t confirmed_ms; /* 0: it has never logged in, so nobody knows its groups */

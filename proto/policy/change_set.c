@@ -46,7 +46,7 @@ struct command change_item_command(const struct command *whole, const struct cha
         command.roles = member_roles_bits(&item->roles);
         command.scope = item->roles.scope;
         command.name = item->roles.owner;
-        command.until_ms = item->roles.ends_ms;
+        command.until_ms = item->roles.expires_ms;
         if (command.name.len > 0 || command.until_ms != 0)
             command.type = COMMAND_SET_ROLE_TERM;
     } else if (item->kind == ITEM_DOMAIN || item->remove) {
@@ -60,7 +60,7 @@ struct command change_item_command(const struct command *whole, const struct cha
 
 static bool has_roles(const struct member_roles *roles)
 {
-    return roles->n_roles > 0 || roles->scope.len > 0 || roles->owner.len > 0 || roles->ends_ms != 0;
+    return roles->n_roles > 0 || roles->scope.len > 0 || roles->owner.len > 0 || roles->expires_ms != 0;
 }
 
 /* Issuer, Policy and Eligibility all begin with their name. */
@@ -82,12 +82,14 @@ static const char *check_item(const struct change_item *item)
         return "give its kind and its name";
     if (values != puts || (puts && (is_roles ? item->roles.n_roles == 0 : !bears_name(value_of(item), item->name))))
         return "give one value of its kind and with its name, or none for a removal or a domain";
-    if ((member_roles_bits(&item->roles) | member_roles_bits(&item->had)) > ROLE_ALL)
+    if ((member_roles_bits(&item->roles) | member_roles_bits(&item->expected_roles)) > ROLE_ALL)
         return "the roles are requester, approver, operator, auditor, enforcer and prober";
-    if ((!is_roles && has_roles(&item->had)) || (item->version != 0 && (is_roles || item->kind == ITEM_DOMAIN)))
-        return "`had` is for roles, and `version` for issuers, policies and eligibility";
-    if (item->had.owner.len > 0 && item->had.ends_ms == 0) /* nothing would be compared with it, yet the event has it */
-        return "`had` has an owner only with the `ends_ms` of its term";
+    if ((!is_roles && has_roles(&item->expected_roles)) ||
+        (item->version != 0 && (is_roles || item->kind == ITEM_DOMAIN)))
+        return "`expected_roles` is for roles, and `version` for issuers, policies and eligibility";
+    if (item->expected_roles.owner.len > 0 &&
+        item->expected_roles.expires_ms == 0) /* nothing would be compared with it, yet the event has it */
+        return "`expected_roles` has an owner only with the `expires_ms` of its term";
     return item->barrier != 0 ? "barrier is the cluster's; leave it out" : NULL;
 }
 

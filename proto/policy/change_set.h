@@ -14,7 +14,7 @@ struct member_roles {
     struct slice roles[ITEM_ROLES_MAX];
     uint32_t n_roles;
     struct slice scope, owner;
-    int64_t ends_ms;
+    int64_t expires_ms;
 };
 
 struct change_item {
@@ -23,7 +23,7 @@ struct change_item {
     bool remove;
     uint64_t version;
     struct slice issuer, policy, eligibility; /* encoded */
-    struct member_roles roles, had;
+    struct member_roles roles, expected_roles;
     uint64_t barrier;
 };
 

@@ -78,14 +78,14 @@ static lapse_result validate_campaign_terms(const struct campaign *c, struct lap
 static lapse_result validate_campaign_stored(const struct campaign *c, struct lapse_error *error)
 {
     lapse_result result = principal_validate(c->started_by, "started_by", error);
-    if (lapse_is_ok(result) && (c->due_ms < 0 || c->started_ms == 0 || c->revision == 0 || c->lapsed > c->items))
+    if (lapse_is_ok(result) && (c->due_ms < 0 || c->started_ms == 0 || c->revision == 0 || c->uncertified > c->items))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "campaign contradicts itself");
     return result;
 }
 
 static bool campaign_untouched(const struct campaign *c)
 {
-    return c->started_by.len == 0 && c->started_ms == 0 && c->revision == 0 && c->items == 0 && c->lapsed == 0;
+    return c->started_by.len == 0 && c->started_ms == 0 && c->revision == 0 && c->items == 0 && c->uncertified == 0;
 }
 
 /* --- messages ----------------------------------------------------------------------------------------------------- */

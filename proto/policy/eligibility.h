@@ -35,7 +35,7 @@ struct campaign {
     struct slice reason, started_by;
     int64_t started_ms;
     uint64_t revision;
-    uint32_t items, lapsed;
+    uint32_t items, uncertified;
 };
 
 /* `stored` false: it comes from a caller, who must leave out the store's members. Checks all forms and limits that

@@ -114,7 +114,7 @@ struct issuer_identity {
     char acr[LIMIT_AUTHENTICATED_BY + 1]; /* how they authenticated; empty: not said */
     int64_t auth_time_ms;                 /* when; 0: not said */
     uint32_t n_groups;
-    uint32_t groups_left_out; /* groups that have no valid name here, or exceed LIMIT_LOGIN_GROUPS */
+    uint32_t groups_omitted; /* groups that have no valid name here, or exceed LIMIT_LOGIN_GROUPS */
     char groups[LIMIT_LOGIN_GROUPS][LIMIT_GROUP + 1]; /* "group:NAME", sorted, each once */
     /* A workload's, as its rule says. */
     uint32_t n_claims;

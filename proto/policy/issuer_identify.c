@@ -91,7 +91,7 @@ static void add_group(struct issuer_identity *identity, const char *group)
     uint32_t at = place_of(identity, group, &there);
     if (there)
         return;
-    identity->groups_left_out += full;
+    identity->groups_omitted += full;
     if (at == LIMIT_LOGIN_GROUPS)
         return;
     identity->n_groups += !full;
@@ -135,7 +135,7 @@ static lapse_result read_groups(const struct person_rule *person, const struct c
         else if (name_group(&claim, group))
             add_group(identity, group);
         else
-            identity->groups_left_out++;
+            identity->groups_omitted++;
     return lapse_ok();
 }
 

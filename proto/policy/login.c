@@ -69,14 +69,14 @@ static lapse_result validate(const struct login *login, struct lapse_error *erro
 static bool is_stored(const struct login *login)
 {
     char name[LOGIN_NAME_SIZE];
-    return slice_equal(login->name, login_name(login->subject, login->key, name)) && login->began_ms > 0 &&
-           login->confirmed_ms >= login->began_ms && login->until_ms > login->began_ms && login->revision > 0 &&
+    return slice_equal(login->name, login_name(login->subject, login->key, name)) && login->started_ms > 0 &&
+           login->confirmed_ms >= login->started_ms && login->until_ms > login->started_ms && login->revision > 0 &&
            login->token_until_ms >= 0 && !login->new_key;
 }
 
 static bool is_new(const struct login *login)
 {
-    return login->name.len == 0 && login->began_ms == 0 && login->confirmed_ms == 0 && login->revision == 0 &&
+    return login->name.len == 0 && login->started_ms == 0 && login->confirmed_ms == 0 && login->revision == 0 &&
            login->until_ms != 0;
 }
 

@@ -12,7 +12,7 @@ struct login {
     struct slice groups[LIMIT_LOGIN_GROUPS]; /* "group:dba", sorted, unique */
     uint32_t n_groups;
     struct slice issuer, issuer_subject;
-    int64_t until_ms, began_ms, confirmed_ms, authenticated_ms;
+    int64_t until_ms, started_ms, confirmed_ms, authenticated_ms;
     struct slice authenticated_by, token;
     uint64_t revision;
     struct slice sub;

@@ -61,7 +61,7 @@ struct policy {
     struct slice name, description, source;
     uint64_t version;
     uint32_t priority;
-    bool end_disallowed;
+    bool revoke_disallowed;
     struct policy_rule *rules;
     uint32_t n_rules;
     struct slice applied_by;
@@ -163,7 +163,7 @@ struct policy policy_for(const struct policy *policy, const struct principal *re
 struct policy_decision {
     const struct policy *policy;
     const struct policy_rule *rule;
-    bool held; /* past a limit that holds requests: an approver has to decide */
+    bool needs_manual_approval; /* past a limit that holds requests: an approver has to decide */
 };
 
 /* Decides over `policies`, which are sorted by (priority, name):
@@ -200,7 +200,7 @@ bool policy_keeps(const struct policy *const *policies, uint32_t n, const struct
 bool policy_purposes_differ(const struct policy *const *policies, uint32_t n, struct slice a, struct slice b);
 
 /* Whether this policy would still allow an existing grant: who, what, its total duration, and the required texts and
- * bindings, but not limits and eligibility. For end_disallowed and `lapse policy diff`. The groups that the users had at the time of the
+ * bindings, but not limits and eligibility. For revoke_disallowed and `lapse policy diff`. The groups that the users had at the time of the
  * request are no longer known, and are ignored. */
 bool policy_still_allows(const struct policy *policy, const struct grant *grant);
 

@@ -175,8 +175,8 @@ static struct duration_text duration_text(int64_t ms)
 static int64_t asked_ms(const struct policy_request *request)
 {
     const struct grant *terms = request->terms;
-    if (terms->access_began_ms > 0)
-        return terms->deadline_ms - terms->access_began_ms;
+    if (terms->access_started_ms > 0)
+        return terms->deadline_ms - terms->access_started_ms;
     if (terms->duration_ms > 0)
         return terms->duration_ms;
     return terms->deadline_ms - max_i64(terms->not_before_ms, request->now_ms);
@@ -189,7 +189,7 @@ static lapse_result require_duration(const struct requirement *at, const struct 
         max_ms = max_ms == 0 ? LIMIT_ROLE_GRANT_MS_DEFAULT : min_i64(max_ms, LIMIT_ROLE_GRANT_MS_MAX);
     if (max_ms == 0 || asked_ms(request) <= max_ms)
         return lapse_ok();
-    if (request->terms->access_began_ms > 0)
+    if (request->terms->access_started_ms > 0)
         return UNMET(at, "at most %s from the beginning of the first grant to the end of its extensions; ask for less",
                      duration_text(max_ms).text);
     return UNMET(at, "at most %s at a time; ask for less", duration_text(max_ms).text);
@@ -551,7 +551,7 @@ lapse_result policy_decide(const struct policy *const *policies, uint32_t n, con
         return refuse_denied(&search.denied, &question, error);
     if (search.allowed.rule != NULL) {
         const struct requirement at = {search.allowed.policy, search.allowed.rule, error};
-        lapse_result result = check_limits(&at, request, lookups, &search.allowed.held);
+        lapse_result result = check_limits(&at, request, lookups, &search.allowed.needs_manual_approval);
         if (lapse_is_ok(result))
             *decision = search.allowed;
         return result;

@@ -21,14 +21,14 @@ struct slice power_resource_of(uint32_t role);
 /* Whether a path or pattern overlaps the resource of a role. */
 bool power_overlaps(struct slice pattern);
 
-/* As lapse.v1.RoleTerm; slices are borrowed. */
-struct role_term {
+/* As lapse.v1.RoleExpiry; slices are borrowed. */
+struct role_expiry {
     struct slice member;
     struct slice roles[POWER_N_ROLES];
     uint32_t n_roles;
     struct slice owner;
-    int64_t ends_ms;
-    bool brief;
+    int64_t expires_ms;
+    bool short_lived;
     struct slice reason, set_by;
     int64_t set_ms, since_ms;
     uint64_t revision;

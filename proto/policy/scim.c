@@ -9,12 +9,12 @@
 
 _Static_assert(LIMIT_PRINCIPAL <= LIMIT_SCIM_NAME, "an externalId can be a key");
 
-lapse_result scim_sender_decode(struct slice bytes, bool stored, struct scim_sender *out, struct lapse_error *error)
+lapse_result scim_client_decode(struct slice bytes, bool stored, struct scim_client *out, struct lapse_error *error)
 {
-    struct scim_sender sender = {0};
-    if (!scim_sender_read(bytes, &sender))
+    struct scim_client sender = {0};
+    if (!scim_client_read(bytes, &sender))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "sender: a field is unknown, empty, out of order or too long; see lapse.v1.ScimSender");
+                          "sender: a field is unknown, empty, out of order or too long; see lapse.v1.ScimClient");
     if (!stored && (sender.old_token_sha256.len > 0 || sender.old_until_ms != 0 || sender.put_by.len > 0 ||
                     sender.put_ms != 0 || sender.revision != 0 || sender.removed))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
@@ -24,7 +24,7 @@ lapse_result scim_sender_decode(struct slice bytes, bool stored, struct scim_sen
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "token_sha256: a SHA-256 has %d bytes", SHA256_BYTES);
     lapse_result result = object_name_validate(sender.name, "name", error);
     if (lapse_is_ok(result))
-        result = length_validate(sender.name, LIMIT_SCIM_SENDER_NAME, "name", error);
+        result = length_validate(sender.name, LIMIT_SCIM_CLIENT_NAME, "name", error);
     if (lapse_is_ok(result) && (stored || sender.issuer.len > 0))
         result = object_name_validate(sender.issuer, "issuer", error);
     if (lapse_is_ok(result) && stored)
@@ -34,7 +34,7 @@ lapse_result scim_sender_decode(struct slice bytes, bool stored, struct scim_sen
     return result;
 }
 
-bool scim_sender_has_token(const struct scim_sender *sender, struct slice sha256, int64_t now_ms)
+bool scim_client_has_token(const struct scim_client *sender, struct slice sha256, int64_t now_ms)
 {
     return !sender->removed && (slice_equal(sender->token_sha256, sha256) ||
                                 (now_ms < sender->old_until_ms && slice_equal(sender->old_token_sha256, sha256)));
@@ -58,9 +58,9 @@ lapse_result scim_resource_decode(struct slice bytes, bool stored, struct scim_r
         (!stored && (resource.created_ms != 0 || resource.modified_ms != 0 || resource.revision != 0)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "not a user or a group; see lapse.v1.ScimResource");
     const char *called = place.type == SCIM_USERS ? "userName" : "displayName";
-    if (resource.called.len == 0)
+    if (resource.external_name.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is missing", called);
-    lapse_result result = check_line(resource.called, LIMIT_SCIM_NAME, called, error);
+    lapse_result result = check_line(resource.external_name, LIMIT_SCIM_NAME, called, error);
     if (lapse_is_ok(result))
         result = check_line(resource.external_id, LIMIT_PRINCIPAL, "externalId", error);
     if (lapse_is_ok(result))
@@ -93,7 +93,7 @@ bool scim_place_parse(struct slice name, struct scim_place *place)
         return false;
     *place = (struct scim_place){slice_of(name.data, (size_t)(blank - name.data)),
                                  blank[1] == 'U' ? SCIM_USERS : SCIM_GROUPS, scim_id_of(name)};
-    return lapse_is_ok(object_name_validate(place->sender, "sender", NULL)) && scim_id_is_valid(place->id) &&
+    return lapse_is_ok(object_name_validate(place->scim_client, "sender", NULL)) && scim_id_is_valid(place->id) &&
            slice_equal(name, scim_resource_name(place, again));
 }
 
@@ -108,7 +108,7 @@ struct slice scim_member_name(struct slice sender, struct slice group, struct sl
 
 struct slice scim_resource_name(const struct scim_place *place, char room[SCIM_NAME_SIZE])
 {
-    return scim_member_name(place->sender, slice_str(scim_type_name(place->type)), place->id, room);
+    return scim_member_name(place->scim_client, slice_str(scim_type_name(place->type)), place->id, room);
 }
 
 struct slice scim_key_name(const struct scim_place *place, enum scim_key by, struct slice value,
@@ -124,5 +124,5 @@ struct slice scim_key_name(const struct scim_place *place, enum scim_key by, str
     const struct slice all = slice_of(text, 2 + value.len);
     sha256_of(&all, 1, hash);
     slice_to_hex(slice_of(hash, SCIM_ID_LEN / 2), hex);
-    return scim_member_name(place->sender, slice_str(hex), place->id, room);
+    return scim_member_name(place->scim_client, slice_str(hex), place->id, room);
 }

@@ -3,7 +3,7 @@
  *
  * Objects are sorted by name, so what belongs together has names with the same beginning:
  *
- *   OBJECT_SCIM_SENDER     SENDER
+ *   OBJECT_SCIM_CLIENT     SENDER
  *   OBJECT_SCIM_RESOURCE   SENDER Users ID, SENDER Groups ID
  *   OBJECT_SCIM_MEMBER     SENDER GROUP-ID USER-ID
  *   OBJECT_SCIM_KEY        SENDER HASH ID       finds resources by name or by externalId
@@ -15,7 +15,7 @@
 #include "base/limits.h"
 
 /* These three are as in lapse.v1, where the members are explained; slices are borrowed. */
-struct scim_sender {
+struct scim_client {
     struct slice name, issuer, token_sha256, old_token_sha256;
     int64_t old_until_ms;
     struct slice put_by;
@@ -25,7 +25,7 @@ struct scim_sender {
 };
 
 struct scim_resource {
-    struct slice name, called, external_id;
+    struct slice name, external_name, external_id;
     bool inactive;
     struct slice attributes;
     int64_t created_ms, modified_ms;
@@ -44,7 +44,7 @@ enum leaver_state {
 };
 
 struct leaver {
-    struct slice name, issuer, id, person, sender, called;
+    struct slice name, issuer, id, person, scim_client, external_name;
     uint32_t state; /* enum leaver_state */
     int64_t since_ms, retires_ms;
     bool ending;
@@ -54,12 +54,12 @@ struct leaver {
 
 /* Strict: fields ascend, all are known, none is empty. `stored` false: it comes in a command, without what is the store's.
  * INVALID_ARGUMENT names the member. */
-lapse_result scim_sender_decode(struct slice bytes, bool stored, struct scim_sender *sender,
+lapse_result scim_client_decode(struct slice bytes, bool stored, struct scim_client *sender,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result scim_resource_decode(struct slice bytes, bool stored, struct scim_resource *resource,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 /* Whether the token with this SHA-256 is good at `now_ms`, in cluster time. */
-bool scim_sender_has_token(const struct scim_sender *sender, struct slice sha256, int64_t now_ms);
+bool scim_client_has_token(const struct scim_client *sender, struct slice sha256, int64_t now_ms);
 
 /* --- names -------------------------------------------------------------------------------------------------------- */
 
@@ -73,7 +73,7 @@ bool scim_id_is_valid(struct slice id);
 
 /* Where a resource is. */
 struct scim_place {
-    struct slice sender;
+    struct slice scim_client;
     enum scim_type type;
     struct slice id;
 };

@@ -26,8 +26,8 @@ struct task {
     struct slice agent, requester, responsible, description, policy, rule;
     struct task_budget budget;
     uint32_t uses, helpers, requests;
-    int64_t began_ms, started_ms, deadline_ms;
-    struct slice scope, held_reason;
+    int64_t started_ms, approved_ms, deadline_ms;
+    struct slice scope, manual_approval_reason;
     struct task_refusal refusals[LIMIT_TASK_REFUSALS];
     uint32_t n_refusals, refused;
     int64_t ended_ms;

@@ -53,7 +53,7 @@ bool replica_clock_believes(const struct replica *replica, int64_t time_ms)
 bool replica_knows_time(const struct replica *replica)
 {
     return replica->clock.offset != CLOCK_NONE &&
-           (!replica->clock.in_doubt || store_cluster_time(replica->store)->in_doubt);
+           (!replica->clock.in_doubt || store_cluster_time(replica->store)->unverified);
 }
 
 static void propose(struct replica *replica, const struct command *command)
@@ -132,7 +132,7 @@ void replica_clock_look(struct replica *replica)
     if (replica->term_entry == 0 || replica->applied < replica->term_entry || replica->batch.setting_time ||
         !consensus_can_submit(replica->core))
         return;
-    bool in_doubt = store_cluster_time(replica->store)->in_doubt;
+    bool in_doubt = store_cluster_time(replica->store)->unverified;
     if (replica_knows_time(replica) && !in_doubt)
         return;
     struct clock_voters voters = voters_of(replica, ids);
@@ -150,12 +150,12 @@ void replica_clock_look(struct replica *replica)
 void replica_clock_set(struct replica *replica, bool by_us)
 {
     replica->batch.setting_time = false;
-    if (replica->clock.in_doubt && replica->clock.leading && !store_cluster_time(replica->store)->in_doubt)
+    if (replica->clock.in_doubt && replica->clock.leading && !store_cluster_time(replica->store)->unverified)
         cluster_clock_end_doubt(&replica->clock, by_us ? replica->batch.right_offset : CLOCK_NONE);
 }
 
 int64_t replica_clock_due_us(const struct replica *replica)
 {
-    bool waits = replica->state == REPLICA_LEADER && store_cluster_time(replica->store)->in_doubt;
+    bool waits = replica->state == REPLICA_LEADER && store_cluster_time(replica->store)->unverified;
     return waits ? replica->now.boot_us + LOOK_EVERY_US : INT64_MAX;
 }

@@ -3,7 +3,7 @@
 /* A grant whose time has run out needs no confirmation, also when that is noticed as the grant above it is revoked. */
 static void name_barrier(const struct apply *apply, struct store_event *event)
 {
-    if (event->type == STORE_EVENT_EXPIRED || event->type == STORE_EVENT_LAPSED)
+    if (event->type == STORE_EVENT_EXPIRED || event->type == STORE_EVENT_TIMED_OUT)
         return;
     event->barrier_id = apply->barrier.id;
     event->has_barrier_points = apply->barrier.counted;
@@ -21,7 +21,7 @@ void events_emit_at_revision(struct apply *apply, struct store_event *event)
     event->actor = apply->command->principal;
     name_barrier(apply, event);
     const struct role_binding roles = {event->member, event->roles, event->scope,
-                                       event->member.len > 0 ? roles_certificate_ends_ms(&store->roles, event->member)
+                                       event->member.len > 0 ? roles_certificate_expires_ms(&store->roles, event->member)
                                                              : 0};
     const struct event_message told = {
         .revision = event->revision,

@@ -54,11 +54,11 @@ lapse_result cluster_time_validate(const struct command *command, struct lapse_e
 static lapse_result doubt(struct apply *apply)
 {
     struct cluster_time time = apply->store->cluster_time;
-    if (time.in_doubt)
+    if (time.unverified)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "cluster time is in doubt already");
-    time.in_doubt = true;
+    time.unverified = true;
     if (apply_acts(apply, lapse_ok()))
-        change(apply, STORE_EVENT_TIME_DOUBTED, &time);
+        change(apply, STORE_EVENT_TIME_UNVERIFIED, &time);
     return lapse_ok();
 }
 
@@ -117,12 +117,12 @@ static lapse_result set(struct apply *apply)
 {
     struct store *store = apply->store;
     int64_t time_ms = apply->command->until_ms, ahead_ms = apply->now_ms - time_ms;
-    lapse_result result = store->cluster_time.in_doubt ? lapse_ok() : check_running(apply, ahead_ms);
+    lapse_result result = store->cluster_time.unverified ? lapse_ok() : check_running(apply, ahead_ms);
     if (lapse_is_ok(result))
         result = check_grants(apply, ahead_ms);
     if (!apply_acts(apply, result))
         return result;
-    if (ahead_ms < 0 && store->cluster_time.in_doubt)
+    if (ahead_ms < 0 && store->cluster_time.unverified)
         store->time_ms = apply->now_ms = time_ms;
     change(apply, STORE_EVENT_TIME_SET, &(struct cluster_time){.slow_until_ms = slow_until(apply->now_ms, ahead_ms)});
     if (apply->command->count == TIME_GRANTS_ENDED) {

@@ -93,10 +93,10 @@ static lapse_result begin(struct apply *apply)
     if (command->member.len > 0)
         roles_set(&store->roles, command->member, roles_bound(&store->roles, command->member) | ROLE_OPERATOR,
                   roles_scope(&store->roles, command->member), &store->sum);
-    put_start(apply, STORE_EVENT_EPOCH_BEGAN, &start);
+    put_start(apply, STORE_EVENT_EPOCH_STARTED, &start);
     apply->outcome->revision = store->revision;
     if (command->member.len > 0)
-        role_terms_renew(apply, command->member);
+        role_expiries_renew(apply, command->member);
     points_register_unknown(apply, slice_str(RESTORE_PRINCIPAL));
     if (command->count == 0) {
         const struct bulk_revocation all = {

@@ -73,7 +73,7 @@ static lapse_result check_left_behind(struct apply *apply)
     return lapse_ok();
 }
 
-static void leave_behind(struct apply *apply)
+static void skip_points(struct apply *apply)
 {
     struct slice rest = apply->command->scope, id;
     while (scope_next(&rest, &id)) {
@@ -117,6 +117,6 @@ lapse_result level_apply(struct apply *apply)
         return result;
     level_set(apply->store, command->count);
     events_emit(apply, &(struct store_event){.type = STORE_EVENT_LEVEL_RAISED});
-    leave_behind(apply);
+    skip_points(apply);
     return lapse_ok();
 }

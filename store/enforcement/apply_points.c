@@ -74,7 +74,7 @@ static bool same_terms(const struct store *store, const struct point_item *item,
     return slice_equal(store_string(store, item->id), command->text) &&
            slice_equal(store_string(store, item->principal), command->principal) &&
            slice_equal(store_string(store, item->scope), command->scope) && item->lease_ms == command->lease_ms &&
-           item->ends == command->ends && item->grace_ms == command->grace_ms &&
+           item->termination == command->ends && item->grace_ms == command->grace_ms &&
            slice_equal(store_string(store, item->address), command->address) && item->level == command->count &&
            slice_equal(store_string(store, item->locations), command->locations) &&
            item->max_work_ms == command->max_work_ms && item->max_stale_ms == command->max_stale_ms &&
@@ -162,7 +162,7 @@ static void insert_point(struct apply *apply, const struct command *command)
         .revision = u48_of(store->revision + 1),
         .registered_ms = u48_of((uint64_t)apply->now_ms),
         .lease_ms = command->lease_ms,
-        .ends = (uint8_t)command->ends,
+        .termination = (uint8_t)command->ends,
         .grace_ms = command->grace_ms,
         .level = command->count,
         .max_work_ms = command->max_work_ms,
@@ -227,7 +227,7 @@ void points_register_unknown(struct apply *apply, struct slice principal)
                               .scope = slice_str("*"),
                               .lease_ms = LIMIT_LEASE_MS_MAX,
                               .grace_ms = LIMIT_GRACE_MS_MAX,
-                              .ends = POINT_ENDS_ALWAYS};
+                              .ends = TERMINATION_ALWAYS};
     const struct exposure exposure = {
         .kind = EXPOSURE_RESTORE,
         .principal = principal,
@@ -287,7 +287,8 @@ lapse_result apply_end_point(struct apply *apply)
     tell_point(apply, STORE_EVENT_POINT_ENDED, item, end);
     exposures_note_end(apply, item, end, apply->command->revision);
     point_owner_left(apply, store_string(store, id));
-    barriers_give_up(apply, item, end == POINT_END_LEFT || end == POINT_END_LEFT_OPEN ? RECEIPT_LEFT : RECEIPT_LAPSED);
+    barriers_give_up(apply, item,
+                     end == POINT_END_LEFT || end == POINT_END_LEFT_OPEN ? RECEIPT_LEFT : RECEIPT_LEASE_EXPIRED);
     retire_point(store, item);
     point_owner_follow(store, store_string(store, id));
     strings_unref(&store->strings, id);
@@ -348,24 +349,24 @@ static lapse_result check_session_room(struct apply *apply, uint32_t point)
 
 /* A point that was cut off reports an end later. The time it gives can't be in the future, nor before the session's
  * beginning. */
-static int64_t session_ended_ms(const struct apply *apply, int64_t began_ms)
+static int64_t session_ended_ms(const struct apply *apply, int64_t started_ms)
 {
     int64_t said_ms = apply->command->until_ms;
     if (said_ms == 0 || said_ms > apply->now_ms)
         return apply->now_ms;
-    return max_i64(said_ms, began_ms);
+    return max_i64(said_ms, started_ms);
 }
 
 static void emit_session(struct apply *apply, enum store_event_type type, struct session session)
 {
     const struct command *command = apply->command;
     if (type == STORE_EVENT_SESSION_ENDED)
-        session.ended_ms = session_ended_ms(apply, session.began_ms);
+        session.ended_ms = session_ended_ms(apply, session.started_ms);
     if (type == STORE_EVENT_SESSION_ENDING)
         session.reason = command->text;
     if (command->type == COMMAND_SESSION_END) {
         session.record = command->text;
-        session.call_end = (enum call_end)command->count;
+        session.tool_call_outcome = (enum tool_call_outcome)command->count;
         session.barrier = command->barrier;
         session.advisory = command->advisory;
         session.failure = command->failure;
@@ -401,21 +402,21 @@ static void drop_session(struct store *store, uint32_t session)
     sessions_erase(sessions, &store->points, session, digest);
 }
 
-static void insert_session(struct apply *apply, uint32_t point, int64_t began_ms, struct grant_id other)
+static void insert_session(struct apply *apply, uint32_t point, int64_t started_ms, struct grant_id other)
 {
     struct store *store = apply->store;
     const struct command *command = apply->command;
     const struct session_item session = {
         .point = point,
         .description = strings_intern(&store->strings, command->text),
-        .began_ms = u48_of((uint64_t)began_ms),
+        .started_ms = u48_of((uint64_t)started_ms),
         .id = command->session,
         .grant = command->grant,
     };
     struct store_digest digest = session_digest(&session, points_at(&store->points, point), store->strings.chunks);
     uint32_t item = sessions_insert(&store->sessions, &store->points, &session, digest);
     digest_add(&store->sum, digest);
-    tell_session(apply, STORE_EVENT_SESSION_BEGAN, item, other);
+    tell_session(apply, STORE_EVENT_SESSION_STARTED, item, other);
 }
 
 /* The same session reported again, or moved to another grant: then one record ends and another begins, and each names
@@ -437,11 +438,11 @@ static lapse_result continue_session(struct apply *apply, uint32_t item, uint32_
         result = check_session_room(apply, point);
     if (!apply_acts(apply, result))
         return result;
-    const int64_t began_ms = (int64_t)u48_get(session->began_ms);
+    const int64_t started_ms = (int64_t)u48_get(session->started_ms);
     if (has_moved)
         tell_session(apply, STORE_EVENT_SESSION_ENDED, item, apply->command->grant);
     drop_session(store, item);
-    insert_session(apply, point, has_moved ? session_ended_ms(apply, began_ms) : began_ms,
+    insert_session(apply, point, has_moved ? session_ended_ms(apply, started_ms) : started_ms,
                    has_moved ? left : (struct grant_id){{0}});
     return lapse_ok();
 }
@@ -478,7 +479,7 @@ static lapse_result end_forgotten_session(struct apply *apply, uint32_t point)
                                       .instance = reporter->instance,
                                       .point = store_string(store, reporter->id),
                                       .description = command->description,
-                                      .began_ms = min_i64(command->began_ms, apply->now_ms)});
+                                      .started_ms = min_i64(command->started_ms, apply->now_ms)});
     return result;
 }
 

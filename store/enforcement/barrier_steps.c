@@ -302,7 +302,7 @@ static void complete(struct apply *apply, uint32_t item)
         return;
     struct grant grant;
     bool is_here = !grant_id_is_zero(barrier.grant) && store_get(store, barrier.grant, &grant);
-    events_emit(apply, &(struct store_event){.type = STORE_EVENT_ENFORCED,
+    events_emit(apply, &(struct store_event){.type = STORE_EVENT_BARRIER_COMPLETED,
                                              .barrier = &barrier,
                                              .grant = is_here ? &grant : NULL,
                                              .exposures = buf_slice(&store->receipts)});
@@ -537,7 +537,7 @@ static void give(struct apply *apply, uint32_t item, uint32_t point, enum receip
     if (is_present)
         exposures_note_receipt(apply, point, u48_get(track_at(barriers, barrier_at(barriers, item)->track)->revision),
                                level == RECEIPT_ENFORCED);
-    const bool only_checks = instance->ends == POINT_ENDS_NOTHING;
+    const bool only_checks = instance->termination == TERMINATION_NONE;
     if (only_checks) {
         receipt.level = is_present ? RECEIPT_RECEIVED : level;
         receipt.not_ended = was_checked(apply, item, instance->scope);

@@ -109,7 +109,7 @@ static void record_session(struct apply *apply, const struct reporter *reporter,
     if (old != NULL && (old->resolution != 0 || old->session.abandoned ||
                         (is_own(reporter, old) && !session->abandoned && slice_equal(old->reason, session->reason))))
         return;
-    const bool can_only_ask = reporter->point.ends == POINT_ENDS_ASKS;
+    const bool can_only_ask = reporter->point.termination == TERMINATION_CANCEL_ONLY;
     struct exposure exposure =
         new_exposure(apply, reporter, can_only_ask ? EXPOSURE_CANCEL_REQUESTED : EXPOSURE_SESSION, "");
     exposure.reason = session->reason;
@@ -279,7 +279,7 @@ lapse_result exposures_apply_report(struct apply *apply)
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE,
                           "the report names a revision that the cluster has not reached");
     const struct reporter reporter = read_reporter(store, item);
-    if (reporter.point.ends == POINT_ENDS_NOTHING)
+    if (reporter.point.termination == TERMINATION_NONE)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "a check-only point has no exposures to report");
 
@@ -312,7 +312,8 @@ lapse_result exposures_apply_report(struct apply *apply)
 void exposures_note_receipt(struct apply *apply, uint32_t point, uint64_t revision, bool is_confirmed)
 {
     const struct store *store = apply->store;
-    if ((is_confirmed && exposure_at(store, 0) == NULL) || points_at(&store->points, point)->ends == POINT_ENDS_NOTHING)
+    if ((is_confirmed && exposure_at(store, 0) == NULL) ||
+        points_at(&store->points, point)->termination == TERMINATION_NONE)
         return;
     const struct reporter reporter = read_reporter(store, point);
     uint32_t i;
@@ -394,7 +395,7 @@ static bool may_miss_grants(const struct store *store, uint32_t point, uint64_t 
 
 static const char *describe_end(enum point_end end)
 {
-    if (end == POINT_END_LAPSED)
+    if (end == POINT_END_LEASE_EXPIRED)
         return "the point's lease expired, and work that it had admitted may continue";
     if (end == POINT_END_FENCED)
         return "the point was replaced or locked, and work that it had admitted may continue";
@@ -420,14 +421,14 @@ void exposures_note_end(struct apply *apply, uint32_t point, enum point_end end,
     if (end == POINT_END_LEFT && (locks_of_point(store, reporter.point.id, apply->now_ms) != NULL ||
                                   (store_roles_of(store, reporter.point.principal) & ROLE_ENFORCER) == 0))
         end = POINT_END_FENCED;
-    const bool leaves_work = point_leaves_open(reporter.point.ends, end);
+    const bool leaves_work = point_leaves_open(reporter.point.termination, end);
     uint32_t i;
 
     if (leaves_work) {
         struct exposure exposure = new_exposure(apply, &reporter, EXPOSURE_ABSENT, describe_end(end));
         struct usable_grants usable = {.store = store};
         exposure.until_ms = apply->now_ms;
-        if (reporter.point.ends == POINT_ENDS_NOTHING) {
+        if (reporter.point.termination == TERMINATION_NONE) {
             exposure.kind = EXPOSURE_CHECK_ONLY;
             exposure.reason = slice_str("the point only answered checks, and left within the last hour");
             exposure.attest_ms = apply->now_ms + LIMIT_CHECK_ONLY_MS;

@@ -14,9 +14,9 @@
 /* --- Preparing a selection --- */
 
 /* All grants that extend one another have the same beginning. Returns 0 if the access has not begun. */
-static int64_t access_began_ms(const struct grant *grant)
+static int64_t access_started_ms(const struct grant *grant)
 {
-    return grant->access_began_ms != 0 ? grant->access_began_ms : grant->activated_ms;
+    return grant->access_started_ms != 0 ? grant->access_started_ms : grant->activated_ms;
 }
 
 void selector_record_names(const struct store *store, struct selector *selector)
@@ -33,13 +33,13 @@ void selection_prepare(struct selection *selection)
     struct grant grant;
     struct task task;
     if (filter->states != 0 && (filter->states & 1u << GRANT_ACTIVE) == 0)
-        selection->began_ms = INT64_MAX;
+        selection->started_ms = INT64_MAX;
     if (!grant_id_is_zero(filter->task_id) && tasks_find(store, filter->task_id, &task))
-        selection->began_ms = task.started_ms != 0 ? task.started_ms : INT64_MAX;
+        selection->started_ms = task.approved_ms != 0 ? task.approved_ms : INT64_MAX;
     if (selector->kind != SELECT_GRANT || (selection->slot = slot_find(store, selector->grant)) == 0)
         return;
     slot_read(store, selection->slot, &grant);
-    selection->began_ms = access_began_ms(&grant) != 0 ? access_began_ms(&grant) : INT64_MAX;
+    selection->started_ms = access_started_ms(&grant) != 0 ? access_started_ms(&grant) : INT64_MAX;
     selection->is_unlisted = !links_at(store, selection->slot)->has_relatives && grant_id_is_zero(grant.extends) &&
                              !exposure_index_pins(&store->exposures, grant.id);
 }
@@ -127,7 +127,7 @@ static bool is_same_access(const struct selection *selection, const struct grant
     const struct store *store = selection->store;
     if (slot == selection->slot || grant_id_compare(grant->extends, selection->selector.grant) == 0)
         return true;
-    if (selection->slot == 0 || access_began_ms(grant) != selection->began_ms)
+    if (selection->slot == 0 || access_started_ms(grant) != selection->started_ms)
         return false;
     /* A grant in the middle of the series may have been dropped, so the links cannot be followed. */
     const struct record *own = store_record(store, selection->slot), *other = store_record(store, slot);
@@ -263,14 +263,14 @@ bool exposure_matches(const struct selection *selection, const struct exposure *
 {
     const struct unverified_session *session = &exposure->session;
     const bool is_session = !random_id_is_zero(&session->id);
-    if (exposure->resolution != 0 || selection->began_ms == INT64_MAX ||
+    if (exposure->resolution != 0 || selection->started_ms == INT64_MAX ||
         (selection->is_unlisted && !exposure->widened) || !scope_overlaps(exposure->scope, selection->scope) ||
         (session->resource.len > 0 && !resource_overlaps(session->resource, selection->scope)))
         return false;
     if (is_session && (selection->selector.kind == SELECT_RESOURCE_LOCK || selects_caller(selection, session)))
         return true;
     if (exposure->widened)
-        return (exposure->until_ms == 0 || selection->began_ms <= exposure->until_ms) &&
+        return (exposure->until_ms == 0 || selection->started_ms <= exposure->until_ms) &&
                selection->revision >= exposure->first_revision && matches_unknown_grant(selection, session);
     struct exposed_grant exposed;
     for (struct slice rest = exposure->grants; exposed_grant_next(&rest, &exposed);) {
@@ -319,7 +319,7 @@ bool selection_was_checked(const struct selection *selection, struct slice scope
 {
     const struct store *store = selection->store;
     const struct selector *selector = &selection->selector;
-    if (selection->began_ms == INT64_MAX)
+    if (selection->started_ms == INT64_MAX)
         return false;
     if (selector->kind == SELECT_GRANT && selection->revision == selection->id)
         return true; /* the barrier's scope is the grant's resource */

@@ -13,7 +13,7 @@ struct selection {
     /* SELECT_GRANT: the grant's slot, or 0 if the store has dropped it. */
     uint32_t slot;
     /* When the selected access began. INT64_MAX: it never did. 0: that is unknown. */
-    int64_t began_ms;
+    int64_t started_ms;
     bool is_unlisted; /* no exposure lists a selected grant */
 };
 

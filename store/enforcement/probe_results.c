@@ -1,7 +1,7 @@
 /* What probes have reported: for each prober and door the last report, a day long. The story is in the audit log; what is
  * here bounds how much anybody can write there.
  *
- *   REPORT_DOOR --> DOOR_TESTED, "PROBER DOOR" --a day without another one--> forgotten
+ *   REPORT_DOOR --> PROBE_RESULT, "PROBER DOOR" --a day without another one--> forgotten
  *
  * Each prober's reports stand for themselves: nobody else's replaces them, or stops them. */
 #include "store/enforcement/probe_results.h"
@@ -26,10 +26,10 @@ static uint32_t count_doors(const struct store *store, struct slice prober)
 {
     char name[DOOR_NAME_SIZE];
     const struct slice start = door_name(prober, (struct slice){0}, name);
-    const uint32_t first = object_lower_bound(&store->objects, OBJECT_DOOR, start);
+    const uint32_t first = object_lower_bound(&store->objects, OBJECT_PROBE_REPORT, start);
     const struct object *object;
     uint32_t n = 0;
-    while ((object = object_at(&store->objects, OBJECT_DOOR, first + n)) != NULL &&
+    while ((object = object_at(&store->objects, OBJECT_PROBE_REPORT, first + n)) != NULL &&
            slice_starts_with(object->name, start))
         n++;
     return n;
@@ -38,11 +38,11 @@ static uint32_t count_doors(const struct store *store, struct slice prober)
 static lapse_result check_room(struct apply *apply, const struct object *was)
 {
     const struct store *store = apply->store;
-    if (was != NULL && was->due_ms - LIMIT_DOOR_KEPT_MS + LIMIT_DOOR_REPORT_MS > apply->now_ms)
+    if (was != NULL && was->due_ms - LIMIT_DOOR_KEPT_MS + LIMIT_PROBE_REPORT_MS > apply->now_ms)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "you have just reported this door: add what comes now to the next report, %d s later",
-                          LIMIT_DOOR_REPORT_MS / 1000);
-    if (was == NULL && (store->objects.kinds[OBJECT_DOOR].n >= LIMIT_DOORS ||
+                          LIMIT_PROBE_REPORT_MS / 1000);
+    if (was == NULL && (store->objects.kinds[OBJECT_PROBE_REPORT].n >= LIMIT_DOORS ||
                         count_doors(store, apply->command->principal) >= LIMIT_DOORS_PER_PROBER))
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%u doors have been reported within a day, %u by one prober: that is the limit", LIMIT_DOORS,
@@ -52,25 +52,25 @@ static lapse_result check_room(struct apply *apply, const struct object *was)
 
 lapse_result doors_validate(const struct command *command, struct lapse_error *error)
 {
-    struct door_report report;
-    return door_report_decode(command->value, &report, error);
+    struct probe_report report;
+    return probe_report_decode(command->value, &report, error);
 }
 
 lapse_result doors_apply(struct apply *apply)
 {
     const struct command *command = apply->command;
-    struct door_report report;
+    struct probe_report report;
     char name[DOOR_NAME_SIZE];
-    lapse_result result = door_report_decode(command->value, &report, apply_error(apply));
+    lapse_result result = probe_report_decode(command->value, &report, apply_error(apply));
     if (!lapse_is_ok(result))
         return result;
-    struct object object = {.kind = OBJECT_DOOR,
-                            .name = door_name(command->principal, report.door, name),
+    struct object object = {.kind = OBJECT_PROBE_REPORT,
+                            .name = door_name(command->principal, report.target, name),
                             .value = command->value,
                             .due_ms = apply->now_ms + LIMIT_DOOR_KEPT_MS};
-    result = check_room(apply, object_find(&apply->store->objects, OBJECT_DOOR, object.name));
+    result = check_room(apply, object_find(&apply->store->objects, OBJECT_PROBE_REPORT, object.name));
     if (apply_acts(apply, result))
-        objects_publish(apply, STORE_EVENT_DOOR_TESTED, &object);
+        objects_publish(apply, STORE_EVENT_PROBE_RESULT, &object);
     return result;
 }
 
@@ -78,17 +78,17 @@ lapse_result doors_apply(struct apply *apply)
 
 static const char *check(const struct store *store, const struct object *object)
 {
-    struct door_report report;
+    struct probe_report report;
     (void)store;
-    return object->due_ms > 0 && lapse_is_ok(door_report_decode(object->value, &report, NULL)) &&
-                   object->name.len > report.door.len && object->name.len <= DOOR_NAME_SIZE
+    return object->due_ms > 0 && lapse_is_ok(probe_report_decode(object->value, &report, NULL)) &&
+                   object->name.len > report.target.len && object->name.len <= DOOR_NAME_SIZE
                ? NULL
                : "bad report about a door";
 }
 
 static void due(struct apply *apply, const struct object *object)
 {
-    object_remove(&apply->store->objects, &apply->store->sum, OBJECT_DOOR, object->name);
+    object_remove(&apply->store->objects, &apply->store->sum, OBJECT_PROBE_REPORT, object->name);
 }
 
 const struct object_module door_module = {.check = check, .due = due};

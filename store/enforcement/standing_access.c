@@ -51,9 +51,9 @@ static lapse_result pay(struct apply *apply, bool is_new, struct standing_scan *
             apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
             "the cluster keeps %u findings, %u for one principal and %u for one database: that is the limit",
             LIMIT_STANDING_FINDINGS, LIMIT_STANDING_FINDINGS_PER_PRINCIPAL, LIMIT_STANDING_FINDINGS_PER_SCAN);
-    scan->paid_until_ms = max_i64(scan->paid_until_ms, apply->now_ms) + LIMIT_STANDING_REPORT_COST_MS +
+    scan->rate_limit_ms = max_i64(scan->rate_limit_ms, apply->now_ms) + LIMIT_STANDING_REPORT_COST_MS +
                           (int64_t)n * LIMIT_STANDING_FINDING_COST_MS;
-    if (scan->paid_until_ms - apply->now_ms > LIMIT_STANDING_DEBT_MS + (n == 0 ? LIMIT_STANDING_DEBT_RESERVE_MS : 0))
+    if (scan->rate_limit_ms - apply->now_ms > LIMIT_STANDING_DEBT_MS + (n == 0 ? LIMIT_STANDING_DEBT_RESERVE_MS : 0))
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "too much has been reported about this database within a few hours: report the rest later");
     return lapse_ok();
@@ -138,7 +138,7 @@ lapse_result standing_apply(struct apply *apply)
     scan.reported_ms = apply->now_ms;
     scan.first_ms = was != NULL ? before.first_ms : apply->now_ms;
     scan.complete_ms = scan.problem.len == 0 && !scan.more ? apply->now_ms : before.complete_ms;
-    scan.paid_until_ms = before.paid_until_ms;
+    scan.rate_limit_ms = before.rate_limit_ms;
     result = pay(apply, was == NULL, &scan);
     if (apply_acts(apply, result))
         record(apply, &scan);
@@ -166,7 +166,7 @@ static const char *check_scan(const struct store *store, const struct object *ob
     return lapse_is_ok(standing_scan_decode(object->value, true, &scan, NULL)) && scan.changes.len == 0 &&
                    slice_equal(object->name, standing_scan_name(scan.reported_by, &scan, name)) &&
                    slice_equal(object->name, scan.name) && object->due_ms > 0 &&
-                   scan.paid_until_ms <= LIMIT_TIME_MS_MAX + LIMIT_STANDING_KEPT_MS &&
+                   scan.rate_limit_ms <= LIMIT_TIME_MS_MAX + LIMIT_STANDING_KEPT_MS &&
                    scan.findings == count(store, OBJECT_STANDING_FINDING, scan.name) &&
                    scan.findings <= LIMIT_STANDING_FINDINGS_PER_SCAN
                ? NULL

@@ -135,7 +135,7 @@ static void finish(struct apply *apply, struct bulk_revocation_entry *entry)
     struct barrier barrier;
     CHECK(store_barrier_get(apply->store, entry->id, &barrier));
     barrier_announce(apply, entry->id, barrier.scope);
-    tell(apply, STORE_EVENT_SWEEP_ENDED, entry);
+    tell(apply, STORE_EVENT_BULK_REVOCATION_COMPLETED, entry);
     barrier_finish(apply, entry->id, entry->grants);
     remove_entry(apply->store, entry);
 }
@@ -187,7 +187,7 @@ static void begin(struct apply *apply, const struct bulk_revocation *asked, cons
     if (tasks.n + tasks.grants > LIMIT_BULK_REVOCATION_AT_ONCE && !disallowed &&
         store->bulk_revocations.n <= LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT)
         at_once = false;
-    tell(apply, STORE_EVENT_SWEEP_BEGAN, entry);
+    tell(apply, STORE_EVENT_BULK_REVOCATION_STARTED, entry);
     apply->outcome->revision = entry->id;
     barrier_begin(apply,
                   entry->resource == 0 || tasks.exceed_filter ? slice_str("*") : store_string(store, entry->resource),

@@ -98,7 +98,7 @@ void transition_end(struct apply *apply, uint32_t slot, const struct transition 
     parent_index_child_ended(store, slot);
     transition_move(apply, slot, transition);
     tasks_grant_ended(apply, slot);
-    if (transition->next != GRANT_EXPIRED && transition->next != GRANT_LAPSED)
+    if (transition->next != GRANT_EXPIRED && transition->next != GRANT_TIMED_OUT)
         movers_ended(apply, slot);
     /* An ended parent may have waited for this child. */
     if (parent != 0 && grant_state_is_ended((enum grant_state)store_record(store, parent)->state))

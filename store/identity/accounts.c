@@ -117,7 +117,7 @@ static lapse_result identify_new(struct apply *apply, const struct login *login,
             "%.*s %s: if that is you, ask an operator for `lapse account add`, or show your certificate, `lapse login "
             "--with-certificate`; your account at %.*s is %.*s",
             SHOWN(login->subject), why, SHOWN(login->issuer), SHOWN(login->issuer_subject));
-    *account = (struct account){.person = login->subject, .origin = ACCOUNT_CAME_FIRST, .bound_by = login->subject};
+    *account = (struct account){.person = login->subject, .origin = ACCOUNT_FIRST_LOGIN, .bound_by = login->subject};
     return check_share(apply, login->issuer);
 }
 
@@ -217,7 +217,7 @@ void accounts_confirm(struct apply *apply, const struct login *login, struct acc
     account->name = account_name(login->issuer, login->issuer_subject, name);
     account->issuer = login->issuer;
     account->id = login->issuer_subject;
-    account->called = login->subject;
+    account->external_name = login->subject;
     account->sub = login->sub;
     memcpy(account->groups, login->groups, sizeof account->groups);
     account->n_groups = login->n_groups;

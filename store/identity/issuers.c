@@ -127,7 +127,7 @@ static lapse_result remove_one(struct apply *apply)
             "people are known by their accounts at %.*s: move these to another issuer (lapse account move), or "
             "remove them, too (lapse issuer remove --accounts)",
             SHOWN(command->name));
-    if (scim_senders_of(apply->store, command->name))
+    if (scim_clients_of(apply->store, command->name))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "a SCIM sender speaks for %.*s: remove it first (lapse scim remove)", SHOWN(command->name));
     if (logins_by(apply->store, command->name))

@@ -102,7 +102,7 @@ static lapse_result check_target(struct apply *apply, const struct lock *lock)
             apply_error(apply), LAPSE_FAILED_PRECONDITION,
             "it was offboarded, which has no end; lift that first if it should be locked for a time only");
     lapse_result result =
-        lock->kind == LOCK_SUBJECT ? role_terms_permit_lock(apply, accounts_person(store, lock->target)) : lapse_ok();
+        lock->kind == LOCK_SUBJECT ? role_expiries_permit_lock(apply, accounts_person(store, lock->target)) : lapse_ok();
     return was != NULL || !lapse_is_ok(result)
                ? result
                : check_room(apply, lock->offboarded ? LIMIT_LOCKS : LIMIT_LOCKS - LIMIT_LOCKS_KEPT);
@@ -192,7 +192,7 @@ static void due(struct apply *apply, const struct object *object)
 void locks_strip(struct apply *apply, struct slice principal)
 {
     if (roles_bound(&apply->store->roles, principal) != 0)
-        role_terms_bind(apply, STORE_EVENT_ROLES_CHANGED, principal, 0, (struct slice){0});
+        role_expiries_bind(apply, STORE_EVENT_ROLES_CHANGED, principal, 0, (struct slice){0});
     (void)eligibility_remove_all(apply, principal);
 }
 

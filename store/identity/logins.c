@@ -118,7 +118,7 @@ static lapse_result log_in(struct apply *apply, const struct login *told)
     login->until_ms = cluster_time_of_caller(apply, login->until_ms);
     if (login->token_until_ms != 0)
         login->token_until_ms = cluster_time_of_caller(apply, login->token_until_ms);
-    login->began_ms = login->confirmed_ms = apply->now_ms;
+    login->started_ms = login->confirmed_ms = apply->now_ms;
     if (principal_is_person(told->subject)) {
         lapse_result identified = accounts_identify(apply, told, &account);
         if (!lapse_is_ok(identified))

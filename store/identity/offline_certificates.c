@@ -41,6 +41,6 @@ lapse_result certificates_apply(struct apply *apply)
                                              .member = command->principal,
                                              .roles = roles_bound(&store->roles, command->principal),
                                              .scope = roles_scope(&store->roles, command->principal),
-                                             .object = store_object(store, OBJECT_ROLE_TERM, command->principal)});
+                                             .object = store_object(store, OBJECT_ROLE_EXPIRY, command->principal)});
     return lapse_ok();
 }

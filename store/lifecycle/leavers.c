@@ -38,7 +38,7 @@
 #include "store/lookup/scim_lookup.h"
 
 #define HOLD_PREFIX "leavers:"
-_Static_assert(sizeof HOLD_PREFIX - 1 + LIMIT_SCIM_SENDER_NAME <= LIMIT_HOLD_NAME, "each sender can have a hold");
+_Static_assert(sizeof HOLD_PREFIX - 1 + LIMIT_SCIM_CLIENT_NAME <= LIMIT_HOLD_NAME, "each sender can have a hold");
 
 #define HOUR_MS (3600LL * 1000)
 /* Leavers of a hold that are dealt with in one millisecond. */
@@ -143,7 +143,7 @@ static bool has_room_to_revoke(const struct store *store)
 
 /* Revokes the grants and tasks of all of the person's names. If too many bulk revocations are in progress, the leaver is
  * due again soon. */
-static void end_grants(struct apply *apply, struct leaver *leaver)
+static void revoke_grants(struct apply *apply, struct leaver *leaver)
 {
     char reason[LIMIT_REASON];
     uint64_t outcome = apply->outcome->revision;
@@ -161,8 +161,8 @@ static void end_grants(struct apply *apply, struct leaver *leaver)
 
 static bool is_last_operator(const struct apply *apply, struct slice person)
 {
-    return !role_terms_leave_way_in(apply->store, person, apply->now_ms) &&
-           role_terms_leave_way_in(apply->store, (struct slice){0}, apply->now_ms);
+    return !role_expiries_leave_way_in(apply->store, person, apply->now_ms) &&
+           role_expiries_leave_way_in(apply->store, (struct slice){0}, apply->now_ms);
 }
 
 static void disable(struct apply *apply, struct leaver *leaver)
@@ -184,7 +184,7 @@ static void disable(struct apply *apply, struct leaver *leaver)
     if (leaver->person.len == 0)
         return;
     end_each(apply, leaver, logins_end_all);
-    end_grants(apply, leaver);
+    revoke_grants(apply, leaver);
 }
 
 static bool has_had_enough(const struct store *store, struct slice sender)
@@ -192,7 +192,7 @@ static bool has_had_enough(const struct store *store, struct slice sender)
     return count_keys(store, '#', sender) >= store_lifecycle(store).leavers_max;
 }
 
-lapse_result leavers_have_room(struct apply *apply, const struct scim_sender *sender, struct slice id)
+lapse_result leavers_have_room(struct apply *apply, const struct scim_client *sender, struct slice id)
 {
     const struct store *store = apply->store;
     char name[ACCOUNT_NAME_SIZE], hold[LIMIT_HOLD_NAME + 1];
@@ -229,7 +229,7 @@ static void hold(struct apply *apply, struct leaver *leaver)
 }
 
 /* Only people who have an account count towards the sender's number: the others lose nothing. */
-void leavers_disable(struct apply *apply, const struct scim_sender *sender, struct slice id, struct slice called)
+void leavers_disable(struct apply *apply, const struct scim_client *sender, struct slice id, struct slice called)
 {
     struct store *store = apply->store;
     const struct object *was = leavers_find(store, sender->issuer, id);
@@ -258,7 +258,7 @@ void leavers_disable(struct apply *apply, const struct scim_sender *sender, stru
 /* --- enabling ----------------------------------------------------------------------------------------------------- */
 
 /* A sender's word alone gives nobody anything, not even who has a certificate: the issuer has to agree, by a login. */
-void leavers_enable(struct apply *apply, const struct scim_sender *sender, struct slice id)
+void leavers_enable(struct apply *apply, const struct scim_client *sender, struct slice id)
 {
     const struct object *object = leavers_find(apply->store, sender->issuer, id);
     if (object == NULL)
@@ -344,7 +344,7 @@ static void confirm(struct apply *apply, struct slice hold)
                                         .by = apply->command->principal,
                                         .reason = apply->command->text,
                                         .hold = hold};
-    events_emit(apply, &(struct store_event){.type = STORE_EVENT_SWEEP_BEGAN, .bulk_revocation = &all});
+    events_emit(apply, &(struct store_event){.type = STORE_EVENT_BULK_REVOCATION_STARTED, .bulk_revocation = &all});
     apply->outcome->revision = all.id;
     barrier_begin(apply, slice_str("*"), &(struct selector){.kind = SELECT_LEAVERS});
     record_covered(apply, LEAVER_ALL_RECORDED, all.id);
@@ -403,7 +403,7 @@ static void release(struct apply *apply, const struct object *work)
     if (confirmed) {
         const struct bulk_revocation all = {.id = revision_of(work), .by = work->value, .hold = hold_of(sender, hold)};
         barrier_announce(apply, all.id, slice_str("*"));
-        events_emit(apply, &(struct store_event){.type = STORE_EVENT_SWEEP_ENDED, .bulk_revocation = &all});
+        events_emit(apply, &(struct store_event){.type = STORE_EVENT_BULK_REVOCATION_COMPLETED, .bulk_revocation = &all});
         barrier_finish(apply, all.id, 0);
     }
     objects_discard(store, OBJECT_SCIM_KEY, work->name);
@@ -462,7 +462,7 @@ static void leaver_due(struct apply *apply, const struct object *object)
 {
     struct leaver leaver = leavers_read(object);
     if (leaver.ending) {
-        end_grants(apply, &leaver);
+        revoke_grants(apply, &leaver);
     } else if (leaver.state == LEAVER_LAST_OPERATOR) {
         disable(apply, &leaver);
     } else {

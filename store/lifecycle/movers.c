@@ -319,7 +319,7 @@ static void finish_confirmed(struct run *run)
         if (!movers_get(store, name, &confirmed) || confirmed.round > run->round)
             continue;
         barrier_announce(apply, confirmed.revision, slice_str("*"));
-        tell_confirmed(apply, STORE_EVENT_SWEEP_ENDED, behind(name, CONFIRMED), &confirmed);
+        tell_confirmed(apply, STORE_EVENT_BULK_REVOCATION_COMPLETED, behind(name, CONFIRMED), &confirmed);
         barrier_finish(apply, confirmed.revision, confirmed.grants);
         movers_remove_at(store, OBJECT_MOVER, first + n);
     }
@@ -472,7 +472,7 @@ static void confirm(struct apply *apply, struct slice hold)
                                           .reason = apply->command->text};
     movers_put(store, movers_name(&room, CONFIRMED, hold, (struct slice){0}), &confirmed, 0);
     movers_remove_all(store, movers_name(&room, ADMITTED, hold, (struct slice){0}));
-    tell_confirmed(apply, STORE_EVENT_SWEEP_BEGAN, hold, &confirmed);
+    tell_confirmed(apply, STORE_EVENT_BULK_REVOCATION_STARTED, hold, &confirmed);
     apply->outcome->revision = confirmed.revision;
     barrier_begin(apply, slice_str("*"), &(struct selector){.kind = SELECT_HOLD, .by = confirmed.by});
     movers_request_round(store);

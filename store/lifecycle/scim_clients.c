@@ -13,12 +13,12 @@
 /* How many objects of a removed sender are forgotten in one millisecond. */
 #define FORGOTTEN_AT_ONCE 256u
 
-lapse_result scim_senders_validate(const struct command *command, struct lapse_error *error)
+lapse_result scim_clients_validate(const struct command *command, struct lapse_error *error)
 {
-    struct scim_sender sender;
+    struct scim_client sender;
     if (command->type == COMMAND_REMOVE_SCIM_SENDER)
         return object_name_validate(command->name, "name", error);
-    lapse_result result = scim_sender_decode(command->value, false, &sender, error);
+    lapse_result result = scim_client_decode(command->value, false, &sender, error);
     if (lapse_is_ok(result) && (command->count != (sender.issuer.len == 0) || command->until_ms > 0 ||
                                 command->until_ms < (command->count == 0 ? 0 : -LIMIT_SCIM_OVERLAP_MS_MAX)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
@@ -26,7 +26,7 @@ lapse_result scim_senders_validate(const struct command *command, struct lapse_e
     return result;
 }
 
-static void put(struct apply *apply, struct scim_sender *sender)
+static void put(struct apply *apply, struct scim_client *sender)
 {
     struct buf *scratch = &apply->store->scratch;
     struct wire_writer writer = wire_writer(scratch);
@@ -34,57 +34,57 @@ static void put(struct apply *apply, struct scim_sender *sender)
     sender->put_ms = apply->now_ms;
     sender->revision = apply->store->revision + 1;
     buf_clear(scratch);
-    scim_sender_write(&writer, sender);
+    scim_client_write(&writer, sender);
     CHECK(!writer.failed);
     objects_publish(
-        apply, STORE_EVENT_SCIM_SENDER_CHANGED,
-        &(struct object){OBJECT_SCIM_SENDER, sender->name, buf_slice(scratch), sender->removed ? apply->now_ms : 0});
+        apply, STORE_EVENT_SCIM_CLIENT_CHANGED,
+        &(struct object){OBJECT_SCIM_CLIENT, sender->name, buf_slice(scratch), sender->removed ? apply->now_ms : 0});
 }
 
 /* A token says who sends, so it can't be two senders'. */
 static lapse_result check_token(struct apply *apply, struct slice sha256)
 {
     const struct object *object;
-    for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_SCIM_SENDER, i)) != NULL; i++) {
-        const struct scim_sender other = scim_senders_read(object);
-        if (scim_sender_has_token(&other, sha256, apply->now_ms))
+    for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_SCIM_CLIENT, i)) != NULL; i++) {
+        const struct scim_client other = scim_clients_read(object);
+        if (scim_client_has_token(&other, sha256, apply->now_ms))
             return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this token is in use; draw a new one");
     }
     return lapse_ok();
 }
 
-static lapse_result add(struct apply *apply, struct scim_sender *sender)
+static lapse_result add(struct apply *apply, struct scim_client *sender)
 {
     const struct object_table *objects = &apply->store->objects;
-    const struct object *was = object_find(objects, OBJECT_SCIM_SENDER, sender->name);
+    const struct object *was = object_find(objects, OBJECT_SCIM_CLIENT, sender->name);
     if (was != NULL)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
-                          scim_senders_read(was).removed
+                          scim_clients_read(was).removed
                               ? "sender %.*s is still being removed; try again in a moment"
                               : "sender %.*s exists; `lapse scim rotate` gives it a new token",
                           SHOWN(sender->name));
     if (object_find(objects, OBJECT_ISSUER, sender->issuer) == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no issuer %.*s; look at `lapse issuer list`",
                           SHOWN(sender->issuer));
-    if (objects->kinds[OBJECT_SCIM_SENDER].n >= LIMIT_SCIM_SENDERS)
+    if (objects->kinds[OBJECT_SCIM_CLIENT].n >= LIMIT_SCIM_CLIENTS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "there are %u senders, which is the limit; remove one", LIMIT_SCIM_SENDERS);
+                          "there are %u senders, which is the limit; remove one", LIMIT_SCIM_CLIENTS);
     lapse_result result = check_token(apply, sender->token_sha256);
     if (apply_acts(apply, result))
         put(apply, sender);
     return result;
 }
 
-lapse_result scim_senders_apply(struct apply *apply)
+lapse_result scim_clients_apply(struct apply *apply)
 {
     const struct command *command = apply->command;
     bool removes = command->type == COMMAND_REMOVE_SCIM_SENDER;
-    struct scim_sender asked = {.name = command->name, .removed = true}, was;
-    lapse_result result = removes ? lapse_ok() : scim_sender_decode(command->value, false, &asked, apply_error(apply));
+    struct scim_client asked = {.name = command->name, .removed = true}, was;
+    lapse_result result = removes ? lapse_ok() : scim_client_decode(command->value, false, &asked, apply_error(apply));
     CHECK(lapse_is_ok(result));
     if (!removes && command->count == 0)
         return add(apply, &asked);
-    if (!scim_senders_find(apply->store, asked.name, &was))
+    if (!scim_clients_find(apply->store, asked.name, &was))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no sender %.*s; look at `lapse scim list`",
                           SHOWN(asked.name));
     if (removes && leavers_are_held(apply->store, asked.name))
@@ -109,8 +109,8 @@ lapse_result scim_senders_apply(struct apply *apply)
 
 static const char *check(const struct store *store, const struct object *object)
 {
-    struct scim_sender sender;
-    return lapse_is_ok(scim_sender_decode(object->value, true, &sender, NULL)) &&
+    struct scim_client sender;
+    return lapse_is_ok(scim_client_decode(object->value, true, &sender, NULL)) &&
                    slice_equal(sender.name, object->name) && sender.revision <= store->revision &&
                    sender.removed == (object->due_ms != 0)
                ? NULL
@@ -133,9 +133,9 @@ static void due(struct apply *apply, const struct object *object)
             objects_discard(apply->store, kinds[i], store_object_at(apply->store, kinds[i], first + n - 1)->name);
     }
     if (left > 0)
-        objects_discard(apply->store, OBJECT_SCIM_SENDER, object->name);
+        objects_discard(apply->store, OBJECT_SCIM_CLIENT, object->name);
     else
         objects_write(apply->store, &(struct object){object->kind, object->name, object->value, apply->now_ms + 1});
 }
 
-const struct object_module scim_sender_module = {.check = check, .due = due};
+const struct object_module scim_client_module = {.check = check, .due = due};

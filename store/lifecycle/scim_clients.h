@@ -5,10 +5,10 @@
 #include "store/changes/objects.h"
 
 /* Validates a command that stores or removes a SCIM client. */
-lapse_result scim_senders_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result scim_clients_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 /* Stores or removes a SCIM client. */
-lapse_result scim_senders_apply(struct apply *apply) LAPSE_MUST_USE;
+lapse_result scim_clients_apply(struct apply *apply) LAPSE_MUST_USE;
 /* Validates SCIM clients in a snapshot, and deletes the data of removed clients in batches. */
-extern const struct object_module scim_sender_module;
+extern const struct object_module scim_client_module;
 
 #endif

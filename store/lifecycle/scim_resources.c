@@ -33,7 +33,7 @@ static bool find(const struct store *store, const struct scim_place *place, stru
 
 static struct slice value_of(const struct scim_resource *resource, enum scim_key by)
 {
-    return by == SCIM_BY_NAME ? resource->called : resource->external_id;
+    return by == SCIM_BY_NAME ? resource->external_name : resource->external_id;
 }
 
 /* How many other resources than that at `place` have this name, or this externalId. */
@@ -62,7 +62,7 @@ static void change_keys(struct store *store, const struct scim_place *place, con
 /* The value of this key has a group's former names, the latest first, with a newline behind each. */
 static struct slice former_key(const struct scim_place *group, char room[SCIM_NAME_SIZE])
 {
-    return scim_member_name(group->sender, slice_str("was"), group->id, room);
+    return scim_member_name(group->scim_client, slice_str("was"), group->id, room);
 }
 
 static struct slice former_names(const struct store *store, const struct scim_place *group)
@@ -102,11 +102,11 @@ static void remember_name(struct store *store, const struct scim_place *group, s
 /* Whether any sender of the issuer has an inactive user with this externalId. */
 static bool is_inactive_anywhere(const struct store *store, struct slice issuer, struct slice external_id)
 {
-    struct scim_sender sender;
+    struct scim_client sender;
     struct scim_resource user;
     char room[SCIM_NAME_SIZE];
-    for (uint32_t at = 0; scim_senders_next(store, issuer, &at, &sender);) {
-        struct scim_place place = {.sender = sender.name, .type = SCIM_USERS};
+    for (uint32_t at = 0; scim_clients_next(store, issuer, &at, &sender);) {
+        struct scim_place place = {.scim_client = sender.name, .type = SCIM_USERS};
         const struct slice start = scim_key_name(&place, SCIM_BY_EXTERNAL_ID, external_id, room);
         uint32_t first = store_object_from(store, OBJECT_SCIM_KEY, start);
         for (uint32_t n = store_objects_count(store, OBJECT_SCIM_KEY, start); n > 0; n--) {
@@ -122,7 +122,7 @@ static bool is_inactive_anywhere(const struct store *store, struct slice issuer,
 
 /* One command's resource, as it is before. */
 struct change {
-    struct scim_sender sender;
+    struct scim_client sender;
     struct scim_place place;
     struct scim_resource was; /* revision 0: it is new */
 };
@@ -133,7 +133,7 @@ static lapse_result check_share(struct apply *apply, const struct change *change
     const struct store *store = apply->store;
     char room[SCIM_NAME_SIZE];
     const struct slice name = scim_resource_name(&change->place, room);
-    uint32_t own = store_objects_count(store, kind, slice_of(name.data, change->place.sender.len + 1));
+    uint32_t own = store_objects_count(store, kind, slice_of(name.data, change->place.scim_client.len + 1));
     if (own + store->objects.kinds[kind].n + 2 * more <= object_kind_max(kind))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
@@ -143,7 +143,8 @@ static lapse_result check_share(struct apply *apply, const struct change *change
 
 static struct slice start_of_groups(const struct change *change, char room[SCIM_NAME_SIZE])
 {
-    return scim_resource_name(&(struct scim_place){.sender = change->place.sender, .type = SCIM_GROUPS}, room);
+    return scim_resource_name(&(struct scim_place){.scim_client = change->place.scim_client, .type = SCIM_GROUPS},
+                              room);
 }
 
 static lapse_result check_put(struct apply *apply, const struct change *change, const struct scim_resource *now)
@@ -153,7 +154,7 @@ static lapse_result check_put(struct apply *apply, const struct change *change, 
     char room[SCIM_NAME_SIZE];
     if (change->was.revision != apply->command->revision)
         return lapse_fail(apply_error(apply), LAPSE_ABORTED, "it has changed meanwhile: send the request again");
-    if (count_others(store, place, SCIM_BY_NAME, now->called) > 0)
+    if (count_others(store, place, SCIM_BY_NAME, now->external_name) > 0)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "another %s",
                           place->type == SCIM_USERS ? "user has this userName" : "group has this displayName");
     if (count_others(store, place, SCIM_BY_EXTERNAL_ID, now->external_id) >= LIMIT_SCIM_NAMESAKES)
@@ -206,14 +207,14 @@ static lapse_result put(struct apply *apply, const struct change *change, struct
     now->revision = store->revision + 1;
     tell(apply, *now);
     change_keys(store, &change->place, was, now);
-    if (change->place.type == SCIM_GROUPS && was->revision != 0 && !slice_equal(was->called, now->called))
-        remember_name(store, &change->place, was->called, now->called);
+    if (change->place.type == SCIM_GROUPS && was->revision != 0 && !slice_equal(was->external_name, now->external_name))
+        remember_name(store, &change->place, was->external_name, now->external_name);
     if (disables_former)
-        leavers_disable(apply, &change->sender, was->external_id, was->called);
+        leavers_disable(apply, &change->sender, was->external_id, was->external_name);
     const struct object object = encode(store, now);
     objects_write(store, &object); /* `was` is gone from here on */
     if (disables)
-        leavers_disable(apply, &change->sender, now->external_id, now->called);
+        leavers_disable(apply, &change->sender, now->external_id, now->external_name);
     if (enables && !is_inactive_anywhere(store, change->sender.issuer, now->external_id))
         leavers_enable(apply, &change->sender, now->external_id);
     return result;
@@ -236,7 +237,7 @@ static void lose_group(struct apply *apply, struct slice account, struct slice c
 static bool is_in_group_called(const struct store *store, struct slice sender, struct slice user, struct slice name)
 {
     char room[SCIM_NAME_SIZE];
-    const struct scim_place groups = {.sender = sender, .type = SCIM_GROUPS};
+    const struct scim_place groups = {.scim_client = sender, .type = SCIM_GROUPS};
     const struct object *key = scim_first(store, OBJECT_SCIM_KEY, scim_key_name(&groups, SCIM_BY_NAME, name, room));
     return key != NULL &&
            store_object(store, OBJECT_SCIM_MEMBER, scim_member_name(sender, scim_id_of(key->name), user, room)) != NULL;
@@ -252,10 +253,10 @@ static void leave(struct apply *apply, const struct change *change, const struct
         return;
     const struct slice account = account_name(change->sender.issuer, user->external_id, room);
     lose_group(apply, account, group->external_id);
-    struct slice former = former_names(apply->store, &change->place), name = group->called;
+    struct slice former = former_names(apply->store, &change->place), name = group->external_name;
     do {
         if (count_others(apply->store, &change->place, SCIM_BY_EXTERNAL_ID, name) == 0 &&
-            !is_in_group_called(apply->store, change->place.sender, scim_id_of(user->name), name))
+            !is_in_group_called(apply->store, change->place.scim_client, scim_id_of(user->name), name))
             lose_group(apply, account, name);
     } while (take_name(&former, &name));
 }
@@ -275,9 +276,9 @@ static lapse_result change_members(struct apply *apply, const struct change *cha
     *(join ? &told.joined : &told.left) = n;
     tell(apply, told);
     for (uint32_t i = 0; i < n; i++) {
-        const struct scim_place place = {change->place.sender, SCIM_USERS,
+        const struct scim_place place = {change->place.scim_client, SCIM_USERS,
                                          slice_of(ids.data + i * SCIM_ID_LEN, SCIM_ID_LEN)};
-        const struct slice name = scim_member_name(place.sender, change->place.id, place.id, room);
+        const struct slice name = scim_member_name(place.scim_client, change->place.id, place.id, room);
         if (!find(store, &place, &user))
             continue;
         if (join) {
@@ -301,7 +302,7 @@ static lapse_result delete_one(struct apply *apply, const struct change *change)
     char start[SCIM_NAME_SIZE], room[SCIM_NAME_SIZE];
     bool is_user = place->type == SCIM_USERS;
     if (!is_user &&
-        scim_first(store, OBJECT_SCIM_MEMBER, scim_member_name(place->sender, place->id, (struct slice){0}, room)))
+        scim_first(store, OBJECT_SCIM_MEMBER, scim_member_name(place->scim_client, place->id, (struct slice){0}, room)))
         return lapse_fail(apply_error(apply), LAPSE_ABORTED, "members have joined meanwhile: send the request again");
     lapse_result result = is_user ? leavers_have_room(apply, &change->sender, last.external_id) : lapse_ok();
     if (!apply_acts(apply, result))
@@ -313,9 +314,9 @@ static lapse_result delete_one(struct apply *apply, const struct change *change)
         uint32_t first = store_object_from(store, OBJECT_SCIM_RESOURCE, groups);
         for (uint32_t n = store_objects_count(store, OBJECT_SCIM_RESOURCE, groups); n > 0; n--) {
             struct slice group = scim_id_of(store_object_at(store, OBJECT_SCIM_RESOURCE, first + n - 1)->name);
-            objects_discard(store, OBJECT_SCIM_MEMBER, scim_member_name(place->sender, group, place->id, room));
+            objects_discard(store, OBJECT_SCIM_MEMBER, scim_member_name(place->scim_client, group, place->id, room));
         }
-        leavers_disable(apply, &change->sender, last.external_id, last.called);
+        leavers_disable(apply, &change->sender, last.external_id, last.external_name);
     }
     change_keys(store, place, &last, &(struct scim_resource){0});
     if (!is_user)
@@ -353,7 +354,7 @@ lapse_result scim_resources_apply(struct apply *apply)
     struct change change;
     bool puts = command->type == COMMAND_SCIM_PUT;
     CHECK((!puts || scim_resource_read(command->value, &now)) && scim_place_parse(now.name, &change.place));
-    if (!scim_senders_find(apply->store, change.place.sender, &change.sender))
+    if (!scim_clients_find(apply->store, change.place.scim_client, &change.sender))
         return lapse_fail(apply_error(apply), LAPSE_UNAUTHENTICATED, "this sender was removed");
     if (!find(apply->store, &change.place, &change.was) && (!puts || command->revision != 0))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "there is no such user or group");

@@ -97,7 +97,7 @@ static lapse_result check_old(struct apply *apply, uint32_t slot, const struct g
 /* Until when: longer by the time that was asked for, or by the old grant's duration. */
 static lapse_result fill_times(struct apply *apply, const struct grant *old, struct grant *terms)
 {
-    terms->access_began_ms = old->access_began_ms > 0 ? old->access_began_ms : old->activated_ms;
+    terms->access_started_ms = old->access_started_ms > 0 ? old->access_started_ms : old->activated_ms;
     if (terms->duration_ms == 0 && terms->deadline_ms == 0)
         terms->duration_ms = old->duration_ms > 0 ? old->duration_ms : old->deadline_ms - old->activated_ms;
     if (terms->deadline_ms == 0)

@@ -3,7 +3,7 @@
  *   first grant   [=============]
  *   extension        [==================]
  *   next extension            [=================]
- *                 ^ access_began_ms of all three
+ *                 ^ access_started_ms of all three
  *
  * An extension is approved while its predecessor is active. It has the same subject, resource and actions, and a
  * later deadline. Policies treat such a series as one access: the maximum duration counts from its start, and the

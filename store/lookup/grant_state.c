@@ -31,7 +31,7 @@ lapse_result transitions_wrong_state(const struct store *store, int command, uin
                           command_name(command), id, grant_state_name(seen),
                           (unsigned long long)u48_get(record->revision), advice(command, seen));
     const char *why = seen == GRANT_EXPIRED                ? "is past its deadline"
-                      : seen == GRANT_LAPSED               ? "was not decided in time"
+                      : seen == GRANT_TIMED_OUT               ? "was not decided in time"
                       : bulk_revocations_take(store, slot) ? "was revoked with others"
                                                            : "has lost its parent";
     return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "can't %s: grant %s %s (%s); %s", command_name(command), id,
@@ -45,7 +45,7 @@ enum grant_state own_state_at(const struct store *store, uint32_t slot, int64_t 
     if (state == GRANT_PENDING) {
         struct grant terms;
         slot_read_shared(store, slot, &terms);
-        return now_ms >= pending_until_ms(&terms, (int64_t)u48_get(record->requested_ms)) ? GRANT_LAPSED : state;
+        return now_ms >= pending_until_ms(&terms, (int64_t)u48_get(record->requested_ms)) ? GRANT_TIMED_OUT : state;
     }
     bool decided = state == GRANT_APPROVED || state == GRANT_ACTIVE;
     return decided && now_ms >= (int64_t)u48_get(record->deadline_ms) ? GRANT_EXPIRED : state;

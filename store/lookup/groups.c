@@ -103,8 +103,9 @@ bool groups_are_known(const struct store *store, struct slice name)
     struct account account;
     struct login login;
     return !principal_is_person(name) || store_account_of(store, name, &account) ||
-           store_login(store, name, (struct slice){0}, &login) || roles_certificate_ends_ms(&store->roles, name) > 0 ||
-           !slice_equal(accounts_person(store, name), name) || !people_log_in(store);
+           store_login(store, name, (struct slice){0}, &login) ||
+           roles_certificate_expires_ms(&store->roles, name) > 0 || !slice_equal(accounts_person(store, name), name) ||
+           !people_log_in(store);
 }
 
 void groups_arrive(struct apply *apply, struct slice name)

@@ -14,7 +14,7 @@ struct login logins_read(const struct object *object)
 static bool is_of_this_epoch(const struct store *store, const struct login *login)
 {
     struct epoch_start start;
-    return !store_epoch_start(store, &start) || login->began_ms >= start.time_ms;
+    return !store_epoch_start(store, &start) || login->started_ms >= start.time_ms;
 }
 
 bool logins_is_live(const struct store *store, const struct login *login)
@@ -46,7 +46,7 @@ static bool find_newest(const struct store *store, struct slice subject, struct 
     struct login login;
     bool found = false;
     for (uint32_t i = logins_first(store, subject); logins_at(store, i, subject, &login); i++)
-        if (logins_is_live(store, &login) && (!found || login.began_ms > newest->began_ms)) {
+        if (logins_is_live(store, &login) && (!found || login.started_ms > newest->started_ms)) {
             *newest = login;
             found = true;
         }

@@ -147,5 +147,5 @@ bool policies_disallow(const struct store *store, uint32_t slot)
 const struct policy *policies_replaced(const struct store *store, const struct grant *grant)
 {
     const struct policy *policy = grant->policy_version == 0 ? NULL : policies_find(store, grant->policy);
-    return policy != NULL && policy->end_disallowed && grant->policy_version < policy->version ? policy : NULL;
+    return policy != NULL && policy->revoke_disallowed && grant->policy_version < policy->version ? policy : NULL;
 }

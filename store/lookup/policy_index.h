@@ -38,7 +38,7 @@ void policies_each_person(const struct store *store, store_name_cb visit, void *
 void policies_free(struct store *store);
 /* Returns true if an earlier version of its policy allowed the grant in `slot` and the current version would not. */
 bool policies_disallow(const struct store *store, uint32_t slot);
-/* Returns the grant's policy if it has a newer version that sets `end_disallowed`, or NULL. */
+/* Returns the grant's policy if it has a newer version that sets `revoke_disallowed`, or NULL. */
 const struct policy *policies_replaced(const struct store *store, const struct grant *grant);
 
 #endif

@@ -6,21 +6,21 @@
 #include "store/lookup/campaign_lookup.h"
 #include "store/lookup/lock_lookup.h"
 
-struct role_term role_terms_read(const struct object *object)
+struct role_expiry role_expiries_read(const struct object *object)
 {
-    struct role_term term = {0};
-    CHECK(role_term_read(object->value, &term));
+    struct role_expiry term = {0};
+    CHECK(role_expiry_read(object->value, &term));
     return term;
 }
 
-const struct object *role_terms_find(const struct store *store, struct slice member)
+const struct object *role_expiries_find(const struct store *store, struct slice member)
 {
-    return object_find(&store->objects, OBJECT_ROLE_TERM, member);
+    return object_find(&store->objects, OBJECT_ROLE_EXPIRY, member);
 }
 
-struct eligibility role_term_as_eligibility(const struct object *object)
+struct eligibility role_expiry_as_eligibility(const struct object *object)
 {
-    const struct role_term term = role_terms_read(object);
+    const struct role_expiry term = role_expiries_read(object);
     struct eligibility seen = {.member = term.member, .revision = term.revision};
     for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1)
         for (uint32_t i = 0; i < term.n_roles; i++)
@@ -29,34 +29,34 @@ struct eligibility role_term_as_eligibility(const struct object *object)
     return seen;
 }
 
-bool role_terms_is_due(const struct store *store, const struct object *object, int64_t now_ms)
+bool role_expiries_is_due(const struct store *store, const struct object *object, int64_t now_ms)
 {
-    const struct eligibility seen = role_term_as_eligibility(object);
+    const struct eligibility seen = role_expiry_as_eligibility(object);
     return now_ms >= object->due_ms || campaigns_have_ended(store, &seen, now_ms);
 }
 
-bool role_terms_is_lasting_operator(const struct store *store, struct slice member)
+bool role_expiries_is_lasting_operator(const struct store *store, struct slice member)
 {
-    const struct object *object = role_terms_find(store, member);
+    const struct object *object = role_expiries_find(store, member);
     return (roles_bound(&store->roles, member) & ROLE_OPERATOR) != 0 &&
-           (object == NULL || !role_terms_read(object).brief);
+           (object == NULL || !role_expiries_read(object).brief);
 }
 
 static bool is_way_in(const struct store *store, struct slice member, int64_t now_ms)
 {
-    return role_terms_is_lasting_operator(store, member) && member.data[member.len - 1] != '*' &&
+    return role_expiries_is_lasting_operator(store, member) && member.data[member.len - 1] != '*' &&
            !principal_is_group(member) && locks_of_principal(store, member, now_ms) == NULL;
 }
 
 /* Whether the way in `name` is reason enough to let `member` lapse, which no operator decides. */
 static bool can_take_over(const struct store *store, struct slice name, struct slice member, int64_t now_ms)
 {
-    const struct object *account = NULL, *term = role_terms_find(store, name);
-    if (term != NULL && (role_terms_read(term).kept_until_ms != 0 || role_terms_is_due(store, term, now_ms)))
+    const struct object *account = NULL, *term = role_expiries_find(store, name);
+    if (term != NULL && (role_expiries_read(term).kept_until_ms != 0 || role_expiries_is_due(store, term, now_ms)))
         return false;
     /* An offline certificate is for the day when nobody can log in: only another one can take its place. */
-    if (roles_certificate_ends_ms(&store->roles, member) > now_ms &&
-        roles_certificate_ends_ms(&store->roles, name) <= now_ms)
+    if (roles_certificate_expires_ms(&store->roles, member) > now_ms &&
+        roles_certificate_expires_ms(&store->roles, name) <= now_ms)
         return false;
     /* A workload, such as the one that makes backups, certifies nobody. */
     if (principal_is_person(member) && !principal_is_person(name))
@@ -68,7 +68,7 @@ static bool can_take_over(const struct store *store, struct slice name, struct s
     return true;
 }
 
-bool role_terms_has_operator(const struct store *store, struct slice member, enum other_operator other, int64_t now_ms)
+bool role_expiries_has_operator(const struct store *store, struct slice member, enum other_operator other, int64_t now_ms)
 {
     for (uint32_t i = 0; i < store->roles.n; i++) {
         const struct slice name = role_member(&store->roles.entries[i]);
@@ -82,20 +82,20 @@ bool role_terms_has_operator(const struct store *store, struct slice member, enu
     return false;
 }
 
-bool role_terms_is_kept(const struct store *store, struct slice member, int64_t now_ms)
+bool role_expiries_is_kept(const struct store *store, struct slice member, int64_t now_ms)
 {
-    return role_terms_is_lasting_operator(store, member) &&
-           !role_terms_has_operator(store, member, is_way_in(store, member, now_ms) ? OTHER_NOT_OVER : OTHER_BINDING,
+    return role_expiries_is_lasting_operator(store, member) &&
+           !role_expiries_has_operator(store, member, is_way_in(store, member, now_ms) ? OTHER_NOT_OVER : OTHER_BINDING,
                                     now_ms);
 }
 
-bool role_terms_leave_way_in(const struct store *store, struct slice person, int64_t now_ms)
+bool role_expiries_leave_way_in(const struct store *store, struct slice person, int64_t now_ms)
 {
-    return role_terms_has_operator(store, person, OTHER_PERSON, now_ms);
+    return role_expiries_has_operator(store, person, OTHER_PERSON, now_ms);
 }
 
-bool role_terms_hold(const struct store *store, struct slice member, int64_t now_ms)
+bool role_expiries_hold(const struct store *store, struct slice member, int64_t now_ms)
 {
-    const struct object *object = role_terms_find(store, member);
-    return object == NULL || !role_terms_is_due(store, object, now_ms) || role_terms_is_kept(store, member, now_ms);
+    const struct object *object = role_expiries_find(store, member);
+    return object == NULL || !role_expiries_is_due(store, object, now_ms) || role_expiries_is_kept(store, member, now_ms);
 }

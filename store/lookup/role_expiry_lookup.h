@@ -10,30 +10,30 @@
 #include "proto/policy/power.h"
 #include "store/state/internal.h"
 
-/* The operators that role_terms_has_operator() accepts: any other binding, a binding of another person, or a binding
+/* The operators that role_expiries_has_operator() accepts: any other binding, a binding of another person, or a binding
  * that has not expired and can replace the member's. */
 enum other_operator { OTHER_BINDING, OTHER_PERSON, OTHER_NOT_OVER };
 
 /* Decodes the stored owner and expiry of a binding. */
-struct role_term role_terms_read(const struct object *object);
+struct role_expiry role_expiries_read(const struct object *object);
 /* Returns the expiry object of the member's binding, or NULL. */
-const struct object *role_terms_find(const struct store *store, struct slice member);
+const struct object *role_expiries_find(const struct store *store, struct slice member);
 /* Returns the binding as a campaign treats it: as an eligibility with the binding's member and revision, for the
  * resources of its roles. */
-struct eligibility role_term_as_eligibility(const struct object *object);
+struct eligibility role_expiry_as_eligibility(const struct object *object);
 /* Returns true if the binding has reached its expiry, or the deadline of a campaign, at `now_ms`. */
-bool role_terms_is_due(const struct store *store, const struct object *object, int64_t now_ms);
+bool role_expiries_is_due(const struct store *store, const struct object *object, int64_t now_ms);
 /* Returns true if the member has a binding of the operator role that is not temporary. */
-bool role_terms_is_lasting_operator(const struct store *store, struct slice member);
+bool role_expiries_is_lasting_operator(const struct store *store, struct slice member);
 /* Returns true if there is a dependable operator other than `member`, which may be empty. */
-bool role_terms_has_operator(const struct store *store, struct slice member, enum other_operator other, int64_t now_ms);
+bool role_expiries_has_operator(const struct store *store, struct slice member, enum other_operator other, int64_t now_ms);
 /* Returns true if the member's binding must outlive its expiry because no other operator can replace it. This
  * includes a group or prefix while no operator is bound by name. */
-bool role_terms_is_kept(const struct store *store, struct slice member, int64_t now_ms);
+bool role_expiries_is_kept(const struct store *store, struct slice member, int64_t now_ms);
 /* Returns true if a person other than `person` is a dependable operator. */
-bool role_terms_leave_way_in(const struct store *store, struct slice person, int64_t now_ms);
+bool role_expiries_leave_way_in(const struct store *store, struct slice person, int64_t now_ms);
 /* Returns true if the admin roles of the member's binding are in force at `now_ms`. The result does not depend on
  * whether ADVANCE has run. */
-bool role_terms_hold(const struct store *store, struct slice member, int64_t now_ms);
+bool role_expiries_hold(const struct store *store, struct slice member, int64_t now_ms);
 
 #endif

@@ -21,7 +21,7 @@ static uint32_t power_in_force(const struct store *store, const struct principal
     for (const struct role_entry *entry = store->roles.entries; entry < ARRAY_END(store->roles.entries, store->roles.n);
          entry++)
         if ((entry->roles & POWER_ROLES) != 0 && principal_is_in(role_member(entry), principal) &&
-            role_terms_hold(store, role_member(entry), now_ms))
+            role_expiries_hold(store, role_member(entry), now_ms))
             roles |= entry->roles;
     return roles;
 }

@@ -8,34 +8,34 @@ const struct object *scim_first(const struct store *store, enum object_kind kind
     return object != NULL && slice_starts_with(object->name, start) ? object : NULL;
 }
 
-struct scim_sender scim_senders_read(const struct object *object)
+struct scim_client scim_clients_read(const struct object *object)
 {
-    struct scim_sender sender = {0};
-    CHECK(scim_sender_read(object->value, &sender));
+    struct scim_client sender = {0};
+    CHECK(scim_client_read(object->value, &sender));
     return sender;
 }
 
-bool scim_senders_find(const struct store *store, struct slice name, struct scim_sender *sender)
+bool scim_clients_find(const struct store *store, struct slice name, struct scim_client *sender)
 {
-    const struct object *object = object_find(&store->objects, OBJECT_SCIM_SENDER, name);
+    const struct object *object = object_find(&store->objects, OBJECT_SCIM_CLIENT, name);
     if (object != NULL)
-        *sender = scim_senders_read(object);
+        *sender = scim_clients_read(object);
     return object != NULL && !sender->removed;
 }
 
-bool scim_senders_next(const struct store *store, struct slice issuer, uint32_t *at, struct scim_sender *sender)
+bool scim_clients_next(const struct store *store, struct slice issuer, uint32_t *at, struct scim_client *sender)
 {
     const struct object *object;
-    while ((object = object_at(&store->objects, OBJECT_SCIM_SENDER, (*at)++)) != NULL) {
-        *sender = scim_senders_read(object);
+    while ((object = object_at(&store->objects, OBJECT_SCIM_CLIENT, (*at)++)) != NULL) {
+        *sender = scim_clients_read(object);
         if (!sender->removed && slice_equal(sender->issuer, issuer))
             return true;
     }
     return false;
 }
 
-bool scim_senders_of(const struct store *store, struct slice issuer)
+bool scim_clients_of(const struct store *store, struct slice issuer)
 {
-    struct scim_sender sender;
-    return scim_senders_next(store, issuer, &(uint32_t){0}, &sender);
+    struct scim_client sender;
+    return scim_clients_next(store, issuer, &(uint32_t){0}, &sender);
 }

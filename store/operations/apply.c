@@ -217,13 +217,13 @@ static lapse_result apply_set_roles(struct apply *apply)
     const bool keeps = command->type == COMMAND_SET_ROLE_TERM && command->roles == 0;
     const uint32_t roles = keeps ? roles_bound(&store->roles, command->member) : command->roles;
     if (lapse_is_ok(result))
-        result = role_terms_check(apply, roles);
+        result = role_expiries_check(apply, roles);
     if (!apply_acts(apply, result))
         return result;
     if (!apply->is_item) /* a change set does it once */
-        role_terms_begin(apply, command->member);
-    role_terms_bind(apply, STORE_EVENT_ROLES_CHANGED, command->member, roles,
-                    keeps ? roles_scope(&store->roles, command->member) : command->scope);
+        role_expiries_begin(apply, command->member);
+    role_expiries_bind(apply, STORE_EVENT_ROLES_CHANGED, command->member, roles,
+                       keeps ? roles_scope(&store->roles, command->member) : command->scope);
     return lapse_ok();
 }
 
@@ -245,7 +245,7 @@ static lapse_result apply_init(struct apply *apply)
     if (command->recovery_key.len > 0)
         objects_write(store,
                       &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_RECOVERY_KEY), command->recovery_key, 0});
-    role_terms_bind(apply, STORE_EVENT_INITIALIZED, command->member, command->roles | ROLE_OPERATOR, command->scope);
+    role_expiries_bind(apply, STORE_EVENT_INITIALIZED, command->member, command->roles | ROLE_OPERATOR, command->scope);
     return lapse_ok();
 }
 

@@ -59,8 +59,8 @@ static lapse_result check_times(struct apply *apply, const struct grant *terms)
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "the deadline has passed already");
     if (terms->deadline_ms > 0 && terms->deadline_ms <= start)
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "the deadline must be later than not_before");
-    if (terms->access_began_ms > 0)
-        start = terms->access_began_ms;
+    if (terms->access_started_ms > 0)
+        start = terms->access_started_ms;
     if (terms->deadline_ms > start + LIMIT_DURATION_MS_MAX)
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "the deadline is more than %lld days after the start",
                           (long long)(LIMIT_DURATION_MS_MAX / 86400000));
@@ -244,7 +244,7 @@ static void presenters_hold(const struct apply *apply, struct grant *terms)
         return;
     terms->automatic = terms->self_approval = false;
     terms->held = true;
-    terms->held_reason = slice_str("somebody has denied or revoked the same before");
+    terms->manual_approval_reason = slice_str("somebody has denied or revoked the same before");
 }
 
 lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t parent, struct task_request *task)

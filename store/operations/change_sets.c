@@ -49,12 +49,13 @@ lapse_result change_sets_validate(const struct command *command, change_validate
 /* The first operator's term begins by itself, so a binding that was read without a term may have got one. */
 static bool has_roles_as_read(const struct store *store, const struct change_item *item)
 {
-    const struct object *object = object_find(&store->objects, OBJECT_ROLE_TERM, item->name);
-    struct role_term term = {0};
-    CHECK(object == NULL || role_term_read(object->value, &term));
-    return roles_bound(&store->roles, item->name) == member_roles_bits(&item->had) &&
-           slice_equal(roles_scope(&store->roles, item->name), item->had.scope) &&
-           (item->had.ends_ms == 0 || (term.ends_ms == item->had.ends_ms && slice_equal(term.owner, item->had.owner)));
+    const struct object *object = object_find(&store->objects, OBJECT_ROLE_EXPIRY, item->name);
+    struct role_expiry term = {0};
+    CHECK(object == NULL || role_expiry_read(object->value, &term));
+    return roles_bound(&store->roles, item->name) == member_roles_bits(&item->expected_roles) &&
+           slice_equal(roles_scope(&store->roles, item->name), item->expected_roles.scope) &&
+           (item->expected_roles.expires_ms == 0 || (term.expires_ms == item->expected_roles.expires_ms &&
+                                                     slice_equal(term.owner, item->expected_roles.owner)));
 }
 
 static bool is_as_read(const struct store *store, const struct change_item *item)
@@ -114,7 +115,7 @@ static lapse_result run(struct apply *whole, const struct change_set *set, const
                           whole->arg,   whole->outcome, .is_item = true, .rehearses = rehearses};
     command.names = whole->store->own_domains.revision;
     if (item->kind == ITEM_ROLES && !*terms_begun) {
-        role_terms_begin(&apply, item->name);
+        role_expiries_begin(&apply, item->name);
         *terms_begun = true;
     }
     lapse_result result = dispatch(&apply);
@@ -140,7 +141,7 @@ static void keep_binding(struct before *before, const struct roles *roles, struc
     ARRAY_GROW(before->bindings, before->n_bindings, before->capacity);
     role_copy(&(struct role_entry){(uint8_t *)member.data, (uint8_t *)scope.data, (uint32_t)member.len,
                                    (uint32_t)scope.len, roles_bound(roles, member),
-                                   roles_certificate_ends_ms(roles, member)},
+                                   roles_certificate_expires_ms(roles, member)},
               &before->bindings[before->n_bindings++]);
 }
 
@@ -153,7 +154,7 @@ static void take_back(struct store *store, struct before *before, struct object_
         struct role_entry *was = &before->bindings[--before->n_bindings];
         roles_set(&store->roles, role_member(was), was->roles, role_scope(was), &store->sum);
         if (was->roles != 0)
-            roles_set_certificate(&store->roles, role_member(was), was->certificate_ends_ms, &store->sum);
+            roles_set_certificate(&store->roles, role_member(was), was->certificate_expires_ms, &store->sum);
         free(was->member);
         free(was->scope);
     }
@@ -207,7 +208,7 @@ static void finish(struct apply *apply, struct change_set set)
     while (change_item_next(&set.items, &item)) {
         struct apply ending = *apply; /* it gets a barrier of its own */
         if (item.policy.len > 0 && policies_version(apply->store, item.name) >= set.first_revision)
-            item.barrier = policies_end_disallowed(&ending, item.name, &judged_max);
+            item.barrier = policies_revoke_disallowed(&ending, item.name, &judged_max);
         item.issuer = item.policy = item.eligibility = (struct slice){0};
         change_item_put(&writer, FIELD_CHANGE_SET_ITEMS, &item);
     }

@@ -16,13 +16,13 @@ static lapse_result validate_undecided(const struct grant *terms, struct lapse_e
 {
     const struct grant_basis *basis = &terms->basis;
     bool decided = terms->policy_version != 0 || terms->rule.len > 0 || terms->n_steps > 0 || terms->automatic ||
-                   terms->self_approval || terms->held || terms->delegation_depth != 0 ||
+                   terms->self_approval || terms->needs_manual_approval || terms->delegation_depth != 0 ||
                    terms->review_within_ms != 0 || terms->reviewers.len > 0 || terms->login_within_ms != 0 ||
                    terms->login_by.len > 0 || terms->token_rule != 0 || terms->token_sha256.len > 0 ||
-                   terms->access_began_ms != 0 || basis->role.len > 0 || basis->role_group.len > 0 ||
+                   terms->access_started_ms != 0 || basis->role.len > 0 || basis->role_group.len > 0 ||
                    basis->group.len > 0 || basis->subject_group.len > 0 || basis->eligibility.len > 0 ||
-                   basis->outlives || terms->task_root || terms->held_reason.len > 0 || terms->responsible_by != 0 ||
-                   terms->n_claims > 0;
+                   basis->outlives || terms->task_root || terms->manual_approval_reason.len > 0 ||
+                   terms->responsible_by != 0 || terms->n_claims > 0;
     if (decided)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "policy_version, rule, steps, ... are what the cluster makes of a request; leave them out");
@@ -33,9 +33,9 @@ static lapse_result validate_through(const struct command *command, struct lapse
 {
     const struct grant *terms = &command->terms;
     const size_t login = command->shown_login.len, token = command->shown_token.len;
-    if (terms->through.len == 0 && login == 0 && token == 0)
+    if (terms->requested_via.len == 0 && login == 0 && token == 0)
         return lapse_ok();
-    if (!slice_equal(terms->through, command->principal) || (login != 0 && login != LOGIN_KEY_BYTES) ||
+    if (!slice_equal(terms->requested_via, command->principal) || (login != 0 && login != LOGIN_KEY_BYTES) ||
         (token != 0 && token != SHA256_BYTES))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "presenter: give a subject, and hashes of %d bytes or none",
                           SHA256_BYTES);
@@ -122,8 +122,8 @@ static lapse_result validate_register(const struct command *command, struct laps
                             LIMIT_LEASE_MS_MAX);
     if (lapse_is_ok(result) && command->grace_ms > LIMIT_GRACE_MS_MAX)
         result = lapse_fail(error, LAPSE_OUT_OF_RANGE, "grace must be at most %u ms", LIMIT_GRACE_MS_MAX);
-    if (lapse_is_ok(result) && command->ends > POINT_ENDS_ASKS)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: not a value of PointEnds that this node knows");
+    if (lapse_is_ok(result) && command->ends > TERMINATION_CANCEL_ONLY)
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: not a value of TerminationMode that this node knows");
     if (lapse_is_ok(result))
         result = point_address_validate(command->address, error);
     if (lapse_is_ok(result))
@@ -132,8 +132,8 @@ static lapse_result validate_register(const struct command *command, struct laps
         (command->max_work_ms < LIMIT_MAX_WORK_MS_MIN || command->max_work_ms > LIMIT_MAX_WORK_MS_MAX))
         result = lapse_fail(error, LAPSE_OUT_OF_RANGE, "max_work_ms must be 0, or between %u and %u",
                             LIMIT_MAX_WORK_MS_MIN, LIMIT_MAX_WORK_MS_MAX);
-    if (lapse_is_ok(result) && command->max_stale_ms > (command->ends == POINT_ENDS_ALWAYS ? 0 : LIMIT_MAX_STALE_MS))
-        result = lapse_fail(error, LAPSE_OUT_OF_RANGE, "max_stale_ms must be at most %u, and 0 with POINT_ENDS_ALWAYS",
+    if (lapse_is_ok(result) && command->max_stale_ms > (command->ends == TERMINATION_ALWAYS ? 0 : LIMIT_MAX_STALE_MS))
+        result = lapse_fail(error, LAPSE_OUT_OF_RANGE, "max_stale_ms must be at most %u, and 0 with TERMINATION_ALWAYS",
                             LIMIT_MAX_STALE_MS);
     return result;
 }
@@ -156,9 +156,9 @@ static lapse_result validate_session(const struct command *command, struct lapse
         result = printable_validate(command->failure, LIMIT_RECEIPT_REASON, "failure", error);
     if (!lapse_is_ok(result))
         return result;
-    if (command->count > CALL_ASKED || command->barrier > INT64_MAX || command->began_ms < 0)
+    if (command->count > TOOL_CALL_CANCEL_REQUESTED || command->barrier > INT64_MAX || command->started_ms < 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "call_end, barrier or began_ms: not a value that this node knows");
+                          "tool_call_outcome, barrier or started_ms: not a value that this node knows");
     return command->type == COMMAND_SESSION_BEGIN
                ? printable_validate(command->text, LIMIT_SESSION_DESCRIPTION, "description", error)
                : text_validate(command->text, LIMIT_SESSION_RECORD, "record", error);

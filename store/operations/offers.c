@@ -51,7 +51,7 @@ static struct survey survey_begin(const struct store *store, const struct store_
         CHECK(catalog_read(object->value, &catalog));
         for (uint32_t e = 0; e < catalog.n_entries; e++)
             if (roles_guard_all(&store->roles, principal, catalog.entries[e].resource))
-                survey.served[survey.n_served++] = (struct served){catalog.entries[e], catalog.connects, away};
+                survey.served[survey.n_served++] = (struct served){catalog.entries[e], catalog.connectable, away};
     }
     qsort(survey.served, survey.n_served, sizeof *survey.served, compare_served);
     return survey;
@@ -63,12 +63,13 @@ static bool has_time(const struct survey *survey)
 }
 
 /* Whether the caller has this, or may ask for it: now, or when a limit of theirs has passed. */
-static bool may_ask(struct survey *survey, struct slice resource, struct slice action, struct prospect *prospect)
+static bool may_ask(struct survey *survey, struct slice resource, struct slice action,
+                    struct access_preview *access_preview)
 {
     survey->judged++;
-    CHECK(lapse_is_ok(store_preview(survey->store, &survey->who, resource, action, survey->now_ms, prospect,
+    CHECK(lapse_is_ok(store_preview(survey->store, &survey->who, resource, action, survey->now_ms, access_preview,
                                     &survey->looked, &survey->refusal))); /* only a presenter can be refused */
-    return prospect->outlook > OUTLOOK_PARTLY || survey->refusal.code == LAPSE_RESOURCE_EXHAUSTED;
+    return access_preview->availability > AVAILABILITY_PARTIAL || survey->refusal.code == LAPSE_RESOURCE_EXHAUSTED;
 }
 
 /* Where the entries end that have the resource of entry `first`. */
@@ -127,12 +128,13 @@ bool store_list_offers(const struct store *store, const struct store_previewer *
         for (; done < n && has_time(&survey); done++) {
             struct offer offer = {.resource = survey.served[first].entry.resource,
                                   .action = actions[done].name,
-                                  .connects = actions[done].connects,
-                                  .away = actions[done].away};
+                                  .connectable = actions[done].connects,
+                                  .offline = actions[done].away};
             struct grant grant;
-            if (!may_ask(&survey, offer.resource, offer.action, &offer.prospect))
+            if (!may_ask(&survey, offer.resource, offer.action, &offer.access_preview))
                 continue;
-            if (offer.prospect.outlook == OUTLOOK_HAS && store_get(store, offer.prospect.grant_id, &grant))
+            if (offer.access_preview.availability == AVAILABILITY_GRANTED &&
+                store_get(store, offer.access_preview.grant_id, &grant))
                 offer.deadline_ms = grant.deadline_ms;
             visit(arg, &offer);
         }
@@ -209,12 +211,12 @@ static bool serves(const struct survey *survey, struct slice resource, struct sl
 /* The caller's offers on the resource of entry `first`; at most `most`. */
 static uint32_t find_actions(struct survey *survey, uint32_t first, bool connects, struct slice *actions, uint32_t most)
 {
-    struct prospect prospect;
+    struct access_preview access_preview;
     uint32_t n = 0, n_served;
     struct served_action *served = merge_actions(survey, first, end_of_resource(survey, first), &n_served);
     for (uint32_t i = 0; i < n_served && n < most && has_time(survey); i++)
         if ((served[i].connects || !connects) &&
-            may_ask(survey, survey->served[first].entry.resource, served[i].name, &prospect))
+            may_ask(survey, survey->served[first].entry.resource, served[i].name, &access_preview))
             actions[n++] = served[i].name;
     free(served);
     return n;
@@ -237,7 +239,7 @@ static void suggest_resource(struct survey *survey, const struct offer_question 
         if (last != NULL)
             suggest_offer(&suggestion, last + 1);
         if (suggest_name(&suggestion) == NULL || suggestion.distance >= nearest || strcmp(name, typed) == 0 ||
-            find_actions(survey, i, question->connects, &action, 1) == 0)
+            find_actions(survey, i, question->connectable, &action, 1) == 0)
             continue;
         nearest = suggestion.distance;
         (void)snprintf(text, LIMIT_RESOURCE + 32, "; did you mean %s?", name);
@@ -267,25 +269,25 @@ static void explain(struct survey *survey, const struct offer_question *question
     const struct store *store = survey->store;
     const struct slice resource = question->resource, any = {0};
     char near[LIMIT_RESOURCE + 32];
-    struct prospect prospect;
-    const bool is_silent = has_silent_point(store, resource, question->connects);
-    const bool is_served = serves(survey, resource, any, question->connects);
-    const bool may_know = action.len > 0 && may_ask(survey, resource, action, &prospect);
-    if (may_know && serves(survey, resource, action, question->connects))
+    struct access_preview access_preview;
+    const bool is_silent = has_silent_point(store, resource, question->connectable);
+    const bool is_served = serves(survey, resource, any, question->connectable);
+    const bool may_know = action.len > 0 && may_ask(survey, resource, action, &access_preview);
+    if (may_know && serves(survey, resource, action, question->connectable))
         return;
     suggest_resource(survey, question, near);
     if (may_know && !is_silent)
-        answer->missing = question->connects || is_complete(store, resource, is_served, near[0] != '\0');
+        answer->missing = question->connectable || is_complete(store, resource, is_served, near[0] != '\0');
     if (answer->missing && is_served)
         say_actions(question, action, true, answer);
-    else if (answer->missing && question->connects && serves(survey, resource, any, false))
+    else if (answer->missing && question->connectable && serves(survey, resource, any, false))
         SAY(answer,
             "%.*s is not behind a `lapse proxy` with an address; ask with `lapse request`, then use your own client",
             SHOWN(resource));
     else if (answer->missing)
-        SAY(answer, "%s serves %.*s%s", question->connects ? "no `lapse proxy`" : "no enforcement point",
+        SAY(answer, "%s serves %.*s%s", question->connectable ? "no `lapse proxy`" : "no enforcement point",
             SHOWN(resource), near);
-    else if (answer->n_actions > 0 && !may_know && question->connects)
+    else if (answer->n_actions > 0 && !may_know && question->connectable)
         say_actions(question, action, false, answer);
     else if (answer->n_actions == 0 && !(may_know && is_silent) && near[0] != '\0')
         SAY(answer, "%.*s is not in the list of what you may open%s", SHOWN(resource), near);
@@ -300,7 +302,7 @@ void store_find_offer(const struct store *store, const struct store_previewer *w
     while (first < survey.n_served && !slice_equal(survey.served[first].entry.resource, question->resource))
         first++;
     if (first < survey.n_served)
-        answer->n_actions = find_actions(&survey, first, question->connects, answer->actions, LIMIT_CATALOG_ACTIONS);
+        answer->n_actions = find_actions(&survey, first, question->connectable, answer->actions, LIMIT_CATALOG_ACTIONS);
     struct slice rest = question->actions, action = {0};
     if (rest.len == 0 && answer->n_actions == 0)
         explain(&survey, question, action, answer);

@@ -217,13 +217,13 @@ lapse_result presenters_request(struct apply *apply)
 
 /* --- previews ----------------------------------------------------------------------------------------------------- */
 
-static void tell_steps(const struct grant *grant, struct prospect *prospect)
+static void tell_steps(const struct grant *grant, struct access_preview *access_preview)
 {
-    prospect->n_steps = grant->n_steps;
-    memcpy(prospect->steps, grant->steps, grant->n_steps * sizeof grant->steps[0]);
+    access_preview->n_steps = grant->n_steps;
+    memcpy(access_preview->steps, grant->steps, grant->n_steps * sizeof grant->steps[0]);
 }
 
-static lapse_result preview_request(struct apply *apply, struct prospect *prospect)
+static lapse_result preview_request(struct apply *apply, struct access_preview *access_preview)
 {
     struct grant terms = apply->command->terms;
     struct task_request task;
@@ -238,27 +238,27 @@ static lapse_result preview_request(struct apply *apply, struct prospect *prospe
     result = request_check(apply, &terms, 0, &task);
     if (!lapse_is_ok(result)) {
         if (terms.resource.data[terms.resource.len - 1] == '*' && policies_allow_part(apply, &apply->command->terms))
-            prospect->outlook = OUTLOOK_PARTLY;
+            access_preview->availability = AVAILABILITY_PARTIAL;
         return result;
     }
     const struct policy_rule *rule = apply->rule;
-    prospect->outlook = grant_approvals_needed(&terms) > 0 ? OUTLOOK_NEEDS_APPROVAL : OUTLOOK_AT_ONCE;
-    prospect->held = terms.held;
-    tell_steps(&terms, prospect);
+    access_preview->availability = grant_approvals_needed(&terms) > 0 ? AVAILABILITY_NEEDS_APPROVAL : AVAILABILITY_AUTOMATIC;
+    access_preview->held = terms.held;
+    tell_steps(&terms, access_preview);
     if (rule == NULL)
         return result;
-    prospect->max_uses = rule->max_uses;
-    prospect->max_duration_ms = rule->max_duration_ms;
-    prospect->needs_justification =
+    access_preview->max_uses = rule->max_uses;
+    access_preview->max_duration_ms = rule->max_duration_ms;
+    access_preview->needs_justification =
         rule->justification.required || rule->justification.min_length > 0 || rule->justification.pattern.len > 0;
-    prospect->needs_ticket = rule->ticket.required;
-    prospect->binds_spiffe_id = rule->bind_spiffe_id;
-    prospect->binds_certificate = rule->bind_certificate;
-    prospect->binds_network = rule->bind_network;
+    access_preview->needs_ticket = rule->ticket.required;
+    access_preview->binds_spiffe_id = rule->bind_spiffe_id;
+    access_preview->binds_certificate = rule->bind_certificate;
+    access_preview->binds_network = rule->bind_network;
     return result;
 }
 
-static uint32_t preview(struct apply *apply, const struct grant_query *shown, struct prospect *prospect)
+static uint32_t preview(struct apply *apply, const struct grant_query *shown, struct access_preview *access_preview)
 {
     const struct command *command = apply->command;
     const struct slice resource = command->terms.resource;
@@ -274,29 +274,29 @@ static uint32_t preview(struct apply *apply, const struct grant_query *shown, st
     const uint32_t looked = find_holdings(apply, shown, &found);
     const uint32_t own = found.has != 0 ? found.has : found.waits;
     const bool is_locked = locks_deny(apply->store, &whole, apply->now_ms);
-    *prospect = (struct prospect){.outlook = OUTLOOK_REFUSED};
+    *access_preview = (struct access_preview){.availability = AVAILABILITY_REFUSED};
     if (own != 0 && !is_locked) {
         slot_read(apply->store, own, &grant);
-        *prospect = (struct prospect){.outlook = own == found.has ? OUTLOOK_HAS : OUTLOOK_WAITS,
+        *access_preview = (struct access_preview){.availability = own == found.has ? AVAILABILITY_GRANTED : AVAILABILITY_PENDING,
                                       .grant_id = grant.id,
                                       .resource = grant.resource,
                                       .max_uses = grant.max_uses};
         if (own != found.has)
-            tell_steps(&grant, prospect);
+            tell_steps(&grant, access_preview);
         return looked;
     }
     if (found.stopped != 0)
-        prospect->grant_id = store_record(apply->store, found.stopped)->id;
+        access_preview->grant_id = store_record(apply->store, found.stopped)->id;
     apply->stopped_slot = command->terms.through.len > 0 ? found.stopped : 0;
-    if (lapse_is_ok(preview_request(apply, prospect)))
+    if (lapse_is_ok(preview_request(apply, access_preview)))
         return looked;
     if (is_locked || found.part != 0)
-        prospect->outlook = is_locked ? OUTLOOK_REFUSED : OUTLOOK_PARTLY;
+        access_preview->availability = is_locked ? AVAILABILITY_REFUSED : AVAILABILITY_PARTIAL;
     return looked;
 }
 
 lapse_result store_preview(const struct store *store, const struct store_previewer *who, struct slice resource,
-                           struct slice action, int64_t now_ms, struct prospect *prospect, uint32_t *looked,
+                           struct slice action, int64_t now_ms, struct access_preview *access_preview, uint32_t *looked,
                            struct lapse_error *error)
 {
     const bool is_door = who->presenter.subject.len > 0;
@@ -322,9 +322,9 @@ lapse_result store_preview(const struct store *store, const struct store_preview
                           .any_login = who->any_login};
     lapse_result result = is_door ? take_presenter(&apply, &command) : lapse_ok();
     if (lapse_is_ok(result))
-        *looked += preview(&apply, &who->presenter, prospect);
+        *looked += preview(&apply, &who->presenter, access_preview);
     *error = outcome.error;
-    if (lapse_is_ok(result) && prospect->outlook <= OUTLOOK_PARTLY)
-        prospect->refusal = slice_str(error->message);
+    if (lapse_is_ok(result) && access_preview->availability <= AVAILABILITY_PARTIAL)
+        access_preview->refusal = slice_str(error->message);
     return result;
 }

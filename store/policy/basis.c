@@ -3,7 +3,7 @@
  *   the requester has the role? ----------------------------------------------- no --> lost
  *   the groups that it remembers are there, and an eligibility if it needed one?
  *       no --> a rule allows it today, by other groups or another eligibility? -- no --> lost
- *   a newer version of its policy says end_disallowed, and doesn't allow it? --- yes -> lost
+ *   a newer version of its policy says revoke_disallowed, and doesn't allow it? --- yes -> lost
  *
  * So a policy's change by itself ends nothing unless it says so. Locks don't count here: they are lifted, and grants
  * stay. */

@@ -57,8 +57,8 @@ static uint32_t count_items(const struct store *store, const struct campaign *ca
         const struct eligibility eligibility = eligibility_of(object);
         items += campaign_takes(campaign, &eligibility);
     }
-    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_ROLE_TERM, i)) != NULL; i++) {
-        const struct eligibility term = role_term_as_eligibility(object);
+    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_ROLE_EXPIRY, i)) != NULL; i++) {
+        const struct eligibility term = role_expiry_as_eligibility(object);
         items += campaign_takes(campaign, &term);
     }
     return items;
@@ -132,9 +132,9 @@ static const struct object *next_to_lapse(struct store *store, const struct camp
 /* The next term that lapses, or is kept as the last way in; NULL: none is left. */
 static const struct object *next_term(const struct store *store, const struct campaign *campaign)
 {
-    for (uint32_t i = store->objects.kinds[OBJECT_ROLE_TERM].n; i > 0; i--) {
-        const struct object *object = object_at(&store->objects, OBJECT_ROLE_TERM, i - 1);
-        const struct eligibility term = role_term_as_eligibility(object);
+    for (uint32_t i = store->objects.kinds[OBJECT_ROLE_EXPIRY].n; i > 0; i--) {
+        const struct object *object = object_at(&store->objects, OBJECT_ROLE_EXPIRY, i - 1);
+        const struct eligibility term = role_expiry_as_eligibility(object);
         if (campaigns_covers(campaign, &term))
             return object;
     }
@@ -154,9 +154,10 @@ static void due(struct apply *apply, const struct object *object)
     }
     if (eligibility != NULL)
         eligibility_end(apply, eligibility, "NOT_CERTIFIED", (struct slice){0});
-    campaign.lapsed += eligibility != NULL || role_term_end(apply, term, "NOT_CERTIFIED");
-    if (campaign.items < campaign.lapsed) /* A binding can gain a role in the campaign's scope after it has started. */
-        campaign.items = campaign.lapsed;
+    campaign.uncertified += eligibility != NULL || role_expiry_end(apply, term, "NOT_CERTIFIED");
+    if (campaign.items <
+        campaign.uncertified) /* A binding can gain a role in the campaign's scope after it has started. */
+        campaign.items = campaign.uncertified;
     const struct object counted = object_of(store, &campaign);
     objects_write(store, &counted);
 }

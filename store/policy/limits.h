@@ -6,13 +6,13 @@
 
 /* Maximum lifetime of a standing binding of the role approver, operator or auditor. It equals that of an
  * eligibility. */
-#define LIMIT_ROLE_TERM_MS_MAX (366LL * 24 * 3600 * 1000)
+#define LIMIT_ROLE_EXPIRY_MS_MAX (366LL * 24 * 3600 * 1000)
 /* A role binding with a shorter lifetime is temporary: the cluster does not rely on it to keep an operator. */
-#define LIMIT_ROLE_TERM_BRIEF_MS (30LL * 24 * 3600 * 1000)
+#define LIMIT_ROLE_EXPIRY_BRIEF_MS (30LL * 24 * 3600 * 1000)
 /* How long before a role binding expires the warning is emitted. It is longer than most holidays. */
-#define LIMIT_ROLE_TERM_WARN_MS (21LL * 24 * 3600 * 1000)
+#define LIMIT_ROLE_EXPIRY_WARN_MS (21LL * 24 * 3600 * 1000)
 /* The last operator's binding is extended past its expiry by this much at a time, each time with an event. */
-#define LIMIT_ROLE_TERM_KEPT_MS (24LL * 3600 * 1000)
+#define LIMIT_ROLE_EXPIRY_KEPT_MS (24LL * 3600 * 1000)
 /* Rules of all policies. A request looks at each: 0.1 ms; 7 ms when each looks at the longest justification and refuses
  * it, and 74 ms with the worst possible pattern. */
 #define LIMIT_POLICY_RULES 4096u

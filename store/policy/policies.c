@@ -149,10 +149,10 @@ static bool hits_few(const struct apply *apply, const struct index_list *list)
 
 /* Revokes the grants under earlier versions that this one no longer allows. If those of many people may be among them,
  * that is left to movers.c, which counts first. */
-static void end_disallowed(struct apply *apply, const struct policy *policy)
+static void revoke_disallowed(struct apply *apply, const struct policy *policy)
 {
     const struct index_list *list = index_find(apply->store, INDEX_POLICY, policy->name);
-    if (!policy->end_disallowed || list == NULL || !hits_few(apply, list))
+    if (!policy->revoke_disallowed || list == NULL || !hits_few(apply, list))
         return;
     const struct bulk_revocation bulk_revocation = {.filter = filter_of(policy),
                                                     .by = apply->command->principal,
@@ -161,15 +161,15 @@ static void end_disallowed(struct apply *apply, const struct policy *policy)
     bulk_revocations_begin(apply, &bulk_revocation, true);
 }
 
-uint64_t policies_end_disallowed(struct apply *apply, struct slice name, uint32_t *judged_max)
+uint64_t policies_revoke_disallowed(struct apply *apply, struct slice name, uint32_t *judged_max)
 {
     const struct policy *policy = policies_find(apply->store, name);
     const struct index_list *list = index_find(apply->store, INDEX_POLICY, name);
     const uint64_t before = apply->store->revision;
-    if (!policy->end_disallowed || list == NULL || list->count > *judged_max)
+    if (!policy->revoke_disallowed || list == NULL || list->count > *judged_max)
         return 0;
     *judged_max -= list->count;
-    end_disallowed(apply, policy);
+    revoke_disallowed(apply, policy);
     return apply->store->revision > before ? before + 1 : 0;
 }
 
@@ -190,7 +190,7 @@ static lapse_result put(struct apply *apply, struct policy *policy)
         objects_publish(apply, STORE_EVENT_POLICY_APPLIED,
                         &(struct object){.kind = OBJECT_POLICY, .name = policy->name, .value = buf_slice(&bytes)});
         if (!apply->is_item)
-            end_disallowed(apply, policy);
+            revoke_disallowed(apply, policy);
         movers_lost(apply, slice_str("*"));
     }
     buf_free(&bytes);

@@ -6,23 +6,23 @@
 #include "store/changes/objects.h"
 
 /* Returns FAILED_PRECONDITION if the person is the last dependable operator. */
-lapse_result role_terms_permit_lock(struct apply *apply, struct slice person) LAPSE_MUST_USE;
+lapse_result role_expiries_permit_lock(struct apply *apply, struct slice person) LAPSE_MUST_USE;
 /* Checks a command that leaves its member with `roles`. Rejects an invalid owner or expiry, and the removal of the
  * last dependable operator. */
-lapse_result role_terms_check(struct apply *apply, uint32_t roles) LAPSE_MUST_USE;
+lapse_result role_expiries_check(struct apply *apply, uint32_t roles) LAPSE_MUST_USE;
 /* Binds exactly these roles to the member, updates the expiry, and emits one event of the given type. An empty set
  * of roles removes the binding. */
-void role_terms_bind(struct apply *apply, enum store_event_type type, struct slice member, uint32_t roles,
+void role_expiries_bind(struct apply *apply, enum store_event_type type, struct slice member, uint32_t roles,
                      struct slice scope);
 /* Gives a binding of an admin role the default lifetime, starting now. */
-void role_terms_renew(struct apply *apply, struct slice member);
+void role_expiries_renew(struct apply *apply, struct slice member);
 /* Gives an expiry to each binding of an admin role that has none, other than that of `except`. Only the first
  * operator's binding lacks one, because there is no cluster time at initialization. */
-void role_terms_begin(struct apply *apply, struct slice except);
+void role_expiries_begin(struct apply *apply, struct slice except);
 /* Removes the admin roles from a binding, for the reason `ended`. Returns false and extends the binding instead if
  * the cluster needs it as its last operator. In both cases, running campaigns no longer cover the binding. */
-bool role_term_end(struct apply *apply, const struct object *object, const char *ended);
+bool role_expiry_end(struct apply *apply, const struct object *object, const char *ended);
 /* Validates the expiry objects in a snapshot, and expires their bindings. */
-extern const struct object_module role_term_module;
+extern const struct object_module role_expiry_module;
 
 #endif

@@ -107,15 +107,15 @@ static const char *read_role(struct store_restore *restore, struct slice bytes)
     if (!lapse_is_ok(scope_validate(binding.scope, NULL)) ||
         (binding.scope.len > 0 && (binding.roles & ROLE_ENFORCER) == 0))
         return "bad scope of a role binding";
-    if (binding.certificate_ends_ms < 0 || binding.certificate_ends_ms > LIMIT_TIME_MS_MAX)
+    if (binding.certificate_expires_ms < 0 || binding.certificate_expires_ms > LIMIT_TIME_MS_MAX)
         return "bad certificate's end of a role binding";
     if (roles->n == LIMIT_ROLE_BINDINGS)
         return "too many role bindings";
     if (roles->n > 0 && slice_compare(role_member(&roles->entries[roles->n - 1]), binding.member) >= 0)
         return "role bindings out of order";
     roles_set(roles, binding.member, binding.roles, binding.scope, &restore->store->sum);
-    if (binding.certificate_ends_ms != 0)
-        roles_set_certificate(roles, binding.member, binding.certificate_ends_ms, &restore->store->sum);
+    if (binding.certificate_expires_ms != 0)
+        roles_set_certificate(roles, binding.member, binding.certificate_expires_ms, &restore->store->sum);
     restore->n_roles++;
     return NULL;
 }

@@ -25,7 +25,7 @@ static bool point_valid(const struct disk_point *point)
     bool listed = point->state == POINT_LIVE || point->state == POINT_FENCED;
     if (random_id_is_zero(&point->instance) || !lapse_is_ok(point_id_validate(point->id, NULL)) ||
         point->lease_ms < LIMIT_LEASE_MS_MIN || point->lease_ms > LIMIT_LEASE_MS_MAX ||
-        point->grace_ms > LIMIT_GRACE_MS_MAX || point->ends > POINT_ENDS_ASKS ||
+        point->grace_ms > LIMIT_GRACE_MS_MAX || point->ends > TERMINATION_CANCEL_ONLY ||
         point->max_work_ms > LIMIT_MAX_WORK_MS_MAX || point->max_stale_ms > LIMIT_MAX_STALE_MS ||
         !lapse_is_ok(locations_validate(point->locations, point->scope, NULL)) ||
         !lapse_is_ok(point_address_validate(point->address, NULL)))
@@ -48,7 +48,7 @@ static void insert_point(struct store *store, const struct disk_point *point)
         .revision = u48_of(point->revision),
         .registered_ms = u48_of(point->registered_ms),
         .lease_ms = point->lease_ms,
-        .ends = (uint8_t)point->ends,
+        .termination = (uint8_t)point->ends,
         .grace_ms = point->grace_ms,
         .level = point->level,
         .use = {point->use_sequence, point->use_through_ms, point->use_lost_ms, point->use_paid_ms,
@@ -292,7 +292,7 @@ const char *restore_receipts(struct store *store, struct restored_points *read, 
 const char *restore_session(struct store *store, struct restored_points *read, struct slice bytes)
 {
     struct disk_session session = {0};
-    if (!disk_session_read(bytes, &session) || grant_id_is_zero(session.grant) || !is_past(store, session.began_ms) ||
+    if (!disk_session_read(bytes, &session) || grant_id_is_zero(session.grant) || !is_past(store, session.started_ms) ||
         !lapse_is_ok(printable_validate(session.description, LIMIT_SESSION_DESCRIPTION, "description", NULL)))
         return "bad session";
     /* The first one is above zero, too. */
@@ -306,7 +306,7 @@ const char *restore_session(struct store *store, struct restored_points *read, s
     const struct session_item item = {
         .point = point,
         .description = strings_intern(&store->strings, session.description),
-        .began_ms = u48_of(session.began_ms),
+        .started_ms = u48_of(session.started_ms),
         .id = session.id,
         .grant = session.grant,
     };

@@ -31,7 +31,7 @@ static const char *check_rule(const struct grant *grant)
     for (uint32_t i = 0; i < grant->n_steps; i++)
         good = good && grant->steps[i].count > 0 && grant->steps[i].count <= LIMIT_APPROVALS &&
                grant->steps[i].approvers.len <= LIMIT_STEP_PATTERNS;
-    good = good && (grant->responsible.len == 0) == (grant->responsible_by == RESPONSIBLE_BY_NOBODY) &&
+    good = good && (grant->responsible.len == 0) == (grant->responsible_by == RESPONSIBLE_BY_NONE) &&
            lapse_is_ok(kept_claims_validate(grant->claims, grant->n_claims, NULL));
     good = good && (grant->token_sha256.len == 0 || grant->activated_revision > 0);
     /* Break-glass doesn't wait: its review opens in the command that decides. */
@@ -83,8 +83,8 @@ static const char *check_steps(const struct grant *grant)
     good = good && (grant->times_used == 0 ? grant->last_use_ms == 0 : activated) && grant->first_use_ms >= 0 &&
            grant->first_use_ms <= grant->last_use_ms && grant->last_use_ms <= LIMIT_TIME_MS_MAX;
     good = good && (grant->duration_ms > 0 || grant->deadline_ms > 0);
-    good = good && grant_id_is_zero(grant->extends) == (grant->access_began_ms == 0) &&
-           grant->access_began_ms <= grant->requested_ms;
+    good = good && grant_id_is_zero(grant->extends) == (grant->access_started_ms == 0) &&
+           grant->access_started_ms <= grant->requested_ms;
     return good ? NULL : "a grant whose steps contradict each other";
 }
 

@@ -185,7 +185,7 @@ static void put_role(struct wire_writer *writer, const struct role_entry *entry)
 {
     disk_role_binding_put(
         writer, DISK_SNAPSHOT_ROLES,
-        &(struct role_binding){role_member(entry), entry->roles, role_scope(entry), entry->certificate_ends_ms});
+        &(struct role_binding){role_member(entry), entry->roles, role_scope(entry), entry->certificate_expires_ms});
 }
 
 /* The terms as they were asked for, without what record_read() adds. */

@@ -147,7 +147,7 @@ void points_view_put_point(const struct points_view *view, uint32_t i, uint8_t *
                        .state = point->state,
                        .revision = u48_get(point->revision),
                        .registered_ms = u48_get(point->registered_ms),
-                       .ends = point->ends,
+                       .ends = point->termination,
                        .grace_ms = point->grace_ms,
                        .report_version = point->report_version,
                        .locations = string_at(chunks, point->locations),
@@ -223,6 +223,6 @@ void points_view_put_session(const struct points_view *view, uint32_t i, uint8_t
                          .point = u48_get(point->revision),
                          .grant = session->grant,
                          .description = string_at(chunks, session->description),
-                         .began_ms = u48_get(session->began_ms),
+                         .started_ms = u48_get(session->started_ms),
                      });
 }

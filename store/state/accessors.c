@@ -69,7 +69,7 @@ bool store_role_at(const struct store *store, uint32_t i, struct role_binding *b
     binding->member = role_member(&store->roles.entries[i]);
     binding->roles = store->roles.entries[i].roles;
     binding->scope = role_scope(&store->roles.entries[i]);
-    binding->certificate_ends_ms = store->roles.entries[i].certificate_ends_ms;
+    binding->certificate_expires_ms = store->roles.entries[i].certificate_expires_ms;
     return true;
 }
 

@@ -163,7 +163,7 @@ static void read_track(const struct track_item *track, struct barrier *barrier)
     barrier->received = track->counts[RECEIPT_RECEIVED];
     barrier->not_ended = track->not_ended;
     barrier->failed = track->counts[RECEIPT_FAILED];
-    barrier->lapsed = track->counts[RECEIPT_LAPSED];
+    barrier->lease_expired = track->counts[RECEIPT_LEASE_EXPIRED];
     barrier->left = track->counts[RECEIPT_LEFT];
     barrier->points = track->block == NULL ? 0 : track->block->n;
 }

@@ -146,7 +146,7 @@ struct store {
     struct item_pool parent_index;
     struct table parent_index_slots;
     struct heap heaps[2];
-    uint32_t states[GRANT_LAPSED + 1]; /* how many grants are in each */
+    uint32_t states[GRANT_TIMED_OUT + 1]; /* how many grants are in each */
     uint32_t locked_logins;
     struct login_shares *login_shares;          /* NULL: nobody has logged in */
     uint32_t other_names;                       /* of people, in their certificates */

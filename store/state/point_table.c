@@ -284,7 +284,7 @@ struct store_digest point_digest(const struct point_item *item, uint8_t *const *
     digest_put(&message, &item->revision, sizeof item->revision);
     digest_put(&message, &item->registered_ms, sizeof item->registered_ms);
     digest_put(&message, &item->lease_ms, sizeof item->lease_ms);
-    digest_put(&message, &item->ends, sizeof item->ends);
+    digest_put(&message, &item->termination, sizeof item->termination);
     digest_put(&message, &item->grace_ms, sizeof item->grace_ms);
     digest_put(&message, &item->max_work_ms, sizeof item->max_work_ms);
     digest_put(&message, &item->max_stale_ms, sizeof item->max_stale_ms);
@@ -308,7 +308,7 @@ void point_read(const struct point_item *item, uint8_t *const *chunks, struct po
         .principal = string_at(chunks, item->principal),
         .scope = string_at(chunks, item->scope),
         .lease_ms = item->lease_ms,
-        .ends = (enum point_ends)item->ends,
+        .termination = (enum termination_mode)item->termination,
         .grace_ms = item->grace_ms,
         .address = string_at(chunks, item->address),
         .level = item->level,

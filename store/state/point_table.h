@@ -28,8 +28,8 @@ struct point_item {
     uint32_t next; /* in the hash chain of instances */
     /* What a look-up reads is beside the link: with many points each line of memory is waited for. */
     struct random_id instance;
-    uint8_t state; /* enum point_state; 0: the item is free */
-    uint8_t ends;  /* enum point_ends */
+    uint8_t state;       /* enum point_state; 0: the item is free */
+    uint8_t termination; /* enum termination_mode */
     struct u48 revision;
     /* Derived, written in place. */
     uint32_t waits;                   /* open barriers that have no receipt of it yet */

@@ -151,7 +151,7 @@ static struct store_digest entry_digest(const struct role_entry *entry)
     digest_put(&message, entry->member, entry->len);
     if (entry->scope_len > 0) /* An empty scope is NULL, which memcpy does not accept. */
         digest_put(&message, entry->scope, entry->scope_len);
-    digest_put(&message, &entry->certificate_ends_ms, sizeof entry->certificate_ends_ms);
+    digest_put(&message, &entry->certificate_expires_ms, sizeof entry->certificate_expires_ms);
     return digest_of_message(DIGEST_ROLE, &message);
 }
 
@@ -198,17 +198,17 @@ void roles_set(struct roles *roles, struct slice member, uint32_t bits, struct s
     rebuild_prefixes(roles);
 }
 
-void roles_set_certificate(struct roles *roles, struct slice member, int64_t ends_ms, struct store_digest *sum)
+void roles_set_certificate(struct roles *roles, struct slice member, int64_t expires_ms, struct store_digest *sum)
 {
     uint32_t at = lower_bound(roles, member);
     CHECK(found_at(roles, at, member));
     digest_sub(sum, entry_digest(&roles->entries[at]));
-    roles->entries[at].certificate_ends_ms = ends_ms;
+    roles->entries[at].certificate_expires_ms = expires_ms;
     digest_add(sum, entry_digest(&roles->entries[at]));
 }
 
-int64_t roles_certificate_ends_ms(const struct roles *roles, struct slice member)
+int64_t roles_certificate_expires_ms(const struct roles *roles, struct slice member)
 {
     uint32_t at = lower_bound(roles, member);
-    return found_at(roles, at, member) ? roles->entries[at].certificate_ends_ms : 0;
+    return found_at(roles, at, member) ? roles->entries[at].certificate_expires_ms : 0;
 }

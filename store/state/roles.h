@@ -13,7 +13,7 @@ struct role_entry {
     uint8_t *scope;  /* owned; what an enforcer may guard. NULL: all */
     uint32_t len, scope_len;
     uint32_t roles;
-    int64_t certificate_ends_ms; /* 0: none is registered */
+    int64_t certificate_expires_ms; /* 0: none is registered */
 };
 
 struct role_prefix {
@@ -39,8 +39,8 @@ uint32_t roles_bound(const struct roles *roles, struct slice member);
 void roles_set(struct roles *roles, struct slice member, uint32_t bits, struct slice scope, struct store_digest *sum);
 /* When the certificate ends that this member keeps offline. The member must be bound; the time is kept as long as the
  * binding. */
-void roles_set_certificate(struct roles *roles, struct slice member, int64_t ends_ms, struct store_digest *sum);
-int64_t roles_certificate_ends_ms(const struct roles *roles, struct slice member);
+void roles_set_certificate(struct roles *roles, struct slice member, int64_t expires_ms, struct store_digest *sum);
+int64_t roles_certificate_expires_ms(const struct roles *roles, struct slice member);
 /* The scope in exactly this member's binding. */
 struct slice roles_scope(const struct roles *roles, struct slice member);
 /* Whether one of the bindings that make `principal` an enforcer lets it guard everything that matches the pattern. */

@@ -133,7 +133,7 @@ void session_read(const struct sessions *sessions, const struct points *points, 
         .point = string_at(chunks, point->id),
         .grant = place->grant,
         .description = string_at(chunks, place->description),
-        .began_ms = (int64_t)u48_get(place->began_ms),
+        .started_ms = (int64_t)u48_get(place->started_ms),
     };
 }
 
@@ -144,7 +144,7 @@ struct store_digest session_digest(const struct session_item *item, const struct
     message.len = 0;
     digest_put(&message, item->id.bytes, sizeof item->id.bytes);
     digest_put(&message, item->grant.bytes, sizeof item->grant.bytes);
-    digest_put(&message, &item->began_ms, sizeof item->began_ms);
+    digest_put(&message, &item->started_ms, sizeof item->started_ms);
     digest_put(&message, &point->revision, sizeof point->revision);
     digest_put_string(&message, chunks, item->description);
     return digest_of_message(DIGEST_SESSION, &message);

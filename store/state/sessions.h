@@ -13,7 +13,7 @@ struct session_item {
     /* State. */
     uint32_t point; /* item in points; 0: the item is free */
     string_id description;
-    struct u48 began_ms;
+    struct u48 started_ms;
     struct u48 registered; /* the point's revision: gone when its item has another one, or is not registered any more */
     struct random_id id;
     struct grant_id grant;

@@ -182,7 +182,7 @@ uint32_t store_live(const struct store *store)
 uint32_t store_ended(const struct store *store)
 {
     uint32_t n = 0;
-    for (int state = GRANT_EXPIRED; state <= GRANT_LAPSED; state++)
+    for (int state = GRANT_EXPIRED; state <= GRANT_TIMED_OUT; state++)
         n += store->states[state];
     return n;
 }

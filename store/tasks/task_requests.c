@@ -38,7 +38,7 @@ static struct grant_id task_above(const struct apply *apply, struct grant *terms
 /* A workload always does. A person does at a door for agents, and has other business elsewhere. */
 static bool acts_as_agent(const struct apply *apply)
 {
-    return !principal_is_person(apply->command->principal) || apply->command->terms.through.len > 0;
+    return !principal_is_person(apply->command->principal) || apply->command->terms.requested_via.len > 0;
 }
 
 /* An active task comes before a pause, and the caller's own before one that it helps in: others choose those. Among
@@ -68,7 +68,7 @@ lapse_result task_request_find(struct apply *apply, struct grant *terms, struct 
     const struct slice caller = apply->command->principal;
     const struct grant_id named = terms->task_id, above = task_above(apply, terms);
     request->relation = TASK_NONE;
-    request->held_reason[0] = '\0';
+    request->manual_approval_reason[0] = '\0';
     if (!grant_id_is_zero(above) && !grant_id_is_zero(named) && grant_id_compare(above, named) != 0)
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "the grant that this derives from belongs to another task; name no task");
@@ -106,16 +106,17 @@ void task_request_refused(struct apply *apply, const struct grant *terms, struct
 
 static void hold(struct grant *terms, struct task_request *request)
 {
-    terms->held = true;
+    terms->needs_manual_approval = true;
     terms->automatic = terms->self_approval = false;
-    terms->held_reason = slice_str(request->held_reason);
+    terms->manual_approval_reason = slice_str(request->manual_approval_reason);
 }
 
 static void hold_after_refusals(const struct store *store, struct grant *terms, struct task_request *request)
 {
     const struct task *task = &request->task;
-    if (task->held_reason.len > 0) {
-        CHECK(slice_to_cstr(task->held_reason, request->held_reason, sizeof request->held_reason));
+    if (task->manual_approval_reason.len > 0) {
+        CHECK(slice_to_cstr(task->manual_approval_reason, request->manual_approval_reason,
+                            sizeof request->manual_approval_reason));
         hold(terms, request);
         return;
     }
@@ -124,8 +125,9 @@ static void hold_after_refusals(const struct store *store, struct grant *terms, 
         const bool again = resource_overlaps(refusal->resource, terms->resource);
         if (!again && policies_purposes_differ(store, refusal->resource, terms->resource))
             continue;
-        (void)snprintf(request->held_reason, sizeof request->held_reason, "%.*s was refused in its task%s%.*s, and %s",
-                       SHOWN(refusal->resource), refusal->by.len > 0 ? " by " : "", SHOWN(refusal->by),
+        (void)snprintf(request->manual_approval_reason, sizeof request->manual_approval_reason,
+                       "%.*s was refused in its task%s%.*s, and %s", SHOWN(refusal->resource),
+                       refusal->by.len > 0 ? " by " : "", SHOWN(refusal->by),
                        again ? "this asks for it again" : "this may serve the same purpose");
         hold(terms, request);
         if (again)
@@ -139,13 +141,13 @@ static lapse_result check_started(struct apply *apply, struct grant *terms, stru
 {
     const struct task *task = &request->task;
     char id[GRANT_ID_TEXT_SIZE];
-    if (task->started_ms > 0 || (slice_equal(task->policy, terms->policy) && slice_equal(task->rule, terms->rule)))
+    if (task->approved_ms > 0 || (slice_equal(task->policy, terms->policy) && slice_equal(task->rule, terms->rule)))
         return lapse_ok();
     grant_id_format(task->id, id);
     if (!has_budget)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "task %s is not approved; wait for its first request, or make that again", id);
-    (void)snprintf(request->held_reason, sizeof request->held_reason,
+    (void)snprintf(request->manual_approval_reason, sizeof request->manual_approval_reason,
                    "its task %s is not approved, and this would start it with the budget of rule %.*s", id,
                    SHOWN(task->rule));
     hold(terms, request);
@@ -191,14 +193,14 @@ static lapse_result check_pause(struct apply *apply, bool begins, struct task_re
     struct task unused;
     char id[GRANT_ID_TEXT_SIZE];
     bool old_login = store_login_of_caller(apply->store, command->principal, command->login, &login) &&
-                     (ended->ended_ms == 0 || login.began_ms <= ended->ended_ms);
+                     (ended->ended_ms == 0 || login.started_ms <= ended->ended_ms);
     if (begins
             ? !principal_is_person(command->principal) && (old_login || !slice_equal(ended->agent, command->principal))
             : acts_as_agent(apply))
         return tasks_find_active(apply, ended->id, &unused);
     grant_id_format(ended->id, id);
     if (begins)
-        (void)snprintf(request->held_reason, sizeof request->held_reason,
+        (void)snprintf(request->manual_approval_reason, sizeof request->manual_approval_reason,
                        "the task %s of %.*s has just ended, and this would give it a new budget", id,
                        SHOWN(command->principal));
     return lapse_ok();
@@ -213,7 +215,7 @@ static lapse_result begin(struct apply *apply, struct grant *terms, struct task_
     if (!grant_id_is_zero(terms->extends)) /* the task's end would leave the earlier grant */
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "that grant has no task, and rule %.*s begins one; request a new one", SHOWN(terms->rule));
-    if (request->held_reason[0] != '\0')
+    if (request->manual_approval_reason[0] != '\0')
         hold(terms, request);
     request->relation = TASK_BEGINS;
     terms->task_id = command->grant;
@@ -228,10 +230,10 @@ static lapse_result begin(struct apply *apply, struct grant *terms, struct task_
                                   .policy = terms->policy,
                                   .rule = terms->rule,
                                   .budget = apply->rule->budget,
-                                  .began_ms = apply->now_ms,
+                                  .started_ms = apply->now_ms,
                                   .deadline_ms = pending_until_ms(terms, apply->now_ms),
                                   .scope = terms->resource,
-                                  .held_reason = terms->held_reason};
+                                  .manual_approval_reason = terms->manual_approval_reason};
     return tasks_check_room(apply, &request->task, request->task.agent, true);
 }
 
@@ -300,7 +302,7 @@ void task_request_carry_out(struct apply *apply, const struct grant *terms, stru
 
 lapse_result tasks_cut_deadline(struct apply *apply, const struct grant *terms, int64_t start_ms, int64_t *deadline_ms)
 {
-    struct task task = {.started_ms = 0};
+    struct task task = {.approved_ms = 0};
     struct grant extended = {.deadline_ms = 0};
     if (grant_id_is_zero(terms->task_id))
         return lapse_ok();
@@ -313,7 +315,7 @@ lapse_result tasks_cut_deadline(struct apply *apply, const struct grant *terms, 
             return result;
     }
     const int64_t last_ms =
-        task.started_ms > 0 ? task.deadline_ms : cluster_time_after(apply->store, apply->now_ms, task.budget.time_ms);
+        task.approved_ms > 0 ? task.deadline_ms : cluster_time_after(apply->store, apply->now_ms, task.budget.time_ms);
     if (!grant_id_is_zero(terms->extends))
         (void)store_get(apply->store, terms->extends, &extended);
     if (last_ms <= max_i64(start_ms, extended.deadline_ms))
@@ -334,12 +336,12 @@ void tasks_start(struct apply *apply, uint32_t slot)
         return;
     tasks_put_member(apply->store, task.id, store_string(apply->store, store_record(apply->store, slot)->subject),
                      true);
-    if (task.started_ms > 0)
+    if (task.approved_ms > 0)
         return;
-    task.started_ms = apply->now_ms;
+    task.approved_ms = apply->now_ms;
     task.deadline_ms = cluster_time_after(apply->store, apply->now_ms, task.budget.time_ms);
     if (task.refused <= LIMIT_TASK_REFUSALS) /* it was held for the pause, if at all, and an approver has agreed */
-        task.held_reason = (struct slice){0};
+        task.manual_approval_reason = (struct slice){0};
     tasks_update(apply->store, &task);
 }
 

@@ -15,7 +15,7 @@ struct task_request {
     } relation;
     struct task task;
     bool new_helper;
-    char held_reason[LIMIT_TASK_HELD_REASON + 1];
+    char manual_approval_reason[LIMIT_TASK_MANUAL_APPROVAL_REASON + 1];
 };
 
 /* Finds the request's task before policies are evaluated, and sets terms->task_id if the task is certain. Rejects

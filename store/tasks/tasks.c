@@ -99,7 +99,7 @@ static int64_t due_of(const struct task *task)
 {
     if (task->state == TASK_ACTIVE)
         return task->deadline_ms;
-    return task->ended_ms == 0 ? task->began_ms : tasks_paused_until(task);
+    return task->ended_ms == 0 ? task->started_ms : tasks_paused_until(task);
 }
 
 void tasks_put(struct store *store, struct apply *apply, enum store_event_type type, const struct task *task)
@@ -226,7 +226,7 @@ void tasks_put_member(struct store *store, struct grant_id id, struct slice memb
 void tasks_begin(struct apply *apply, const struct task *task)
 {
     char text[GRANT_ID_TEXT_SIZE], name[NAME_SIZE];
-    tasks_put(apply->store, apply, STORE_EVENT_TASK_BEGAN, task);
+    tasks_put(apply->store, apply, STORE_EVENT_TASK_STARTED, task);
     tasks_put_member(apply->store, task->id, task->agent, slice_equal(task->agent, task->requester));
     objects_write(apply->store,
                   &(struct object){.kind = OBJECT_TASK_CARRIED,
@@ -257,7 +257,7 @@ void tasks_record(struct apply *apply, struct task *task, const struct task_refu
     for (uint32_t i = 0; i < task->n_refusals; i++)
         forgets = forgets && !slice_equal(task->refusals[i].resource, dropped);
     if (++task->refused == LIMIT_TASK_REFUSALS_RECORDED || forgets)
-        task->held_reason = slice_str("many requests were refused in its task");
+        task->manual_approval_reason = slice_str("many requests were refused in its task");
     tasks_put(apply->store, apply, STORE_EVENT_TASK_REFUSED, task);
 }
 
@@ -497,8 +497,8 @@ const char *tasks_check_object(const struct store *store, const struct object *o
         return "bad task";
     const struct task_budget *budget = &task.budget;
     bool good = budget->time_ms > 0 && budget->time_ms <= LIMIT_DURATION_MS_MAX && budget->uses <= LIMIT_USES_MAX &&
-                budget->pause_ms <= LIMIT_TASK_PAUSE_MS_MAX && task.uses <= budget->uses && task.began_ms > 0 &&
-                task.began_ms <= store->time_ms && task.deadline_ms > task.began_ms &&
+                budget->pause_ms <= LIMIT_TASK_PAUSE_MS_MAX && task.uses <= budget->uses && task.started_ms > 0 &&
+                task.started_ms <= store->time_ms && task.deadline_ms > task.started_ms &&
                 (task.state != TASK_ACTIVE || task.ended_ms == 0) && task.refused <= LIMIT_TASK_REFUSALS_RECORDED &&
                 object_find(&store->objects, OBJECT_TASK_CARRIED, requested_name(task.requester, object->name, name));
     bool is_due = object->due_ms == due_of(&task) || (task.ended_ms > 0 && object->due_ms >= kept_until(&task) &&

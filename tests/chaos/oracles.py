@@ -95,7 +95,7 @@ class Oracles:
     def check_precision(self, commands, events):
         """Each unsuccessful command had a matching exposure, and each of those exposures is widened or names access that the command covers."""
         self.exposures.update((event["exposure"]["id"], event["exposure"]) for event in events if event["type"] == "EVENT_EXPOSURE_OPENED")
-        summaries = {int(event["barrier"]["id"]): event.get("exposures", []) for event in events if event["type"] == "EVENT_ENFORCED"}
+        summaries = {int(event["barrier"]["id"]): event.get("exposures", []) for event in events if event["type"] == "EVENT_BARRIER_COMPLETED"}
         for command in commands:
             exposures = [self.exposures[summary["id"]] for summary in summaries.get(command.barrier, [])]
             if not exposures:
@@ -153,7 +153,7 @@ def find_audit_gaps(accesses, events):
             session_ids[event["type"], event["session"].get("grant_id")].add(event["session"]["id"])
     gaps = []
     for access in filter(must_be_audited, accesses):
-        started, ended = session_ids["EVENT_SESSION_BEGAN", access.grant], session_ids["EVENT_SESSION_ENDED", access.grant]
+        started, ended = session_ids["EVENT_SESSION_STARTED", access.grant], session_ids["EVENT_SESSION_ENDED", access.grant]
         # An attempt at an earlier process may have started a session whose end that process could not report.
         has_ended = started <= ended if access.first_process is access.admitted_by else started & ended
         if not started or not has_ended:

@@ -160,7 +160,7 @@ class InTheHistory(Planted):
     def test_a_session_whose_start_or_end_is_not_in_the_audit_log(self):
         run.wait_recovered(deployment.proxy)
         access, events = run.accesses[-1], run.export_events()
-        for event_type, words in (("EVENT_SESSION_BEGAN", "lacks the start"), ("EVENT_SESSION_ENDED", "lacks the end")):
+        for event_type, words in (("EVENT_SESSION_STARTED", "lacks the start"), ("EVENT_SESSION_ENDED", "lacks the end")):
             run.oracles.check_audit([access], [event for event in events if event["type"] != event_type])
             self.assert_reported(oracles.AUDIT, words)
 

@@ -540,9 +540,9 @@ static void take(struct probe *probe, int flag)
         options->end_sessions_when_stale = true;
         break;
     case OPT_ENDS:
-        options->ends = *optarg == 'n'   ? LAPSE_POINT_ENDS_NOTHING
-                        : *optarg == 's' ? LAPSE_POINT_ENDS_SESSIONS
-                                         : LAPSE_POINT_ENDS_ALWAYS;
+        options->termination = *optarg == 'n'   ? LAPSE_TERMINATION_NONE
+                               : *optarg == 's' ? LAPSE_TERMINATION_WHILE_RUNNING
+                                                : LAPSE_TERMINATION_ALWAYS;
         break;
     case OPT_LOCATION:
         probe->location = optarg;
@@ -563,7 +563,7 @@ int main(int argc, char **argv)
 {
     static struct probe probe = {.lock = PTHREAD_MUTEX_INITIALIZER,
                                  .pause_us = 200,
-                                 .options = {.ends = LAPSE_POINT_ENDS_ALWAYS, .session_end_ms = 200}};
+                                 .options = {.termination = LAPSE_TERMINATION_ALWAYS, .session_end_ms = 200}};
     int flag;
     probe.options.scope = probe.scope;
     while ((flag = getopt_long(argc, argv, "", flags, NULL)) != -1)

@@ -555,7 +555,7 @@ def generated():
 
 
 _files = {"Grants": "grants", "Cluster": "cluster", "Enforcement": "enforcement", "Policies": "governance", "Locks": "governance",
-          "Eligibilities": "governance", "Reviews": "governance", "Standing": "governance", "RoleTerms": "governance", "Changes": "governance", "Audit": "audit"}
+          "Eligibilities": "governance", "Reviews": "governance", "Standing": "governance", "RoleExpiries": "governance", "Changes": "governance", "Audit": "audit"}
 
 
 def messages(file):

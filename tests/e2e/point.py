@@ -17,6 +17,8 @@ PING_S = 0.2
 EVERY_LEVEL = 1000  # of features: it reads only what it needs
 REPORT_ID = "exposure report"
 
+TERMINATION = {"NOTHING": "TERMINATION_NONE", "SESSIONS": "TERMINATION_WHILE_RUNNING", "ALWAYS": "TERMINATION_ALWAYS", "ASKS": "TERMINATION_CANCEL_ONLY"}
+
 
 class Point:
     def __init__(self, cluster, name, scope=("db/*",), user="proxy1", node=None, lease_ms=15000, ends="ALWAYS", grace_ms=0, address="",
@@ -40,7 +42,7 @@ class Point:
 
     def open(self):
         registration = self.m.Registration(id=self.name, instance=self.instance, scope=self.scope, lease_ms=self.lease_ms,
-                                           ends=f"POINT_ENDS_{self.ends}", grace_ms=self.grace_ms, address=self.address, level=EVERY_LEVEL,
+                                           termination=TERMINATION[self.ends], grace_ms=self.grace_ms, address=self.address, level=EVERY_LEVEL,
                                            locations="\n".join(f"{pattern} {name}" for pattern in self.scope for name in self.locations),
                                            process=self.process, max_work_ms=self.max_work_ms)
         self.send(registration=registration)

@@ -485,7 +485,7 @@ action.* = write
         began = time.monotonic()
         barrier = self.revoke(grant, **WAITED).barrier
         print(f"a killed agent: enforced after {time.monotonic() - began:.2f} s", flush=True)
-        self.assertEqual(barrier.points, barrier.received + barrier.lapsed + barrier.left)
+        self.assertEqual(barrier.points, barrier.received + barrier.lease_expired + barrier.left)
         self.restart_agent()
         self.assertEqual(self.through(self.nginx_port, "/lapsed")[0], 403)
 
@@ -495,7 +495,7 @@ action.* = write
         began = time.monotonic()
         barrier = self.revoke(grant, **WAITED).barrier
         print(f"an agent that said goodbye: enforced after {(time.monotonic() - began) * 1000:.1f} ms", flush=True)
-        self.assertEqual(barrier.lapsed, 0, "the goodbye was not heard")
+        self.assertEqual(barrier.lease_expired, 0, "the goodbye was not heard")
         self.restart_agent()
 
     def test_a_cluster_that_is_gone_makes_it_deny(self):

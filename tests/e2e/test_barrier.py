@@ -9,7 +9,7 @@ from harness import LONG_LEASES, Cluster, eventually, grpc, messages, principal,
 from point import Point
 
 WAIT = {"COMMITTED": 0, "RECEIVED": 1, "ENFORCED": 2}
-ENFORCED, FAILED, LAPSED, LEFT, RECEIVED, WAITING = 1, 2, 3, 4, 5, 6
+ENFORCED, FAILED, LEASE_EXPIRED, LEFT, RECEIVED, WAITING = 1, 2, 3, 4, 5, 6
 
 
 class Barrier(unittest.TestCase):
@@ -24,7 +24,7 @@ class Barrier(unittest.TestCase):
 
     def tearDown(self):
         """The next test has points of its own."""
-        points = lambda: [p for p in self.points("operator") if p.gone_ms == 0]
+        points = lambda: [p for p in self.points("operator") if p.absent_since_ms == 0]
         eventually("all points have been ended", lambda: not [p for p in points() if not self.waited_out(p)])
         self.assertEqual(self.exposures(), [], "an exposure would affect the next test")
 
@@ -116,9 +116,9 @@ class Barrier(unittest.TestCase):
             self.assertFalse(view.barrier.done)
             self.assertIn(("mute", WAITING), {(r.point, r.level) for r in view.receipts})
             answer = self.revoke(grant, request_id=request_id)
-            self.assertTrue(answer.repeated_call and answer.barrier.done)
-            self.assertEqual((answer.barrier.enforced, answer.barrier.lapsed), (1, 1))
-            self.assertFalse(mute.promised(), "LAPSED while a promise ran")
+            self.assertTrue(answer.replayed and answer.barrier.done)
+            self.assertEqual((answer.barrier.enforced, answer.barrier.lease_expired), (1, 1))
+            self.assertFalse(mute.promised(), "LEASE_EXPIRED while a promise ran")
             eventually("the mute point is told", lambda: mute.ended is not None)
             self.assertNotIn("mute", [p.id for p in self.points("operator")])
 
@@ -187,7 +187,7 @@ class Barrier(unittest.TestCase):
         code, said = self.revoked(before)
         self.assertEqual(code, 7, said)
         self.assertRegex(said, "NOT ENDED.*host")
-        self.assertEqual([(p.id, p.gone_ms > 0) for p in self.points("operator")], [("host", True)])
+        self.assertEqual([(p.id, p.absent_since_ms > 0) for p in self.points("operator")], [("host", True)])
         self.assertEqual(self.revoked(self.cluster.request_active())[0], 0, "the dead point never had this grant")
         with Point(self.cluster, "host", ends="SESSIONS", locations=["host-b"]) as elsewhere:
             eventually("the successor has reported its scan", lambda: elsewhere.committed.scan_revision)
@@ -232,10 +232,10 @@ class Barrier(unittest.TestCase):
             other = cluster.request_active(ticket="T-2")
             eventually("the point has them", lambda: {g.id for g in grants} | {other.id} <= set(one.grants))
             with refused(self, grpc.StatusCode.INVALID_ARGUMENT):
-                cluster.grants("operator", "RevokeMatching", reason="all of them?")
+                cluster.grants("operator", "BulkRevoke", reason="all of them?")
             with refused(self, grpc.StatusCode.PERMISSION_DENIED):
-                cluster.grants("dev1", "RevokeMatching", filter={"ticket": "T-1"}, reason="no")
-            answer = cluster.grants("operator", "RevokeMatching", filter={"ticket": "T-1"}, reason="closed", wait=2)
+                cluster.grants("dev1", "BulkRevoke", filter={"ticket": "T-1"}, reason="no")
+            answer = cluster.grants("operator", "BulkRevoke", filter={"ticket": "T-1"}, reason="closed", wait=2)
             self.assertEqual((answer.barrier.grants, answer.barrier.done, answer.barrier.enforced), (5, True, 1))
             self.assertEqual(set(one.grants), {other.id})
             self.assertTrue(self.barrier_of(barrier=answer.revision).barrier.done)
@@ -314,7 +314,7 @@ class Barrier(unittest.TestCase):
             try:
                 node = next(n for n in cluster.alive())
                 answer = eventually("it is enforced", lambda: self.attempt(grant, request_id, node))
-                self.assertTrue(answer.barrier.done and answer.barrier.lapsed == 1)
+                self.assertTrue(answer.barrier.done and answer.barrier.lease_expired == 1)
                 self.assertFalse(mute.promised())
             finally:
                 leader.start()
@@ -399,7 +399,7 @@ class Alone(unittest.TestCase):
                     edge.acknowledges = False
                     mute = cluster.request_active()
                     answer = cluster.grants("operator", "Revoke", grant_id=mute.id, wait=2)
-                    self.assertEqual((answer.barrier.lapsed, answer.barrier.done), (1, True))
+                    self.assertEqual((answer.barrier.lease_expired, answer.barrier.done), (1, True))
                     self.assertFalse(edge.promised())
 
 

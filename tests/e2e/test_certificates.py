@@ -40,7 +40,7 @@ def days_left(node, metric):
 def days_to_end(cluster, asked, node):
     """Until the certificate of `node` ends, as `asked` shows it in `lapse cluster status`."""
     status = json.loads(cluster.said("operator", "cluster", "status", "--output", "json", node=asked))
-    ends = next(of.get("certificate_ends_ms", 0) for of in status["nodes"] if int(of["id"]) == node.id)
+    ends = next(of.get("certificate_expires_ms", 0) for of in status["nodes"] if int(of["id"]) == node.id)
     return (int(ends) - int(status["time_ms"])) / 86_400_000
 
 

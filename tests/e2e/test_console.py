@@ -177,7 +177,7 @@ class Calls(WithCluster):
     def test_who_this_is(self):
         info = self.console("oncall").info()
         self.assertEqual((info["name"], info["roles"], info["logged_in"]), ("user:oncall", ["approver"], False))
-        self.assertGreater(info["certificate_ends_ms"], info["time_ms"])
+        self.assertGreater(info["certificate_expires_ms"], info["time_ms"])
         self.assertNotIn("problem", info)
 
     def test_a_new_certificate_in_the_old_ones_place_is_used_at_once(self):
@@ -307,8 +307,8 @@ class Logins(unittest.TestCase):
         console = self.enterContext(Console(cluster.dir, dev.environment())).log_in()
         info = console.info()
         self.assertEqual((info["name"], info["logged_in"], info["profile"]), ("user:dev1", True, "127.0.0.1"))
-        self.assertGreater(info["login_ends_ms"], info["certificate_ends_ms"])
-        eventually("the certificate is renewed", lambda: console.ask("/console/info").json["certificate_ends_ms"] > info["certificate_ends_ms"])
+        self.assertGreater(info["login_ends_ms"], info["certificate_expires_ms"])
+        eventually("the certificate is renewed", lambda: console.ask("/console/info").json["certificate_expires_ms"] > info["certificate_expires_ms"])
         console.call("Grants/List")
 
         issuer.refuses = "invalid_grant"

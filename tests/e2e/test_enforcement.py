@@ -25,7 +25,7 @@ class Point:
         self.heard, self.lock = [], threading.Lock()
         self.status = None
         if register:
-            self.say(registration={"id": self.id, "instance": self.instance, "scope": self.scope, "ends": "POINT_ENDS_ALWAYS", "level": EVERY_LEVEL, **terms})
+            self.say(registration={"id": self.id, "instance": self.instance, "scope": self.scope, "termination": "TERMINATION_ALWAYS", "level": EVERY_LEVEL, **terms})
         self.call = cluster.stub(user, "Enforcement", node or cluster.nodes[0]).Subscribe(iter(self.words.get, STOP))
         self.reader = threading.Thread(target=self.read, daemon=True)
         self.reader.start()
@@ -190,7 +190,7 @@ class Enforcement(unittest.TestCase):
         point = self.point()
         point.wait_served()
         session = os.urandom(16)
-        point.say(session_began={"session": session, "grant_id": grant.id, "description": "psql"})
+        point.say(session_started={"session": session, "grant_id": grant.id, "description": "psql"})
         def sessions():
             points = cluster.call("auditor", "Enforcement", "ListPoints").points
             return [p.sessions for p in points if p.id == point.id]

@@ -166,7 +166,7 @@ class Exposures(unittest.TestCase):
         for name, standing, how in (("scanned", "PRESENT", "verified by a scan"), ("destroyed", "ATTESTED", "attested")):
             grant = self.cluster.request_active(resource=f"{name}/db")
             with self.point(name, locations=["host1"]) as point:
-                point.send(session_began={"session": name.encode().ljust(16), "grant_id": grant.id, "description": "psql"})
+                point.send(session_started={"session": name.encode().ljust(16), "grant_id": grant.id, "description": "psql"})
                 eventually("the session is recorded", lambda: "psql" in self.lapse("sessions").stdout)
                 point.enforces = False
                 self.lapse("revoke", grant.id, "--until", "committed")

@@ -14,7 +14,7 @@ from harness import Cluster, eventually, grpc, is_sanitized, load_tests, rounds 
 from probe import SECOND, WithProbes, cli, figures, ms
 
 Cluster.timing = {}  # elections are the subject
-LAPSED = 3
+LEASE_EXPIRED = 3
 REVOCATIONS = rounds(60, 300)
 KILL_ROUNDS = rounds(12, 10 if is_sanitized() else 30)
 # What a node or point may need to be scheduled, on a machine that has much else to do.
@@ -59,8 +59,8 @@ class Guarantee(WithProbes):
             took.append(returned_ns - stopped_ns)
             self.verdicts.revoked(grant, returned_ns, probes)
             self.assertGreaterEqual(returned_ns, promise["at_ns"] + promise["valid_for_ms"] * 10**6, "it could still have permitted it by its promise")
-            self.assertEqual((answer.barrier.enforced, answer.barrier.lapsed), (2, 1))
-            self.assertEqual(self.receipts(grant)[stopped.name], LAPSED)
+            self.assertEqual((answer.barrier.enforced, answer.barrier.lease_expired), (2, 1))
+            self.assertEqual(self.receipts(grant)[stopped.name], LEASE_EXPIRED)
             registrations = promise["registrations"]
             self.wake(stopped, other)
             self.assertGreater(stopped.status()["registrations"], registrations, "it must register anew")
@@ -90,8 +90,8 @@ class Guarantee(WithProbes):
             (self.pending_by_command if by_command else self.pending)(grant, request_id, stopped)
             answer, returned_ns = self.revoke(grant, self.cluster.nodes[2], request_id)
             self.verdicts.revoked(grant, returned_ns, probes)
-            self.assertTrue(answer.repeated_call)
-            self.assertEqual((answer.barrier.done, answer.barrier.lapsed), (True, 1))
+            self.assertTrue(answer.replayed)
+            self.assertEqual((answer.barrier.done, answer.barrier.lease_expired), (True, 1))
             self.assertEqual(answer.barrier.id, answer.grant.ended_revision)
             stopped.resume()
             stopped.wait_deciding()

@@ -10,7 +10,7 @@ import unittest
 from harness import eventually, grpc, load_tests, messages, principal, refused  # noqa: F401
 from probe import SECOND, WithProbes, cli, end_request, figures, watch
 
-ENFORCED, FAILED, LAPSED, LEFT, RECEIVED, WAITING = 1, 2, 3, 4, 5, 6
+ENFORCED, FAILED, LEASE_EXPIRED, LEFT, RECEIVED, WAITING = 1, 2, 3, 4, 5, 6
 
 
 class Background:
@@ -66,14 +66,14 @@ class Guard(WithProbes):
         other = self.grant(probes)
         watch(probes, *grants)
         began_ns = time.monotonic_ns()
-        answer = self.cluster.grants("operator", "RevokeMatching", self.cluster.nodes[1], filter={"ticket": "INC-7"}, reason="closed", wait="ENFORCED")
+        answer = self.cluster.grants("operator", "BulkRevoke", self.cluster.nodes[1], filter={"ticket": "INC-7"}, reason="closed", wait="ENFORCED")
         returned_ns = time.monotonic_ns()
         self.assertEqual((answer.barrier.grants, answer.barrier.enforced, answer.barrier.done), (n, 3, True))
         for grant in grants:
             self.verdicts.revoked(grant, returned_ns, probes)
         for probe in probes:
             probe.wait_permits(other, returned_ns)
-        figures(f"RevokeMatching of {n} grants, enforced at 3 guards", [returned_ns - began_ns])
+        figures(f"BulkRevoke of {n} grants, enforced at 3 guards", [returned_ns - began_ns])
 
     def many(self, n, **fields):
         """n active grants for n resources; a hundred calls at a time."""
@@ -177,7 +177,7 @@ class Guard(WithProbes):
         stream = self.cluster.watch("auditor", self.cluster.nodes[2], progress_ms=100)
         next(stream)
         number = self.begin_session(probe, grant)
-        began = self.events(stream, lambda event: event.type == g.EVENT_SESSION_BEGAN)
+        began = self.events(stream, lambda event: event.type == g.EVENT_SESSION_STARTED)
         self.assertEqual((began.session.point, began.session.grant_id, began.session.description), ("edge-1", grant.id, "psql"))
         self.assertEqual(self.n_sessions("edge-1"), [1])
         probe.ask("hold")
@@ -246,12 +246,12 @@ class Guard(WithProbes):
         probes[2].pause()
         answer, returned_ns = self.revoke(grant)
         self.verdicts.revoked(grant, returned_ns, probes)
-        told = self.events(stream, lambda event: event.type == g.EVENT_ENFORCED)
+        told = self.events(stream, lambda event: event.type == g.EVENT_BARRIER_COMPLETED)
         self.assertEqual(told.barrier.id, answer.barrier.id)
-        self.assertEqual((told.barrier.grant_id, told.barrier.enforced, told.barrier.lapsed), (grant.id, 2, 1))
+        self.assertEqual((told.barrier.grant_id, told.barrier.enforced, told.barrier.lease_expired), (grant.id, 2, 1))
         shown = cli(self.cluster, "operator", "barrier", grant.id)
         self.assertEqual(shown.returncode, 0, shown.stderr)
-        for name, level in (("edge-1", "ENFORCED"), ("edge-2", "ENFORCED"), ("edge-3", "LAPSED")):
+        for name, level in (("edge-1", "ENFORCED"), ("edge-2", "ENFORCED"), ("edge-3", "LEASE_EXPIRED")):
             self.assertRegex(shown.stdout, rf"(?m)^{name} +{level} ")
         data = json.loads(cli(self.cluster, "operator", "barrier", answer.barrier.id, "--output", "json").stdout)
         self.assertEqual(len(data["receipts"]), 3)

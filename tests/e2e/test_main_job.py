@@ -126,7 +126,7 @@ class MainJob(unittest.TestCase):
         soon = cluster.status(cluster.nodes[0]).time_ms + 400
         lapsing = ask(pending_until_ms=soon)
         eventually("it lapses",
-                   lambda: cluster.grants("auditor", "Get", grant_id=lapsing.id).grant.state == g.LAPSED)
+                   lambda: cluster.grants("auditor", "Get", grant_id=lapsing.id).grant.state == g.TIMED_OUT)
 
     def test_a_repeated_request_id_has_the_first_outcome(self):
         cluster = self.cluster
@@ -134,8 +134,8 @@ class MainJob(unittest.TestCase):
                       justification="retry", duration_ms=60_000)
         first = cluster.grants("dev1", "Request", cluster.nodes[0], **fields)
         again = cluster.grants("dev1", "Request", cluster.nodes[1], **fields)
-        self.assertEqual((first.grant.id, first.revision, first.repeated_call), (again.grant.id, again.revision, False))
-        self.assertTrue(again.repeated_call)
+        self.assertEqual((first.grant.id, first.revision, first.replayed), (again.grant.id, again.revision, False))
+        self.assertTrue(again.replayed)
         with refused(self, OK.ALREADY_EXISTS, "request_id"):
             cluster.grants("dev1", "Request", **{**fields, "resource": "db/other"})
 

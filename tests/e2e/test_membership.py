@@ -140,7 +140,7 @@ class Membership(unittest.TestCase):
             node = cluster.followers()[0]
             node.kill(15)
             node.peer_port = free_ports(1)[0]
-            self.change(cluster, "AddNode", node_id=node.id, address=f"127.0.0.1:{node.peer_port}", moves=True)
+            self.change(cluster, "AddNode", node_id=node.id, address=f"127.0.0.1:{node.peer_port}", update_address=True)
             node.start()
             eventually("it is ready", node.is_ready)
             # It counts again: with another one dead, a write takes it.

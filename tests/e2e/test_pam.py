@@ -32,7 +32,7 @@ import grpc
 
 MODULE = BUILD / "client" / "pam_lapse.so"
 RECEIVED_WAIT, ENFORCED_WAIT = 1, 2
-ENFORCED, FAILED, LAPSED = 1, 2, 3
+ENFORCED, FAILED, LEASE_EXPIRED = 1, 2, 3
 TOOL, TOOL_RUNS_ON = "lapse-test-tool", "lapse-test-runs-on"
 USER = "nobody"  # who invokes sudo; exists everywhere
 

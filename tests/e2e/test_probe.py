@@ -108,8 +108,8 @@ class ProbeTest(unittest.TestCase):
         self.addCleanup(prober.stop)
         eventually("the second round waits for the deadline", lambda: prober.metric("lapse_probe_rounds_total", "stopped"))
         self.assertEqual(prober.stop(), 0)
-        records = self.cluster.said("auditor", "audit", "query", "--output", "json", "--type", "DOOR_TESTED").splitlines()
-        told, = [door for door in (json.loads(record)["record"]["readable"]["door"] for record in records) if door["door"] == "stopped"]
+        records = self.cluster.said("auditor", "audit", "query", "--output", "json", "--type", "PROBE_RESULT").splitlines()
+        told, = [door for door in (json.loads(record)["record"]["readable"]["probe"] for record in records) if door["target"] == "stopped"]
         self.assertGreater(told["rounds"], 0)
         self.assertNotIn("unknown", told)
 
@@ -130,7 +130,7 @@ class ProbeTest(unittest.TestCase):
         """A grant that isn't reported looks as if somebody else had the prober's certificate."""
         for _ in range(2):
             self.finds(RIGHT, "twice: right", twice=self.web.door())
-        records = self.cluster.said("auditor", "audit", "query", "--type", "DOOR_TESTED").splitlines()
+        records = self.cluster.said("auditor", "audit", "query", "--type", "PROBE_RESULT").splitlines()
         self.assertEqual(len([record for record in records if record.endswith("twice")]), 2, records)
 
     def test_a_cache_in_front_of_nginx_is_found(self):
@@ -198,7 +198,7 @@ class ProbeTest(unittest.TestCase):
         for end in "revocation", "deadline":
             self.assertRegex(page, HISTOGRAM.format(end).replace("{", r"\{") + "[1-9]")
         self.assertEqual(prober.stop(), 0)
-        self.assertIn("DOOR_TESTED", self.cluster.said("auditor", "audit", "query", "--output", "json"))
+        self.assertIn("PROBE_RESULT", self.cluster.said("auditor", "audit", "query", "--output", "json"))
         assert_conventional(self, page)
 
 

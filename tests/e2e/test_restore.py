@@ -104,7 +104,7 @@ class Restore(unittest.TestCase):
             self.look_and_open(cluster, survivor, grant)
             # Its audit goes on where it was, over both epochs.
             events = cluster.said("auditor", "audit", "query", "--output", "json")
-            for event in "EVENT_INITIALIZED", "EVENT_EPOCH_BEGAN", "EVENT_CLUSTER_OPENED":
+            for event in "EVENT_INITIALIZED", "EVENT_EPOCH_STARTED", "EVENT_CLUSTER_OPENED":
                 self.assertIn(event, events)
             export, keys = cluster.dir / "export.jsonl", cluster.dir / "keys.json"
             export.write_text(cluster.said("auditor", "audit", "export"))

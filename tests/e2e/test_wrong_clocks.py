@@ -56,7 +56,7 @@ class WrongClocks(unittest.TestCase):
         with Machines() as cluster:
             revoked, kept = cluster.request_active(), cluster.request_active()
             cluster.reboot("-1d")
-            self.assertTrue(cluster.status(cluster.nodes[0]).cluster_time.in_doubt)
+            self.assertTrue(cluster.status(cluster.nodes[0]).cluster_time.unverified)
             self.assertRegex(cluster.lapse("operator", "cluster", "check", code=1).stdout, "FAILED +clock .* in doubt")
             self.assertEqual((cluster.check().allowed, cluster.check().verdict), (False, "LOCKED"))
             with self.assertRaises(grpc.RpcError) as suspended:
@@ -113,7 +113,7 @@ class WrongClocks(unittest.TestCase):
             with self.assertRaises(grpc.RpcError) as refused:
                 cluster.say_time()
             self.assertIn("Say whether they are kept", refused.exception.details())
-            cluster.say_time(end_grants=True)
+            cluster.say_time(revoke_grants=True)
             self.assertEqual(cluster.grants("dev1", "Get", grant_id=other.id).grant.state, messages("grant").REVOKED)
             self.assertAlmostEqual(cluster.slow_s(), 2 * DAY_S, delta=10)
             grant, began = cluster.request_active(duration_ms=4000), time.monotonic()

@@ -67,7 +67,7 @@ class Fault:
     def revoke(self, grant):
         """Waits until the enforcement points have confirmed the revocation, and returns their number."""
         barrier = self.call("oncall", "Revoke", grant_id=grant, reason="test", wait="ENFORCED").barrier
-        assert barrier.enforced > 0 and barrier.lapsed == 0, f"the lease of an enforcement point has expired: {barrier}"
+        assert barrier.enforced > 0 and barrier.lease_expired == 0, f"the lease of an enforcement point has expired: {barrier}"
         return barrier.enforced
 
     def revoke_marker(self):

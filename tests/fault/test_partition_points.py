@@ -67,7 +67,7 @@ class Partition(WithProbes):
         answer, returned_ns = self.revoke_until_ok(grant, choose_node)
         self.verdicts.revoked(grant, returned_ns, probes)
         last_ns = self.assert_fails_closed(lonely, other, cut_ns, most_ms)
-        self.assertGreaterEqual(answer.barrier.lapsed, 1)
+        self.assertGreaterEqual(answer.barrier.lease_expired, 1)
         return returned_ns - cut_ns, last_ns
 
     def test_G5_G6_a_guard_that_is_cut_off_from_all_nodes(self):

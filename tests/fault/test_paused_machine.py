@@ -45,7 +45,7 @@ class PausedMachine(WithProbes):
         self.network.cut([self.machine], self.at_nodes)
         paused_ns = probe.pause()
         answer, _ = self.revoke(revoked)
-        self.assertEqual((answer.barrier.done, answer.barrier.lapsed), (True, 1))
+        self.assertEqual((answer.barrier.done, answer.barrier.lease_expired), (True, 1))
         before = [probe.slot(grant).permits for grant in (revoked, other)]
         self.resume(probe, paused_ns)
         self.assertEqual([self.denial(probe, grant)["verdict"] for grant in (revoked, other)], ["STALE"] * 2)

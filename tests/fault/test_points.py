@@ -20,7 +20,7 @@ from point import EVERY_LEVEL, Point
 USERS.update({"proxy2": "workload/proxy2", "webproxy": "workload/webproxy"})
 SUBSCRIBE = "Enforcement/Subscribe"
 REQUEST_S = 10  # LIMIT_REQUEST_MS
-ENFORCED, FAILED, LAPSED = 1, 2, 3
+ENFORCED, FAILED, LEASE_EXPIRED = 1, 2, 3
 
 
 def words(**kind):
@@ -29,7 +29,7 @@ def words(**kind):
 
 def registration(name, scope=("normal/*",), lease_ms=1000, **more):
     return words(registration=messages("enforcement").Registration(
-        **{"id": name, "instance": uuid.uuid4().bytes, "scope": scope, "lease_ms": lease_ms, "ends": "POINT_ENDS_ALWAYS", "level": EVERY_LEVEL, **more}))
+        **{"id": name, "instance": uuid.uuid4().bytes, "scope": scope, "lease_ms": lease_ms, "termination": "TERMINATION_ALWAYS", "level": EVERY_LEVEL, **more}))
 
 
 def say(raw, stream, *said):
@@ -45,13 +45,13 @@ def silent_streams(raw, n):
 
 def report_for_ever(cluster, node, grant, connection, points):
     """Opens streams and says on one after the other that sessions have begun; reads nothing, and comes back when it is cut off."""
-    began = messages("enforcement").SessionBegan
+    began = messages("enforcement").SessionStarted
     while True:
         with contextlib.suppress(OSError):
             raw = Raw(cluster, "proxy1", node, entries=[(h.INITIAL_WINDOW_SIZE, 0)], small_buffers=True)
             streams = [raw.open(SUBSCRIBE, registration(f"deaf-{connection}-{i}"), end=False) for i in range(points)]
             time.sleep(1)  # who speaks before it is registered is cut off
-            while all(say(raw, stream, *[words(session_began=began(session=uuid.uuid4().bytes, grant_id=grant.id)) for _ in range(20)])
+            while all(say(raw, stream, *[words(session_started=began(session=uuid.uuid4().bytes, grant_id=grant.id)) for _ in range(20)])
                       for stream in streams):
                 pass
 
@@ -166,7 +166,7 @@ class Points(unittest.TestCase):
             for name, later in {
                 "a second registration": registration("y"), "nothing": words(), "an ack of the future": ack(1 << 60, 0),
                 "enforced above received": ack(0, 1),
-                "a session without id": words(session_began=m.SessionBegan(grant_id="x")), "a use without id": words(use=m.UseReport(grant_id="x")),
+                "a session without id": words(session_started=m.SessionStarted(grant_id="x")), "a use without id": words(use=m.UseReport(grant_id="x")),
             }.items():
                 with self.subTest(name):
                     error = self.outcome("proxy1", [registration(f"liar of {name}".replace(" ", "-")), later])
@@ -180,7 +180,7 @@ class Points(unittest.TestCase):
                     raw.close()
             # Not registered: these say what they like of grants that are nobody's, and have no answer or a refusal.
             with Point(self.cluster, "odd", scope=["normal/*"], node=self.node) as odd:
-                odd.send(session_began=m.SessionBegan(session=id16, grant_id="not a grant"))
+                odd.send(session_started=m.SessionStarted(session=id16, grant_id="not a grant"))
                 odd.send(session_ended=m.SessionEnded(session=id16))
                 odd.send(use=m.UseReport(request_id="u", grant_id="not a grant"))
                 eventually("it goes on", odd.promised)
@@ -252,7 +252,7 @@ class Points(unittest.TestCase):
             "Ack": lambda i: words(ack=m.Ack(received=1 + i % 7, enforced=1)),
             "ExposureReport": lambda i: words(exposures={"version": 2 + i, "revision": 1, "sessions": [
                 {"id": uuid.uuid4().bytes, "grants": [{"grant_id": grant.id}], "reason": "r" * 250}]}),
-            "SessionBegan": lambda i: words(session_began=m.SessionBegan(session=uuid.uuid4().bytes, grant_id=grant.id, description="d" * 250)),
+            "SessionStarted": lambda i: words(session_started=m.SessionStarted(session=uuid.uuid4().bytes, grant_id=grant.id, description="d" * 250)),
             "SessionEnded": lambda i: words(session_ended=m.SessionEnded(session=uuid.uuid4().bytes)),
             "UseReport": lambda i: words(use=m.UseReport(request_id=f"u{i}", grant_id=grant.id, count=1)),
             "Goodbye": lambda i: words(goodbye=m.Goodbye()),
@@ -293,7 +293,7 @@ class Points(unittest.TestCase):
             normal.goes_on(300)
             answer, took = self.revoke(self.cluster.request_active(resource="normal/during"))
             self.assertTrue(answer.barrier.done)
-            self.assertEqual(answer.barrier.lapsed, len(opened))
+            self.assertEqual(answer.barrier.lease_expired, len(opened))
             grown = (h.memory_kib(self.node) - before) // 1024
             for raw in raws:
                 raw.close()
@@ -336,7 +336,7 @@ class Points(unittest.TestCase):
             for raw, stream in opened:
                 say(raw, stream, words(ping=messages("enforcement").Ping(sequence=1)))  # now they are promised
             answer, took = self.revoke(grant)
-            self.assertEqual((answer.barrier.done, answer.barrier.points, answer.barrier.lapsed), (True, 2000, 2000))
+            self.assertEqual((answer.barrier.done, answer.barrier.points, answer.barrier.lease_expired), (True, 2000, 2000))
             view = stub.GetBarrier(messages("enforcement").GetBarrierRequest(barrier=answer.barrier.id), timeout=60)
             self.assertEqual((len(view.receipts), view.omitted), (1000, 1000))
             normal.goes_on()
@@ -459,13 +459,13 @@ class Points(unittest.TestCase):
             ]:
                 with refused(self, code):
                     attempt()
-            swept = self.cluster.grants("operator", "RevokeMatching", filter={"resource": "db/*"}, reason="over", wait=2)
+            swept = self.cluster.grants("operator", "BulkRevoke", filter={"resource": "db/*"}, reason="over", wait=2)
             with refused(self, missing):
                 call("Enforcement", "GetBarrier", barrier=swept.barrier.id)
             self.revoke(mine)
             for item in watch:
                 event = item.event
-                self.assertFalse(event.HasField("point") or event.HasField("session") or event.HasField("sweep") or event.HasField("roles"), event)
+                self.assertFalse(event.HasField("point") or event.HasField("session") or event.HasField("bulk_revocation") or event.HasField("roles"), event)
                 if item.WhichOneof("kind") == "event":
                     self.assertTrue(event.grant.resource.startswith("web/"), event)
                     if event.grant.id == mine.id and event.grant.state == messages("grant").REVOKED:
@@ -515,7 +515,7 @@ class Points(unittest.TestCase):
             reporter.take = taking
             ids = [uuid.uuid4().bytes for _ in range(n)]
             for i, session in enumerate(ids):
-                reporter.send(session_began=m.SessionBegan(session=session, grant_id=grant.id, description=f"s{i}"))
+                reporter.send(session_started=m.SessionStarted(session=session, grant_id=grant.id, description=f"s{i}"))
                 reporter.send(use=m.UseReport(request_id=f"use-{i}", grant_id=grant.id, count=1))
                 if i % 10 != 0:
                     reporter.send(session_ended=m.SessionEnded(session=session))
@@ -539,7 +539,7 @@ class Points(unittest.TestCase):
                 ended += len(seen[session.id]) == 2
                 if len(seen) == n and ended == n - n // 10:
                     break
-            self.assertEqual({tuple(kinds) for kinds in seen.values()}, {("EVENT_SESSION_BEGAN",), ("EVENT_SESSION_BEGAN", "EVENT_SESSION_ENDED")})
+            self.assertEqual({tuple(kinds) for kinds in seen.values()}, {("EVENT_SESSION_STARTED",), ("EVENT_SESSION_STARTED", "EVENT_SESSION_ENDED")})
         watch.cancel()
         self.node = type(self).node = self.cluster.leader()
 

@@ -27,7 +27,7 @@ static void add_point(struct store *store)
     join.instance.bytes[0] = 1;
     join.scope = slice_str("db/*");
     join.lease_ms = 3000;
-    join.ends = POINT_ENDS_SESSIONS;
+    join.ends = TERMINATION_WHILE_RUNNING;
     join.locations = slice_str("db/* db-1");
     apply(store, &join, 1000);
     request.terms.subject = slice_str("user:b");
@@ -53,7 +53,8 @@ static void add_point(struct store *store)
     join.scope = slice_str("db/* web");
     join.locations = slice_str("db/* db-1\ndb/* db-2\nweb web-1");
     apply(store, &join, 1000);
-    apply(store, &(struct command){.type = COMMAND_END_POINT, .instance = {{9}}, .count = POINT_END_LAPSED}, 1000);
+    apply(store, &(struct command){.type = COMMAND_END_POINT, .instance = {{9}}, .count = POINT_END_LEASE_EXPIRED},
+          1000);
     CHECK(store_revision(store) == FUZZ_EXPOSURE && store_exposures_open(store) == 1);
 }
 
@@ -130,7 +131,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct store *store = seeded_store();
     apply(store, &command, 2000);
     if (command.type == COMMAND_REPORT_EXPOSURES) /* completes the barrier against what was reported */
-        apply(store, &(struct command){.type = COMMAND_END_POINT, .instance = {{1}}, .count = POINT_END_LAPSED}, 2000);
+        apply(store, &(struct command){.type = COMMAND_END_POINT, .instance = {{1}}, .count = POINT_END_LEASE_EXPIRED},
+              2000);
     apply(store, &command, 1LL << 40);
     apply(store, &(struct command){.type = COMMAND_ADVANCE, .count = 100}, INT64_MAX);
     store_free(store);

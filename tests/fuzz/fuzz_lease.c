@@ -41,7 +41,7 @@ static void walk_rest(const struct lease_frame *frame)
     while (lease_admission_next(&admissions, &admission))
         CHECK(admission.request > 0);
     while (lease_ending_next(&ends, &end))
-        CHECK(end.why >= LEASE_END_LAPSED && end.why <= LEASE_END_UNKNOWN);
+        CHECK(end.why >= LEASE_END_EXPIRED && end.why <= LEASE_END_UNKNOWN);
     while (lease_waiting_next(&list, &waiting)) {
         read_all(waiting.point);
         read_all(waiting.reason);

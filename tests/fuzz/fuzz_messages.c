@@ -24,7 +24,7 @@ static void use_list(const lapse_v1_ListRequest *message)
 {
     struct store_filter filter;
     if (message->has_filter && lapse_is_ok(proto_filter_borrow(&message->filter, &filter, NULL)))
-        CHECK(filter.states < 1u << (GRANT_LAPSED + 1));
+        CHECK(filter.states < 1u << (GRANT_TIMED_OUT + 1));
 }
 
 static void use_roles(const lapse_v1_SetRolesRequest *message)

@@ -19,15 +19,15 @@
     X(MutationResponse)                                                                                                \
     X(StatusResponse)                                                                                                  \
     X(SetRolesRequest)                                                                                                 \
-    X(SetRolesResponse)                                                                                                \
+    X(CommitResponse)                                                                                                  \
     X(TransferLeadershipRequest)                                                                                       \
     X(TransferLeadershipResponse)                                                                                      \
     X(AddNodeRequest)                                                                                                  \
     X(AddNodeResponse)                                                                                                 \
     X(RemoveNodeRequest)                                                                                               \
     X(RemoveNodeResponse)                                                                                              \
-    X(RevokeMatchingRequest)                                                                                           \
-    X(RevokeMatchingResponse)                                                                                          \
+    X(BulkRevokeRequest)                                                                                               \
+    X(BulkRevokeResponse)                                                                                              \
     X(RevokeAndFollowRequest)                                                                                          \
     X(GetBarrierRequest)                                                                                               \
     X(SubscribeRequest)                                                                                                \

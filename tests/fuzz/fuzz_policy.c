@@ -57,7 +57,7 @@ static void check_rule(const struct policy *policy, const struct policy_rule *ru
     /* What would be allowed now is what still is: offline there are no limits. */
     CHECK(policy_still_allows(policy, &terms) == lapse_is_ok(result));
     CHECK((decision.rule != NULL) == lapse_is_ok(result) && error.code == result.code);
-    CHECK(decision.rule == NULL || (!decision.rule->deny && !decision.held));
+    CHECK(decision.rule == NULL || (!decision.rule->deny && !decision.needs_manual_approval));
     /* The very request of a deny rule is denied. */
     CHECK(!rule->deny || result.code == LAPSE_PERMISSION_DENIED);
 }

@@ -14,7 +14,7 @@ static void check_kept(const struct scim_draft *draft)
     struct scim_draft again;
     scim_draft_resource(draft, &resource, room);
     scim_draft_init(&again, draft->type, &resource);
-    CHECK(resource.called.len > 0 && scim_member(draft->attributes, "password") == NULL);
+    CHECK(resource.external_name.len > 0 && scim_member(draft->attributes, "password") == NULL);
     CHECK(resource.attributes.len == 0 || resource.external_id.len == 0 ||
           json_equal(draft->attributes, again.attributes));
     scim_draft_free(&again);
@@ -22,7 +22,7 @@ static void check_kept(const struct scim_draft *draft)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    const struct scim_resource was = {.called = slice_str("dev1"),
+    const struct scim_resource was = {.external_name = slice_str("dev1"),
                                       .external_id = slice_str("x1"),
                                       .attributes = slice_str("{\"emails\":[{\"type\":\"work\",\"value\":\"a@b\"}]}")};
     struct scim_error error = {0};

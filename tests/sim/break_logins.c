@@ -44,7 +44,7 @@ lapse_result __wrap_login_encode(const struct login *login, struct buf *out);
 lapse_result __wrap_login_encode(const struct login *login, struct buf *out)
 {
     struct login kept = *login;
-    if (how == BREAK_GROUPS && login->confirmed_ms > login->began_ms && login->n_groups == 0) {
+    if (how == BREAK_GROUPS && login->confirmed_ms > login->started_ms && login->n_groups == 0) {
         kept.groups[kept.n_groups++] = slice_str(SIM_GROUP);
     }
     return __real_login_encode(&kept, out);

@@ -88,7 +88,7 @@ bool timekeeper_is_content(struct timekeeper *keeper)
     struct replica_status status = {0};
     if (leader != NULL)
         replica_get_status(leader->replica, &status);
-    if (status.time_ms != 0 && !store_cluster_time(replica_store(leader->replica))->in_doubt && !keeper->waits)
+    if (status.time_ms != 0 && !store_cluster_time(replica_store(leader->replica))->unverified && !keeper->waits)
         return replica_is_ready(leader->replica);
     if (status.time_ms != 0 && !keeper->waits)
         keeper->waits = node_call(leader, say_time, keeper, 0);

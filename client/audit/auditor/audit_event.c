@@ -75,7 +75,7 @@ int64_t audit_number(const json_t *object, const char *path)
 int64_t audit_moment(const json_t *event)
 {
     const char *type = audit_text(event, "type");
-    bool by_time = strcmp(type, "EVENT_EXPIRED") == 0 || strcmp(type, "EVENT_LAPSED") == 0;
+    bool by_time = strcmp(type, "EVENT_EXPIRED") == 0 || strcmp(type, "EVENT_TIMED_OUT") == 0;
     return audit_number(event, by_time ? "grant.ended_ms" : "time_ms");
 }
 

@@ -12,7 +12,7 @@ static const char *const grants[] = {"grant.id",     "barrier.grant_id", "sessio
                                      "use.grant_id", "review.name",      "task.id"};
 static const char *const subjects[] = {"grant.subject",      "use.subject",    "roles.member", "point.principal",
                                        "eligibility.member", "review.subject", "task.agent"};
-static const char *const resources[] = {"grant.resource", "use.resource", "review.resource", "door.resource"};
+static const char *const resources[] = {"grant.resource", "use.resource", "review.resource", "probe.resource"};
 
 static const char *first_of(const json_t *event, const char *const *paths, size_t n)
 {

@@ -352,7 +352,7 @@ static lapse_result check_epoch(struct audit_verify *verify, const struct lapse_
                                 struct lapse_error *error)
 {
     uint64_t before = verify->record_epoch;
-    bool begins = event_number(record, lapse_v1_Event_type_tag) == LAPSE_EVENT_EPOCH_BEGAN;
+    bool begins = event_number(record, lapse_v1_Event_type_tag) == LAPSE_EVENT_EPOCH_STARTED;
     if (record->epoch > verify->epoch)
         return lapse_fail(error, LAPSE_DATA_LOSS,
                           "record %" PRIu64 ": it is of epoch %" PRIu64 ", the export's header says %" PRIu64,

@@ -109,7 +109,7 @@ static void look_at_end(struct analysis *a, const struct lapse_eligibility *e, s
     char text[32];
     about.kind = REVIEW_ENDS_SOON;
     about.number = e->expires_ms - a->facts->now_ms;
-    if (about.number <= a->limits->ends_ms)
+    if (about.number <= a->limits->expires_ms)
         add(a, about, "ends in %s; certify it if it is needed", duration(about.number > 0 ? about.number : 1, text));
 }
 

@@ -24,7 +24,7 @@ struct review_input {
 
 struct review_limits {
     int64_t dormant_ms;      /* not used for so long */
-    int64_t ends_ms;         /* ends within this */
+    int64_t expires_ms;      /* ends within this */
     int64_t long_ms;         /* longest usual grant */
     int64_t gap_ms;          /* longest gap between grants that renew each other */
     uint32_t in_a_row;       /* number of such grants that is reported */

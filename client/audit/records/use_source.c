@@ -39,7 +39,7 @@ static lapse_result read_gaps(struct lapse_client *client, uint32_t timeout_ms, 
                               uint64_t from_revision, struct unused *unused, struct lapse_error *error)
 {
     static const enum lapse_event_type types[] = {LAPSE_EVENT_POINT_ENDED, LAPSE_EVENT_LEVEL_RAISED,
-                                                  LAPSE_EVENT_EPOCH_BEGAN};
+                                                  LAPSE_EVENT_EPOCH_STARTED};
     const struct lapse_audit_tail_args wanted = {{.types = types, .n_types = ARRAY_LEN(types)},
                                                  from_revision > range->first ? from_revision : range->first,
                                                  range->last};
@@ -84,7 +84,7 @@ lapse_result use_source_all(struct lapse_client *client, uint32_t timeout_ms, in
     /* A grant's end has its use up to then; what is recorded later follows it. */
     static const enum lapse_event_type types[] = {LAPSE_EVENT_EXPIRED,   LAPSE_EVENT_REVOKED,     LAPSE_EVENT_COMPLETED,
                                                   LAPSE_EVENT_EXHAUSTED, LAPSE_EVENT_DENIED,      LAPSE_EVENT_CANCELLED,
-                                                  LAPSE_EVENT_LAPSED,    LAPSE_EVENT_USE_RECORDED};
+                                                  LAPSE_EVENT_TIMED_OUT, LAPSE_EVENT_USE_RECORDED};
     struct record_source source;
     lapse_result result = use_source_points(client, timeout_ms, unused_gaps(unused), error);
     if (lapse_is_ok(result))

@@ -202,7 +202,7 @@ static void tell_end(struct evidence *evidence, const struct lapse_audit_record 
                 {"EVENT_EXHAUSTED", "The use limit was reached"},
                 {"EVENT_DENIED", "Denied by"},
                 {"EVENT_CANCELLED", "Withdrawn or cancelled by"},
-                {"EVENT_LAPSED", "The request timed out without a decision"}};
+                {"EVENT_TIMED_OUT", "The request timed out without a decision"}};
     const char *type = audit_text(event, "type"), *by = audit_text(event, "grant.ended_by");
     char title[512] = "Ended", late[2 * AUDIT_CLOCK_SIZE + 32];
     for (size_t i = 0; i < ARRAY_LEN(ends); i++)
@@ -215,7 +215,7 @@ static void tell_end(struct evidence *evidence, const struct lapse_audit_record 
     /* The grant waited for its subject's first login. */
     if (*by == '\0' && *reason != '\0' && strcmp(type, "EVENT_DENIED") == 0)
         snprintf(title, sizeof title, "Denied by the rules");
-    else if (*reason != '\0' && strcmp(type, "EVENT_LAPSED") == 0)
+    else if (*reason != '\0' && strcmp(type, "EVENT_TIMED_OUT") == 0)
         snprintf(title, sizeof title, "Expired");
     tell(evidence, record, event, "end", title, *reason == '\0' ? late_record(event, late) : reason);
     json_decref(evidence->end);
@@ -282,19 +282,19 @@ static void tell_session_ending(struct evidence *evidence, const struct lapse_au
 static void tell_session(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     const json_t *session = audit_member(event, "session");
-    bool began = strcmp(audit_text(event, "type"), "EVENT_SESSION_BEGAN") == 0;
+    bool began = strcmp(audit_text(event, "type"), "EVENT_SESSION_STARTED") == 0;
     const char *other = audit_text(session, "other_grant_id"), *failure = audit_text(session, "failure");
-    const char *record_text = *failure != '\0' && *call_verdict(session) == '\0' ? failure : call_detail(session);
+    const char *record_text = *failure != '\0' && *tool_call_outcome(session) == '\0' ? failure : call_detail(session);
     char key[512], title[512], detail[1024];
     /* Enforcement points choose the ids of their sessions, so two points may use the same. */
     snprintf(key, sizeof key, "%s %s", audit_text(session, "id"), audit_text(session, "point"));
     json_t *known = json_object_get(evidence->sessions, key);
-    if (began && known != NULL && audit_number(known, "began_ms") == audit_number(session, "began_ms")) {
+    if (began && known != NULL && audit_number(known, "started_ms") == audit_number(session, "started_ms")) {
         /* A new instance of the point has repeated the report. */
         json_object_set_new(known, "reported_revision", json_integer((json_int_t)record->revision));
         return;
     }
-    if (*call_verdict(session) != '\0')
+    if (*tool_call_outcome(session) != '\0')
         snprintf(title, sizeof title, "A call %s at %s", call_may_go_on(session) ? "was asked to stop" : "ended",
                  audit_text(session, "point"));
     else if (*failure != '\0')
@@ -338,9 +338,9 @@ static void take_enforced(struct evidence *evidence, const struct lapse_audit_re
         return;
     snprintf(title, sizeof title, "All enforcement points deny access: %" PRId64 " of %" PRId64 " confirmed",
              audit_number(barrier, "enforced"), audit_number(barrier, "points"));
-    if (audit_number(barrier, "lapsed") > 0)
+    if (audit_number(barrier, "lease_expired") > 0)
         snprintf(title + strlen(title), sizeof title - strlen(title), ", %" PRId64 " with an expired lease",
-                 audit_number(barrier, "lapsed"));
+                 audit_number(barrier, "lease_expired"));
     const char *outcome = audit_text(barrier, "outcome");
     tell(evidence, record, event, "enforcement", title,
          strcmp(outcome, "OUTCOME_ENFORCED") == 0 ? ""
@@ -480,7 +480,7 @@ void evidence_add(void *arg, const struct lapse_audit_record *record, const json
     task_story_add(evidence, record, event);
     if (strcmp(type, "EVENT_RECEIPTS") == 0)
         evidence_take_receipts(evidence, record, event);
-    else if (strcmp(type, "EVENT_ENFORCED") == 0)
+    else if (strcmp(type, "EVENT_BARRIER_COMPLETED") == 0)
         take_enforced(evidence, record, event);
     else if (audit_member(event, "exposure") != NULL)
         take_exposure(evidence, record, event);
@@ -498,7 +498,7 @@ void evidence_add(void *arg, const struct lapse_audit_record *record, const json
         tell_extension(evidence, record, event);
     else if (audit_member(event, "point") != NULL)
         take_point(evidence, event);
-    else if (audit_member(event, "sweep") != NULL)
+    else if (audit_member(event, "bulk_revocation") != NULL)
         evidence_take_bulk_revocation(evidence, event);
     else if (audit_member(event, "policy") != NULL)
         take_policy(evidence, event);

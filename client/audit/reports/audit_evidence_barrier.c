@@ -2,7 +2,7 @@
  *
  *   REVOKED: barrier 42, 2 points --> RECEIPTS of 42: two --> ENFORCED 42
  *   REVOKED: barrier 42, 0 points: nobody had to
- *   SWEEP_BEGAN 42 --> REVOKED: barrier 42 --> SWEEP_ENDED: barrier 42, 2 points --> as above
+ *   BULK_REVOCATION_STARTED 42 --> REVOKED: barrier 42 --> BULK_REVOCATION_COMPLETED: barrier 42, 2 points --> as above
  *
  * A grant that ended because its parent did has the parent's barrier: no point permits it without the parent. */
 #include <inttypes.h>
@@ -134,7 +134,7 @@ static bool count_receipt(json_t *barrier, const json_t *receipt)
     static const char *const levels[][2] = {{"RECEIPT_ENFORCED", "enforced"},
                                             {"RECEIPT_RECEIVED", "received"},
                                             {"RECEIPT_FAILED", "failed"},
-                                            {"RECEIPT_LAPSED", "lapsed"},
+                                            {"RECEIPT_LEASE_EXPIRED", "lease_expired"},
                                             {"RECEIPT_LEFT", "left"}};
     int64_t all = 0;
     for (size_t i = 0; i < ARRAY_LEN(levels); i++) {

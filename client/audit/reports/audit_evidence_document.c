@@ -319,7 +319,7 @@ static void check_barrier(struct checks *checks, const struct evidence *evidence
              " could not terminate a session, %" PRId64 " had an expired lease, %" PRId64
              " had deregistered; outcome: %s",
              audit_number(barrier, "points"), audit_plural(audit_number(barrier, "points")),
-             audit_number(barrier, "enforced"), audit_number(barrier, "failed"), audit_number(barrier, "lapsed"),
+             audit_number(barrier, "enforced"), audit_number(barrier, "failed"), audit_number(barrier, "lease_expired"),
              audit_number(barrier, "left"),
              has_outcome(evidence, barrier, "") ? "not in these records"
                                                 : schema_short_name(evidence_outcome(evidence, barrier)));
@@ -411,7 +411,7 @@ static json_t *approvals_json(const struct evidence *evidence)
 
 int evidence_compare_sessions(const void *a, const void *b)
 {
-    int64_t x = audit_number(*(json_t *const *)a, "began_ms"), y = audit_number(*(json_t *const *)b, "began_ms");
+    int64_t x = audit_number(*(json_t *const *)a, "started_ms"), y = audit_number(*(json_t *const *)b, "started_ms");
     return (x > y) - (x < y);
 }
 
@@ -444,8 +444,8 @@ static json_t *sessions_json(const struct evidence *evidence)
         int64_t late_ms = session_end_late_ms(evidence->leases, copy, ended_ms);
         if (late_ms != 0)
             json_object_set_new(copy, "after_end_ms", json_integer(late_ms));
-        if (*call_verdict(copy) != '\0')
-            json_object_set_new(copy, "verdict", json_string(call_verdict(copy)));
+        if (*tool_call_outcome(copy) != '\0')
+            json_object_set_new(copy, "verdict", json_string(tool_call_outcome(copy)));
         if (audit_number(copy, "barrier") != 0 && (uint64_t)audit_number(copy, "barrier") == evidence->barrier)
             json_object_set_new(copy, "after_ms", json_integer(max_i64(0, audit_number(copy, "ended_ms") - ended_ms)));
         json_array_append_new(array, copy);

@@ -5,23 +5,24 @@
 
 #include "client/audit/auditor/audit_event.h"
 
-static bool is(const json_t *session, const char *call_end)
+static bool is(const json_t *session, const char *tool_call_outcome)
 {
-    return strcmp(audit_text(session, "call_end"), call_end) == 0;
+    return strcmp(audit_text(session, "tool_call_outcome"), tool_call_outcome) == 0;
 }
 
 static bool has_ended(const json_t *session)
 {
-    return is(session, "CALL_ANSWERED") || is(session, "CALL_KILLED") || is(session, "CALL_UNSENT");
+    return is(session, "TOOL_CALL_COMPLETED") || is(session, "TOOL_CALL_KILLED") || is(session, "TOOL_CALL_NOT_SENT");
 }
 
 /* Also for a verdict of a later release. */
 bool call_may_go_on(const json_t *session)
 {
-    return audit_member(session, "call_end") != NULL && !is(session, "CALL_END_UNSPECIFIED") && !has_ended(session);
+    return audit_member(session, "tool_call_outcome") != NULL && !is(session, "TOOL_CALL_UNSPECIFIED") &&
+           !has_ended(session);
 }
 
-const char *call_verdict(const json_t *session)
+const char *tool_call_outcome(const json_t *session)
 {
     return has_ended(session) ? "ended" : call_may_go_on(session) ? "asked to stop" : "";
 }
@@ -29,12 +30,12 @@ const char *call_verdict(const json_t *session)
 const char *call_detail(const json_t *session)
 {
     const char *record = audit_text(session, "record");
-    return *record != '\0'                ? record
-           : is(session, "CALL_ANSWERED") ? "its result has arrived"
-           : is(session, "CALL_KILLED")   ? "all processes of the server are dead"
-           : is(session, "CALL_UNSENT")   ? "it never reached the server"
-           : call_may_go_on(session)      ? "no result has arrived"
-                                          : "";
+    return *record != '\0'                      ? record
+           : is(session, "TOOL_CALL_COMPLETED") ? "its result has arrived"
+           : is(session, "TOOL_CALL_KILLED")    ? "all processes of the server are dead"
+           : is(session, "TOOL_CALL_NOT_SENT")  ? "it never reached the server"
+           : call_may_go_on(session)            ? "no result has arrived"
+                                                : "";
 }
 
 void call_sum_add(struct call_sum *sum, const json_t *session)

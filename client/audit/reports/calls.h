@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 /* "ended" or "asked to stop"; "": it isn't a call, or has no end yet. Static. */
-const char *call_verdict(const json_t *session);
+const char *tool_call_outcome(const json_t *session);
 /* How that is known: "its result has arrived", ... Borrowed. */
 const char *call_detail(const json_t *session);
 bool call_may_go_on(const json_t *session);

@@ -32,11 +32,11 @@ bool exposure_concerns(const json_t *exposure, const struct exposed_access *acce
     json_array_foreach (audit_member(exposure, "grants"), i, grant)
         if (has_value(grant, "grant_id", access->grant_id) || has_value(grant, "task_id", access->grant_id))
             return true;
-    if (!json_is_true(audit_member(exposure, "widened")) || access->began_ms == 0)
+    if (!json_is_true(audit_member(exposure, "widened")) || access->started_ms == 0)
         return false;
     /* A point that fails around the end of a grant has its exposure at most one lease later. */
     const int64_t until_ms = audit_number(exposure, "until_ms");
-    return (until_ms == 0 || access->began_ms <= until_ms) &&
+    return (until_ms == 0 || access->started_ms <= until_ms) &&
            (access->ended_ms == 0 || audit_number(exposure, "since_ms") <= access->ended_ms + LIMIT_LEASE_MS_MAX) &&
            (has_value(exposure, "session.subject", "") || has_value(exposure, "session.subject", access->subject)) &&
            overlaps_scope(audit_text(exposure, "scope"), access->resource);

@@ -11,8 +11,8 @@
 /* The access of one grant. */
 struct exposed_access {
     const char *grant_id, *subject, *resource;
-    int64_t began_ms; /* 0: it never began */
-    int64_t ended_ms; /* 0: it has not ended */
+    int64_t started_ms; /* 0: it never began */
+    int64_t ended_ms;   /* 0: it has not ended */
 };
 
 /* Returns true if the exposure lists the grant or its task, or is widened and may cover it. This selects the records

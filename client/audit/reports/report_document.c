@@ -163,7 +163,7 @@ static json_t *long_grants_json(const struct grant_counts *counts, int64_t end_m
             (grant->deadline_ms - grant->activated_ms > REPORT_LONG_MS || audit_resource_is_wide(grant->resource)))
             json_array_append_new(array,
                                   json_pack("{s:s, s:s, s:s, s:I, s:I}", "grant", grant->id, "subject", grant->subject,
-                                            "resource", grant->resource, "began_ms", (json_int_t)grant->activated_ms,
+                                            "resource", grant->resource, "started_ms", (json_int_t)grant->activated_ms,
                                             "deadline_ms", (json_int_t)grant->deadline_ms));
     }
     return array;
@@ -218,7 +218,7 @@ static void count_ownerless(const struct report *report, json_t *counts, json_t 
     size_t i;
     json_object_foreach (report->ownerless, grant, events) {
         json_array_foreach (events, i, event) {
-            if (strcmp(audit_text(event, "type"), "EVENT_SESSION_BEGAN") == 0 &&
+            if (strcmp(audit_text(event, "type"), "EVENT_SESSION_STARTED") == 0 &&
                 report_in_period(report, audit_number(event, "time_ms")))
                 report_odd_session(counts, odd_sessions, event, "without_owner", 0);
         }

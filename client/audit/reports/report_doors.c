@@ -24,7 +24,7 @@ static void keep_greatest(json_t *entry, const json_t *door, const char *name)
 
 static void add_rounds(json_t *entry, const json_t *door, int64_t time_ms)
 {
-    static const char *const numbers[] = {"rounds", "unknown", "broken", "bypasses", "left_behind"};
+    static const char *const numbers[] = {"rounds", "unknown", "violations", "bypasses", "leftovers"};
     static const char *const longest[] = {"opened_ms_max", "revoked_ms_max", "expired_ms_max"};
     for (size_t i = 0; i < ARRAY_LEN(numbers); i++)
         add_number(entry, door, numbers[i]);
@@ -64,13 +64,13 @@ static void count_tested(struct report *report, const char *prober, const json_t
 /* Each probe's word stands for itself: another one's doesn't make a silent one sound. */
 void report_take_door(struct report *report, const json_t *event)
 {
-    const json_t *door = audit_member(event, "door");
+    const json_t *door = audit_member(event, "probe");
     const char *prober = audit_text(event, "actor");
     const int64_t time_ms = audit_number(event, "time_ms");
     char key[REPORT_PROBE_KEY];
-    snprintf(key, sizeof key, "%s %s %s", audit_text(door, "door"), audit_text(door, "resource"), prober);
+    snprintf(key, sizeof key, "%s %s %s", audit_text(door, "target"), audit_text(door, "resource"), prober);
     json_t *entry = report_row_of(report->doors, key);
-    static const char *const names[] = {"door", "kind", "resource"};
+    static const char *const names[] = {"target", "kind", "resource"};
     for (size_t i = 0; i < ARRAY_LEN(names); i++)
         json_object_set(entry, names[i], audit_member(door, names[i]));
     json_object_set_new(entry, "prober", json_string(prober));
@@ -165,11 +165,11 @@ json_t *report_probes_json(json_t *probes)
 /* The first that fits: those at which somebody has to look come first. */
 static const char *verdict_of(const json_t *door, int64_t end_ms)
 {
-    if (audit_number(door, "broken") > 0)
+    if (audit_number(door, "violations") > 0)
         return "BROKEN";
     if (audit_number(door, "bypasses") > 0)
         return "OPEN";
-    if (audit_number(door, "left_behind") > 0)
+    if (audit_number(door, "leftovers") > 0)
         return "LEFT";
     if (end_ms - audit_number(door, "tested_ms") > REPORT_DOOR_SILENT_MS)
         return "SILENT";
@@ -181,9 +181,9 @@ static json_t *door_summary(const json_t *door, const char *verdict)
 {
     static const struct {
         const char *number, *words;
-    } faults[] = {{"broken", "BROKEN PROMISE (%" PRId64 "): let in after access was over; "},
+    } faults[] = {{"violations", "BROKEN PROMISE (%" PRId64 "): let in after access was over; "},
                   {"bypasses", "OPENS WITHOUT A GRANT (%" PRId64 "); "},
-                  {"left_behind", "LEFT RUNNING after access was over (%" PRId64 "); "}};
+                  {"leftovers", "LEFT RUNNING after access was over (%" PRId64 "); "}};
     const int64_t revoked_ms = audit_number(door, "revoked_ms_max"), expired_ms = audit_number(door, "expired_ms_max");
     char *text = NULL, clock[AUDIT_CLOCK_SIZE];
     size_t size;

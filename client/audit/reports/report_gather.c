@@ -139,7 +139,7 @@ void report_odd_session(json_t *counts, json_t *odd_sessions, const json_t *even
 /* Once its grant is known. */
 static void judge_session(struct report *report, struct grant_history *grant, const json_t *event)
 {
-    const bool begins = is(event, "EVENT_SESSION_BEGAN");
+    const bool begins = is(event, "EVENT_SESSION_STARTED");
     grant->n_sessions += begins && report_in_period(report, audit_number(event, "time_ms"));
     int64_t late_ms =
         begins ? 0 : session_end_late_ms(report->leases, audit_member(event, "session"), report_end_of(grant));
@@ -156,7 +156,7 @@ static void take_session(struct report *report, const json_t *event)
     snprintf(id, sizeof id, "%s %s", audit_text(event, "session.id"), audit_text(event, "session.point"));
     if (is(event, "EVENT_SESSION_ENDING"))
         return; /* the session ends with a later event */
-    if (is(event, "EVENT_SESSION_BEGAN")) {
+    if (is(event, "EVENT_SESSION_STARTED")) {
         if (strcmp(audit_text(json_object_get(report->sessions, id), "grant_id"), grant_id) == 0)
             return; /* a new instance of the point has repeated the report */
         count(report, event, "sessions");
@@ -220,7 +220,7 @@ static struct grant_history *keep_grant(struct report *report, const struct laps
                                       .rule = mem_strdup(rule),
                                       .state = grant->state,
                                       .automatic = grant->automatic,
-                                      .held = grant->held,
+                                      .held = grant->needs_manual_approval,
                                       .break_glass = grant->break_glass,
                                       .has_reason = *grant->justification != '\0',
                                       .has_ticket = *grant->ticket != '\0',
@@ -290,9 +290,9 @@ static void take_receipts(struct report *report, const json_t *event)
             report_in_period(report, audit_number(event, "time_ms")))
             json_object_set(report->not_ended, audit_text(receipt, "point"), audit_member(receipt, "point"));
         count(report, event,
-              strcmp(audit_text(receipt, "level"), "RECEIPT_FAILED") == 0   ? "receipts_failed"
-              : strcmp(audit_text(receipt, "level"), "RECEIPT_LAPSED") == 0 ? "receipts_lapsed"
-                                                                            : "receipts");
+              strcmp(audit_text(receipt, "level"), "RECEIPT_FAILED") == 0          ? "receipts_failed"
+              : strcmp(audit_text(receipt, "level"), "RECEIPT_LEASE_EXPIRED") == 0 ? "receipts_lapsed"
+                                                                                   : "receipts");
     }
 }
 
@@ -330,8 +330,8 @@ static void take_enforced(struct report *report, const json_t *event)
 static void take_bulk_revocation(struct report *report, const json_t *event)
 {
     const json_t *points = audit_member(event, "barrier_points");
-    if (is(event, "EVENT_SWEEP_BEGAN"))
-        count(report, event, "sweeps");
+    if (is(event, "EVENT_BULK_REVOCATION_STARTED"))
+        count(report, event, "bulk_revocations");
     else if (points != NULL && audit_value(points) == 0)
         confirm(report, audit_number(event, "barrier_id"));
 }
@@ -401,12 +401,12 @@ static void take_event(struct report *report, const json_t *event)
            *campaign = audit_member(event, "campaign");
     if (audit_number(event, "time_ms") >= report->to_ms)
         return;
-    /* A check-only point may reuse the ID of another point. Events omit its `ends`, which is the default value. */
-    if (is(event, "EVENT_POINT_REGISTERED") && audit_member(point, "ends") == NULL)
+    /* A check-only point may reuse the ID of another point. Events omit its `termination`, which is the default value. */
+    if (is(event, "EVENT_POINT_REGISTERED") && audit_member(point, "termination") == NULL)
         json_object_del(report->exposed_points, audit_text(point, "id"));
     if (is(event, "EVENT_RECEIPTS")) {
         take_receipts(report, event);
-    } else if (is(event, "EVENT_ENFORCED")) {
+    } else if (is(event, "EVENT_BARRIER_COMPLETED")) {
         take_enforced(report, event);
     } else if (audit_member(event, "exposure") != NULL) {
         take_exposure(report, event);
@@ -416,15 +416,15 @@ static void take_event(struct report *report, const json_t *event)
         take_offboarded(report, event);
     } else if (point != NULL) {
         session_end_note(report->leases, event);
-    } else if (audit_member(event, "sweep") != NULL) {
+    } else if (audit_member(event, "bulk_revocation") != NULL) {
         take_bulk_revocation(report, event);
     } else if (roles != NULL) {
         count(report, event, "role_changes");
         keep(report->roles, audit_text(roles, "member"), roles, audit_member(roles, "roles") == NULL);
         json_t *binding = json_object_get(report->roles, audit_text(roles, "member"));
-        if (audit_member(event, "role_term") != NULL && audit_member(event, "role_term.ended") == NULL) {
+        if (audit_member(event, "role_expiry") != NULL && audit_member(event, "role_expiry.ended") == NULL) {
             binding = json_copy(binding);
-            json_object_set(binding, "term", audit_member(event, "role_term"));
+            json_object_set(binding, "term", audit_member(event, "role_expiry"));
             json_object_set_new(report->roles, audit_text(roles, "member"), binding);
         }
     } else if (lock != NULL) {
@@ -438,7 +438,7 @@ static void take_event(struct report *report, const json_t *event)
         keep(report->campaigns, audit_text(campaign, "name"), campaign, is(event, "EVENT_CAMPAIGN_ENDED"));
     } else if (is(event, "EVENT_STANDING_SCANNED")) {
         report_take_standing(report, event);
-    } else if (is(event, "EVENT_DOOR_TESTED")) {
+    } else if (is(event, "EVENT_PROBE_RESULT")) {
         report_take_door(report, event);
     } else if (audit_member(event, "policy") != NULL) {
         count(report, event, "policy_changes");
@@ -455,7 +455,7 @@ void report_add(void *arg, const struct lapse_audit_record *record, const json_t
     while (type == 0 && wire_next(&wire, &field))
         type = field.number == FIELD_EVENT_TYPE ? field.value : 0;
     /* Most records are about grants: decode those without JSON. */
-    if ((type >= LAPSE_EVENT_REQUESTED && type <= LAPSE_EVENT_LAPSED) || type == LAPSE_EVENT_TOKEN_SET) {
+    if ((type >= LAPSE_EVENT_REQUESTED && type <= LAPSE_EVENT_TIMED_OUT) || type == LAPSE_EVENT_TOKEN_SET) {
         take_grant(report, record);
         return;
     }

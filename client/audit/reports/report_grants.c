@@ -107,7 +107,7 @@ static void count_end(struct grant_counts *counts, struct counted *counted)
     static const char *const names[] = {
         [LAPSE_STATE_EXPIRED] = "expired",     [LAPSE_STATE_REVOKED] = "revoked", [LAPSE_STATE_COMPLETED] = "completed",
         [LAPSE_STATE_EXHAUSTED] = "exhausted", [LAPSE_STATE_DENIED] = "denied",   [LAPSE_STATE_CANCELLED] = "cancelled",
-        [LAPSE_STATE_LAPSED] = "lapsed"};
+        [LAPSE_STATE_TIMED_OUT] = "timed_out"};
     const struct grant_history *grant = counted->grant;
     if (!in_period(counts, grant->ended_ms))
         return;
@@ -131,7 +131,7 @@ static void count_in_force(struct grant_counts *counts, struct counted *counted)
     if (counts->n_in_force++ < REPORT_LIST)
         json_array_append_new(counts->in_force,
                               json_pack("{s:s, s:s, s:s, s:I, s:I, s:b}", "grant", grant->id, "subject", grant->subject,
-                                        "resource", grant->resource, "began_ms", (json_int_t)grant->activated_ms,
+                                        "resource", grant->resource, "started_ms", (json_int_t)grant->activated_ms,
                                         "ended_ms", (json_int_t)ended_ms, "live", grant->ended_ms == 0));
 }
 

@@ -69,7 +69,7 @@ void report_odd_session(json_t *counts, json_t *odd_sessions, const json_t *even
 
 #define REPORT_PROBE_KEY (LIMIT_PRINCIPAL + LIMIT_RESOURCE + LIMIT_POLICY + 4)
 
-/* The event DOOR_TESTED. */
+/* The event PROBE_RESULT. */
 void report_take_door(struct report *report, const json_t *event);
 /* Whether a probe had it to test a door; asked when all records are there. Then it is counted in `probes` only. */
 bool report_is_probes(const struct report *report, const struct grant_history *grant);

@@ -68,7 +68,7 @@ static void take_task(struct task_story *story, const struct lapse_audit_record 
     json_t *entry;
     json_decref(story->task);
     story->task = json_deep_copy(task);
-    if (strcmp(type, "EVENT_TASK_BEGAN") == 0) {
+    if (strcmp(type, "EVENT_TASK_STARTED") == 0) {
         snprintf(title, sizeof title, "The task of %s began", audit_text(task, "agent"));
         entry = evidence_entry(record, event, "request", title, audit_text(task, "description"));
     } else if (strcmp(type, "EVENT_TASK_ENDED") == 0) {
@@ -118,10 +118,11 @@ static void take_grant(const struct evidence *first, const struct lapse_audit_re
         strcmp(audit_text(grant, "task_id"), task_id) == 0) {
         if (strcmp(id, task_id) != 0 && find_grant(story, id) == NULL)
             add_grant(first, id);
-        if (json_is_true(audit_member(grant, "held")))
-            note_refused(story, event, grant, "held",
-                         *audit_text(grant, "held_reason") != '\0' ? audit_text(grant, "held_reason")
-                                                                   : "the subject has made many requests recently");
+        if (json_is_true(audit_member(grant, "needs_manual_approval")))
+            note_refused(story, event, grant, "needs_manual_approval",
+                         *audit_text(grant, "manual_approval_reason") != '\0'
+                             ? audit_text(grant, "manual_approval_reason")
+                             : "the subject has made many requests recently");
     }
     struct evidence *own = find_grant(story, id);
     if (own != NULL)
@@ -136,7 +137,7 @@ void task_story_add(struct evidence *first, const struct lapse_audit_record *rec
     static const char *const of_grant[] = {"session.grant_id", "use.grant_id", "review.name"};
     const char *id = first->id;
     const bool is_own = strcmp(audit_text(event, "task.id"), id) == 0;
-    if (first->task == NULL && is_own && strcmp(audit_text(event, "type"), "EVENT_TASK_BEGAN") == 0) {
+    if (first->task == NULL && is_own && strcmp(audit_text(event, "type"), "EVENT_TASK_STARTED") == 0) {
         first->task = mem_calloc(1, sizeof *first->task);
         *first->task = (struct task_story){.timeline = json_array(), .refused = json_array(), .places = json_object()};
     }
@@ -151,7 +152,7 @@ void task_story_add(struct evidence *first, const struct lapse_audit_record *rec
         if (find_grant(story, audit_text(event, of_grant[i])) != NULL)
             evidence_add(find_grant(story, audit_text(event, of_grant[i])), record, event);
     const bool enforces = audit_member(event, "receipts") != NULL || audit_member(event, "barrier") != NULL ||
-                          audit_member(event, "sweep") != NULL;
+                          audit_member(event, "bulk_revocation") != NULL;
     for (size_t i = 0; enforces && i < story->n; i++)
         if (json_object_size(story->grants[i]->named) > 0)
             evidence_add(story->grants[i], record, event);

@@ -80,8 +80,8 @@ static void describe_roles(FILE *out, const json_t *object)
     char until[VALUE_TIME_SIZE];
     put_list(out, "", audit_member(object, "roles"));
     put_list(out, " for ", audit_member(object, "scope"));
-    if (audit_member(object, "ends_ms") != NULL)
-        fprintf(out, " until %s, owner %s", value_format_moment(audit_number(object, "ends_ms"), true, until),
+    if (audit_member(object, "expires_ms") != NULL)
+        fprintf(out, " until %s, owner %s", value_format_moment(audit_number(object, "expires_ms"), true, until),
                 audit_text(object, "owner"));
 }
 
@@ -96,10 +96,10 @@ static void restore_roles(FILE *out, const json_t *before, const json_t *now)
         fprintf(out, " %s", json_string_value(role));
     }
     put_list(out, " --scope ", audit_member(before, "scope"));
-    if (audit_member(before, "ends_ms") != NULL) {
+    if (audit_member(before, "expires_ms") != NULL) {
         put_flag(out, "owner", audit_text(before, "owner"));
         if (audit_member(before, "kept_until_ms") == NULL) /* or its end has passed, and can't be named */
-            put_flag(out, "expires", value_format_moment(audit_number(before, "ends_ms"), true, until));
+            put_flag(out, "expires", value_format_moment(audit_number(before, "expires_ms"), true, until));
     }
     fputs(before != NULL ? " --yes" : " --remove", out);
 }
@@ -107,8 +107,8 @@ static void restore_roles(FILE *out, const json_t *before, const json_t *now)
 /* Copies the event's term, unless it ends there, into the binding of `to`, which is an event too. */
 static void add_term(json_t *to, const json_t *event)
 {
-    static const char *const members[] = {"owner", "ends_ms", "kept_until_ms"};
-    const json_t *term = audit_member(event, "role_term");
+    static const char *const members[] = {"owner", "expires_ms", "kept_until_ms"};
+    const json_t *term = audit_member(event, "role_expiry");
     for (size_t i = 0; i < ARRAY_LEN(members) && audit_text(term, "ended")[0] == '\0'; i++)
         if (audit_member(term, members[i]) != NULL)
             json_object_set(audit_member(to, "roles"), members[i], audit_member(term, members[i]));
@@ -117,9 +117,9 @@ static void add_term(json_t *to, const json_t *event)
 /* Whether the cluster only gives the binding of `last` its first term, or keeps it: nobody has decided anything. */
 static bool is_upkeep(const json_t *last, const json_t *event)
 {
-    return audit_member(event, "role_term") != NULL &&
+    return audit_member(event, "role_expiry") != NULL &&
            json_equal(audit_member(last, "roles.roles"), audit_member(event, "roles.roles")) &&
-           (audit_member(last, "roles.ends_ms") == NULL || audit_text(event, "actor")[0] == '\0');
+           (audit_member(last, "roles.expires_ms") == NULL || audit_text(event, "actor")[0] == '\0');
 }
 
 /* ---- Locks */
@@ -277,13 +277,13 @@ static void restore_account(FILE *out, const json_t *before, const json_t *now)
 /* ---- Objects */
 
 static const struct kind kinds[] = {
-    {"roles of ", "roles", "member", "", {"roles", "scope", "owner", "ends_ms"}, describe_roles, restore_roles},
+    {"roles of ", "roles", "member", "", {"roles", "scope", "owner", "expires_ms"}, describe_roles, restore_roles},
     {"", "lock", "name", "EVENT_UNLOCKED", {"until_ms", "offboarded"}, describe_lock, restore_lock},
     {"policy ",
      "policy",
      "name",
      "EVENT_POLICY_REMOVED",
-     {"rules", "priority", "end_disallowed"},
+     {"rules", "priority", "revoke_disallowed"},
      describe_policy,
      restore_policy},
     {"eligibility ",

@@ -88,7 +88,7 @@ static void put_point(struct use_gaps *gaps, const struct lapse_point *point, in
 void use_gaps_add_point(struct use_gaps *gaps, const struct lapse_point *point)
 {
     /* The entry of an absent point has no use reports. Its event POINT_ENDED has them. */
-    if (point->gone_ms == 0)
+    if (point->absent_since_ms == 0)
         put_point(gaps, point, 0);
 }
 
@@ -108,7 +108,7 @@ void use_gaps_add_event(struct use_gaps *gaps, const struct lapse_event *event)
         put_point(gaps, &event->point, event->time_ms);
     } else if (event->type == LAPSE_EVENT_POINT_REGISTERED && !gaps->is_listed) {
         put_point(gaps, &event->point, 0);
-    } else if (event->type == LAPSE_EVENT_EPOCH_BEGAN) {
+    } else if (event->type == LAPSE_EVENT_EPOCH_STARTED) {
         begin_at(gaps, event->time_ms, "the cluster was restored since it began");
     } else if (event->type == LAPSE_EVENT_INITIALIZED && !gaps->is_listed) {
         gaps->has_all = true;

@@ -42,9 +42,9 @@ void who_free(struct who *who)
     free(who);
 }
 
-static bool touches(const struct who *who, int64_t began_ms, int64_t ended_ms)
+static bool touches(const struct who *who, int64_t started_ms, int64_t ended_ms)
 {
-    return began_ms != 0 && began_ms < who->to_ms && ended_ms > who->from_ms;
+    return started_ms != 0 && started_ms < who->to_ms && ended_ms > who->from_ms;
 }
 
 /* ---- Grants */
@@ -112,7 +112,7 @@ static void take_session(struct who *who, const json_t *event)
     char key[512];
     snprintf(key, sizeof key, "%s %s", audit_text(session, "id"), audit_text(session, "point"));
     all = json_object_get(who->sessions, grant);
-    if (touches(who, audit_number(session, "began_ms"), ended_ms == 0 ? INT64_MAX : ended_ms)) {
+    if (touches(who, audit_number(session, "started_ms"), ended_ms == 0 ? INT64_MAX : ended_ms)) {
         if (all == NULL)
             json_object_set_new(who->sessions, grant, all = json_object());
         json_object_set(all, key, session);
@@ -162,13 +162,13 @@ void who_add(void *arg, const struct lapse_audit_record *record, const json_t *e
     (void)record;
     if (strcmp(type, "EVENT_RECEIPTS") == 0)
         take_receipts(who, event);
-    else if (strcmp(type, "EVENT_ENFORCED") == 0)
+    else if (strcmp(type, "EVENT_BARRIER_COMPLETED") == 0)
         take_enforced(who, event);
-    else if (strcmp(type, "EVENT_SESSION_BEGAN") == 0 || strcmp(type, "EVENT_SESSION_ENDED") == 0)
+    else if (strcmp(type, "EVENT_SESSION_STARTED") == 0 || strcmp(type, "EVENT_SESSION_ENDED") == 0)
         take_session(who, event);
     else if (strcmp(type, "EVENT_USE_RECORDED") == 0)
         take_use(who, event);
-    else if (strcmp(type, "EVENT_SWEEP_ENDED") == 0)
+    else if (strcmp(type, "EVENT_BULK_REVOCATION_COMPLETED") == 0)
         take_points(who, event);
     else if (audit_member(event, "grant") != NULL)
         take_grant(who, event);
@@ -240,7 +240,7 @@ static json_t *enforcement_of(const struct who *who, const json_t *event)
 static json_t *access_of(const struct who *who, const json_t *event)
 {
     const json_t *grant = audit_member(event, "grant");
-    return json_pack("{s:I, s:I, s:b, s:O, s:o, s:o, s:O?}", "began_ms",
+    return json_pack("{s:I, s:I, s:b, s:O, s:o, s:o, s:O?}", "started_ms",
                      (json_int_t)audit_number(grant, "activated_ms"), "ended_ms", (json_int_t)end_of(grant), "live",
                      audit_number(grant, "ended_ms") == 0, "grant", grant, "sessions",
                      values_of(json_object_get(who->sessions, audit_text(grant, "id"))), "enforcement",

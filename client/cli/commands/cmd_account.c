@@ -20,7 +20,7 @@
 
 static void add_account(struct output_table *table, const void *item, int64_t now_ms)
 {
-    static const char *const origins[] = {[LAPSE_ACCOUNT_CAME_FIRST] = "came first",
+    static const char *const origins[] = {[LAPSE_ACCOUNT_FIRST_LOGIN] = "came first",
                                           [LAPSE_ACCOUNT_ADDED] = "added",
                                           [LAPSE_ACCOUNT_BY_CERTIFICATE] = "by certificate"};
     const struct lapse_account *account = item;
@@ -30,7 +30,8 @@ static void add_account(struct output_table *table, const void *item, int64_t no
     char seen[96] = "never";
     if (account->confirmed_ms != 0)
         value_format_time(account->confirmed_ms, now_ms, seen, sizeof seen);
-    output_table_texts(table, account->person, account->issuer, account->id, account->called, seen, origin, NULL);
+    output_table_texts(table, account->person, account->issuer, account->id, account->external_name, seen, origin,
+                       NULL);
 }
 
 static bool is_of_person(const void *person, const void *item)

@@ -206,9 +206,9 @@ static lapse_result put_diff(struct cli *cli, const struct change *change, struc
         struct folder_entry wanted = *change->wanted;
         const bool keeps = (member_roles_bits(&wanted.item.roles) & POWER_ROLES) != 0;
         if (keeps && wanted.until_ms == 0)
-            wanted.until_ms = change->item.had.ends_ms;
+            wanted.until_ms = change->item.expected_roles.expires_ms;
         if (keeps && wanted.item.roles.owner.len == 0)
-            wanted.item.roles.owner = change->item.had.owner;
+            wanted.item.roles.owner = change->item.expected_roles.owner;
         result = folder_entry_put(&wanted, &after);
     }
     put_line_diff(buf_slice(&before), buf_slice(&after), out);

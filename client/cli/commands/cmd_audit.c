@@ -24,14 +24,40 @@
 /* Prints what the event is about. */
 static void print_about(FILE *out, const json_t *event)
 {
-    static const char *const paths[] = {
-        "grant.id",           "grant.subject",       "grant.resource",   "roles.member",   "point.id",
-        "lock.name",          "policy.name",         "eligibility.name", "campaign.name",  "review.name",
-        "session.point",      "session.description", "sweep.reason",     "grant.reason",   "door.door",
-        "door.finding",       "use.grant_id",        "use.subject",      "use.resource",   "standing.resource",
-        "standing.problem",   "leaver.name",         "leaver.person",    "leaver.state",   "scim_sender.name",
-        "scim_resource.name", "account.name",        "task.id",          "task.agent",     "task.reason",
-        "changes.source",     "changes.reason",      "session.failure",  "barrier.outcome"};
+    static const char *const paths[] = {"grant.id",
+                                        "grant.subject",
+                                        "grant.resource",
+                                        "roles.member",
+                                        "point.id",
+                                        "lock.name",
+                                        "policy.name",
+                                        "eligibility.name",
+                                        "campaign.name",
+                                        "review.name",
+                                        "session.point",
+                                        "session.description",
+                                        "bulk_revocation.reason",
+                                        "grant.reason",
+                                        "probe.target",
+                                        "probe.finding",
+                                        "use.grant_id",
+                                        "use.subject",
+                                        "use.resource",
+                                        "standing.resource",
+                                        "standing.problem",
+                                        "leaver.name",
+                                        "leaver.person",
+                                        "leaver.state",
+                                        "scim_client.name",
+                                        "scim_resource.name",
+                                        "account.name",
+                                        "task.id",
+                                        "task.agent",
+                                        "task.reason",
+                                        "changes.source",
+                                        "changes.reason",
+                                        "session.failure",
+                                        "barrier.outcome"};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         const char *text = audit_text(event, paths[i]);
         if (*text == '\0')

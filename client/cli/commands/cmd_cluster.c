@@ -38,7 +38,7 @@ static void print_clock(FILE *out, const struct lapse_cluster_status *status)
     bool differs = status->time_ms != 0 && llabs(ahead_ms) > CLI_CLOCK_DIFFERS_MS;
     fprintf(out, "time       %s", value_format_moment(status->time_ms, false, moment));
     duration_format(llabs(ahead_ms), by, sizeof by);
-    if (status->cluster_time.in_doubt)
+    if (status->cluster_time.unverified)
         fprintf(
             out,
             ", in doubt: all access is denied until the nodes' clocks are right (NTP), or `lapse cluster set-time`");
@@ -56,7 +56,7 @@ static void print_certificates(FILE *out, const struct lapse_cluster_status *sta
     char ends[96];
     for (size_t i = 0; i < status->n_certificates; i++) {
         const struct lapse_offline_certificate *certificate = &status->certificates[i];
-        value_format_time(certificate->ends_ms, status->time_ms, ends, sizeof ends);
+        value_format_time(certificate->expires_ms, status->time_ms, ends, sizeof ends);
         fprintf(out, "%s", i == 0 ? "offline    " : "           ");
         output_text(out, certificate->name);
         fprintf(out, "'s certificate ends %s\n", ends);
@@ -93,7 +93,7 @@ static void print_status(FILE *out, const struct lapse_cluster_status *status)
             status->applied_index, status->snapshot_index);
     fprintf(out, "level      %" PRIu32 "\n", status->level);
     print_clock(out, status);
-    value_format_time(status->authority_ends_ms, status->time_ms, ends, sizeof ends);
+    value_format_time(status->ca_expires_ms, status->time_ms, ends, sizeof ends);
     fprintf(out, "authority  ends %s\n", ends);
     print_certificates(out, status);
     fprintf(out, "grants     %" PRIu64 " live, %" PRIu64 " ended; %" PRIu64 " watchers at this node\n\n",
@@ -105,7 +105,7 @@ static void print_status(FILE *out, const struct lapse_cluster_status *status)
         output_table_texts(table, node->address, node->role, node->link, node->id == status->leader_id ? "yes" : " ",
                            *node->version == '\0' ? " " : node->version, NULL);
         output_table_cell(table, node->level == 0 ? " " : "%" PRIu32, node->level);
-        value_format_time(node->certificate_ends_ms, status->time_ms, ends, sizeof ends);
+        value_format_time(node->certificate_expires_ms, status->time_ms, ends, sizeof ends);
         output_table_texts(table, ends, NULL);
     }
     output_table_print(table, out, "No nodes.");
@@ -229,7 +229,7 @@ static int cmd_set_domain(struct cli *cli)
 {
     const bool own = cli->command == &command_cluster_domains_add;
     const struct lapse_set_domain_args args = {
-        .request_id = cli_text(cli, "request-id"), .domain = cli->operands[0], .own = own};
+        .request_id = cli_text(cli, "request-id"), .domain = cli->operands[0], .is_local = own};
     struct lapse_roles_change change;
     struct lapse_error error;
     if (!lapse_is_ok(lapse_set_domain(cli->client, &args, cli->timeout_ms, &change, &error)))
@@ -264,7 +264,7 @@ static int cmd_roles_list(struct cli *cli)
     struct lapse_role_list list;
     struct lapse_error error;
     if (cli_given(cli, "standing"))
-        return cmd_role_terms(cli);
+        return cmd_role_expiries(cli);
     if (!lapse_is_ok(lapse_list_roles(cli->client, NULL, cli->timeout_ms, &list, &error)))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_JSON) {
@@ -300,21 +300,22 @@ static bool names_term(const struct cli *cli)
            cli_given(cli, "reason");
 }
 
-/* `ends_ms`: where no flag names an end. */
-static lapse_result send_term(struct cli *cli, const struct lapse_set_roles_args *roles, int64_t ends_ms,
+/* `expires_ms`: where no flag names an end. */
+static lapse_result send_term(struct cli *cli, const struct lapse_set_roles_args *roles, int64_t expires_ms,
                               struct lapse_roles_change *done, struct lapse_error *error)
 {
-    const struct lapse_set_role_term_args args = {.request_id = roles->request_id,
-                                                  .binding = roles->binding,
-                                                  .owner = cli_text(cli, "owner"),
-                                                  .ends_ms = cli_given(cli, "expires")    ? cli_number(cli, "expires")
-                                                             : cli_given(cli, "duration") ? -cli_number(cli, "duration")
-                                                                                          : ends_ms,
-                                                  .reason = cli_text(cli, "reason")};
+    const struct lapse_set_role_expiry_args args = {.request_id = roles->request_id,
+                                                    .binding = roles->binding,
+                                                    .owner = cli_text(cli, "owner"),
+                                                    .expires_ms = cli_given(cli, "expires") ? cli_number(cli, "expires")
+                                                                  : cli_given(cli, "duration")
+                                                                      ? -cli_number(cli, "duration")
+                                                                      : expires_ms,
+                                                    .reason = cli_text(cli, "reason")};
     struct lapse_change change;
     if (args.owner != NULL)
         nobody_tell(cli, LAPSE_LOCK_SUBJECT, args.owner);
-    lapse_result result = lapse_set_role_term(cli->client, &args, cli->timeout_ms, &change, error);
+    lapse_result result = lapse_set_role_expiry(cli->client, &args, cli->timeout_ms, &change, error);
     if (!lapse_is_ok(result))
         return result;
     *done = (struct lapse_roles_change){change.epoch, change.revision, change.time_ms};
@@ -333,7 +334,7 @@ static int send_roles(struct cli *cli, const struct lapse_set_roles_args *args)
         return cli_usage_error(cli,
                                "--duration must be longer than 0; to end roles now, set the others or use --remove");
     lapse_result result = certifies || names_term(cli)
-                              ? send_term(cli, args, certifies ? -LIMIT_ROLE_TERM_MS_DEFAULT : 0, &change, &error)
+                              ? send_term(cli, args, certifies ? -LIMIT_ROLE_EXPIRY_MS_DEFAULT : 0, &change, &error)
                               : lapse_set_roles(cli->client, args, cli->timeout_ms, &change, &error);
     if (!lapse_is_ok(result)) {
         /* There are no roles to take away: the name may be mistyped. */
@@ -418,7 +419,7 @@ static int cmd_set_time(struct cli *cli)
     struct lapse_set_time_args args = {.request_id = cli_text(cli, "request-id"),
                                        .time_ms = now_ms(),
                                        .keep_grants = cli_given(cli, "keep-grants"),
-                                       .end_grants = cli_given(cli, "revoke-grants")};
+                                       .revoke_grants = cli_given(cli, "revoke-grants")};
     struct lapse_roles_change change;
     struct lapse_error error;
     if (strcmp(cli->operands[0], "now") != 0 &&
@@ -427,7 +428,7 @@ static int cmd_set_time(struct cli *cli)
     if (llabs(args.time_ms - now_ms()) > TYPED_DIFFERS_MS)
         return cli_usage_error(cli,
                                "that is more than a day from this machine's clock: correct the clock, then use now");
-    if (args.keep_grants && args.end_grants)
+    if (args.keep_grants && args.revoke_grants)
         return cli_usage_error(cli, "give either --keep-grants or --revoke-grants");
     if (!lapse_is_ok(lapse_set_time(cli->client, &args, cli->timeout_ms, &change, &error)))
         return cli_fail(&error);
@@ -523,7 +524,7 @@ static void warn_unless_it_answers(struct cli *cli, uint64_t id, const char *add
 static int cmd_add_node(struct cli *cli)
 {
     const bool moves = cli->command == &command_cluster_set_address;
-    struct lapse_add_node_args args = {.address = cli->operands[1], .moves = moves};
+    struct lapse_add_node_args args = {.address = cli->operands[1], .update_address = moves};
     struct lapse_node_change change;
     struct lapse_error error;
     if (!cli_node_id(cli, 0, &args.node_id))

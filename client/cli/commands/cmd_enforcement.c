@@ -30,7 +30,7 @@ static void print_receipts(FILE *out, const struct lapse_receipt *receipts, size
         snprintf(note, sizeof note, "%s", receipts[i].reason);
         if (receipts[i].not_ended && *note == '\0')
             snprintf(note, sizeof note, "existing sessions may be open");
-        if (receipts[i].level == LAPSE_RECEIPT_LAPSED && *note == '\0')
+        if (receipts[i].level == LAPSE_RECEIPT_LEASE_EXPIRED && *note == '\0')
             snprintf(note, sizeof note, "it did not answer, and was waited out");
         if (receipts[i].level == LAPSE_RECEIPT_WAITING && receipts[i].left_ms > 0)
             snprintf(note, sizeof note, "waited out in %" PRIu32 " ms at the latest", receipts[i].left_ms);
@@ -120,9 +120,9 @@ static void show_step(const struct lapse_revoke_progress *progress)
     if (progress->committed)
         fprintf(stderr, "committed at revision %" PRIu64 ", %" PRIu32 " enforcement points to confirm\n",
                 progress->revision, barrier->points);
-    else if (barrier->lapsed > 0)
+    else if (barrier->lease_expired > 0)
         fprintf(stderr, "%" PRIu32 " of %" PRIu32 " confirmed, %" PRIu32 " waited out\n", confirmed, barrier->points,
-                barrier->lapsed);
+                barrier->lease_expired);
     else
         fprintf(stderr, "%" PRIu32 " of %" PRIu32 " confirmed\n", confirmed, barrier->points);
     for (size_t i = 0; !progress->committed && i < progress->n_receipts && i < 5; i++) {
@@ -185,7 +185,7 @@ static int follow(struct cli *cli, struct lapse_follow_args *args)
 {
     struct outcome outcome;
     const bool matches = args->revoke.grant_id == NULL;
-    int code = outcome_begin(&outcome, cli, matches ? &args->revoke_matching.request_id : &args->revoke.request_id);
+    int code = outcome_begin(&outcome, cli, matches ? &args->bulk_revoke.request_id : &args->revoke.request_id);
     if (code != CLI_OK)
         return code;
     outcome.grant_id = args->revoke.grant_id;
@@ -205,7 +205,7 @@ static int follow(struct cli *cli, struct lapse_follow_args *args)
     if (following.nothing) {
         /* The filter may have a mistyped name. */
         fputs("lapse: no live grant or request matches: nothing was revoked\n", stderr);
-        nobody_tell_filter(cli, &args->revoke_matching.filter);
+        nobody_tell_filter(cli, &args->bulk_revoke.filter);
         return CLI_NOBODY;
     }
     if (cli_output(cli) == CLI_ID && args->revoke.grant_id != NULL)
@@ -229,10 +229,10 @@ static int cmd_revoke(struct cli *cli)
     if (matches) {
         struct cli_filter filter;
         cli_filter_take(cli, &filter);
-        return follow(cli, &(struct lapse_follow_args){.revoke_matching = {.request_id = cli_text(cli, "request-id"),
-                                                                           .filter = filter.filter,
-                                                                           .reason = cli_text(cli, "reason"),
-                                                                           .wait = cli_wait(cli)}});
+        return follow(cli, &(struct lapse_follow_args){.bulk_revoke = {.request_id = cli_text(cli, "request-id"),
+                                                                       .filter = filter.filter,
+                                                                       .reason = cli_text(cli, "reason"),
+                                                                       .wait = cli_wait(cli)}});
     }
     struct lapse_end_args args = {.request_id = cli_text(cli, "request-id"),
                                   .grant_id = cli->operands[0],
@@ -254,7 +254,7 @@ static int cmd_revoke(struct cli *cli)
     if (!lapse_is_ok(result))
         return cli_fail(&error);
     outcome_await(&outcome, &done.barrier);
-    done.repeated_call = done.repeated_call && outcome.failure.code == LAPSE_OK;
+    done.replayed = done.replayed && outcome.failure.code == LAPSE_OK;
     output_mutation(cli, &done, outcome.request_id);
     if (cli_output(cli) == CLI_TABLE && (done.barrier.points > 0 || output_has_exposures(&done.barrier)))
         output_barrier(cli->out, &done.barrier);
@@ -274,16 +274,16 @@ static void add_point(struct output_table *table, const void *item, int64_t now_
     const struct lapse_point *point = item;
     char lease[32] = "-";
     (void)now_ms;
-    if (point->gone_ms == 0)
+    if (point->absent_since_ms == 0)
         duration_format(point->lease_ms, lease, sizeof lease);
     output_table_texts(table, point->id, NULL);
     output_table_words(table, point->scope, point->n_scope, "");
     output_table_texts(table, lease, NULL);
     output_table_cell(table, "%" PRIu32, point->sessions);
-    output_table_texts(table, (size_t)point->ends < ARRAY_LEN(ends) ? ends[point->ends] : "?",
-                       point->gone_ms != 0 ? "absent"
-                       : point->fenced     ? "fenced"
-                                           : "registered",
+    output_table_texts(table, (size_t)point->termination < ARRAY_LEN(ends) ? ends[point->termination] : "?",
+                       point->absent_since_ms != 0 ? "absent"
+                       : point->fenced             ? "fenced"
+                                                   : "registered",
                        point->principal, point->address, NULL);
 }
 

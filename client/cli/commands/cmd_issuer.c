@@ -122,8 +122,8 @@ static int tell_identity(struct cli *cli, const struct issuer_identity *identity
         for (uint32_t i = 0; i < identity->n_groups; i++)
             CHECK(json_array_append_new(groups, json_string(identity->groups[i])) == 0);
         output_json_line(cli->out, json_pack("{s:s, s:o, s:i, s:o, s:s}", "subject", identity->subject, "groups",
-                                             groups, "groups_left_out", (int)identity->groups_left_out, "claims",
-                                             claims, "responsible", identity->responsible));
+                                             groups, "groups_omitted", (int)identity->groups_omitted, "claims", claims,
+                                             "responsible", identity->responsible));
         return CLI_OK;
     }
     fprintf(cli->out, "%s\n", identity->subject);
@@ -133,10 +133,10 @@ static int tell_identity(struct cli *cli, const struct issuer_identity *identity
         fprintf(cli->out, "  keeps %s\n", identity->claims[i]);
     if (identity->responsible[0] != '\0' && cli_output(cli) == CLI_TABLE)
         fprintf(cli->out, "  responsible: %s\n", identity->responsible);
-    if (identity->groups_left_out > 0)
+    if (identity->groups_omitted > 0)
         fprintf(stderr,
                 "lapse: %" PRIu32 " groups are left out: their names are not valid here, or there are too many\n",
-                identity->groups_left_out);
+                identity->groups_omitted);
     return CLI_OK;
 }
 

@@ -111,7 +111,7 @@ static void add_login(struct output_table *table, const void *item, int64_t now_
 {
     const struct lapse_login *login = item;
     char since[96], until[96], groups[512];
-    value_format_time(login->began_ms, now_ms, since, sizeof since);
+    value_format_time(login->started_ms, now_ms, since, sizeof since);
     value_format_time(login->until_ms, now_ms, until, sizeof until);
     output_join(login->groups, login->n_groups, " ", groups, sizeof groups);
     output_table_texts(table, login->subject, since, until, login->issuer, groups, NULL);

@@ -1,9 +1,9 @@
 /* lapse offboard: one command, then its evidence, read from the events that it caused.
  *
- *   LOCKED  OFFBOARDED  ROLES_CHANGED...  ELIGIBILITY_ENDED...  SWEEP_BEGAN  REVOKED, CANCELLED ...  SWEEP_ENDED
+ *   LOCKED  OFFBOARDED  ROLES_CHANGED...  ELIGIBILITY_ENDED...  BULK_REVOCATION_STARTED  REVOKED, CANCELLED ...  BULK_REVOCATION_COMPLETED
  *   '------------- one command: all of them -------------'      '---- among other events: only the grants' ends
  *
- * The events begin with the lock's revision, and end with SWEEP_ENDED. Callbacks print on the client's thread while
+ * The events begin with the lock's revision, and end with BULK_REVOCATION_COMPLETED. Callbacks print on the client's thread while
  * the main thread waits. */
 #include <inttypes.h>
 #include <pthread.h>
@@ -22,7 +22,7 @@
 struct evidence {
     struct cli *cli;
     char subject[CLI_TARGET_SIZE]; /* in canonical form, as in the lock's name */
-    uint64_t sweep;                /* revision of SWEEP_BEGAN */
+    uint64_t bulk_revocation_id;   /* revision of BULK_REVOCATION_STARTED */
     char by[LIMIT_PRINCIPAL + 1];
     uint64_t revoked, cancelled;
     pthread_mutex_t lock;
@@ -51,10 +51,10 @@ static bool is_done(struct evidence *evidence)
     return ended;
 }
 
-/* Events of other commands may follow SWEEP_BEGAN: skip them. */
+/* Events of other commands may follow BULK_REVOCATION_STARTED: skip them. */
 static bool belongs(const struct evidence *evidence, const struct lapse_event *event)
 {
-    if (event->revision <= evidence->sweep || event->sweep.id == evidence->sweep)
+    if (event->revision <= evidence->bulk_revocation_id || event->bulk_revocation.id == evidence->bulk_revocation_id)
         return true;
     bool ended = event->type == LAPSE_EVENT_REVOKED || event->type == LAPSE_EVENT_CANCELLED;
     return ended && strcmp(event->grant.ended_by, evidence->by) == 0;
@@ -76,7 +76,8 @@ static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *
     }
     evidence->revoked += event->type == LAPSE_EVENT_REVOKED;
     evidence->cancelled += event->type == LAPSE_EVENT_CANCELLED;
-    if (event->type == LAPSE_EVENT_SWEEP_ENDED && event->sweep.id == evidence->sweep)
+    if (event->type == LAPSE_EVENT_BULK_REVOCATION_COMPLETED &&
+        event->bulk_revocation.id == evidence->bulk_revocation_id)
         done(evidence, LAPSE_OK, "");
 }
 
@@ -128,7 +129,8 @@ static lapse_result find_lock(struct cli *cli, struct evidence *evidence, uint64
     if (!lapse_is_ok(result))
         return result;
     /* Names are sorted: the exact name comes before those that it begins. */
-    if (list.n_locks == 1 && strcmp(list.locks[0].name, name) == 0 && list.locks[0].revision < evidence->sweep) {
+    if (list.n_locks == 1 && strcmp(list.locks[0].name, name) == 0 &&
+        list.locks[0].revision < evidence->bulk_revocation_id) {
         *since = list.locks[0].revision;
         snprintf(evidence->by, sizeof evidence->by, "%s", list.locks[0].locked_by);
     } else {
@@ -162,8 +164,8 @@ static int cmd_offboard(struct cli *cli)
     if (!lapse_is_ok(result))
         return cli_fail(&error);
     outcome_await(&outcome, &change.barrier);
-    change.repeated_call = change.repeated_call && outcome.failure.code == LAPSE_OK;
-    evidence.sweep = change.revision;
+    change.replayed = change.replayed && outcome.failure.code == LAPSE_OK;
+    evidence.bulk_revocation_id = change.revision;
     code = lapse_is_ok(find_lock(cli, &evidence, &since, &error)) ? CLI_OK : cli_fail(&error);
     if (code == CLI_OK)
         code = collect(&evidence, change.epoch, since);

@@ -93,7 +93,7 @@ static lapse_result apply_one(struct cli *cli, const struct policy *policy, int 
     /* If the version revokes grants, the response has the revision of that revocation, which is the next one. */
     if (lapse_is_ok(result))
         tell(cli, name, did[what], change.revision - (change.barrier.id != 0));
-    if (lapse_is_ok(result) && what == APPLY_CHANGED && policy->end_disallowed && cli_output(cli) == CLI_TABLE)
+    if (lapse_is_ok(result) && what == APPLY_CHANGED && policy->revoke_disallowed && cli_output(cli) == CLI_TABLE)
         fputs("If this ends the access of many people, it waits for you: see `lapse lifecycle show`.\n", stderr);
     if (lapse_is_ok(result) && change.barrier.id != 0)
         *code = outcome_worst(*code, outcome_of_barrier(cli, change.barrier.id));
@@ -133,7 +133,7 @@ static void add_row(struct output_table *table, const void *item, int64_t now_ms
     output_table_cell(table, "%" PRIu64, policy->version);
     output_table_cell(table, "%" PRIu32, policy->priority);
     output_table_cell(table, "%zu", policy->n_rules);
-    output_table_texts(table, policy->end_disallowed ? "end" : "keep", applied, policy->applied_by, policy->source,
+    output_table_texts(table, policy->revoke_disallowed ? "end" : "keep", applied, policy->applied_by, policy->source,
                        NULL);
 }
 

@@ -159,7 +159,7 @@ static void analyze(const struct gathered *all, struct review *review)
 {
     const struct cli *cli = all->cli;
     const struct review_limits limits = {.dormant_ms = cli_number(cli, "dormant"),
-                                         .ends_ms = cli_number(cli, "expires-within"),
+                                         .expires_ms = cli_number(cli, "expires-within"),
                                          .long_ms = cli_number(cli, "longer-than"),
                                          .gap_ms = cli_number(cli, "renewal-gap"),
                                          .in_a_row = (uint32_t)cli_number(cli, "min-renewals"),

@@ -10,7 +10,7 @@
 #include "proto/policy/eligibility.h"
 #include "proto/policy/power.h"
 
-static bool waits_for(const struct lapse_campaign *campaign, const struct lapse_role_term *term)
+static bool waits_for(const struct lapse_campaign *campaign, const struct lapse_role_expiry *term)
 {
     struct campaign scope = {0};
     struct eligibility item = {.member = slice_str(term->member)};
@@ -34,14 +34,14 @@ struct listing {
 static lapse_result add_term(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
     const struct listing *listing = arg;
-    const struct lapse_role_term *term = item;
+    const struct lapse_role_expiry *term = item;
     const struct lapse_campaign *campaigns = listing->campaigns.campaigns, *first = NULL;
     char time[96];
     (void)error;
     for (size_t i = 0; i < listing->campaigns.n_campaigns; i++)
-        if (campaigns[i].due_ms < (first != NULL ? first->due_ms : term->ends_ms) && waits_for(&campaigns[i], term))
+        if (campaigns[i].due_ms < (first != NULL ? first->due_ms : term->expires_ms) && waits_for(&campaigns[i], term))
             first = &campaigns[i];
-    value_format_time(first != NULL ? first->due_ms : term->ends_ms, now_ms, time, sizeof time);
+    value_format_time(first != NULL ? first->due_ms : term->expires_ms, now_ms, time, sizeof time);
     output_table_texts(listing->table, term->member, NULL);
     output_table_words(listing->table, term->roles, term->n_roles, "");
     output_table_texts(listing->table, term->owner, time, term->set_by, NULL);
@@ -54,18 +54,18 @@ static lapse_result add_term(void *arg, const void *item, int64_t now_ms, struct
     return lapse_ok();
 }
 
-int cmd_role_terms(struct cli *cli)
+int cmd_role_expiries(struct cli *cli)
 {
     static const char *const titles[] = {"MEMBER", "ROLES", "OWNER", "ENDS", "CERTIFIED", "NOTE"};
     const struct lapse_list_objects_args args = {.page_token = cli->page_token}, all = {.page_size = LIMIT_PAGE};
     struct listing listing;
     struct lapse_error error;
     if (cli_output(cli) == CLI_JSON || cli_output(cli) == CLI_ID)
-        return cli_list_print(cli, &cli_role_terms, &args, &(struct cli_table){ARRAY_LEN(titles), titles});
+        return cli_list_print(cli, &cli_role_expiries, &args, &(struct cli_table){ARRAY_LEN(titles), titles});
     if (!lapse_is_ok(lapse_list_campaigns(cli->client, &all, cli->timeout_ms, &listing.campaigns, &error)))
         return cli_fail(&error);
     listing.table = output_table_new(ARRAY_LEN(titles), titles);
-    lapse_result result = cli_list_each(cli, &cli_role_terms, &args, add_term, &listing, &error);
+    lapse_result result = cli_list_each(cli, &cli_role_expiries, &args, add_term, &listing, &error);
     if (lapse_is_ok(result))
         output_table_print(listing.table, cli->out, "No role binding has an expiry time yet.");
     output_table_free(listing.table);

@@ -24,10 +24,10 @@ static int put_sender(struct cli *cli, bool rotate)
 {
     uint8_t drawn[TOKEN_BYTES], hash[SHA256_BYTES];
     char token[sizeof TOKEN_PREFIX + 2 * TOKEN_BYTES] = TOKEN_PREFIX;
-    const struct lapse_put_scim_sender_args args = {
-        .sender = {.name = cli->operands[0],
-                   .issuer = rotate ? NULL : cli_text(cli, "issuer"),
-                   .token_sha256 = {hash, sizeof hash}},
+    const struct lapse_put_scim_client_args args = {
+        .scim_client = {.name = cli->operands[0],
+                        .issuer = rotate ? NULL : cli_text(cli, "issuer"),
+                        .token_sha256 = {hash, sizeof hash}},
         .rotate = rotate,
         .overlap_ms = rotate && !cli_given(cli, "now") ? cli_number(cli, "overlap") : 0};
     struct lapse_change done;
@@ -36,7 +36,7 @@ static int put_sender(struct cli *cli, bool rotate)
     slice_to_hex(slice_of(drawn, sizeof drawn), token + strlen(TOKEN_PREFIX));
     const struct slice text = slice_str(token);
     sha256_of(&text, 1, hash);
-    if (!lapse_is_ok(lapse_put_scim_sender(cli->client, &args, cli->timeout_ms, &done, &error)))
+    if (!lapse_is_ok(lapse_put_scim_client(cli->client, &args, cli->timeout_ms, &done, &error)))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_JSON)
         output_json_line(cli->out, json_pack("{s:s, s:s, s:I}", "name", cli->operands[0], "token", token, "revision",
@@ -65,7 +65,7 @@ static int cmd_scim_remove(struct cli *cli)
         .request_id = cli_text(cli, "request-id"), .name = cli->operands[0], .reason = cli_text(cli, "reason")};
     struct lapse_change done;
     struct lapse_error error;
-    if (!lapse_is_ok(lapse_remove_scim_sender(cli->client, &args, cli->timeout_ms, &done, &error)))
+    if (!lapse_is_ok(lapse_remove_scim_client(cli->client, &args, cli->timeout_ms, &done, &error)))
         return cli_fail(&error);
     return output_change(cli, args.name, "is removed", &done);
 }
@@ -74,7 +74,7 @@ static int cmd_scim_remove(struct cli *cli)
 
 static void add_sender(struct output_table *table, const void *item, int64_t now_ms)
 {
-    const struct lapse_scim_sender *sender = item;
+    const struct lapse_scim_client *sender = item;
     char since[TIME_SIZE] = "being removed", until[TIME_SIZE] = "";
     if (!sender->removed)
         value_format_time(sender->put_ms, now_ms, since, sizeof since);
@@ -87,7 +87,7 @@ static int cmd_scim_list(struct cli *cli)
 {
     static const char *const titles[] = {"SENDER", "ISSUER", "TOKEN SINCE", "BY", "OLD TOKEN UNTIL"};
     const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
-    return cli_list_print(cli, &cli_scim_senders, &args,
+    return cli_list_print(cli, &cli_scim_clients, &args,
                           &(struct cli_table){5, titles, add_sender, "No senders: `lapse scim add` makes one."});
 }
 
@@ -109,7 +109,7 @@ static void add_leaver(struct output_table *table, const void *item, int64_t now
     value_format_time(leaver->since_ms, now_ms, since, sizeof since);
     value_format_time(leaver->retires_ms, now_ms, retires, sizeof retires);
     output_table_texts(table, leaver->person[0] != '\0' ? leaver->person : "-", state_of(leaver), leaver->issuer,
-                       leaver->id, leaver->called, since, retires, NULL);
+                       leaver->id, leaver->external_name, since, retires, NULL);
 }
 
 static int cmd_scim_leavers(struct cli *cli)
@@ -163,7 +163,7 @@ static const char *fold(const char *name, char room[LIMIT_SCIM_NAME + 1])
 static lapse_result take_sender(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
     struct check *check = arg;
-    const struct lapse_scim_sender *sender = item;
+    const struct lapse_scim_client *sender = item;
     (void)now_ms, (void)error;
     if (strcmp(sender->name, check->sender) == 0)
         (void)snprintf(check->issuer, sizeof check->issuer, "%s", sender->issuer);
@@ -189,7 +189,7 @@ static lapse_result take_user(void *arg, const void *item, int64_t now_ms, struc
     (void)now_ms, (void)error;
     if (!json_is_false(json_object_get(check->users, user->external_id)))
         json_object_set_new(check->users, user->external_id, json_boolean(!user->inactive));
-    json_object_set_new(check->names, fold(user->called, name), json_string(user->external_id));
+    json_object_set_new(check->names, fold(user->external_name, name), json_string(user->external_id));
     name[strcspn(name, "@")] = '\0';
     json_object_set_new(check->names, name, json_string(user->external_id));
     return lapse_ok();
@@ -202,7 +202,7 @@ static lapse_result judge_account(void *arg, const void *item, int64_t now_ms, s
     const struct lapse_account *account = item;
     const json_t *active = json_object_get(check->users, account->id);
     json_int_t state = json_integer_value(json_object_get(check->leavers, account->id));
-    const char *called = strchr(account->called[0] != '\0' ? account->called : account->person, ':');
+    const char *called = strchr(account->external_name[0] != '\0' ? account->external_name : account->person, ':');
     char name[LIMIT_SCIM_NAME + 1];
     const char *other = json_string_value(json_object_get(check->names, fold(called == NULL ? "" : called + 1, name)));
     (void)now_ms, (void)error;
@@ -259,7 +259,7 @@ static int cmd_scim_check(struct cli *cli)
 {
     struct check check = {cli->operands[0], "", json_object(), json_object(), json_object(), json_array()};
     struct lapse_error error;
-    lapse_result result = each_of(cli, &cli_scim_senders, "", "", take_sender, &check, &error);
+    lapse_result result = each_of(cli, &cli_scim_clients, "", "", take_sender, &check, &error);
     if (lapse_is_ok(result) && check.issuer[0] == '\0')
         result = lapse_fail(&error, LAPSE_NOT_FOUND, "no sender %.100s; look at `lapse scim list`", check.sender);
     if (lapse_is_ok(result))

@@ -32,7 +32,7 @@ static void add_task(struct output_table *table, const void *item, int64_t now_m
 {
     const struct lapse_task *task = item;
     char end[96] = "", refused[16];
-    if (task->started_ms != 0 || task->ended_ms != 0)
+    if (task->approved_ms != 0 || task->ended_ms != 0)
         value_format_time(task->ended_ms != 0 ? task->ended_ms : task->deadline_ms, now_ms, end, sizeof end);
     snprintf(refused, sizeof refused, "%" PRIu32, task->refused);
     output_table_texts(table, task->id, state_of(task), task->agent,
@@ -75,11 +75,11 @@ static void print_task(FILE *out, const struct lapse_task *task, int64_t now_ms)
     output_line(out, "helpers", amount(task->helpers, budget->helpers, true).text);
     output_line(out, "requests", amount(task->requests, budget->requests, budget->requests > 0).text);
     duration_format(budget->time_ms, time, sizeof time);
-    snprintf(text, sizeof text, "%s%s", time, task->started_ms == 0 ? ", once its first grant is decided" : "");
+    snprintf(text, sizeof text, "%s%s", time, task->approved_ms == 0 ? ", once its first grant is decided" : "");
     output_line(out, "time", text);
-    output_line_time(out, "began", task->began_ms, now_ms);
-    output_line_time(out, "deadline", task->started_ms == 0 ? 0 : task->deadline_ms, now_ms);
-    output_line(out, "all is held", task->held_reason);
+    output_line_time(out, "began", task->started_ms, now_ms);
+    output_line_time(out, "deadline", task->approved_ms == 0 ? 0 : task->deadline_ms, now_ms);
+    output_line(out, "all is held", task->manual_approval_reason);
     output_line_time(out, "ended", task->ended_ms, now_ms);
     output_line(out, "ended by", task->ended_by);
     output_line(out, "reason", task->reason);
@@ -104,11 +104,12 @@ static void print_task(FILE *out, const struct lapse_task *task, int64_t now_ms)
 static void add_grant(struct output_table *table, const void *item, int64_t now_ms)
 {
     const struct lapse_grant *grant = item;
-    const bool is_held = grant->held && grant->state == LAPSE_STATE_PENDING;
+    const bool is_held = grant->needs_manual_approval && grant->state == LAPSE_STATE_PENDING;
     (void)now_ms;
-    output_table_texts(table, grant->id, is_held ? "HELD" : lapse_grant_state_name(grant->state), grant->subject,
-                       grant->resource, amount(grant->uses, 0, false).text,
-                       *grant->held_reason != '\0' && is_held ? grant->held_reason : grant->reason, NULL);
+    output_table_texts(
+        table, grant->id, is_held ? "HELD" : lapse_grant_state_name(grant->state), grant->subject, grant->resource,
+        amount(grant->uses, 0, false).text,
+        *grant->manual_approval_reason != '\0' && is_held ? grant->manual_approval_reason : grant->reason, NULL);
 }
 
 static int cmd_show(struct cli *cli)

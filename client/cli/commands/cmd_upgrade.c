@@ -9,7 +9,7 @@ static void print_old(FILE *out, const struct lapse_upgrade *upgrade)
     static const char *const titles[] = {"WHO", "WHERE", "VERSION", "LEVEL"};
     struct output_table *table = output_table_new(4, titles);
     fprintf(out, "The cluster stays at feature level %" PRIu32 ": these don't know level %" PRIu32 ".\n\n",
-            upgrade->level, upgrade->wanted);
+            upgrade->level, upgrade->requested_level);
     for (size_t i = 0; i < upgrade->n_nodes; i++) {
         const struct lapse_node_status *node = &upgrade->nodes[i];
         output_table_cell(table, "node %" PRIu64, node->id);
@@ -31,19 +31,19 @@ static void print_old(FILE *out, const struct lapse_upgrade *upgrade)
 
 static void print_level(FILE *out, const struct lapse_upgrade *upgrade)
 {
-    if (upgrade->level == upgrade->wanted)
+    if (upgrade->level == upgrade->requested_level)
         fprintf(out,
                 "The cluster is at feature level %" PRIu32
                 ", the highest that this release knows: nothing is left to do.\n",
                 upgrade->level);
-    else if (upgrade->level > upgrade->wanted)
+    else if (upgrade->level > upgrade->requested_level)
         fprintf(out, "The cluster is at feature level %" PRIu32 " already, and there is no way back.\n",
                 upgrade->level);
     else
         fprintf(out,
                 "All nodes and enforcement points know feature level %" PRIu32 "; the cluster is at %" PRIu32
                 ". Without --dry-run it is raised, and releases that don't know it can't come back.\n",
-                upgrade->wanted, upgrade->level);
+                upgrade->requested_level, upgrade->level);
 }
 
 static int cmd_upgrade(struct cli *cli)
@@ -52,10 +52,10 @@ static int cmd_upgrade(struct cli *cli)
     struct lapse_upgrade_args args = {.request_id = cli_text(cli, "request-id"), .dry_run = cli_given(cli, "dry-run")};
     struct lapse_upgrade upgrade;
     struct lapse_error error;
-    args.n_leave_behind = cli_list(cli, "skip-point", &left_behind);
-    args.leave_behind = (const char *const *)left_behind;
+    args.n_skip_points = cli_list(cli, "skip-point", &left_behind);
+    args.skip_points = (const char *const *)left_behind;
     lapse_result result = lapse_upgrade(cli->client, &args, cli->timeout_ms, &upgrade, &error);
-    cli_list_free(left_behind, args.n_leave_behind);
+    cli_list_free(left_behind, args.n_skip_points);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
     /* The exit code is 5 when a node or a point is too old, also with --dry-run. */

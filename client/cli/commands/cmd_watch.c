@@ -72,7 +72,7 @@ static void print_named(FILE *out, const struct lapse_event *event)
                                                                                           : event->eligibility.member},
                               {event->campaign.name, event->campaign.reason},
                               {event->review.name, event->review.comment},
-                              {event->door.door, event->door.finding}};
+                              {event->probe.target, event->probe.finding}};
     for (size_t i = 0; i < sizeof named / sizeof named[0]; i++)
         if (*named[i][0] != '\0') {
             output_text(out, named[i][0]);
@@ -123,13 +123,14 @@ static void print_object(FILE *out, const struct lapse_event *event)
         output_text(out, event->changes.reason);
     } else if (*event->leaver.name != '\0') {
         output_text(out, *event->leaver.person != '\0' ? event->leaver.person : event->leaver.name);
-    } else if (*event->scim_sender.name != '\0' || *event->scim_resource.name != '\0') {
-        output_text(out, *event->scim_sender.name != '\0' ? event->scim_sender.name : event->scim_resource.name);
+    } else if (*event->scim_client.name != '\0' || *event->scim_resource.name != '\0') {
+        output_text(out, *event->scim_client.name != '\0' ? event->scim_client.name : event->scim_resource.name);
     } else if (event->exposure.id != 0) {
         print_exposure(out, event);
-    } else if (event->sweep.id != 0) {
-        fprintf(out, "revocation %" PRIu64 ", %" PRIu64 " grants ended  ", event->sweep.id, event->sweep.grants);
-        output_text(out, event->sweep.reason);
+    } else if (event->bulk_revocation.id != 0) {
+        fprintf(out, "revocation %" PRIu64 ", %" PRIu64 " grants ended  ", event->bulk_revocation.id,
+                event->bulk_revocation.grants);
+        output_text(out, event->bulk_revocation.reason);
     } else {
         print_named(out, event);
     }
@@ -142,9 +143,9 @@ static void print_enforcement(FILE *out, const struct lapse_event *event)
     if (barrier->id != 0)
         fprintf(out,
                 "  revocation %" PRIu64 " %s: %" PRIu32 " confirmed, %" PRIu32 " only deny, %" PRIu32
-                " failed, %" PRIu32 " lapsed, %" PRIu32 " left, after %" PRId64 " ms",
+                " failed, %" PRIu32 " lease expired, %" PRIu32 " left, after %" PRId64 " ms",
                 barrier->id, output_outcome(barrier->outcome), barrier->enforced, barrier->received, barrier->failed,
-                barrier->lapsed, barrier->left, barrier->done_ms - barrier->time_ms);
+                barrier->lease_expired, barrier->left, barrier->done_ms - barrier->time_ms);
     if (*event->session.point != '\0') {
         fputs("  at ", out);
         output_text(out, event->session.point);

@@ -171,9 +171,9 @@ static lapse_result read_each(struct asking *asking, const json_t *ids, struct l
 /* Reads the records of all grants at once: first their ends, which name the barriers of the receipts. */
 static lapse_result read_between(struct asking *asking, uint64_t first, struct lapse_error *error)
 {
-    static const enum lapse_event_type others[] = {LAPSE_EVENT_SESSION_BEGAN, LAPSE_EVENT_SESSION_ENDED,
-                                                   LAPSE_EVENT_SWEEP_ENDED,   LAPSE_EVENT_ENFORCED,
-                                                   LAPSE_EVENT_RECEIPTS,      LAPSE_EVENT_USE_RECORDED};
+    static const enum lapse_event_type others[] = {
+        LAPSE_EVENT_SESSION_STARTED,   LAPSE_EVENT_SESSION_ENDED, LAPSE_EVENT_BULK_REVOCATION_COMPLETED,
+        LAPSE_EVENT_BARRIER_COMPLETED, LAPSE_EVENT_RECEIPTS,      LAPSE_EVENT_USE_RECORDED};
     struct lapse_audit_filter filter = asking->covering;
     filter.types = ends;
     filter.n_types = ARRAY_LEN(ends);

@@ -221,7 +221,7 @@ static void tell_last_end(struct cli *cli, const char *subject, int64_t before_m
 {
     static const enum lapse_event_type ends[] = {LAPSE_EVENT_EXPIRED,   LAPSE_EVENT_REVOKED, LAPSE_EVENT_COMPLETED,
                                                  LAPSE_EVENT_EXHAUSTED, LAPSE_EVENT_DENIED,  LAPSE_EVENT_CANCELLED,
-                                                 LAPSE_EVENT_LAPSED};
+                                                 LAPSE_EVENT_TIMED_OUT};
     const struct lapse_audit_query_args args = {
         .filter = {.subject = subject, .types = ends, .n_types = ARRAY_LEN(ends), .to_ms = before_ms},
         .page_size = ENDED_MAX,

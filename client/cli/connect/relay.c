@@ -49,7 +49,7 @@ static void on_look(uv_timer_t *timer)
     struct relay *relay = timer->data;
     struct relay_connection *connection;
     TAILQ_FOREACH (connection, &relay->shared.connections, entry)
-        if (connection->state < RELAY_DIALLING && uv_now(&relay->loop) - connection->began_ms > OPENING_MS)
+        if (connection->state < RELAY_DIALLING && uv_now(&relay->loop) - connection->started_ms > OPENING_MS)
             relay_connection_close(connection);
 }
 

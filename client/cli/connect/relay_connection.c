@@ -116,7 +116,7 @@ static void on_proxy_data(struct stream *proxy, struct slice bytes)
     static const char code[] = "C28000";
     if (!connection->heard && bytes.len > 0 && bytes.data[0] == 'E' &&
         memmem(bytes.data, bytes.len, code, sizeof code) != NULL &&
-        uv_now(connection->shared->loop) - connection->began_ms < BEHIND_MS) {
+        uv_now(connection->shared->loop) - connection->started_ms < BEHIND_MS) {
         connection->state = RELAY_BEHIND;
         stream_close(proxy, NULL);
         return;
@@ -180,7 +180,7 @@ static void dial(struct relay_connection *connection)
 
 static void dial_first(struct relay_connection *connection)
 {
-    connection->began_ms = uv_now(connection->shared->loop);
+    connection->started_ms = uv_now(connection->shared->loop);
     if (connection->refusal[0] == '\0')
         dial(connection);
     else
@@ -335,7 +335,7 @@ void relay_connection_new(struct relay_shared *shared, struct stream *client)
     connection->shared = shared;
     connection->at = shared->first;
     connection->client = client;
-    connection->began_ms = uv_now(shared->loop);
+    connection->started_ms = uv_now(shared->loop);
     buf_init(&connection->said, 2 * PG_OPENING_MAX);
     buf_init(&connection->beginning, PG_OPENING_MAX);
     stream_set_handler(client, handler, connection);

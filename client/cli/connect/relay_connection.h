@@ -32,7 +32,7 @@ struct relay_connection {
     bool is_cancel;
     bool heard;                                        /* the proxy has said something: it has let us in */
     size_t at, tried;                                  /* which proxy; how many have failed */
-    uint64_t began_ms;                                 /* uv_now; then when it was first dialled */
+    uint64_t started_ms;                               /* uv_now; then when it was first dialled */
     struct buf said;                                   /* by the client, and not understood yet */
     struct buf beginning;                              /* what the proxy hears first */
     char refusal[LIMIT_RESOURCE + LIMIT_ACTION + 256]; /* it wants to be somebody else; "": it doesn't */

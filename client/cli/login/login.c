@@ -264,7 +264,7 @@ static lapse_result prepare(struct login_attempt *attempt, struct lapse_error *e
         return result;
     hash_key(attempt->key, key);
     const struct login_announced announced = {text_of(attempt->described, "endpoints"),
-                                              text_of(attempt->described, "authorities"), key};
+                                              text_of(attempt->described, "ca_certificates"), key};
     return options->announce(options->arg, &announced, error);
 }
 
@@ -447,7 +447,8 @@ static lapse_result finish(const struct login_attempt *attempt, struct login_don
     if (token != NULL)
         hash_secret(token, shown);
     (void)unlink(login_file(directory, LOGIN_MEMBERS_FILE, path)); /* This may be another cluster. */
-    lapse_result result = keep_text(directory, "authorities.pem", text_of(attempt->described, "authorities"), error);
+    lapse_result result =
+        keep_text(directory, "authorities.pem", text_of(attempt->described, "ca_certificates"), error);
     if (lapse_is_ok(result))
         result = keep_state(attempt, token != NULL ? shown : NULL, error);
     if (lapse_is_ok(result) && !attempt->is_key_kept &&
@@ -458,7 +459,7 @@ static lapse_result finish(const struct login_attempt *attempt, struct login_don
     if (!lapse_is_ok(result))
         return result;
     *done = (struct login_done){.until_ms = number_of(login, "until_ms"),
-                                .groups_left_out = (uint32_t)number_of(attempt->answer, "groups_left_out")};
+                                .groups_omitted = (uint32_t)number_of(attempt->answer, "groups_omitted")};
     (void)snprintf(done->endpoints, sizeof done->endpoints, "%s", text_of(attempt->described, "endpoints"));
     (void)snprintf(done->subject, sizeof done->subject, "%s", text_of(login, "subject"));
     json_array_foreach (json_object_get(login, "groups"), i, group)

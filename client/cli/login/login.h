@@ -50,7 +50,7 @@ struct login_done {
     char subject[257];
     char groups[1024]; /* with commas between */
     int64_t until_ms;
-    uint32_t groups_left_out;
+    uint32_t groups_omitted;
 };
 
 /* DIRECTORY/NAME. */

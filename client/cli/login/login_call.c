@@ -93,7 +93,7 @@ static int on_connected(void *arg, char *remote_ip, char *local_ip, int remote_p
 /* Makes the cluster's CA certificates the only trust anchors, and requires a node certificate. */
 static void require_node(struct probe *probe)
 {
-    const char *pem = get_string(probe->selection->port->nodes, "authorities");
+    const char *pem = get_string(probe->selection->port->nodes, "ca_certificates");
     struct curl_blob anchors = {.data = (void *)pem, .len = strlen(pem), .flags = CURL_BLOB_COPY};
     SET(probe, CURLOPT_CAINFO, NULL);
     SET(probe, CURLOPT_CAPATH, NULL);
@@ -298,9 +298,9 @@ static void remember_nodes(const struct selection *selection)
     const json_t *description = selection->description;
     json_decref(selection->port->nodes);
     selection->port->nodes =
-        json_pack("{s:s, s:s, s:s, s:s}", "login_addresses", get_string(description, "login_addresses"), "authorities",
-                  get_string(description, "authorities"), "trust_domain", get_string(description, "trust_domain"),
-                  "preferred", selection->winner->target->endpoint);
+        json_pack("{s:s, s:s, s:s, s:s}", "login_addresses", get_string(description, "login_addresses"),
+                  "ca_certificates", get_string(description, "ca_certificates"), "trust_domain",
+                  get_string(description, "trust_domain"), "preferred", selection->winner->target->endpoint);
 }
 
 static void start_due_probes(struct selection *selection)

@@ -124,8 +124,8 @@ static struct slice *value_of(struct change_item *item)
 lapse_result folder_add(struct folder *folder, const struct change_item *item, const char *place,
                         struct lapse_error *error)
 {
-    struct folder_entry entry = {*item, item->kind == ITEM_ROLES ? item->name : (struct slice){0}, item->roles.ends_ms,
-                                 place};
+    struct folder_entry entry = {*item, item->kind == ITEM_ROLES ? item->name : (struct slice){0},
+                                 item->roles.expires_ms, place};
     struct buf bare;
     buf_init(&bare, LIMIT_MESSAGE_OUT);
     lapse_result result = encode_bare(&entry, place == NULL, &bare, error);
@@ -220,7 +220,7 @@ static lapse_result take_roles(struct folder *folder, struct yaml_tree *tree, co
     item.roles.owner = form.owner;
     if (!lapse_is_ok(scope_validate(item.roles.scope, &why)))
         return yaml_fail(tree, at, error, "%s", why.message);
-    result = take_until(tree, at, &item.roles.ends_ms, error);
+    result = take_until(tree, at, &item.roles.expires_ms, error);
     return lapse_is_ok(result) ? add_at(folder, tree, at, &item, error) : result;
 }
 

@@ -147,7 +147,7 @@ static void grant_take(const struct lapse_grant *from, struct grant *grant)
                             .requested_ms = from->requested_ms,
                             .approved_ms = from->approved_ms,
                             .activated_ms = from->activated_ms,
-                            .access_began_ms = from->access_began_ms};
+                            .access_started_ms = from->access_started_ms};
     for (size_t i = 0; i < from->n_actions && i < LIMIT_ACTIONS; i++)
         grant->actions[grant->n_actions++] = slice_str(from->actions[i]);
     for (size_t i = 0; i < from->n_claims && i < LIMIT_KEPT_CLAIMS; i++)
@@ -167,7 +167,7 @@ enum policy_fate policy_fate_of(const struct policy *after, const struct lapse_g
     grant_take(from, &grant);
     if (policy_still_allows(after, &grant))
         return POLICY_STAYS;
-    return after->end_disallowed ? POLICY_ENDS : POLICY_OUTLIVES;
+    return after->revoke_disallowed ? POLICY_ENDS : POLICY_OUTLIVES;
 }
 
 const char *policy_fate_words(enum policy_fate fate, const struct lapse_grant *grant)

@@ -251,7 +251,7 @@ static void terms_fill(const struct policy_case *asked, uint8_t thumbprint[32], 
     terms->responsible = asked->responsible;
     policy_propose_responsible(terms, asked->requester, (struct slice){0}, asked->login_responsible);
     if (asked->extends_ms > 0) {
-        terms->access_began_ms = NOW_MS;
+        terms->access_started_ms = NOW_MS;
         terms->deadline_ms = NOW_MS + asked->extends_ms + asked->duration_ms;
     }
     for (; terms->n_actions < asked->actions.n; terms->n_actions++)
@@ -364,9 +364,9 @@ void policy_test_run(const struct policy_test *test, const struct policy *const 
     struct policy_case asked = test->request;
     *outcome = (struct policy_outcome){.got = POLICY_DENY};
     if (lapse_is_ok(decide(&asked, policies, n, &outcome->decision, &outcome->refusal)))
-        outcome->got = outcome->decision.held              ? POLICY_HOLD
-                       : outcome->decision.rule->automatic ? POLICY_AUTOMATIC
-                                                           : POLICY_APPROVAL;
+        outcome->got = outcome->decision.needs_manual_approval ? POLICY_HOLD
+                       : outcome->decision.rule->automatic     ? POLICY_AUTOMATIC
+                                                               : POLICY_APPROVAL;
     outcome->as_expected = is_expected(test, outcome);
     verdict_put(test, outcome);
 }

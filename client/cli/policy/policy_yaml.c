@@ -104,7 +104,7 @@ const struct yaml_key policy_keys[] = {
     {"policy", "name", YAML_TEXT, offsetof(struct policy, name), .required = true},
     {"description", NULL, YAML_TEXT, offsetof(struct policy, description)},
     {"priority", NULL, YAML_NUMBER, offsetof(struct policy, priority)},
-    {"on_change", "end_disallowed", YAML_CHOICE_FLAG, offsetof(struct policy, end_disallowed), "keep end"},
+    {"on_change", "revoke_disallowed", YAML_CHOICE_FLAG, offsetof(struct policy, revoke_disallowed), "keep end"},
     {"source", NULL, YAML_TEXT, offsetof(struct policy, source)},
     {"rules", NULL, YAML_OWN, 0, .required = true},
     END};

@@ -11,7 +11,7 @@ import { count, person, plain, shown } from './text.js';
 import { ago, moment } from './time.js';
 import { Badge, Button, Countdown, Empty, Facts, Failure, Loading, PageHead, Reason, Resource, STATES, useAction, useFirst } from './ui.js';
 
-const CHANGES = ['EVENT_TASK_BEGAN', 'EVENT_TASK_REFUSED', 'EVENT_TASK_ENDED'];
+const CHANGES = ['EVENT_TASK_STARTED', 'EVENT_TASK_REFUSED', 'EVENT_TASK_ENDED'];
 const LIVE = ['PENDING', 'APPROVED', 'ACTIVE'];
 const ENDS = { TASK_EXPIRED: 'Ran out', TASK_REVOKED: 'Stopped', TASK_COMPLETED: 'Done' };
 const REASON = 'stopped in the console';
@@ -61,7 +61,7 @@ function Task({ task, me, isOpen }) {
   const last = task.refusals?.at(-1);
   const facts = [
     ['Responsible', task.responsible ? person(task.responsible) : 'nobody'],
-    ['Began', ago(task.began_ms)],
+    ['Began', ago(task.started_ms)],
     ['Uses', spent(task, 'uses')], ['Helpers', spent(task, 'helpers')], ['Requests', spent(task, 'requests')],
     ['Refused', last && html`${count(task.refused, 'time')}, last ${shown(last.resource)}`],
     ['Ended', task.ended_ms > 0 && html`${moment(task.ended_ms)}${task.ended_by && html` by ${person(task.ended_by)}`}`],
@@ -94,7 +94,7 @@ function Asked({ id }) {
     <ul class="rows">${first.map(grant => html`
       <li key=${grant.id}>
         <span class="row-main"><${Resource} grant=${grant} /></span>
-        <span class="soft">${person(grant.subject)}</span><${Badge}>${grant.held && grant.state === 'PENDING' ? 'Held' : STATES[grant.state]}<//>
+        <span class="soft">${person(grant.subject)}</span><${Badge}>${grant.needs_manual_approval && grant.state === 'PENDING' ? 'Held' : STATES[grant.state]}<//>
       </li>`)}</ul>${more}`;
 }
 

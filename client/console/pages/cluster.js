@@ -14,8 +14,8 @@ import { Badge, Facts, Failure, Icon, Loading, PageHead, useFirst } from './ui.j
 
 const STATUS_EACH_MS = 3000, LATENCY_EACH_MS = 60_000, HOUR = 3600_000, SOON = 14 * 24 * HOUR;
 const OUT = 'The cluster doesn\'t answer. What stands here may be out of date.';
-const LATELY = { filter: { types: [17] }, descending: true, page_size: 1000 }; // lapse.v1.EVENT_ENFORCED
-const POINTS = ['EVENT_POINT_REGISTERED', 'EVENT_POINT_FENCED', 'EVENT_POINT_ENDED', 'EVENT_SESSION_BEGAN', 'EVENT_SESSION_ENDED', 'EVENT_EXPOSURE_RESOLVED'];
+const LATELY = { filter: { types: [17] }, descending: true, page_size: 1000 }; // lapse.v1.EVENT_BARRIER_COMPLETED
+const POINTS = ['EVENT_POINT_REGISTERED', 'EVENT_POINT_FENCED', 'EVENT_POINT_ENDED', 'EVENT_SESSION_STARTED', 'EVENT_SESSION_ENDED', 'EVENT_EXPOSURE_RESOLVED'];
 
 export function Cluster() {
   const { answer: status, error } = useAnswer('Cluster/Status', {}, { eachMs: STATUS_EACH_MS });
@@ -67,7 +67,7 @@ function certificateAlarm(whose, endsMs) {
 function timeAlarms({ cluster_time: time, epoch_start: start }) {
   const inDoubt = 'The cluster doesn\'t know what time it is, so nobody is let in: see to the nodes\' clocks, or run `lapse cluster set-time`.';
   const closed = 'The cluster was restored, and serves operators only, until `lapse cluster open`.';
-  return [...(time?.in_doubt ? [inDoubt] : []), ...(start && !start.opened_ms ? [closed] : [])];
+  return [...(time?.unverified ? [inDoubt] : []), ...(start && !start.opened_ms ? [closed] : [])];
 }
 
 function nodeAlarms({ nodes, leader_id: leader, warnings }, each) {
@@ -92,9 +92,9 @@ function alarmsOf(status, each) {
   return [
     ...nodeAlarms(status, each),
     ...timeAlarms(status),
-    ...status.nodes.flatMap(node => certificateAlarm(`Node ${node.id}'s`, node.certificate_ends_ms)),
-    ...certificateAlarm('The authority\'s', status.authority_ends_ms),
-    ...(status.certificates ?? []).flatMap(({ name, ends_ms }) => certificateAlarm(`The offline operator ${plain(name)}'s`, ends_ms)),
+    ...status.nodes.flatMap(node => certificateAlarm(`Node ${node.id}'s`, node.certificate_expires_ms)),
+    ...certificateAlarm('The authority\'s', status.ca_expires_ms),
+    ...(status.certificates ?? []).flatMap(({ name, expires_ms }) => certificateAlarm(`The offline operator ${plain(name)}'s`, expires_ms)),
     ...(versions.size > 1 ? ['The nodes run different versions: finish the upgrade.'] : []),
   ];
 }
@@ -165,7 +165,7 @@ function Node({ node, each, out, isLeader, isPreferred }) {
     ['Role', node.role !== 'voter' && node.role],
     ['Address', plain(node.address)],
     ['Version', node.version],
-    ['Certificate', node.certificate_ends_ms && `until ${date(node.certificate_ends_ms)}`],
+    ['Certificate', node.certificate_expires_ms && `until ${date(node.certificate_expires_ms)}`],
   ];
   return html`
     <li class="card"><h3>Node ${node.id} ${isLeader && html`<${Badge} tone="accent">Leader<//>`} ${isPreferred && html`<${Badge}>Preferred<//>`}</h3><${Facts} of=${facts} /></li>`;
@@ -196,7 +196,7 @@ function Points({ points }) {
 
 const Point = ({ point }) => html`
   <li>
-    <span class="row-main"><${Dot} isWell=${!point.gone_ms} /><b>${shown(point.id)}</b></span>
+    <span class="row-main"><${Dot} isWell=${!point.absent_since_ms} /><b>${shown(point.id)}</b></span>
     <span class="soft">${count(point.sessions ?? 0, 'open connection')}</span>
-    <span class="soft">${point.gone_ms ? `absent since ${moment(point.gone_ms)}` : `since ${moment(point.registered_ms)}`}</span>
+    <span class="soft">${point.absent_since_ms ? `absent since ${moment(point.absent_since_ms)}` : `since ${moment(point.registered_ms)}`}</span>
   </li>`;

@@ -1,6 +1,6 @@
 // Doors that a probe tests from outside, by what the audit log has of its last day. Those at which somebody has to look come first.
 //
-//   records DOOR_TESTED --> by probe and door --> 24 cells, an hour each: fine, not known, open
+//   records PROBE_RESULT --> by probe and door --> 24 cells, an hour each: fine, not known, open
 //
 // Green is only what was tested and closed. Each probe's word stands for itself: another one's doesn't make up for it.
 
@@ -11,21 +11,21 @@ import { ago, duration, moment, now } from './time.js';
 import { Badge, Command, Empty, Failure, Loading, PageHead } from './ui.js';
 
 const HOUR = 3600_000, HOURS = 24, SILENT = 2 * HOUR; // a probe reports each hour
-const LAST_DAY = { filter: { types: [52], from_ms: -HOURS * HOUR } }; // lapse.v1.EVENT_DOOR_TESTED
+const LAST_DAY = { filter: { types: [52], from_ms: -HOURS * HOUR } }; // lapse.v1.EVENT_PROBE_RESULT
 const WORDS = { open: 'open', unknown: 'not known', fine: 'closed', untested: 'not tested' };
 
 const sum = (reports, name) => reports.reduce((total, report) => total + (report[name] ?? 0), 0);
 const longest = (reports, ...names) => Math.max(...reports.flatMap(report => names.map(name => report[name] ?? 0)));
-const isOpen = report => Boolean(report.broken || report.bypasses || report.left_behind);
+const isOpen = report => Boolean(report.violations || report.bypasses || report.leftovers);
 const stateOf = report => (isOpen(report) ? 'open' : report.unknown ? 'unknown' : 'fine');
 
 /** [{id, prober, reports}] of records in any order; each report with its time, the newest first. */
 function byDoor(records) {
   const doors = new Map();
-  for (const { actor, time_ms, door } of records.map(record => record.readable)) {
-    const id = `${door.door} ${door.resource} ${actor}`;
+  for (const { actor, time_ms, probe } of records.map(record => record.readable)) {
+    const id = `${probe.target} ${probe.resource} ${actor}`;
     if (!doors.has(id)) doors.set(id, { id, prober: actor, reports: [] });
-    doors.get(id).reports.push({ ...door, time_ms });
+    doors.get(id).reports.push({ ...probe, time_ms });
   }
   for (const { reports } of doors.values()) reports.sort((a, b) => b.time_ms - a.time_ms);
   return [...doors.values()];
@@ -34,16 +34,16 @@ function byDoor(records) {
 /** [rank, tone, words]: the worst that was found in the day. */
 function verdictOf(reports) {
   const [{ time_ms: tested }] = reports;
-  if (sum(reports, 'broken') > 0) return [0, 'open', 'Let in after access was over'];
+  if (sum(reports, 'violations') > 0) return [0, 'open', 'Let in after access was over'];
   if (sum(reports, 'bypasses') > 0) return [1, 'open', 'Opens without a grant'];
-  if (sum(reports, 'left_behind') > 0) return [2, 'open', 'Something went on after access was over'];
+  if (sum(reports, 'leftovers') > 0) return [2, 'open', 'Something went on after access was over'];
   if (now() - tested > SILENT) return [3, 'open', `Not tested since ${moment(tested)}`];
   if (sum(reports, 'unknown') > 0) return [4, 'open', 'Not always known'];
   return [5, 'good', 'Closed each time'];
 }
 
 /** Returns {answer, error} for the probe results of the last day. */
-export const useProbeResults = () => useAnswer('Audit/Query', LAST_DAY, { list: 'records', after: ['EVENT_DOOR_TESTED'], eachMs: HOUR / 12 });
+export const useProbeResults = () => useAnswer('Audit/Query', LAST_DAY, { list: 'records', after: ['EVENT_PROBE_RESULT'], eachMs: HOUR / 12 });
 
 /** Returns the warnings for the result of useProbeResults. An inconclusive test counts only until the next report. */
 export function probeAlarms({ answer, error }) {
@@ -72,7 +72,7 @@ const Untested = () => html`
   <//>`;
 
 function Door({ prober, reports, verdict: [, tone, words] }) {
-  const [{ door, resource }] = reports;
+  const [{ target: door, resource }] = reports;
   const closedMs = longest(reports, 'revoked_ms_max', 'expired_ms_max'), unknown = sum(reports, 'unknown');
   const fault = reports.find(report => report.finding);
   const closed = reports.some(isOpen) ? 'otherwise closed' : 'closed';

@@ -97,11 +97,11 @@ function Nobody({ resource }) {
     ${found && !found.known && html`<div class="preview"><${NotFound} found=${found} /></div>`}`;
 }
 
-const HadOne = ({ grant, began_ms, ended_ms, live, use }) => html`
+const HadOne = ({ grant, started_ms, ended_ms, live, use }) => html`
   <tr>
     <td><b>${person(grant.subject)}</b></td>
     <td>${shown(grant.resource)} <span class="soft">${plain(grant.actions.join(', '))}</span></td>
-    <td>${moment(began_ms)}</td>
+    <td>${moment(started_ms)}</td>
     <td>${live ? html`<${Badge} tone="accent">until ${moment(ended_ms)}<//>` : moment(ended_ms)}</td>
     <td>${use ? html`${count(use.count, 'time')}, last ${moment(use.last_ms)}` : html`<span class="soft">no use on record</span>`}</td>
     <td><a href=${link('evidence', grant.id)}>Evidence</a></td>

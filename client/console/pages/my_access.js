@@ -15,7 +15,7 @@ import {
 } from './ui.js';
 
 const RECENT = 8;
-const ENDS = [5, 6, 7, 8, 9, 10, 11]; // lapse.v1.EventType, from EVENT_EXPIRED to EVENT_LAPSED
+const ENDS = [5, 6, 7, 8, 9, 10, 11]; // lapse.v1.EventType, from EVENT_EXPIRED to EVENT_TIMED_OUT
 const isLive = grant => grant.state === 'ACTIVE' || grant.state === 'APPROVED';
 
 /** A grant and those that extend it are one access: [{grant: the last of them, asked: the request for more time}]. */
@@ -96,7 +96,7 @@ function Access({ grant, asked }) {
 
 /** How much of it is left, drawn when something else changes: the countdown has the seconds. */
 function TimeBar({ grant }) {
-  const total = grant.deadline_ms - (grant.access_began_ms || grant.activated_ms);
+  const total = grant.deadline_ms - (grant.access_started_ms || grant.activated_ms);
   return html`<progress max=${total} value=${Math.max(0, grant.deadline_ms - now())} aria-hidden="true" />`;
 }
 
@@ -188,7 +188,7 @@ function Waiting({ grant }) {
 
 /** Who has agreed, and who is still waited for. */
 export const Steps = ({ grant }) => html`
-  <ol class="steps">${(grant.automatic && !grant.held ? [] : progress(grant)).map(step => {
+  <ol class="steps">${(grant.automatic && !grant.needs_manual_approval ? [] : progress(grant)).map(step => {
     const missing = step.count - step.by.length;
     const agreed = people(step.by.map(approval => approval.approver));
     return html`

@@ -100,7 +100,7 @@ export function progress(grant) {
 
 /** It has all that it takes, and begins when its subject, whom nobody has seen yet, logs in. */
 export const awaitsLogin = grant => grant.state === 'PENDING'
-  && ((grant.automatic && !grant.held) || progress(grant).every(step => step.by.length >= step.count));
+  && ((grant.automatic && !grant.needs_manual_approval) || progress(grant).every(step => step.by.length >= step.count));
 
 /** Whether it waits for this one: as far as a page can know it, since groups stand in the login. */
 export function waitsFor(grant, me, groups = []) {

@@ -11,8 +11,8 @@ const WARN_MS = 21 * 24 * 3600_000, EACH_MS = 30_000;
 const ACTIVE = { filter: { resource: `${ROLES}*`, states: ['ACTIVE'] } };
 
 export function useTerms() {
-  const { answer } = useAnswer('RoleTerms/List', {}, { list: 'role_terms', after: ['EVENT_ROLES_CHANGED'] });
-  return answer?.role_terms ?? [];
+  const { answer } = useAnswer('RoleExpiries/List', {}, { list: 'role_expiries', after: ['EVENT_ROLES_CHANGED'] });
+  return answer?.role_expiries ?? [];
 }
 
 export const termAlarms = terms => terms.filter(term => term.kept_until_ms).map(term => (
@@ -20,7 +20,7 @@ export const termAlarms = terms => terms.filter(term => term.kept_until_ms).map(
 
 export function Power({ terms }) {
   const { answer } = useAnswer('Grants/List', ACTIVE, { list: 'grants', eachMs: EACH_MS });
-  const [first, more] = useFirst([...terms].sort((a, b) => a.ends_ms - b.ends_ms), 'binding');
+  const [first, more] = useFirst([...terms].sort((a, b) => a.expires_ms - b.expires_ms), 'binding');
   return terms.length > 0 && html`
     <section>
       <h2>Who has power over Lapse</h2>
@@ -50,5 +50,5 @@ const Standing = ({ term }) => html`
     <td><b>${person(term.member)}</b></td>
     <td>${list(term.roles.map(plain))}</td>
     <td>${person(term.owner)}</td>
-    <td>${date(term.ends_ms)} ${term.ends_ms - now() < WARN_MS && html`<${Badge}>${term.kept_until_ms ? 'over, but kept' : 'soon'}<//>`}</td>
+    <td>${date(term.expires_ms)} ${term.expires_ms - now() < WARN_MS && html`<${Badge}>${term.kept_until_ms ? 'over, but kept' : 'soon'}<//>`}</td>
   </tr>`;

@@ -18,7 +18,7 @@ export function Sessions({ sessions, point }) {
       ${point && html`<p class="soft">Cut when its lease runs out, unless it was set up to let them go on.</p>`}
       <${Some} of=${sessions} each=${session => html`
         <b>${shown(session.description || 'a connection')}</b>
-        ${' '}<span class="soft">at ${shown(session.point)}, since ${moment(session.began_ms)}</span>`} />
+        ${' '}<span class="soft">at ${shown(session.point)}, since ${moment(session.started_ms)}</span>`} />
     </div>`;
 }
 
@@ -38,7 +38,7 @@ function usePaused(value) {
 }
 
 /**
- * Whom or what the cluster takes the name for: `found` {name, known, near, roles}, undefined until it has said so. A mistyped name must
+ * Whom or what the cluster takes the name for: `found` {name, known, suggestions, roles}, undefined until it has said so. A mistyped name must
  * not look like a success, so one that is not known here needs a second word, `isMeant`: `confirm` throws without it.
  */
 export function useTarget(kind, typed) {
@@ -82,7 +82,7 @@ const InForce = ({ grants = [], next_page_token: more }) => html`
 
 /** `found`: an answer of Cluster.Find that knows nobody and nothing. */
 export const NotFound = ({ found }) => html`
-  <p role="status">Nothing here is called <b>${shown(found.name)}</b>.${found.near && ` Did you mean ${list(found.near.map(plain), 'or')}?`}</p>`;
+  <p role="status">Nothing here is called <b>${shown(found.name)}</b>.${found.suggestions && ` Did you mean ${list(found.suggestions.map(plain), 'or')}?`}</p>`;
 
 const Unknown = ({ found, isMeant, onMeant }) => html`
   <div class="preview">

@@ -20,7 +20,7 @@ const LEVELS = {
   RECEIPT_ENFORCED: ['Ended', 'confirmed', 'enforced'],
   RECEIPT_RECEIVED: ['Denies', 'can only deny', 'received'],
   RECEIPT_FAILED: ['Could not end a connection', 'failed', 'failed'],
-  RECEIPT_LAPSED: ['Lease expired', 'timed out', 'lapsed'],
+  RECEIPT_LEASE_EXPIRED: ['Lease expired', 'timed out', 'lapsed'],
   RECEIPT_LEFT: ['Had left', 'had left', 'left'],
 };
 

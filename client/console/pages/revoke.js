@@ -99,7 +99,7 @@ function RevokeOne({ id }) {
     <${Back} />`;
 }
 
-const SESSIONS = ['EVENT_SESSION_BEGAN', 'EVENT_SESSION_ENDED'];
+const SESSIONS = ['EVENT_SESSION_STARTED', 'EVENT_SESSION_ENDED'];
 
 function Confirm({ grant }) {
   const { answer } = useAnswer('Enforcement/ListSessions', { filter: { subject: grant.subject } }, { list: 'sessions', after: SESSIONS });

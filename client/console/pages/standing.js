@@ -16,7 +16,7 @@ const byUrgency = (a, b) => rankOf(a) - rankOf(b) || a.account.localeCompare(b.a
 
 /** Why the list isn't the whole truth; false: it is. */
 function doubtOf(scan) {
-  if (now() - scan.reported_ms > 2 * scan.every_ms) return `Nothing has been reported since ${moment(scan.reported_ms)}.`;
+  if (now() - scan.reported_ms > 2 * scan.interval_ms) return `Nothing has been reported since ${moment(scan.reported_ms)}.`;
   return scan.problem ?? (Boolean(scan.more) && 'Only a part of the changes has been reported.');
 }
 

@@ -27,7 +27,7 @@ const ICONS = {
 /** What a grant's state is called. */
 export const STATES = {
   PENDING: 'Waiting', APPROVED: 'Starts later', ACTIVE: 'Active', EXPIRED: 'Ran out', COMPLETED: 'Done', REVOKED: 'Revoked',
-  EXHAUSTED: 'Used up', DENIED: 'Denied', CANCELLED: 'Withdrawn', LAPSED: 'Nobody decided',
+  EXHAUSTED: 'Used up', DENIED: 'Denied', CANCELLED: 'Withdrawn', TIMED_OUT: 'Nobody decided',
 };
 
 export const Icon = ({ name }) => html`<svg class="icon" viewBox="0 0 16 16" aria-hidden="true"><path d=${ICONS[name]} /></svg>`;

@@ -14,7 +14,7 @@ const isThin = letters => new TextEncoder().encode(letters.join('')).length < RE
 const hasHidden = text => plain(text) !== (text ?? '');
 
 /** With the grants that it extends. */
-const wholeMs = grant => (grant.extends && grant.access_began_ms ? grant.deadline_ms - grant.access_began_ms : grant.duration_ms);
+const wholeMs = grant => (grant.extends && grant.access_started_ms ? grant.deadline_ms - grant.access_started_ms : grant.duration_ms);
 
 /** [[word, sentence], ...], the gravest first. `waiting`: how many requests of its requester wait. */
 export function unusualOf(grant, me, waiting = 1) {
@@ -26,7 +26,7 @@ export function unusualOf(grant, me, waiting = 1) {
     wholeMs(grant) > LONG_MS && ['Long', `It lasts ${duration(wholeMs(grant))}${grant.extends ? ' in all' : ''}: more than ${duration(LONG_MS)}.`],
     isThin(lettersOf(justification)) && ['Weak reason', 'Its reason says next to nothing.'],
     [justification, grant.ticket].some(hasHidden) && ['Hidden text', 'It has characters that nobody would see.'],
-    grant.held && ['Held', plain(grant.held_reason) || 'It would be automatic, but they have asked for much lately.'],
+    grant.needs_manual_approval && ['Held', plain(grant.manual_approval_reason) || 'It would be automatic, but they have asked for much lately.'],
     grant.subject !== requester && ['For another', 'It is for somebody else than who asks.'],
     [requester, grant.responsible].includes(me.name) && ['Your own', 'You would approve what you have asked for.'],
     waiting > MANY && ['Many', `They have ${count(waiting, 'request')} waiting.`],

@@ -123,7 +123,7 @@ export function Asked({ grant, says, unusual, isOver = false }) {
     ['Responsible', grant.responsible && person(grant.responsible)],
     ['Its login said', grant.claims?.length > 0 && shown(grant.claims.join(', '))],
     ['Task', grant.task_id && html`<a href=${link('agents', grant.task_id)}>what else it has asked for</a>`],
-    ['Through', grant.through && shown(grant.through)],
+    ['Through', grant.requested_via && shown(grant.requested_via)],
     ['Ticket', grant.ticket && shown(grant.ticket)],
     ['More time for', grant.extends && html`<a href=${link('request', grant.extends)}>another grant</a>`],
     ['The policy says', says && shown(says)],
@@ -131,7 +131,7 @@ export function Asked({ grant, says, unusual, isOver = false }) {
     ['Asked', html`${ago(grant.requested_ms)}${isPending && html`<span class="soft">, lapses ${moment(grant.pending_until_ms)}</span>`}`],
     ['Used', grant.activated_ms > 0 && (grant.times_used ? html`${count(grant.times_used, 'time')}, last ${ago(grant.last_use_ms)}` : 'no use on record')],
     ['Emergency', grant.break_glass && 'yes: looked at afterwards'],
-    ['Held', grant.held && unusual.length === 0 && (grant.held_reason ? shown(grant.held_reason) : 'they have asked for much lately, or it would be automatic')],
+    ['Held', grant.needs_manual_approval && unusual.length === 0 && (grant.manual_approval_reason ? shown(grant.manual_approval_reason) : 'they have asked for much lately, or it would be automatic')],
   ];
   return html`
     <div class="access-head">

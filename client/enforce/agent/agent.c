@@ -169,7 +169,7 @@ static lapse_result locate_work(struct agent *agent, char name[POINT_LOCATION_SI
     char detail[sizeof config->local_state + sizeof ",pid:18446744073709551615"];
     if (agent->closer != NULL)
         return locate_connections(agent, name, error);
-    if (config->ends == LAPSE_POINT_ENDS_NOTHING)
+    if (config->ends == LAPSE_TERMINATION_NONE)
         return lapse_ok();
     if (agent_config_has_programs(config)) {
         name_directory(agent, "programs");
@@ -204,7 +204,7 @@ static lapse_result begin(struct agent *agent, bool accept_new_history, struct l
                   .n_scope = config->n_scope,
                   .locations = locations,
                   .n_locations = location[0] == '\0' ? 0 : config->n_scope,
-                  .ends = agent->closer != NULL ? LAPSE_POINT_ENDS_SESSIONS : config->ends,
+                  .termination = agent->closer != NULL ? LAPSE_TERMINATION_WHILE_RUNNING : config->ends,
                   .use_share = config->use_share,
                   .session_end_ms = end_ms + end_ms / 10,
                   /* so that our own reason comes first */},

@@ -96,7 +96,7 @@ lapse_result mcp_access_identify(struct mcp_access *access, struct mcp_agent *ag
 static void end_used_up(struct worker_job *job)
 {
     struct mcp_uses *uses = CONTAINER_OF(job, struct mcp_uses, job);
-    const struct lapse_use_args args = {.grant_id = uses->grant, .lasts = true};
+    const struct lapse_use_args args = {.grant_id = uses->grant, .long_running = true};
     struct lapse_mutation ended;
     /* Otherwise it allows nothing until its deadline. */
     if (!uses->access->closing &&
@@ -286,7 +286,8 @@ static const char *begin_sessions(struct mcp_ask *ask)
     const bool is_full =
         has_twin && !lapse_is_ok(lapse_guard_session_begin(guard, &twin, &decision, &answer->twin, NULL));
     if (is_full || !decision.permit) {
-        lapse_guard_session_ended(answer->session, &(struct lapse_guard_session_end){.call_end = LAPSE_CALL_UNSENT});
+        lapse_guard_session_ended(answer->session,
+                                  &(struct lapse_guard_session_end){.tool_call_outcome = LAPSE_TOOL_CALL_NOT_SENT});
         answer->session = NULL;
         return is_full ? "BUSY" : decision.verdict;
     }

@@ -95,10 +95,10 @@ static void say_ended(struct mcp_ask *ask, const struct lapse_grant *grant)
 {
     const bool denied = grant->state == LAPSE_STATE_DENIED;
     (void)snprintf(ask->request, sizeof ask->request, "%s", grant->id);
-    if (grant->state == LAPSE_STATE_LAPSED || grant->state == LAPSE_STATE_CANCELLED)
+    if (grant->state == LAPSE_STATE_TIMED_OUT || grant->state == LAPSE_STATE_CANCELLED)
         mcp_ask_refuse(ask, "DENIED", "Your request %s for %.256s %s. Ask your user before you call again.", grant->id,
                        ask->target.resource,
-                       grant->state == LAPSE_STATE_LAPSED ? "was not decided in time" : "was withdrawn");
+                       grant->state == LAPSE_STATE_TIMED_OUT ? "was not decided in time" : "was withdrawn");
     else
         mcp_ask_refuse(ask, "DENIED", "Your %s %s for %.256s was %s%s%s%s%s. " NO_DETOUR, denied ? "request" : "grant",
                        grant->id, ask->target.resource, denied ? "denied" : "revoked",
@@ -130,7 +130,7 @@ lapse_result mcp_cluster_preview(struct mcp_ask *ask, const struct lapse_preview
 {
     const struct lapse_preview_args args = {presenter_of(&ask->agent), items, n};
     lapse_result result = lapse_preview(ask->access->client, &args, time_left_ms(ask), preview, error);
-    if (!lapse_is_ok(result) || (preview->n_prospects > 0 && preview->n_prospects <= n))
+    if (!lapse_is_ok(result) || (preview->n_previews > 0 && preview->n_previews <= n))
         return result;
     lapse_preview_free(preview);
     return lapse_fail(error, LAPSE_UNKNOWN, "the node's answer doesn't fit the question");
@@ -176,13 +176,13 @@ static bool was_told(const struct mcp_ask *ask, const char *id)
 
 /* Says how the request that the call waited for has ended, or that somebody has said no before. False: neither stands in the
  * way of a new request. */
-static bool tell_no(struct mcp_ask *ask, const struct lapse_prospect *prospect)
+static bool tell_no(struct mcp_ask *ask, const struct lapse_access_preview *access_preview)
 {
     const bool waited = ask->request[0] != '\0';
-    const struct lapse_get_args args = {waited ? ask->request : prospect->grant_id};
+    const struct lapse_get_args args = {waited ? ask->request : access_preview->grant_id};
     struct lapse_grant_view view;
     struct lapse_error error;
-    if (args.grant_id[0] == '\0' || (!waited && prospect->outlook == LAPSE_OUTLOOK_REFUSED))
+    if (args.grant_id[0] == '\0' || (!waited && access_preview->availability == LAPSE_AVAILABILITY_REFUSED))
         return false;
     if (!lapse_is_ok(lapse_get(ask->access->client, &args, time_left_ms(ask), &view, &error))) {
         if (error.code != LAPSE_NOT_FOUND)
@@ -200,17 +200,18 @@ static bool tell_no(struct mcp_ask *ask, const struct lapse_prospect *prospect)
 }
 
 /* Says what the rule wants and the call doesn't bring. False: nothing is missing. */
-static bool tell_missing(struct mcp_ask *ask, const struct lapse_prospect *prospect)
+static bool tell_missing(struct mcp_ask *ask, const struct lapse_access_preview *access_preview)
 {
     const struct mcp_agent *agent = &ask->agent;
     /* What is held is shown to people in any case. */
     const bool needs_reason =
-        prospect->needs_justification || (prospect->outlook == LAPSE_OUTLOOK_NEEDS_APPROVAL && !prospect->held);
+        access_preview->needs_justification ||
+        (access_preview->availability == LAPSE_AVAILABILITY_NEEDS_APPROVAL && !access_preview->needs_manual_approval);
     const bool no_reason = needs_reason && ask->reason[0] == '\0';
-    const bool no_ticket = prospect->needs_ticket && ask->ticket[0] == '\0';
-    if ((prospect->binds_spiffe_id && agent->spiffe_id[0] == '\0') ||
-        (prospect->binds_certificate && !agent->has_certificate) ||
-        (prospect->binds_network && agent->address[0] == '\0'))
+    const bool no_ticket = access_preview->needs_ticket && ask->ticket[0] == '\0';
+    if ((access_preview->binds_spiffe_id && agent->spiffe_id[0] == '\0') ||
+        (access_preview->binds_certificate && !agent->has_certificate) ||
+        (access_preview->binds_network && agent->address[0] == '\0'))
         mcp_ask_refuse(ask, "BINDING_MISSING",
                        "Access to %.256s is only for an agent that connects over the network with its own certificate. "
                        "Tell your user.",
@@ -227,7 +228,7 @@ static bool tell_missing(struct mcp_ask *ask, const struct lapse_prospect *prosp
     return ask->answer.verdict != NULL;
 }
 
-static void request(struct mcp_ask *ask, const struct lapse_prospect *prospect)
+static void request(struct mcp_ask *ask, const struct lapse_access_preview *access_preview)
 {
     char network[sizeof ask->agent.address + sizeof "/128"];
     struct lapse_request_args args = {
@@ -236,14 +237,15 @@ static void request(struct mcp_ask *ask, const struct lapse_prospect *prospect)
         .n_actions = 1,
         .justification = ask->reason[0] != '\0' ? ask->reason : NO_REASON_GIVEN,
         .ticket = ask->ticket,
-        .duration_ms = min_i64(ask->duration_ms, prospect->max_duration_ms > 0 ? prospect->max_duration_ms : INT64_MAX),
-        .max_uses = prospect->max_uses,
-        .binding = {.networks = (const char *const[]){network}, .n_networks = prospect->binds_network},
+        .duration_ms = min_i64(ask->duration_ms,
+                               access_preview->max_duration_ms > 0 ? access_preview->max_duration_ms : INT64_MAX),
+        .max_uses = access_preview->max_uses,
+        .binding = {.networks = (const char *const[]){network}, .n_networks = access_preview->binds_network},
         .presenter = presenter_of(&ask->agent)};
     struct lapse_mutation made;
     struct lapse_error error;
     (void)snprintf(network, sizeof network, "%s/%d", ask->agent.address, strchr(ask->agent.address, ':') ? 128 : 32);
-    if (prospect->binds_certificate)
+    if (access_preview->binds_certificate)
         args.binding.certificate_sha256 = args.presenter.certificate_sha256;
     if (!lapse_is_ok(lapse_request(ask->access->client, &args, time_left_ms(ask), &made, &error))) {
         refuse_as_cluster(ask, &error);
@@ -266,26 +268,26 @@ void mcp_cluster_find_grant(struct mcp_ask *ask)
         refuse_as_cluster(ask, &error);
         return;
     }
-    const struct lapse_prospect *prospect = preview.prospects;
-    if (prospect->outlook == LAPSE_OUTLOOK_HAS)
-        take_existing(ask, prospect->grant_id);
+    const struct lapse_access_preview *access_preview = preview.previews;
+    if (access_preview->availability == LAPSE_AVAILABILITY_GRANTED)
+        take_existing(ask, access_preview->grant_id);
     else if (ask->only_asks)
         mcp_ask_refuse_as_guard(ask, "NO_GRANT");
-    else if (prospect->outlook == LAPSE_OUTLOOK_WAITS)
-        say_pending(ask, prospect->grant_id, prospect->steps, prospect->n_steps);
+    else if (access_preview->availability == LAPSE_AVAILABILITY_PENDING)
+        say_pending(ask, access_preview->grant_id, access_preview->steps, access_preview->n_steps);
     else if (!ask->requests || strlen(item.resource) > LIMIT_RESOURCE)
         mcp_ask_refuse(ask, "NO_GRANT",
                        "You have no grant for \"%s\" on %.256s, and the gateway requests none for it. Tell your user: "
                        "`lapse request` asks for one.",
                        item.action, item.resource);
-    else if (!tell_no(ask, prospect) && !tell_missing(ask, prospect))
-        request(ask, prospect);
+    else if (!tell_no(ask, access_preview) && !tell_missing(ask, access_preview))
+        request(ask, access_preview);
     lapse_preview_free(&preview);
 }
 
 void mcp_cluster_spend(struct mcp_ask *ask)
 {
-    const struct lapse_use_args args = {.grant_id = ask->grant.id, .count = 1, .lasts = true};
+    const struct lapse_use_args args = {.grant_id = ask->grant.id, .count = 1, .long_running = true};
     struct lapse_mutation spent;
     struct lapse_error error;
     if (lapse_is_ok(lapse_use(ask->access->client, &args, time_left_ms(ask), &spent, &error))) {

@@ -75,7 +75,7 @@ struct mcp_listed {
     json_t *entry;
     char *resource; /* NULL: it can't be called */
     char action[LIMIT_ACTION + 1];
-    enum lapse_outlook outlook; /* UNSPECIFIED: the cluster has not said */
+    enum lapse_availability availability; /* UNSPECIFIED: the cluster has not said */
     bool needs_reason, needs_ticket;
 };
 

@@ -55,12 +55,13 @@ void mcp_list_preview(struct mcp_ask *ask)
                 (struct lapse_preview_item){ask->listed[done + n_items].resource, ask->listed[done + n_items].action};
         if (!lapse_is_ok(mcp_cluster_preview(ask, items, n_items, &preview, &error)))
             return;
-        for (size_t i = 0; i < preview.n_prospects; i++, done++) {
-            const struct lapse_prospect *prospect = &preview.prospects[i];
+        for (size_t i = 0; i < preview.n_previews; i++, done++) {
+            const struct lapse_access_preview *access_preview = &preview.previews[i];
             struct mcp_listed *listed = &ask->listed[done];
-            listed->outlook = prospect->outlook;
-            listed->needs_reason = prospect->needs_justification || prospect->outlook == LAPSE_OUTLOOK_NEEDS_APPROVAL;
-            listed->needs_ticket = prospect->needs_ticket;
+            listed->availability = access_preview->availability;
+            listed->needs_reason = access_preview->needs_justification ||
+                                   access_preview->availability == LAPSE_AVAILABILITY_NEEDS_APPROVAL;
+            listed->needs_ticket = access_preview->needs_ticket;
         }
         lapse_preview_free(&preview);
     }
@@ -81,11 +82,11 @@ static void add_argument(json_t *tool, const char *name, const char *description
 
 static void describe(const struct mcp_ask *ask, const struct mcp_listed *listed)
 {
-    static const char *const notes[LAPSE_OUTLOOK_HAS + 1] = {
-        [LAPSE_OUTLOOK_PARTLY] = "Access depends on the arguments.",
-        [LAPSE_OUTLOOK_NEEDS_APPROVAL] = "A person has to approve access before it can be used.",
-        [LAPSE_OUTLOOK_WAITS] = "Your request for access waits for approval."};
-    const char *note = notes[listed->outlook];
+    static const char *const notes[LAPSE_AVAILABILITY_GRANTED + 1] = {
+        [LAPSE_AVAILABILITY_PARTIAL] = "Access depends on the arguments.",
+        [LAPSE_AVAILABILITY_NEEDS_APPROVAL] = "A person has to approve access before it can be used.",
+        [LAPSE_AVAILABILITY_PENDING] = "Your request for access waits for approval."};
+    const char *note = notes[listed->availability];
     const char *was = json_string_value(json_object_get(listed->entry, "description"));
     if (note != NULL)
         (void)json_object_set_new(listed->entry, "description",
@@ -103,7 +104,7 @@ static void describe(const struct mcp_ask *ask, const struct mcp_listed *listed)
 void mcp_list_finish(struct mcp_ask *ask)
 {
     for (struct mcp_listed *listed = ask->listed; listed < ARRAY_END(ask->listed, ask->n_listed); listed++) {
-        if (listed->outlook < LAPSE_OUTLOOK_REFUSED || listed->outlook > LAPSE_OUTLOOK_HAS) {
+        if (listed->availability < LAPSE_AVAILABILITY_REFUSED || listed->availability > LAPSE_AVAILABILITY_GRANTED) {
             struct lapse_guard_query query = mcp_query_of(&ask->agent, listed->resource, listed->action);
             struct lapse_guard_decision decision;
             char *star = strchr(listed->resource, '*');
@@ -112,11 +113,11 @@ void mcp_list_finish(struct mcp_ask *ask)
             query.only_asks = true;
             const bool has = lapse_guard_check(ask->access->point->guard, &query, &decision) ||
                              strcmp(decision.verdict, "USES") == 0;
-            listed->outlook = has ? LAPSE_OUTLOOK_HAS : LAPSE_OUTLOOK_REFUSED;
+            listed->availability = has ? LAPSE_AVAILABILITY_GRANTED : LAPSE_AVAILABILITY_REFUSED;
         }
-        const bool takes_request =
-            listed->outlook == LAPSE_OUTLOOK_NEEDS_APPROVAL || listed->outlook == LAPSE_OUTLOOK_AT_ONCE;
-        if (listed->outlook == LAPSE_OUTLOOK_REFUSED || (takes_request && !ask->requests))
+        const bool takes_request = listed->availability == LAPSE_AVAILABILITY_NEEDS_APPROVAL ||
+                                   listed->availability == LAPSE_AVAILABILITY_AUTOMATIC;
+        if (listed->availability == LAPSE_AVAILABILITY_REFUSED || (takes_request && !ask->requests))
             continue;
         describe(ask, listed);
         (void)json_array_append(ask->entries, listed->entry);

@@ -103,16 +103,17 @@ static void drop_request(struct mcp_call *call)
     mcp_message_free(&call->request);
 }
 
-void mcp_call_finish(struct mcp_call *call, enum lapse_call_verdict verdict)
+void mcp_call_finish(struct mcp_call *call, enum lapse_tool_call_outcome verdict)
 {
     struct mcp_session *session = call->session;
     CHECK(!call->awaited);
     mcp_call_release(call);
     if (call->access != NULL) {
         const char *advisory = call->agent.advisory != NULL ? call->agent.advisory : *session->core->options.advisory;
-        const struct lapse_guard_session_end end = {.call_end = verdict, .advisory = advisory, .twin = call->twin};
+        const struct lapse_guard_session_end end = {
+            .tool_call_outcome = verdict, .advisory = advisory, .twin = call->twin};
         lapse_guard_session_ended(call->access, &end);
-        session->haunted |= call->access_ended && verdict == LAPSE_CALL_ASKED;
+        session->haunted |= call->access_ended && verdict == LAPSE_TOOL_CALL_CANCEL_REQUESTED;
         session->core->verdicts[verdict]++;
     } else if (call->request.treatment == MCP_GUARDED) {
         session->core->calls_refused++;
@@ -134,7 +135,7 @@ void mcp_call_cancel(struct mcp_call *call, bool enforce)
 {
     call->awaited = false;
     if (!call->sent) {
-        mcp_call_finish(call, call->state == CALL_ASKING ? LAPSE_CALL_UNSENT : LAPSE_CALL_ANSWERED);
+        mcp_call_finish(call, call->state == CALL_ASKING ? LAPSE_TOOL_CALL_NOT_SENT : LAPSE_TOOL_CALL_COMPLETED);
     } else if (call->state == CALL_RUNNING || (call->state == CALL_CANCELLED && enforce)) {
         mcp_call_set_state(call, enforce ? CALL_STOPPING : CALL_CANCELLED);
         server_of(call)->stop(call->session->link, call, enforce);
@@ -188,7 +189,7 @@ static void on_answer(void *arg, const struct mcp_answer *answer)
     call->twin = answer->twin;
     if (call->access == NULL) {
         mcp_call_fail(call, answer->text);
-        mcp_call_finish(call, LAPSE_CALL_UNSENT);
+        mcp_call_finish(call, LAPSE_TOOL_CALL_NOT_SENT);
     } else if (mcp_ask_may_pass(call->ask)) {
         send_request(call);
     } /* Otherwise the guard's word is on its way, and says why. */

@@ -180,7 +180,8 @@ static void look_at(struct mcp_call *call)
     bool overdue = clock_boot_ms() - call->since_ms > LIMIT_MCP_CANCELLED_MS;
     bool is_kept = call->access != NULL && call->session->core->options.server_ops->kills;
     if (overdue && (call->state == CALL_REPEATING || (call->state == CALL_CANCELLED && !is_kept)))
-        mcp_call_finish(call, call->state == CALL_REPEATING ? LAPSE_CALL_ANSWERED : LAPSE_CALL_ASKED);
+        mcp_call_finish(call,
+                        call->state == CALL_REPEATING ? LAPSE_TOOL_CALL_COMPLETED : LAPSE_TOOL_CALL_CANCEL_REQUESTED);
     else if (call->request.treatment == MCP_LISTEN &&
              !lapse_is_ok(mcp_access_identify(call->session->core->options.access, &call->agent, &error)))
         mcp_call_end_access(call, error.message);
@@ -233,16 +234,16 @@ void mcp_core_free(struct mcp_core *core)
 
 void mcp_core_write_metrics(struct mcp_core *core, struct exposition *page)
 {
-    static const char *const labels[] = {[LAPSE_CALL_ANSWERED] = "outcome=\"answered\"",
-                                         [LAPSE_CALL_KILLED] = "outcome=\"killed\"",
-                                         [LAPSE_CALL_UNSENT] = "outcome=\"unsent\"",
-                                         [LAPSE_CALL_ASKED] = "outcome=\"asked_to_stop\""};
+    static const char *const labels[] = {[LAPSE_TOOL_CALL_COMPLETED] = "outcome=\"answered\"",
+                                         [LAPSE_TOOL_CALL_KILLED] = "outcome=\"killed\"",
+                                         [LAPSE_TOOL_CALL_NOT_SENT] = "outcome=\"unsent\"",
+                                         [LAPSE_TOOL_CALL_CANCEL_REQUESTED] = "outcome=\"asked_to_stop\""};
     exposition_number(page, "lapse_mcp_sessions", "gauge", "Open sessions of agents", core->n_sessions);
     exposition_number(page, "lapse_mcp_calls", "gauge", "Requests that wait, run, or may still run at the server",
                       core->n_calls);
     exposition_metric(page, "lapse_mcp_calls_total", "counter", "Calls that need a grant, by how they were over");
     exposition_sample(page, "lapse_mcp_calls_total", "outcome=\"refused\"", (double)core->calls_refused);
-    for (size_t i = LAPSE_CALL_ANSWERED; i < ARRAY_LEN(labels); i++)
+    for (size_t i = LAPSE_TOOL_CALL_COMPLETED; i < ARRAY_LEN(labels); i++)
         exposition_sample(page, "lapse_mcp_calls_total", labels[i], (double)core->verdicts[i]);
     exposition_number(page, "lapse_mcp_messages_refused_total", "counter",
                       "Messages of agents with an unknown method, or past a limit", (double)core->messages_refused);

@@ -97,7 +97,7 @@ struct mcp_core {
     STAILQ_HEAD(ending_queue, ending) endings;
     bool deaf; /* `notify` is closed */
     _Atomic(uint32_t) n_sessions, n_calls;
-    _Atomic(uint64_t) verdicts[LAPSE_CALL_ASKED + 1], calls_refused, messages_refused, messages_dropped;
+    _Atomic(uint64_t) verdicts[LAPSE_TOOL_CALL_CANCEL_REQUESTED + 1], calls_refused, messages_refused, messages_dropped;
 };
 
 /* ---- core.c */
@@ -120,6 +120,6 @@ void mcp_call_end_access(struct mcp_call *call, const char *text);
 /* Nobody wants its answer any more. `enforce`: see mcp_server_ops.stop. May free it. */
 void mcp_call_cancel(struct mcp_call *call, bool enforce);
 /* Frees it, and tells the guard what is known of it. */
-void mcp_call_finish(struct mcp_call *call, enum lapse_call_verdict verdict);
+void mcp_call_finish(struct mcp_call *call, enum lapse_tool_call_outcome verdict);
 
 #endif

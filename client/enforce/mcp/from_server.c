@@ -37,7 +37,7 @@ static void on_listed(void *arg)
 {
     struct mcp_call *call = arg;
     mcp_call_answer(call, json_incref(call->list));
-    mcp_call_finish(call, LAPSE_CALL_ANSWERED);
+    mcp_call_finish(call, LAPSE_TOOL_CALL_COMPLETED);
 }
 
 /* False: the server has chosen a version that the gateway doesn't know. */
@@ -74,7 +74,7 @@ static void take_answer(struct mcp_call *call, json_t *answer)
                         "effect. Do not repeat it or look for another way. Tell the person you work for.");
         /* Some servers answer a cancellation with an error at once, while the tool goes on. */
         if (result != NULL || call->state == CALL_RUNNING)
-            mcp_call_finish(call, LAPSE_CALL_ANSWERED);
+            mcp_call_finish(call, LAPSE_TOOL_CALL_COMPLETED);
         return;
     }
     mcp_call_release(call);
@@ -97,7 +97,7 @@ static void take_answer(struct mcp_call *call, json_t *answer)
         (is(type, "input_required") || json_integer_value(code) == MCP_HEADER_MISMATCH))
         mcp_call_set_state(call, CALL_REPEATING);
     else
-        mcp_call_finish(call, LAPSE_CALL_ANSWERED);
+        mcp_call_finish(call, LAPSE_TOOL_CALL_COMPLETED);
 }
 
 /* ---- Requests and notifications */
@@ -245,9 +245,9 @@ void mcp_server_stalled(struct mcp_call *call, const char *why)
 void mcp_server_stopped(struct mcp_call *call, enum mcp_fate fate, const char *why)
 {
     fail_unanswered(call, fate, why);
-    mcp_call_finish(call, fate == MCP_FATE_UNSENT ? LAPSE_CALL_UNSENT
-                          : fate == MCP_FATE_DEAD ? LAPSE_CALL_KILLED
-                                                  : LAPSE_CALL_ASKED);
+    mcp_call_finish(call, fate == MCP_FATE_UNSENT ? LAPSE_TOOL_CALL_NOT_SENT
+                          : fate == MCP_FATE_DEAD ? LAPSE_TOOL_CALL_KILLED
+                                                  : LAPSE_TOOL_CALL_CANCEL_REQUESTED);
 }
 
 void mcp_server_gone(struct mcp_session *session, enum mcp_fate fate, const char *why)

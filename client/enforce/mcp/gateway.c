@@ -222,7 +222,7 @@ static lapse_result begin(struct gateway *gateway, bool accept_new_history, stru
         .accept_new_history = accept_new_history,
         .guard = {.scope = (const char *const[]){below},
                   .n_scope = 1,
-                  .ends = has_url ? LAPSE_POINT_ENDS_ASKS : LAPSE_POINT_ENDS_SESSIONS,
+                  .termination = has_url ? LAPSE_TERMINATION_CANCEL_ONLY : LAPSE_TERMINATION_WHILE_RUNNING,
                   .locations = &(struct lapse_guard_location){below, location},
                   .n_locations = can_scan,
                   .max_work_ms = has_url ? LIMIT_MCP_URL_WORK_MS : 0,

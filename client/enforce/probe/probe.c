@@ -136,23 +136,23 @@ static lapse_result tell(struct watcher *watcher, struct lapse_error *error)
     const struct probe_door *door = watcher->door;
     const struct door_hour *hour = &watcher->hour;
     const struct lapse_client_options options = point_client_options(&watcher->prober->config->cluster);
-    const struct lapse_report_door_args args = {.report = {.door = door->name,
-                                                           .kind = probe_kinds[door->kind],
-                                                           .resource = door->resource,
-                                                           .rounds = hour->rounds,
-                                                           .unknown = hour->unknown,
-                                                           .broken = hour->broken,
-                                                           .bypasses = hour->bypasses,
-                                                           .left_behind = hour->left_behind,
-                                                           .opened_ms_max = hour->opened_ms_max,
-                                                           .revoked_ms_max = hour->revoked_ms_max,
-                                                           .expired_ms_max = hour->expired_ms_max,
-                                                           .finding = hour->finding}};
+    const struct lapse_report_probe_args args = {.report = {.target = door->name,
+                                                            .kind = probe_kinds[door->kind],
+                                                            .resource = door->resource,
+                                                            .rounds = hour->rounds,
+                                                            .unknown = hour->unknown,
+                                                            .violations = hour->broken,
+                                                            .bypasses = hour->bypasses,
+                                                            .leftovers = hour->left_behind,
+                                                            .opened_ms_max = hour->opened_ms_max,
+                                                            .revoked_ms_max = hour->revoked_ms_max,
+                                                            .expired_ms_max = hour->expired_ms_max,
+                                                            .finding = hour->finding}};
     struct lapse_client *client = NULL;
     struct lapse_roles_change done;
     lapse_result result = lapse_client_new(&options, &client, error);
     if (lapse_is_ok(result))
-        result = lapse_report_door(client, &args, REPORT_TIMEOUT_MS, &done, error);
+        result = lapse_report_probe(client, &args, REPORT_TIMEOUT_MS, &done, error);
     lapse_client_free(client);
     if (!lapse_is_ok(result))
         return result;
@@ -183,7 +183,7 @@ static void *watch_door(void *arg)
     const int64_t interval_ms = watcher->prober->config->interval_s * 1000ll;
     watcher->told_ms = clock_boot_ms();
     for (enum round_end end = ROUND_REVOCATION;; end = end == ROUND_REVOCATION ? ROUND_DEADLINE : ROUND_REVOCATION) {
-        const int64_t began_ms = clock_boot_ms();
+        const int64_t started_ms = clock_boot_ms();
         go_round(watcher, end);
         door_hour_add(&watcher->hour, end, &watcher->result);
         if (!pause_for(watcher->prober, 0))
@@ -192,7 +192,7 @@ static void *watch_door(void *arg)
         log_result(watcher);
         if (is_due(watcher))
             report(watcher);
-        const int64_t left_ms = began_ms + interval_ms - clock_boot_ms();
+        const int64_t left_ms = started_ms + interval_ms - clock_boot_ms();
         if (!pause_for(watcher->prober, left_ms > 0 ? (uint32_t)left_ms : 0))
             break;
     }
@@ -305,12 +305,12 @@ static void print(const struct watcher *watcher)
     (void)fflush(out);
 }
 
-/* The cluster takes a door's next report after LIMIT_DOOR_REPORT_MS. This one waits for that: a grant that is in no report looks
+/* The cluster takes a door's next report after LIMIT_PROBE_REPORT_MS. This one waits for that: a grant that is in no report looks
  * as if somebody else had used the prober's certificate. */
 static void report_once(struct watcher *watcher)
 {
     struct lapse_error error;
-    const int64_t until_ms = clock_boot_ms() + LIMIT_DOOR_REPORT_MS + 1000;
+    const int64_t until_ms = clock_boot_ms() + LIMIT_PROBE_REPORT_MS + 1000;
     lapse_result result = tell(watcher, &error);
     while (!lapse_is_ok(result) && error.code == LAPSE_RESOURCE_EXHAUSTED && clock_boot_ms() < until_ms) {
         (void)pause_for(watcher->prober, 500);

@@ -36,7 +36,7 @@ struct round {
     char grant[32]; /* to be ended; "": none */
     char last[32];  /* that this round has asked for */
     char subject[LIMIT_SUBJECT + 1];
-    int64_t began_ms;    /* the last grant, by the cluster's clock */
+    int64_t started_ms;  /* the last grant, by the cluster's clock */
     int64_t deadline_us; /* by our clock */
     pthread_mutex_t lock;
     struct ending ending; /* written by liblapse's thread, under `lock` */
@@ -99,7 +99,7 @@ static lapse_result get_access(struct round *round, struct lapse_error *error)
     (void)snprintf(round->grant, sizeof round->grant, "%s", done.grant.id);
     (void)snprintf(round->last, sizeof round->last, "%s", done.grant.id);
     (void)snprintf(round->subject, sizeof round->subject, "%s", done.grant.subject);
-    round->began_ms = done.grant.activated_ms;
+    round->started_ms = done.grant.activated_ms;
     round->deadline_us = clock_boot_us() + (done.grant.deadline_ms - done.time_ms) * 1000;
     round->result->grants++;
     if (done.grant.state != LAPSE_STATE_ACTIVE)
@@ -215,7 +215,7 @@ static lapse_result find_other_grant(struct round *round, char other[32], struct
         for (size_t i = 0; i < page.n_grants; i++) {
             const struct lapse_grant *grant = &page.grants[i];
             const bool was_active =
-                grant->activated_ms != 0 && (grant->ended_ms == 0 || grant->ended_ms > round->began_ms);
+                grant->activated_ms != 0 && (grant->ended_ms == 0 || grant->ended_ms > round->started_ms);
             if (was_active && strcmp(grant->id, round->last) != 0)
                 (void)snprintf(other, 32, "%s", grant->id);
         }

@@ -289,7 +289,7 @@ static void call_sessions(struct lapse_guard *guard)
     while ((session = guard_sessions_take_call(&guard->sessions, &what)) != NULL) {
         const struct lapse_guard_callbacks *callbacks = &guard->callbacks;
         char grant[GRANT_ID_TEXT_SIZE];
-        bool ends = what == SESSION_CALL_END;
+        bool ends = what == SESSION_TOOL_CALL_OUTCOME;
         char *detail = ends ? mem_strdup(session->detail) : NULL; /* the callback may free the session */
         const struct lapse_guard_ending ending = {
             .grant = grant,
@@ -496,8 +496,8 @@ static void run_start(struct client_task *task)
 static lapse_result take_ends(struct guard_settings *settings, const struct lapse_guard_options *options,
                               bool ends_sessions, struct lapse_error *error)
 {
-    bool always = options->ends == LAPSE_POINT_ENDS_ALWAYS;
-    settings->ends = options->ends;
+    bool always = options->termination == LAPSE_TERMINATION_ALWAYS;
+    settings->termination = options->termination;
     const bool keeps_sessions = !options->end_sessions_when_stale && !always;
     /* The cluster may attest an absence only after the sessions have ended, so `max_work_ms` implies a maximum. */
     const uint32_t default_stale_ms = options->max_work_ms != 0 ? options->max_work_ms : LIMIT_MAX_STALE_MS;
@@ -507,10 +507,10 @@ static lapse_result take_ends(struct guard_settings *settings, const struct laps
     settings->max_work_ms = options->max_work_ms;
     settings->session_end_ms = options->session_end_ms == 0 ? SESSION_END_MS_DEFAULT : options->session_end_ms;
     settings->pause_ms = options->pause_ms;
-    if ((unsigned)options->ends > LAPSE_POINT_ENDS_ASKS)
+    if ((unsigned)options->termination > LAPSE_TERMINATION_CANCEL_ONLY)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: %u is not a kind of enforcement point",
-                          (unsigned)options->ends);
-    if (options->ends != LAPSE_POINT_ENDS_NOTHING && !ends_sessions)
+                          (unsigned)options->termination);
+    if (options->termination != LAPSE_TERMINATION_NONE && !ends_sessions)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: without on_end_session this point ends nothing");
     if (options->max_work_ms != 0 &&
         (options->max_work_ms < LIMIT_MAX_WORK_MS_MIN || options->max_work_ms > LIMIT_MAX_WORK_MS_MAX))
@@ -519,7 +519,7 @@ static lapse_result take_ends(struct guard_settings *settings, const struct laps
     if (options->max_stale_ms > (keeps_sessions ? LIMIT_MAX_STALE_MS : 0))
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
-            "max_stale_ms must be at most %u, and 0 with end_sessions_when_stale or LAPSE_POINT_ENDS_ALWAYS",
+            "max_stale_ms must be at most %u, and 0 with end_sessions_when_stale or LAPSE_TERMINATION_ALWAYS",
             LIMIT_MAX_STALE_MS);
     if (options->pause_ms > LIMIT_POINT_PAUSE_MS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "pause_ms: at most %u", LIMIT_POINT_PAUSE_MS);
@@ -594,15 +594,15 @@ static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callb
     guard->arg = arg;
     guard->process = guard_process();
     guard_state_init(&guard->state);
-    guard_sessions_init(&guard->sessions,
-                        &(struct session_options){.awaited = guard->callbacks.on_end_session != NULL,
-                                                  .warned = guard->callbacks.on_warn_session != NULL,
-                                                  .reports_exposures = guard->settings.ends != LAPSE_POINT_ENDS_NOTHING,
-                                                  .advisory = guard->settings.advisory,
-                                                  .end_us = guard->settings.session_end_ms * 1000LL,
-                                                  .find = find_grant,
-                                                  .moved = on_moved,
-                                                  .arg = guard});
+    guard_sessions_init(&guard->sessions, &(struct session_options){.awaited = guard->callbacks.on_end_session != NULL,
+                                                                    .warned = guard->callbacks.on_warn_session != NULL,
+                                                                    .reports_exposures = guard->settings.termination !=
+                                                                                         LAPSE_TERMINATION_NONE,
+                                                                    .advisory = guard->settings.advisory,
+                                                                    .end_us = guard->settings.session_end_ms * 1000LL,
+                                                                    .find = find_grant,
+                                                                    .moved = on_moved,
+                                                                    .arg = guard});
     TAILQ_INIT(&guard->uses);
     guard->tokens_us = guard_now_us(guard);
     guard->tokens = LIMIT_GUARD_MESSAGES_PER_SECOND / 10;

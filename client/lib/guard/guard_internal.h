@@ -93,7 +93,7 @@ struct guard_settings {
     char scope[LIMIT_SCOPE_PATTERNS][LIMIT_RESOURCE + 1];
     size_t n_scope;
     uint32_t lease_ms, grants_max, use_share;
-    enum lapse_point_ends ends;
+    enum lapse_termination_mode termination;
     bool misses_use;
     uint32_t session_end_ms, pause_ms, max_work_ms;
     uint32_t max_stale_ms; /* as in lapse.v1.Registration */
@@ -131,9 +131,9 @@ struct guard_stream {
     uint64_t received, enforced; /* said here */
     uint64_t awaited;            /* the newest revision that came in another way than in a pong */
     int64_t unconfirmed_us;      /* since then there are events that are not confirmed as enforced; 0: there are none */
-    uint32_t return_ms;          /* of the newest pong */
-    int64_t reports_retry_us;    /* no session report is sent before this time */
-    struct lapse_error fault;    /* why this side leaves it; code OK: it doesn't */
+    uint32_t reconnect_window_ms; /* of the newest pong */
+    int64_t reports_retry_us;     /* no session report is sent before this time */
+    struct lapse_error fault;     /* why this side leaves it; code OK: it doesn't */
 };
 
 /* guard_batches.c. The guard's thread. */

@@ -39,7 +39,7 @@ static struct session_report *add_report(struct guard_sessions *sessions, struct
     report->advisory = copy_text(&at, advisory);
     report->failure = copy_text(&at, failure);
     report->sequence = ++sessions->last_sequence;
-    report->began_ms = session->began_ms;
+    report->started_ms = session->started_ms;
     memcpy(report->session, session->id, sizeof report->session);
     grant_id_format(session->group->grant, report->grant);
     if (session->last_report != NULL)
@@ -72,13 +72,13 @@ void session_report_end(struct guard_sessions *sessions, struct lapse_guard_sess
 {
     if (session->unrecorded)
         return;
-    const bool is_call = end->call_end != 0;
+    const bool is_call = end->tool_call_outcome != 0;
     const char *advisory = !is_call ? "" : end->advisory != NULL ? end->advisory : sessions->options.advisory;
     struct session_report *report = add_report(sessions, session, session_text(end->record, LIMIT_SESSION_RECORD, true),
                                                session_text(advisory, LIMIT_ADVISORY, false), failure);
     report->ended = true;
     report->ended_ms = time_ms;
-    report->call_end = end->call_end;
+    report->tool_call_outcome = end->tool_call_outcome;
     report->barrier = is_call ? session->barrier : 0;
 }
 

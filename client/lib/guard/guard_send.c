@@ -37,10 +37,11 @@ void guard_registration(const struct lapse_guard *guard, struct buf *out)
         wire_put_uint(&writer, lapse_v1_Registration_revision_tag, guard->state.revision);
     }
     wire_put_bytes(&writer, lapse_v1_Registration_head_tag, slice_of(guard->head.bytes, guard->head.len));
-    wire_put_uint(&writer, lapse_v1_Registration_ends_tag, settings->ends);
+    wire_put_uint(&writer, lapse_v1_Registration_termination_tag, settings->termination);
     /* How much longer than its lease a revocation has to wait for this point when it is silent. */
     wire_put_uint(&writer, lapse_v1_Registration_grace_ms_tag,
-                  settings->pause_ms + (settings->ends == LAPSE_POINT_ENDS_ALWAYS ? settings->session_end_ms : 0));
+                  settings->pause_ms +
+                      (settings->termination == LAPSE_TERMINATION_ALWAYS ? settings->session_end_ms : 0));
     wire_put_bytes(&writer, lapse_v1_Registration_address_tag, slice_str(settings->address));
     wire_put_uint(&writer, lapse_v1_Registration_level_tag, level_newest());
     if (guard->state.known.epoch != 0) {
@@ -202,27 +203,27 @@ static int64_t send_reports(struct lapse_guard *guard, int64_t now_us)
         const struct session_report *report = session_reports_take(sessions);
         struct message message;
         send_begin(&message, report->ended ? lapse_v1_SubscribeRequest_session_ended_tag
-                                           : lapse_v1_SubscribeRequest_session_began_tag);
+                                           : lapse_v1_SubscribeRequest_session_started_tag);
         if (report->ended) {
             wire_put_bytes(&message.writer, lapse_v1_SessionEnded_session_tag,
                            slice_of(report->session, sizeof report->session));
             wire_put_uint(&message.writer, lapse_v1_SessionEnded_ended_ms_tag, (uint64_t)report->ended_ms);
             wire_put_bytes(&message.writer, lapse_v1_SessionEnded_record_tag, slice_str(report->record));
-            wire_put_uint(&message.writer, lapse_v1_SessionEnded_call_end_tag, report->call_end);
+            wire_put_uint(&message.writer, lapse_v1_SessionEnded_tool_call_outcome_tag, report->tool_call_outcome);
             wire_put_uint(&message.writer, lapse_v1_SessionEnded_barrier_tag, report->barrier);
             wire_put_bytes(&message.writer, lapse_v1_SessionEnded_advisory_tag, slice_str(report->advisory));
             wire_put_bytes(&message.writer, lapse_v1_SessionEnded_failure_tag, slice_str(report->failure));
             wire_put_uint(&message.writer, lapse_v1_SessionEnded_sequence_tag, report->sequence);
             wire_put_bytes(&message.writer, lapse_v1_SessionEnded_grant_id_tag, slice_str(report->grant));
             wire_put_bytes(&message.writer, lapse_v1_SessionEnded_description_tag, slice_str(report->description));
-            wire_put_uint(&message.writer, lapse_v1_SessionEnded_began_ms_tag, (uint64_t)report->began_ms);
+            wire_put_uint(&message.writer, lapse_v1_SessionEnded_started_ms_tag, (uint64_t)report->started_ms);
         } else {
-            wire_put_bytes(&message.writer, lapse_v1_SessionBegan_session_tag,
+            wire_put_bytes(&message.writer, lapse_v1_SessionStarted_session_tag,
                            slice_of(report->session, sizeof report->session));
-            wire_put_bytes(&message.writer, lapse_v1_SessionBegan_grant_id_tag, slice_str(report->grant));
-            wire_put_bytes(&message.writer, lapse_v1_SessionBegan_description_tag, slice_str(report->description));
-            wire_put_uint(&message.writer, lapse_v1_SessionBegan_began_ms_tag, (uint64_t)report->began_ms);
-            wire_put_uint(&message.writer, lapse_v1_SessionBegan_sequence_tag, report->sequence);
+            wire_put_bytes(&message.writer, lapse_v1_SessionStarted_grant_id_tag, slice_str(report->grant));
+            wire_put_bytes(&message.writer, lapse_v1_SessionStarted_description_tag, slice_str(report->description));
+            wire_put_uint(&message.writer, lapse_v1_SessionStarted_started_ms_tag, (uint64_t)report->started_ms);
+            wire_put_uint(&message.writer, lapse_v1_SessionStarted_sequence_tag, report->sequence);
         }
         send_end(guard, &message);
     }

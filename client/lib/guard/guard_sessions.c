@@ -67,9 +67,9 @@ struct lapse_guard_session *guard_sessions_take_call(struct guard_sessions *sess
         return NULL;
     unsigned calls = session->calls;
     forget_calls(sessions, session);
-    *call = (calls & SESSION_CALL_END) != 0    ? SESSION_CALL_END
-            : (calls & SESSION_CALL_MOVE) != 0 ? SESSION_CALL_MOVE
-                                               : SESSION_CALL_WARN;
+    *call = (calls & SESSION_TOOL_CALL_OUTCOME) != 0 ? SESSION_TOOL_CALL_OUTCOME
+            : (calls & SESSION_CALL_MOVE) != 0       ? SESSION_CALL_MOVE
+                                                     : SESSION_CALL_WARN;
     if (*call == SESSION_CALL_MOVE && (calls & SESSION_CALL_WARN) != 0)
         call_for(sessions, session, SESSION_CALL_WARN);
     return session;
@@ -145,7 +145,7 @@ static void end_session(struct guard_sessions *sessions, struct lapse_guard_sess
     session->settled = sessions->received;
     session->phase = SESSION_ENDING;
     TAILQ_INSERT_TAIL(&sessions->ending, session, in_ending);
-    call_for(sessions, session, SESSION_CALL_END);
+    call_for(sessions, session, SESSION_TOOL_CALL_OUTCOME);
 }
 
 /* Puts a session that is not OPEN into the set, or updates its entry. */
@@ -222,7 +222,7 @@ static bool move(struct guard_sessions *sessions, struct lapse_guard_session *se
     if (session->warn_ms == INT64_MAX)
         session->warn_ms = next_warning_ms(sessions, grant.deadline_ms, time_ms);
     session_group_enter(sessions, &grant, session);
-    session->began_ms = time_ms;
+    session->started_ms = time_ms;
     if (sessions->options.moved != NULL)
         sessions->options.moved(sessions->options.arg, grant.id, time_ms);
     atomic_store(&session->until_ms, grant.deadline_ms);
@@ -373,7 +373,7 @@ struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions
     session->data = terms->data;
     session->stays = terms->stays;
     session->login_signer = terms->login_signer;
-    session->began_ms = time_ms;
+    session->started_ms = time_ms;
     session->unrecorded = terms->unrecorded;
     session->warn_ms = next_warning_ms(sessions, grant->deadline_ms, time_ms);
     SLIST_INIT(&session->ties);
@@ -434,7 +434,7 @@ void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_s
 {
     static const struct lapse_guard_session_end verified;
     end = end == NULL ? &verified : end;
-    const bool has_failed = end->failure != NULL || end->call_end == LAPSE_CALL_ASKED;
+    const bool has_failed = end->failure != NULL || end->tool_call_outcome == LAPSE_TOOL_CALL_CANCEL_REQUESTED;
     if (has_failed)
         (void)set_failure(session, end->failure != NULL
                                        ? end->failure

@@ -72,7 +72,7 @@ struct session_grant {
 typedef bool (*session_find)(void *arg, const struct grant_query *query, int64_t time_ms, struct session_grant *grant);
 
 /* What the application is to be told of a session; bits. */
-enum session_call { SESSION_CALL_END = 1, SESSION_CALL_MOVE = 2, SESSION_CALL_WARN = 4 };
+enum session_call { SESSION_TOOL_CALL_OUTCOME = 1, SESSION_CALL_MOVE = 2, SESSION_CALL_WARN = 4 };
 
 struct lapse_guard_session {
     struct lapse_guard *guard;
@@ -87,9 +87,9 @@ struct lapse_guard_session {
     struct session_group *group;
     TAILQ_ENTRY(lapse_guard_session) in_group;
     SLIST_HEAD(, session_tie) ties;
-    int64_t began_ms; /* cluster time at which it came under its grant */
-    int64_t warn_ms;  /* when to look whether a warning is due; INT64_MAX: not any more */
-    int64_t end_ms;   /* what it is warned of */
+    int64_t started_ms; /* cluster time at which it came under its grant */
+    int64_t warn_ms;    /* when to look whether a warning is due; INT64_MAX: not any more */
+    int64_t end_ms;     /* what it is warned of */
     enum session_phase phase;
     struct grant_id ended_grant; /* whose end it is, from ENDING on */
     const char *reason;
@@ -109,17 +109,17 @@ struct lapse_guard_session {
     char strings[];
 };
 
-/* A lapse.v1.SessionBegan or SessionEnded. It is kept until the cluster has committed or rejected it. */
+/* A lapse.v1.SessionStarted or SessionEnded. It is kept until the cluster has committed or rejected it. */
 struct session_report {
     STAILQ_ENTRY(session_report) entry;
     struct session_report *successor;  /* the same session's next report, which is in no list yet */
     struct lapse_guard_session *owner; /* the session whose `last_report` this is, or NULL */
     uint64_t sequence;
     bool ended;
-    int64_t began_ms, ended_ms; /* cluster time; 0: now */
+    int64_t started_ms, ended_ms; /* cluster time; 0: now */
     uint8_t session[SESSION_ID_SIZE];
     char grant[GRANT_ID_TEXT_SIZE];
-    enum lapse_call_verdict call_end;
+    enum lapse_tool_call_outcome tool_call_outcome;
     uint64_t barrier;
     const char *description, *record, *advisory, *failure; /* point into `strings` */
     char strings[];

@@ -6,7 +6,7 @@
  *      ^                                                | the promise runs out             | a promise again
  *      |                                                v                                  |
  *      |                                              STALE (denies everything) -----------+
- *      |  new instance: LAPSED, UNKNOWN                  |
+ *      |  new instance: LEASE_EXPIRED, UNKNOWN                  |
  *      '------------------------------------------------+--FENCED--> FENCED (for good)
  *
  * Times are microseconds of this machine's boot clock. The rules (docs/decisions/0010-enforcement-leases.md): a promise

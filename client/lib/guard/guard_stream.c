@@ -266,7 +266,7 @@ static void take_pong(struct lapse_guard *guard, const struct guard_message *mes
     /* Cluster time may go on unseen for so long, while this machine is moved: deadlines come early, and never late. */
     int64_t unseen_us = pong->time_us == 0 ? 0 : guard->settings.pause_ms * 1000ll;
     guard_state_pong(&guard->state, pong->sequence, pong->ttl_ms, pong->time_us + unseen_us);
-    stream->return_ms = pong->return_ms;
+    stream->reconnect_window_ms = pong->reconnect_window_ms;
     link_set_standby(guard->client->link, pong->standby_window_ms, guard->instance);
     if (pong->ttl_ms > 0) {
         if (stream->promised_us < guard->state.heard_us)
@@ -418,17 +418,18 @@ static void wait_long(struct lapse_guard *guard)
 }
 
 /* Its node has failed, it seems: all of that node's points come to the others now. */
-static void wait_for_turn(struct lapse_guard *guard, uint32_t return_ms)
+static void wait_for_turn(struct lapse_guard *guard, uint32_t reconnect_window_ms)
 {
     uint8_t random;
     CHECK(RAND_bytes(&random, 1) == 1);
     int64_t left_us = guard->state.valid_until_us - guard_now_us(guard);
-    int64_t wait_us = guard_patience_return_us(&guard->patience, lease_us(guard), left_us, return_ms * 1000ll, random);
+    int64_t wait_us =
+        guard_patience_return_us(&guard->patience, lease_us(guard), left_us, reconnect_window_ms * 1000ll, random);
     client_wait_idle(guard->client, &guard->pending, wait_us / 1000);
 }
 
 /* What was refused while it registered: the way in is closed, or this instance's history is not the cluster's. */
-static void try_again(struct lapse_guard *guard, bool was_admitted, uint32_t return_ms, enum lapse_code code)
+static void try_again(struct lapse_guard *guard, bool was_admitted, uint32_t reconnect_window_ms, enum lapse_code code)
 {
     guard->is_denied = !was_admitted && code == LAPSE_PERMISSION_DENIED;
     if (code == LAPSE_DATA_LOSS)
@@ -439,8 +440,8 @@ static void try_again(struct lapse_guard *guard, bool was_admitted, uint32_t ret
         guard_begin_anew(guard, false);
     if (!was_admitted && is_final(code))
         wait_long(guard);
-    else if (return_ms > 0 && client_is_transient(code))
-        wait_for_turn(guard, return_ms);
+    else if (reconnect_window_ms > 0 && client_is_transient(code))
+        wait_for_turn(guard, reconnect_window_ms);
     else
         client_wait_again(guard->client, &guard->pending);
 }
@@ -466,7 +467,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     struct lapse_guard *guard = grpc_request_owner(request);
     struct link_connection *connection = guard->stream.connection;
     bool left = guard->stream.fault.code != LAPSE_OK, was_admitted = guard->stream.admitted;
-    uint32_t return_ms = guard->stream.return_ms;
+    uint32_t reconnect_window_ms = guard->stream.reconnect_window_ms;
     (void)sent;
     log_why(guard, code, message);
     guard->stream = (struct guard_stream){0};
@@ -483,7 +484,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     if (guard->closing)
         guard_finish(guard);
     else
-        try_again(guard, was_admitted, return_ms, left ? LAPSE_INTERNAL : code);
+        try_again(guard, was_admitted, reconnect_window_ms, left ? LAPSE_INTERNAL : code);
     guard->changed_view = true;
     if (!guard->closing)
         guard_wake(guard);
@@ -573,7 +574,7 @@ static int64_t doubt_at(const struct lapse_guard *guard, const char **why)
     int64_t at_us = stream->promised_us + guard_patience_promise_us(&guard->patience, lease_us(guard));
     /* A crowded node that has just told of a revocation is busy with its points' answers, not useless. */
     if (stream->event_us > stream->promised_us)
-        at_us += min_i64(stream->return_ms * 1000ll, lease_us(guard) / 6);
+        at_us += min_i64(stream->reconnect_window_ms * 1000ll, lease_us(guard) / 6);
     return at_us + min_i64(stream->late_us, lease_us(guard));
 }
 

@@ -74,7 +74,7 @@ struct lapse_guard_options {
     /* The sessions that this point terminates when access ends. All values but NOTHING need on_end_session. Use ALWAYS only
      * if no work can continue while this process is dead or frozen: the application only forwards data, and calls
      * lapse_guard_session_may_pass before each write. With SESSIONS and ASKS, the point's absence opens an exposure. */
-    enum lapse_point_ends ends;
+    enum lapse_termination_mode termination;
     /* Terminates all sessions when the guard's lease expires; ALWAYS implies it. Otherwise a session continues until its grant's
      * deadline or `max_stale_ms`. In both cases the guard admits nothing without a lease, and it terminates all sessions
      * when it is FENCED or the cluster denies its registration. */
@@ -293,8 +293,8 @@ struct lapse_guard_session_end {
     /* For the record, which is kept for good: what was done, or where that stands. Text of at most 512 bytes; more is cut
      * off. NULL: nothing. */
     const char *record;
-    /* The rest is for sessions that are calls to a server. LAPSE_CALL_ASKED abandons the session, as `failure` does. */
-    enum lapse_call_verdict call_end;
+    /* The rest is for sessions that are calls to a server. LAPSE_TOOL_CALL_CANCEL_REQUESTED abandons the session, as `failure` does. */
+    enum lapse_tool_call_outcome tool_call_outcome;
     const char *advisory; /* why this caller can get past the point; cut off at 128 bytes. NULL: no way is known */
     /* Another session of the same call, under another grant. It ends in the same step, with the same verdict. */
     struct lapse_guard_session *twin;

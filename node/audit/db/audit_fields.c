@@ -15,7 +15,7 @@ enum {
     REVIEW_NAME = 1,
     REVIEW_SUBJECT = 2,
     REVIEW_RESOURCE = 4,
-    DOOR_REPORT_RESOURCE = 3,
+    PROBE_REPORT_RESOURCE = 3,
 };
 
 /* Types of events, which tell theirs before what they are about. */
@@ -33,12 +33,12 @@ static const struct about {
     {FIELD_EVENT_BARRIER, FIELD_BARRIER_GRANT_ID, 0, 0, FIELD_BARRIER_ID},
     {FIELD_EVENT_SESSION, FIELD_SESSION_GRANT_ID, 0, 0, 0},
     {FIELD_EVENT_USE, FIELD_GRANT_USE_GRANT_ID, FIELD_GRANT_USE_SUBJECT, FIELD_GRANT_USE_RESOURCE, 0},
-    {FIELD_EVENT_SWEEP, 0, 0, 0, FIELD_SWEEP_ID},
+    {FIELD_EVENT_BULK_REVOCATION, 0, 0, 0, FIELD_BULK_REVOCATION_ID},
     {FIELD_EVENT_ELIGIBILITY, 0, ELIGIBILITY_MEMBER, 0, 0},
     {FIELD_EVENT_REVIEW, REVIEW_NAME, REVIEW_SUBJECT, REVIEW_RESOURCE, 0},
     {FIELD_EVENT_RECEIPTS, 0, 0, 0, FIELD_RECEIPT_BARRIER},
     {FIELD_EVENT_LEAVER, 0, FIELD_LEAVER_PERSON, 0, 0},
-    {FIELD_EVENT_DOOR, 0, 0, DOOR_REPORT_RESOURCE, 0},
+    {FIELD_EVENT_PROBE, 0, 0, PROBE_REPORT_RESOURCE, 0},
     {FIELD_EVENT_STANDING, 0, 0, FIELD_STANDING_SCAN_RESOURCE, 0},
     {FIELD_EVENT_TASK, FIELD_TASK_ID, FIELD_TASK_AGENT, 0, 0},
 };
@@ -207,11 +207,11 @@ static void read_bulk_revocation(struct slice bytes, struct audit_end *end)
     struct wire_reader wire = wire_reader(bytes);
     struct wire_field field;
     while (wire_next(&wire, &field)) {
-        if (field.number == FIELD_SWEEP_ID)
+        if (field.number == FIELD_BULK_REVOCATION_ID)
             end->bulk_revocation = field.value;
-        else if (field.number == FIELD_SWEEP_BY)
+        else if (field.number == FIELD_BULK_REVOCATION_BY)
             end->bulk_revocation_by = field.bytes;
-        else if (field.number == FIELD_SWEEP_REASON)
+        else if (field.number == FIELD_BULK_REVOCATION_REASON)
             end->bulk_revocation_reason = field.bytes;
     }
 }
@@ -224,7 +224,7 @@ void audit_end_read(struct slice event, struct audit_end *end)
     while (wire_next(&wire, &field)) {
         if (field.number == FIELD_EVENT_GRANT && field.type == WIRE_BYTES)
             read_grant(field.bytes, end);
-        else if (field.number == FIELD_EVENT_SWEEP && field.type == WIRE_BYTES)
+        else if (field.number == FIELD_EVENT_BULK_REVOCATION && field.type == WIRE_BYTES)
             read_bulk_revocation(field.bytes, end);
         else if (field.number == FIELD_EVENT_BARRIER_ID && field.type == WIRE_VARINT)
             end->barrier = field.value;
@@ -246,14 +246,15 @@ static bool is_grant_of(struct slice grant, struct slice viewer)
 }
 
 /* A revocation of many, by whom its terms name. */
-static bool names_others(struct slice sweep, struct slice viewer)
+static bool names_others(struct slice bulk, struct slice viewer)
 {
-    struct wire_reader wire = wire_reader(sweep);
+    struct wire_reader wire = wire_reader(bulk);
     struct wire_field field;
     while (wire_next(&wire, &field)) {
-        bool is_name = field.number == FIELD_SWEEP_SUBJECT || field.number == FIELD_SWEEP_REQUESTER ||
-                       field.number == FIELD_SWEEP_APPROVER || field.number == FIELD_SWEEP_PERSON ||
-                       field.number == FIELD_SWEEP_BINDING || field.number == FIELD_SWEEP_RESPONSIBLE;
+        bool is_name =
+            field.number == FIELD_BULK_REVOCATION_SUBJECT || field.number == FIELD_BULK_REVOCATION_REQUESTER ||
+            field.number == FIELD_BULK_REVOCATION_APPROVER || field.number == FIELD_BULK_REVOCATION_PERSON ||
+            field.number == FIELD_BULK_REVOCATION_BINDING || field.number == FIELD_BULK_REVOCATION_RESPONSIBLE;
         if (is_name && !slice_equal(field.bytes, viewer))
             return true;
     }
@@ -266,7 +267,7 @@ enum audit_owner audit_owner_of(struct slice event, struct slice viewer)
     struct wire_field field;
     enum audit_owner owner = AUDIT_NOBODYS;
     while (wire_next(&wire, &field)) {
-        if (field.number == FIELD_EVENT_SWEEP && field.type == WIRE_BYTES)
+        if (field.number == FIELD_EVENT_BULK_REVOCATION && field.type == WIRE_BYTES)
             owner = names_others(field.bytes, viewer) ? AUDIT_OTHERS : AUDIT_NOBODYS;
         else if (field.number == FIELD_EVENT_GRANT && field.type == WIRE_BYTES)
             owner = is_grant_of(field.bytes, viewer) ? AUDIT_OWN : AUDIT_OTHERS;

@@ -98,7 +98,7 @@ static lapse_result answer_with_certificate(struct login_visit *visit, struct sl
     if (lapse_is_ok(result))
         result = PROTO_ENCODE(&visit->answer, log_in_response, .certificate = buf_slice(&chain), .login = login_bytes,
                               .refresh_token = visit->ask.new_refresh_token,
-                              .groups_left_out = visit->ask.identity.groups_left_out, .unconfirmed = unconfirmed);
+                              .groups_omitted = visit->ask.identity.groups_omitted, .unconfirmed = unconfirmed);
     buf_free(&chain);
     return result;
 }
@@ -380,7 +380,7 @@ static lapse_result describe_cluster(struct login_visit *visit)
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     lapse_result result = PROTO_ENCODE(
         &visit->answer, describe_login_response, .endpoints = slice_str(port->config->login_endpoints),
-        .authorities = buf_slice(&port->files.authorities), .login_addresses = visit->call->scan.login_addresses,
+        .ca_certificates = buf_slice(&port->files.authorities), .login_addresses = visit->call->scan.login_addresses,
         .trust_domain = slice_str(port->trust_domain));
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
     return result;

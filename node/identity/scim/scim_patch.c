@@ -19,7 +19,7 @@ void scim_draft_init(struct scim_draft *draft, enum scim_type type, const struct
     *draft = (struct scim_draft){.type = type, .attributes = json_object(), .members = json_object()};
     if (resource != NULL)
         json_object_set_new(draft->attributes, scim_name_attribute(type),
-                            json_stringn((const char *)resource->called.data, resource->called.len));
+                            json_stringn((const char *)resource->external_name.data, resource->external_name.len));
     if (resource != NULL && resource->external_id.len > 0)
         json_object_set_new(draft->attributes, "externalId",
                             json_stringn((const char *)resource->external_id.data, resource->external_id.len));
@@ -39,7 +39,7 @@ void scim_draft_resource(const struct scim_draft *draft, struct scim_resource *r
 {
     const char *name = scim_name_attribute(draft->type);
     json_t *others = json_copy(draft->attributes);
-    resource->called = slice_str(json_string_value(json_object_get(others, name)));
+    resource->external_name = slice_str(json_string_value(json_object_get(others, name)));
     resource->external_id = slice_str(json_string_value(json_object_get(others, "externalId")));
     resource->inactive = json_is_false(json_object_get(others, "active"));
     json_object_del(others, name);

@@ -29,10 +29,10 @@ static void on_answered(struct core_call *call)
 static void look_as_sender(struct core_call *call, const struct store *store)
 {
     const struct question *question = call->owner;
-    const struct object *object = store_object(store, OBJECT_SCIM_SENDER, slice_str(question->visit->sender));
-    struct scim_sender sender;
-    if (object != NULL && lapse_is_ok(scim_sender_decode(object->value, true, &sender, NULL)) &&
-        scim_sender_has_token(&sender, slice_of(question->visit->token, SHA256_BYTES), call->time_ms))
+    const struct object *object = store_object(store, OBJECT_SCIM_CLIENT, slice_str(question->visit->sender));
+    struct scim_client sender;
+    if (object != NULL && lapse_is_ok(scim_client_decode(object->value, true, &sender, NULL)) &&
+        scim_client_has_token(&sender, slice_of(question->visit->token, SHA256_BYTES), call->time_ms))
         question->look(store, &sender, question->arg);
     else
         (void)lapse_fail(&call->error, LAPSE_UNAUTHENTICATED, "this token is no longer good");

@@ -25,8 +25,8 @@ static void copy_senders(void *arg, const struct store *store)
 {
     struct scim_port *port = arg;
     CHECK(pthread_mutex_lock(&port->lock) == 0);
-    for (uint32_t i = 0; i < LIMIT_SCIM_SENDERS; i++) {
-        const struct object *object = store_object_at(store, OBJECT_SCIM_SENDER, i);
+    for (uint32_t i = 0; i < LIMIT_SCIM_CLIENTS; i++) {
+        const struct object *object = store_object_at(store, OBJECT_SCIM_CLIENT, i);
         buf_clear(&port->senders[i]);
         CHECK(object == NULL || lapse_is_ok(buf_append(&port->senders[i], object->value.data, object->value.len)));
     }
@@ -54,16 +54,16 @@ static struct slice token_of(const char *header, uint8_t room[CREDENTIALS_MAX + 
 static bool authenticate(struct scim_visit *visit)
 {
     struct scim_port *port = visit->port;
-    struct scim_sender sender;
+    struct scim_client sender;
     uint8_t room[CREDENTIALS_MAX + 1];
     const struct slice token = token_of(http1_header(visit->connection, MHD_HTTP_HEADER_AUTHORIZATION), room);
     sha256_of(&token, 1, visit->token);
     explicit_bzero(room, sizeof room);
     CHECK(pthread_mutex_lock(&port->lock) == 0);
-    for (uint32_t i = 0; i < LIMIT_SCIM_SENDERS && token.len > 0; i++)
+    for (uint32_t i = 0; i < LIMIT_SCIM_CLIENTS && token.len > 0; i++)
         if (port->senders[i].len > 0 &&
-            lapse_is_ok(scim_sender_decode(buf_slice(&port->senders[i]), true, &sender, NULL)) &&
-            scim_sender_has_token(&sender, slice_of(visit->token, SHA256_BYTES), core_time_ms(port->core)))
+            lapse_is_ok(scim_client_decode(buf_slice(&port->senders[i]), true, &sender, NULL)) &&
+            scim_client_has_token(&sender, slice_of(visit->token, SHA256_BYTES), core_time_ms(port->core)))
             CHECK(slice_to_cstr(sender.name, visit->sender, sizeof visit->sender));
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
     if (visit->sender[0] != '\0')
@@ -371,7 +371,7 @@ lapse_result scim_port_start(uv_loop_t *loop, const struct config *config, struc
                                           .on_completed = on_completed,
                                           .arg = port,
                                           .connections = LIMIT_SCIM_CONNECTIONS,
-                                          .working = 2 * LIMIT_SCIM_SENDERS * LIMIT_SCIM_REQUESTS,
+                                          .working = 2 * LIMIT_SCIM_CLIENTS * LIMIT_SCIM_REQUESTS,
                                           .idle_s = LIMIT_HTTP_TIMEOUT_S,
                                           .connection_bytes = LIMIT_HTTP_CONNECTION_BYTES};
     int fd = -1;
@@ -379,7 +379,7 @@ lapse_result scim_port_start(uv_loop_t *loop, const struct config *config, struc
     port->core = core;
     CHECK(pthread_mutex_init(&port->lock, NULL) == 0 && pthread_cond_init(&port->idle, NULL) == 0);
     CHECK(pthread_mutex_init(&port->large, NULL) == 0);
-    for (uint32_t i = 0; i < LIMIT_SCIM_SENDERS; i++)
+    for (uint32_t i = 0; i < LIMIT_SCIM_CLIENTS; i++)
         buf_init(&port->senders[i], LIMIT_OBJECT_BYTES);
     https_init(&port->https);
     core_on_senders(core, copy_senders, port);
@@ -421,7 +421,7 @@ void scim_port_free(struct scim_port *port)
         CHECK(pthread_cond_wait(&port->idle, &port->lock) == 0);
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
     https_stop(&port->https);
-    for (uint32_t i = 0; i < LIMIT_SCIM_SENDERS; i++)
+    for (uint32_t i = 0; i < LIMIT_SCIM_CLIENTS; i++)
         buf_free(&port->senders[i]);
     CHECK(pthread_cond_destroy(&port->idle) == 0 && pthread_mutex_destroy(&port->lock) == 0);
     CHECK(pthread_mutex_destroy(&port->large) == 0);

@@ -29,7 +29,7 @@ struct scim_port {
     pthread_cond_t idle;            /* `threads` is 0 */
     uint32_t threads;
     bool closed;
-    struct buf senders[LIMIT_SCIM_SENDERS]; /* copies of the store's, encoded; empty: none */
+    struct buf senders[LIMIT_SCIM_CLIENTS]; /* copies of the store's, encoded; empty: none */
 };
 
 /* One request of a sender. The HTTPS thread's, but while its own thread runs. */
@@ -37,7 +37,7 @@ struct scim_visit {
     struct scim_port *port;
     struct MHD_Connection *connection;
     LIST_ENTRY(scim_visit) entry;
-    char sender[LIMIT_SCIM_SENDER_NAME + 1];
+    char sender[LIMIT_SCIM_CLIENT_NAME + 1];
     uint8_t token[SHA256_BYTES];
     size_t body_max; /* what it takes of its token's room */
     bool oversize, begun;
@@ -63,7 +63,7 @@ struct scim_visit {
 /* scim_core_calls.c */
 /* Runs `look` on the core loop, once a quorum has confirmed that the store is current, and if the sender's token is still
  * good there. */
-typedef void (*scim_look_cb)(const struct store *store, const struct scim_sender *sender, void *arg);
+typedef void (*scim_look_cb)(const struct store *store, const struct scim_client *sender, void *arg);
 bool scim_look(struct scim_visit *visit, scim_look_cb look, void *arg);
 /* Returns when the command is committed. SCIM_CHANGED_MEANWHILE is the status when it was made from an old resource. */
 #define SCIM_CHANGED_MEANWHILE 412

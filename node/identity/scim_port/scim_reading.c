@@ -30,7 +30,7 @@ struct walk {
     struct buf *out; /* members: their ids. Resources, also those that keys lead to: each as field 1 */
 };
 
-static void walk_on(const struct store *store, const struct scim_sender *sender, void *arg)
+static void walk_on(const struct store *store, const struct scim_client *sender, void *arg)
 {
     struct walk *walk = arg;
     struct wire_writer writer = wire_writer(walk->out);
@@ -284,7 +284,7 @@ struct receipts {
 static void add_receipt(void *arg, const struct receipt *receipt, struct slice point)
 {
     static const char *const levels[] = {
-        [RECEIPT_ENFORCED] = "ENFORCED", [RECEIPT_FAILED] = "FAILED",     [RECEIPT_LAPSED] = "LAPSED",
+        [RECEIPT_ENFORCED] = "ENFORCED", [RECEIPT_FAILED] = "FAILED",     [RECEIPT_LEASE_EXPIRED] = "LEASE_EXPIRED",
         [RECEIPT_LEFT] = "LEFT",         [RECEIPT_RECEIVED] = "RECEIVED", [RECEIPT_WAITING] = "WAITING"};
     if (json_array_size(arg) < RECEIPTS_SHOWN)
         json_array_append_new(arg, json_pack("{s:s%, s:s, s:o, s:b}", "point", point.data, point.len, "level",
@@ -298,11 +298,11 @@ static const char *access_by(const struct barrier *barrier)
            : barrier->outcome == OUTCOME_PENDING   ? "pending"
            : barrier->outcome == OUTCOME_FAILED    ? "failed"
            : barrier->outcome == OUTCOME_NOT_ENDED ? "not ended"
-           : barrier->lapsed > 0                   ? "lease expired"
+           : barrier->lease_expired > 0            ? "lease expired"
                                                    : "ended";
 }
 
-static void look_at_receipts(const struct store *store, const struct scim_sender *sender, void *arg)
+static void look_at_receipts(const struct store *store, const struct scim_client *sender, void *arg)
 {
     static const char *const states[] = {"", "held", "last operator", "disabled", "retired", "returning"};
     struct receipts *receipts = arg;
@@ -310,7 +310,7 @@ static void look_at_receipts(const struct store *store, const struct scim_sender
     const struct object *object = store_object(store, OBJECT_LEAVER, account_name(sender->issuer, receipts->id, name));
     struct leaver leaver = {0};
     struct barrier barrier = {0};
-    if (object == NULL || !leaver_read(object->value, &leaver) || !slice_equal(leaver.sender, sender->name))
+    if (object == NULL || !leaver_read(object->value, &leaver) || !slice_equal(leaver.scim_client, sender->name))
         return;
     json_t *list = json_array();
     bool is_kept = leaver.barrier != 0 && store_barrier_get(store, leaver.barrier, &barrier) &&

@@ -94,7 +94,7 @@ static bool plan_put(struct scim_visit *visit, const struct scim_draft *draft, c
         return scim_fail(&visit->error, 400, "invalidValue", "%s", error.message);
     if (now.inactive)
         link_receipts(visit, now.external_id);
-    if (slice_equal(now.called, was->called) && slice_equal(now.external_id, was->external_id) &&
+    if (slice_equal(now.external_name, was->external_name) && slice_equal(now.external_id, was->external_id) &&
         now.inactive == was->inactive && slice_equal(now.attributes, was->attributes))
         buf_clear(value);
     return true;
@@ -155,7 +155,7 @@ static bool change(struct scim_visit *visit, const json_t *body, const struct sc
 
 /* --- the methods -------------------------------------------------------------------------------------------------- */
 
-static void look_at_nothing(const struct store *store, const struct scim_sender *sender, void *arg)
+static void look_at_nothing(const struct store *store, const struct scim_client *sender, void *arg)
 {
     (void)store, (void)sender, (void)arg;
 }

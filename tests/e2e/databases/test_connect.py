@@ -306,7 +306,7 @@ class Connect(unittest.TestCase):
     def test_a_point_puts_no_flag_into_a_command_line(self):
         with Point(self.cluster, "stolen", scope=["web/*"]):
             entries = [{"resource": name, "actions": ["read"]} for name in ("--endpoints=evil:7400", "=ls", "web/shop", "~root")]
-            self.cluster.call("proxy1", "Enforcement", "SetCatalog", catalog={"point": "stolen", "entries": entries, "connects": True})
+            self.cluster.call("proxy1", "Enforcement", "SetCatalog", catalog={"point": "stolen", "entries": entries, "connectable": True})
         self.assertEqual(self.cluster.said("dev1", "connect", "--output", "id").split(), ["web/shop"])  # as for completion
         self.assertIn("To open one: lapse connect web/shop ", self.cluster.said("dev1", "connect"))
 

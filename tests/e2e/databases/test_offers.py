@@ -59,7 +59,7 @@ class Offers(unittest.TestCase):
 
     @classmethod
     def offers(cls):
-        return [(offer.action, offer.away) for offer in cls.cluster.grants("dev1", "ListOffers").offers]
+        return [(offer.action, offer.offline) for offer in cls.cluster.grants("dev1", "ListOffers").offers]
 
     def pending(self):
         return self.cluster.grants("operator", "List", filter={"states": [1]}).grants

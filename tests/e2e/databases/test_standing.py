@@ -203,7 +203,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
             self.point.send(signal.SIGHUP)
             return scan_of(self.resource).complete_ms > first.complete_ms
         eventually("it says that it is still so", is_newer, pause_s=0.2)
-        self.assertEqual((first.every_ms, scan_of(self.resource).first_ms), (3600_000, first.first_ms))
+        self.assertEqual((first.interval_ms, scan_of(self.resource).first_ms), (3600_000, first.first_ms))
 
     def test_who_has_left_is_named_and_first_seen_survives_restarts(self):
         self.sql("CREATE ROLE p_gone LOGIN; CREATE ROLE p_held LOGIN; CREATE ROLE p_cleaned; CREATE ROLE p_stays LOGIN; CREATE ROLE held LOGIN")
@@ -341,7 +341,7 @@ class OnMariadb(WithAPoint):
 
 class AtTheCluster(unittest.TestCase):
     def report(self, user, resource, **more):
-        return cluster.call(user, "Standing", "Report", scan={"resource": resource, "program": "proxy", "database": "orders", "every_ms": 3600_000, **more})
+        return cluster.call(user, "Standing", "Report", scan={"resource": resource, "program": "proxy", "database": "orders", "interval_ms": 3600_000, **more})
 
     def test_a_point_reports_and_reads_its_own_and_only_operators_and_auditors_read_all(self):
         cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "enforcer", "--scope", "db/test/*")
@@ -372,7 +372,7 @@ class AtTheCluster(unittest.TestCase):
         self.assertEqual([harness.messages("grant").EVENT_STANDING_SCANNED in types_until_a_request(watch) for watch in watches], [False, True])
 
     def test_a_point_that_has_fallen_silent_is_not_a_clean_database(self):
-        self.report("proxy1", "db/other/silent", every_ms=1)
+        self.report("proxy1", "db/other/silent", interval_ms=1)
         entry = eventually("it counts as silent", lambda: (entry := reported("db/other/silent"))["state"] == "SILENT" and entry)
         self.assertRegex(entry["summary"], "^NOT KNOWN: nothing has been reported since")
 

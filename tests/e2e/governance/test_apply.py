@@ -122,11 +122,11 @@ class Apply(unittest.TestCase):
         self.set_roles("user:same")
         self.assertIn("not the differences that were reviewed", self.apply("--expect", reviewed["id"], code=5))
         # Between reading and writing.
-        item = {"kind": "ITEM_ROLES", "name": "Same@example.org", "roles": {"roles": ["approver"]}, "had": {"roles": ["requester"]}}
+        item = {"kind": "ITEM_ROLES", "name": "Same@example.org", "roles": {"roles": ["approver"]}, "expected_roles": {"roles": ["requester"]}}
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "roles of user:same: changed since it was read"):
             self.call("Changes", "Apply", request_id="late", changes={"reason": "late", "items": [item]})
         self.set_roles("user:same", "requester")
-        item["had"]["owner"] = "user:invented"  # Nothing is compared with it, and the audit log would have it.
+        item["expected_roles"]["owner"] = "user:invented"  # Nothing is compared with it, and the audit log would have it.
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "an owner only with"):
             self.call("Changes", "Apply", request_id="invented", changes={"reason": "late", "items": [item]})
         self.set_roles("user:other", "requester")

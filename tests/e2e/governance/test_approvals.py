@@ -117,8 +117,8 @@ class Approvals(unittest.TestCase):
     def test_an_undecided_request_lapses_in_the_time_of_its_rule(self):
         grant = self.request("lapsing", "db/soon/x")
         self.lapse("lead1", "approve", grant)
-        eventually("it lapses", lambda: self.grant(grant)["state"] == "LAPSED")
-        self.assertIn("LAPSED", self.lapse("lead2", "approve", grant, code=5))
+        eventually("it lapses", lambda: self.grant(grant)["state"] == "TIMED_OUT")
+        self.assertIn("TIMED_OUT", self.lapse("lead2", "approve", grant, code=5))
         self.assertEqual(len(self.grant(grant)["approvals"]), 1)
 
     def test_a_request_is_withdrawn_by_its_requester_and_denied_by_one_who_approved_it(self):

@@ -96,7 +96,7 @@ class Calls(unittest.TestCase):
             with self.subTest(call=f"{service}.{method}"):
                 key = str(uuid.uuid4())
                 answers = [self.call(service, method, node=node, request_id=key, **fields) for node in self.cluster.nodes]
-                self.assertEqual([answer.repeated_call for answer in answers], [False, True, True])
+                self.assertEqual([answer.replayed for answer in answers], [False, True, True])
                 self.assertEqual(len({answer.revision for answer in answers}), 1, "of the one event")
                 for node in self.cluster.nodes:
                     with refused(self, C.ALREADY_EXISTS, "request_id"):
@@ -170,10 +170,10 @@ class Calls(unittest.TestCase):
         grant = self.cluster.request_active(resource="ends/x")
         del grant
         key = str(uuid.uuid4())
-        policy = self.policy("ends", end_disallowed=True)
+        policy = self.policy("ends", revoke_disallowed=True)
         first = self.call("Policies", "Apply", request_id=key, policy=policy)
         again = self.call("Policies", "Apply", request_id=key, policy=policy)
-        self.assertEqual((first.revision, again.repeated_call), (again.revision, True))
+        self.assertEqual((first.revision, again.replayed), (again.revision, True))
         eventually("it can be removed", lambda: self.removes("ends"))
 
     def removes(self, name):

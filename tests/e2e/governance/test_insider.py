@@ -119,7 +119,7 @@ class Insider(unittest.TestCase):
         self.assertEqual(self.ask(resource="paced/b", subject="user:dev1").state, ACTIVE)
         for node, subject in zip(self.cluster.nodes, (principal("dev1"), "user:dev1", principal("dev1"))):
             held = self.ask(node=node, resource="paced/c", subject=subject)
-            self.assertEqual((held.state, held.held, held.automatic), (PENDING, True, False))
+            self.assertEqual((held.state, held.needs_manual_approval, held.automatic), (PENDING, True, False))
             self.cluster.grants("dev1", "Cancel", grant_id=held.id)
         self.assertRegex(self.lapse("dev1", "get", held.id), r"\n  held +past a limit of its rule")
 

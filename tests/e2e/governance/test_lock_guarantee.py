@@ -15,7 +15,7 @@ from probe import SECOND, WithProbes, cli, figures, ms
 
 ROUNDS = 60
 SUBJECT, RESOURCE = 1, 2
-LAPSED = 3
+LEASE_EXPIRED = 3
 
 
 class LockGuarantee(WithProbes):
@@ -87,14 +87,14 @@ class LockGuarantee(WithProbes):
         self.assertEqual(probe.session(grant), 0)
         probe.ask("release")
         answer, _ = self.lock(SUBJECT, "user:dev1", request_id=request_id)
-        self.assertEqual((answer.repeated_call, answer.barrier.done, answer.barrier.enforced), (True, True, 1))
+        self.assertEqual((answer.replayed, answer.barrier.done, answer.barrier.enforced), (True, True, 1))
 
     def test_G5_a_stopped_guard_is_waited_out_and_wakes_up_with_the_lock(self):
         probes = self.one_per_node(lease_ms=2000)
         grant = self.grant(probes)
         probes[0].pause()
         answer, returned_ns = self.lock(RESOURCE, "db/prod/*")
-        self.assertEqual((answer.barrier.enforced, answer.barrier.lapsed), (2, 1))
+        self.assertEqual((answer.barrier.enforced, answer.barrier.lease_expired), (2, 1))
         self.assert_denied_since(grant, returned_ns, probes[1:])
         resumed_ns = probes[0].resume()
         probes[0].wait_deciding()

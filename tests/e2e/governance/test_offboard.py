@@ -51,7 +51,7 @@ class Offboard(unittest.TestCase):
         self.assertEqual([event["eligibility"]["name"] for event in events if event["type"] == "EVENT_ELIGIBILITY_ENDED"], ["dev1-oncall"])
         ended = {event["grant"]["id"]: event["type"] for event in events if event["type"] in ("EVENT_REVOKED", "EVENT_CANCELLED")}
         self.assertEqual(ended, {own.id: "EVENT_REVOKED", for_dev2.id: "EVENT_REVOKED", pending.id: "EVENT_CANCELLED"})
-        self.assertEqual(events[-1]["type"], "EVENT_SWEEP_ENDED")
+        self.assertEqual(events[-1]["type"], "EVENT_BULK_REVOCATION_COMPLETED")
         self.assertTrue(all(event.get("actor") == principal("operator") for event in events))
         self.assertEqual((last["barrier"]["points"], last["barrier"]["enforced"], last["barrier"]["grants"]), (1, 1, "3"))
         self.assertTrue(self.state(others.id).endswith("PENDING"))
@@ -79,7 +79,7 @@ class Offboard(unittest.TestCase):
         first = self.cluster.lapse("operator", *args).stdout.splitlines()
         again = self.cluster.lapse("operator", *args).stdout.splitlines()
         self.assertEqual(first[:-1], again[:-1])
-        self.assertTrue(json.loads(again[-1])["repeated_call"])
+        self.assertTrue(json.loads(again[-1])["replayed"])
 
     def test_it_survives_the_death_of_the_leader(self):
         cluster = self.cluster

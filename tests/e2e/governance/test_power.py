@@ -75,7 +75,7 @@ class Power(unittest.TestCase):
         watch = cluster.watch("dev2")
         self.addCleanup(watch.cancel)
         next(watch)
-        cluster.grants("operator", "RevokeMatching", filter={"resource": "lapse/*"}, reason="incident")
+        cluster.grants("operator", "BulkRevoke", filter={"resource": "lapse/*"}, reason="incident")
         for told in watch:
             self.assertNotEqual(told.event.grant.id, others.id)
             if told.event.grant.id == grant.id:

@@ -42,7 +42,7 @@ class AfterBackup(unittest.TestCase):
 
     def terms(self):
         listed = self.said("operator", "cluster", "roles", "list", "--standing", "--output", "json")
-        return {each["member"]: (int(each["ends_ms"]), each["owner"]) for each in map(json.loads, listed.splitlines())}
+        return {each["member"]: (int(each["expires_ms"]), each["owner"]) for each in map(json.loads, listed.splitlines())}
 
     def test_what_was_taken_away_since_the_backup_is_taken_away_again(self):
         cluster, said, kept, export = self.cluster, self.said, self.cluster.dir / "lapse.backup", self.cluster.dir / "export.jsonl"

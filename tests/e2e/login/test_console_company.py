@@ -174,8 +174,8 @@ class Company(unittest.TestCase):
 
     def test_a_session_lasts_as_long_as_its_login(self):
         dev = Browser(self).log_in("dev5")
-        ends = dev.ask("GET", "/console/info")[1]["certificate_ends_ms"]
-        eventually("it is renewed", lambda: dev.ask("GET", "/console/info")[1]["certificate_ends_ms"] > ends)
+        ends = dev.ask("GET", "/console/info")[1]["certificate_expires_ms"]
+        eventually("it is renewed", lambda: dev.ask("GET", "/console/info")[1]["certificate_expires_ms"] > ends)
         self.cluster.said("operator", "logout", "user:dev5", "--reason", "laptop stolen", "--yes")
         eventually("it has ended", lambda: dev.call("Grants/List")[0] == 401)
         self.assertEqual(dev.log_in("dev5").call("Grants/List")[0], 200)

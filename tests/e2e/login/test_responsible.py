@@ -56,8 +56,8 @@ class Responsible(unittest.TestCase):
 
     def call(self, grant, what):
         session = uuid.uuid4().bytes
-        self.gateway.send(session_began=self.gateway.m.SessionBegan(session=session, grant_id=grant, description=what))
-        self.gateway.send(session_ended=self.gateway.m.SessionEnded(session=session, call_end=messages("grant").CALL_ANSWERED))
+        self.gateway.send(session_started=self.gateway.m.SessionStarted(session=session, grant_id=grant, description=what))
+        self.gateway.send(session_ended=self.gateway.m.SessionEnded(session=session, tool_call_outcome=messages("grant").TOOL_CALL_COMPLETED))
         eventually("the call is on record", lambda: "SESSION_ENDED" in self.cluster.said("auditor", "audit", "query", "--grant", grant))
 
     def test_they_are_told_stop_the_task_and_read_its_story(self):
@@ -93,7 +93,7 @@ class Responsible(unittest.TestCase):
             self.assertEqual([(each["id"], each["state"], each["sessions"]) for each in story["task"]["grants"]],
                              [(task, "REVOKED", 0), (echo, "REVOKED", 1), (held, "CANCELLED", 0)])
             self.assertEqual([(each["what"], each["resource"]) for each in story["task"]["refused"]], [("refused", "mcp/db/drop_db"), ("held", "mcp/db/wipe_db")])
-            self.assertEqual([(each["subject"], each["call_end"]) for each in story["sessions"]], [(AGENTS + "one-helper", "CALL_ANSWERED")])
+            self.assertEqual([(each["subject"], each["tool_call_outcome"]) for each in story["sessions"]], [(AGENTS + "one-helper", "TOOL_CALL_COMPLETED")])
             self.assertEqual([(each["point"], each["level"]) for each in story["enforcement"]["receipts"]], [("gateway", "RECEIPT_ENFORCED")])
             self.assertEqual(sum(each["type"] == "EVENT_RECEIPTS" for each in story["timeline"]), 1)
         for form in "text", "html":

@@ -121,7 +121,7 @@ class Access(unittest.TestCase):
             calls = [agent.begin("echo", tag=agent.user, lapse_reason="to say\nhello \u202e" + "ä" * 2000) for _ in range(10)]
             self.assertEqual([text_of(call.result()) for call in calls], [agent.user] * 10)
             grant, = grants_of(agent, "echo")
-            self.assertEqual((grant.requester, grant.through, grant.actions), (agent.subject, principal("proxy1"), ["call"]))
+            self.assertEqual((grant.requester, grant.requested_via, grant.actions), (agent.subject, principal("proxy1"), ["call"]))
             self.assertTrue(grant.justification.startswith("to say hello <U+202E>ää"), grant.justification)
             self.assertEqual({tuple(call["arguments"]) for call in server.events("began", tag=agent.user)}, {("tag",)})
         self.assertRegex(cluster.lapse(agent.user, "get", grant.id).stdout, f"through +{principal('proxy1')}")
@@ -174,7 +174,7 @@ class Access(unittest.TestCase):
         self.assert_refused(agent.call("echo", tag=agent.user), "revoked by user:operator: it loops")
         call = agent.begin("echo", tag=agent.user, lapse_reason="the loop is mended")
         request = pending(agent, "echo")
-        self.assertTrue(request.held)
+        self.assertTrue(request.needs_manual_approval)
         self.assertEqual(server.events("began", tag=agent.user), [])
         cluster.lapse("oncall", "approve", request.id)
         self.assertEqual(text_of(call.result()), agent.user)
@@ -264,7 +264,7 @@ class Access(unittest.TestCase):
         call = agent.begin("echo", tag=agent.user)
         request = pending(agent, "echo")
         self.assertEqual(request.task_id, agent.token_grant)
-        self.assertIn("mcp/db/wipe_db was refused", request.held_reason)
+        self.assertIn("mcp/db/wipe_db was refused", request.manual_approval_reason)
         cluster.lapse("operator", "revoke", agent.token_grant, "--reason", "it looks for a way round")
         self.assertTrue(call.result()["isError"])
         self.assertEqual(server.events("began", tag=agent.user), [])
@@ -310,10 +310,10 @@ class Access(unittest.TestCase):
     def test_everybody_previews_their_own_requests_and_only_doors_those_of_others(self):
         agent = new_agent()
         items = [{"resource": f"mcp/db/{tool}", "action": "call"} for tool in ("echo", "drop_db", "wipe_db")]
-        names = messages("grants").Outlook.Name
+        names = messages("grants").Availability.Name
         for user, more in (agent.user, {}), ("proxy1", {"presenter": {"subject": agent.subject}}):
-            self.assertEqual([names(prospect.outlook) for prospect in cluster.grants(user, "Preview", items=items, **more).prospects],
-                             ["OUTLOOK_AT_ONCE", "OUTLOOK_NEEDS_APPROVAL", "OUTLOOK_REFUSED"])
+            self.assertEqual([names(access_preview.availability) for access_preview in cluster.grants(user, "Preview", items=items, **more).previews],
+                             ["AVAILABILITY_AUTOMATIC", "AVAILABILITY_NEEDS_APPROVAL", "AVAILABILITY_REFUSED"])
         with refused(self, grpc.StatusCode.PERMISSION_DENIED, "only an enforcer"):
             cluster.grants("dev1", "Preview", items=items, presenter={"subject": agent.subject})
         for wrong in {}, {"items": items * 9}, {"items": [{"resource": "a//b", "action": "x"}]}, {"items": items, "presenter": {"token_sha256": b"x" * 32}}:

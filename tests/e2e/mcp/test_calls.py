@@ -121,7 +121,7 @@ class Command(unittest.TestCase):
         revoke(grant, 0)
         self.assertEqual(self.alive(), [])
         self.assertIn("access has ended", text_of(running.result()))
-        self.assertEqual([call["call_end"] for call in ended_by(grant, 0)], ["CALL_KILLED"] * 2)
+        self.assertEqual([call["tool_call_outcome"] for call in ended_by(grant, 0)], ["TOOL_CALL_KILLED"] * 2)
         self.assertEqual(text_of(agent.call("echo", tag="again")), "again")
         self.assertEqual([each["tool"] for each in self.server.events("began")], ["stubborn", "stubborn", "echo"])
         self.assertEqual(checks_of(grant)["Calls"]["detail"], "2 calls have ended")
@@ -268,7 +268,7 @@ class Command(unittest.TestCase):
         self.say("tools/call", name="echo", arguments={})
         self.assertEqual([json.loads(gateway.stdout.readline())["result"].get("isError") for _ in range(2)], [True, None])
         self.assertEqual([(each["tool"], each["pid"]) for each in self.server.events("began")], [("echo", pid)])
-        self.assertEqual([call["call_end"] for call in ended_by(grant, 0)], ["CALL_UNSENT"])
+        self.assertEqual([call["tool_call_outcome"] for call in ended_by(grant, 0)], ["TOOL_CALL_NOT_SENT"])
 
     def test_G5_a_call_is_an_exposure_until_a_retry_has_terminated_its_processes(self):
         self.prepare("stuck")
@@ -358,7 +358,7 @@ class Url(unittest.TestCase):
         self.assertEqual(self.server.events("ended", tag="asked"), [])
         self.assertRegex(done.stderr, rf"NOT ENDED: mcp-url: {ASKED}")
         self.assertRegex(done.stdout, rf"stubborn.* {grant} +mcp-url +asked to stop +\d+ m?s ")
-        self.assertEqual([call["call_end"] for call in ended_by(grant, 7)], ["CALL_ASKED"])
+        self.assertEqual([call["tool_call_outcome"] for call in ended_by(grant, 7)], ["TOOL_CALL_CANCEL_REQUESTED"])
         checks = checks_of(grant)
         self.assertEqual([checks[part]["standing"] for part in ("Calls", "Gateway")], ["NOT_ENDED", "ADVISORY"])
         self.assertIn("wants no secret", checks["Gateway"]["detail"])
@@ -431,7 +431,7 @@ class Url(unittest.TestCase):
         finally:
             self.gateway.process.send_signal(signal.SIGCONT)
         eventually("the barrier is done", lambda: cluster.lapse("dev1", "sessions", "--terminated-by", grant, code=None).returncode == 7)
-        self.assertEqual([call["call_end"] for call in ended_by(grant, 7)], ["CALL_ASKED"])
+        self.assertEqual([call["tool_call_outcome"] for call in ended_by(grant, 7)], ["TOOL_CALL_CANCEL_REQUESTED"])
 
     def test_whether_the_server_needs_its_secret_is_tried_and_not_believed(self):
         for kind, advisory in ("locked", False), ("plain", True):

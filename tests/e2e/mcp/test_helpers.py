@@ -112,7 +112,7 @@ class Helpers(unittest.TestCase):
 
         report = [json.loads(line) for line in cluster.lapse("operator", "sessions", "--terminated-by", task, "--output", "json", code=code).stdout.splitlines()]
         calls = [each for each in report if not each["description"].endswith("/echo")]
-        self.assertEqual(collections.Counter((each["description"].rpartition("/")[2], each["call_end"]) for each in calls),
+        self.assertEqual(collections.Counter((each["description"].rpartition("/")[2], each["tool_call_outcome"]) for each in calls),
                          {("slow", verdict): CALLS // 2, ("stubborn", verdict): CALLS // 2})
         for each in report:
             self.assertTrue(0 <= each["after_ms"] <= (answered_at - asked_at) * 1000 + CLOCKS_DIFFER_MS, each)
@@ -120,7 +120,7 @@ class Helpers(unittest.TestCase):
         # A server that has read a call may be slow to begin it. Then the revocation has named it, and was no success.
         late = [each["tag"] for each in server.events("began") if each["at"] > answered_at]
         self.assertLessEqual(set(late), {f"{agent}-more"})
-        self.assertLessEqual(len(late), sum(each["call_end"] == "CALL_ASKED" for each in report if each not in calls))
+        self.assertLessEqual(len(late), sum(each["tool_call_outcome"] == "TOOL_CALL_CANCEL_REQUESTED" for each in report if each not in calls))
 
         story = json.loads(cluster.lapse("auditor", "evidence", task, "--output", "json", code=code).stdout)
         told = {each["id"]: each for each in story["sessions"]}
@@ -132,7 +132,7 @@ class Helpers(unittest.TestCase):
         return alive
 
     def test_G5_at_a_url_each_call_is_asked_to_stop_and_named_and_none_begins_afterwards(self):
-        self.revoke_under_load("url", gateways, server, HELPERS, NOT_ENDED, "CALL_ASKED", "asked to stop")
+        self.revoke_under_load("url", gateways, server, HELPERS, NOT_ENDED, "TOOL_CALL_CANCEL_REQUESTED", "asked to stop")
         server.wait("cancelled", count=CALLS, tag="url")
         server.wait("ended", count=CALLS // 2, tag="url", tool="slow")
         self.assertEqual(server.events("ended", tag="url", tool="stubborn"), [], "so OK would have been a lie")
@@ -141,7 +141,7 @@ class Helpers(unittest.TestCase):
         """When the leader dies, the gateways of the test before may say their failures again. These must not count here."""
         started = Server(cluster.dir, "started")
         doors = [self.enterContext(Gateway(cluster, f"{kind}-command", started.command(kind))) for kind in ("new", "old")]
-        self.assertEqual(self.revoke_under_load("command", doors, started, rounds(2, HELPERS), 0, "CALL_KILLED", "ended"), [])
+        self.assertEqual(self.revoke_under_load("command", doors, started, rounds(2, HELPERS), 0, "TOOL_CALL_KILLED", "ended"), [])
 
 
 if __name__ == "__main__":

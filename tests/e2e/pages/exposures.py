@@ -80,7 +80,7 @@ class Exposures(Pages):
         operator.sees("All is well")
 
         cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "prober")
-        cluster.call("dev2", "Cluster", "ReportDoor", report={"door": "web", "kind": "http", "resource": "web/shop", "rounds": 60, "broken": 1})
+        cluster.call("dev2", "Cluster", "ReportProbe", report={"target": "web", "kind": "http", "resource": "web/shop", "rounds": 60, "violations": 1})
         operator.sees("1 probe has failed")
         self.assertNotIn("All is well", operator.text())
 

@@ -278,20 +278,20 @@ class Access(Pages):
     def test_doors_tell_first_where_access_goes_on(self):
         cluster = self.cluster_of(1)
         cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "prober")
-        tested = functools.partial(cluster.call, "dev2", "Cluster", "ReportDoor")
+        tested = functools.partial(cluster.call, "dev2", "Cluster", "ReportProbe")
         oncall = self.visitor(cluster, "oncall")
         oncall.press("Doors")
         oncall.sees("No door is tested")
-        tested(report={"door": "orders", "kind": "postgresql", "resource": "db/prod/orders", "rounds": 60, "revoked_ms_max": 9})
+        tested(report={"target": "orders", "kind": "postgresql", "resource": "db/prod/orders", "rounds": 60, "revoked_ms_max": 9})
         oncall.sees("Closed each time", "Tested 60 times, closed within 9 ms")
-        tested(report={"door": "web", "kind": "http", "resource": "web/shop", "rounds": 60, "unknown": 2, "broken": 1, "finding": "a page was still shown"})
+        tested(report={"target": "web", "kind": "http", "resource": "web/shop", "rounds": 60, "unknown": 2, "violations": 1, "finding": "a page was still shown"})
         oncall.sees("Let in after access was over", "a page was still shown", "What “not known” means")
         self.assertLess(oncall.text().index("web/shop"), oncall.text().index("db/prod/orders"))
 
     def test_standing_access_is_shown_as_text_and_not_known_is_not_clean(self):
         cluster = self.cluster_of(1)
         def scanned(name, **more):
-            cluster.call("proxy1", "Standing", "Report", scan={"resource": f"db/prod/{name}", "program": "proxy", "database": name, "every_ms": 3600_000, **more})
+            cluster.call("proxy1", "Standing", "Report", scan={"resource": f"db/prod/{name}", "program": "proxy", "database": name, "interval_ms": 3600_000, **more})
         auditor = self.visitor(cluster, "auditor")
         auditor.press("Standing access")
         auditor.sees("No proxy or provisioner has reported")
@@ -353,7 +353,7 @@ class Access(Pages):
     def test_a_lock_on_an_enforcement_point_shows_before_what_it_will_cut(self):
         cluster = self.cluster_of(1, settings=LONG_LEASES)
         point = self.enterContext(Point(cluster, "edge-1", lease_ms=60000))
-        point.send(session_began={"session": b"s" * 16, "grant_id": cluster.request_active().id, "description": "sshd pts/3"})
+        point.send(session_started={"session": b"s" * 16, "grant_id": cluster.request_active().id, "description": "sshd pts/3"})
         operator = self.visitor(cluster, "operator")
         operator.go("revoke/lock")
         operator.press("An enforcement point")

@@ -253,7 +253,7 @@ class Audit(unittest.TestCase):
                                    justification="below", duration_ms=60_000, parent=parent.id)
             swept = cluster.request_active(resource="db/stage/orders")
             revoked = cluster.grants("oncall", "Revoke", grant_id=parent.id, reason="over")
-            sweep = cluster.call("operator", "Grants", "RevokeMatching", filter={"resource": "db/stage/*"}, reason="stage is closed")
+            sweep = cluster.call("operator", "Grants", "BulkRevoke", filter={"resource": "db/stage/*"}, reason="stage is closed")
 
             def evidence(grant_id):
                 stub = cluster.stub("auditor", "Audit", cluster.nodes[2])

@@ -10,11 +10,11 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 from harness import Cluster, eventually, grpc, principal, refused
 
-DOOR_TESTED = 52
+PROBE_RESULT = 52
 
 
 def report(door="orders-db", **found):
-    return {"door": door, "kind": "postgresql", "resource": "db/prod/orders", "rounds": 60, "revoked_ms_max": 9, **found}
+    return {"target": door, "kind": "postgresql", "resource": "db/prod/orders", "rounds": 60, "revoked_ms_max": 9, **found}
 
 
 class Doors(unittest.TestCase):
@@ -23,15 +23,15 @@ class Doors(unittest.TestCase):
         cls.cluster = Cluster(nodes=1)
         cls.cluster.__enter__()
         cls.cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "prober", "requester")
-        cls.cluster.call("dev2", "Cluster", "ReportDoor", report=report())
-        cls.cluster.call("dev2", "Cluster", "ReportDoor", report=report("web", broken=1, finding="a page was still shown"))
+        cls.cluster.call("dev2", "Cluster", "ReportProbe", report=report())
+        cls.cluster.call("dev2", "Cluster", "ReportProbe", report=report("web", violations=1, finding="a page was still shown"))
 
     @classmethod
     def tearDownClass(cls):
         cls.cluster.__exit__(None, None, None)
 
     def asked(self, user, **more):
-        return list(self.cluster.call(user, "Audit", "Query", filter={"types": [DOOR_TESTED]}, **more).records)
+        return list(self.cluster.call(user, "Audit", "Query", filter={"types": [PROBE_RESULT]}, **more).records)
 
     def test_the_report_names_faults_first_and_its_exit_code_says_so(self):
         text = self.cluster.lapse("auditor", "report", code=7).stdout
@@ -41,19 +41,19 @@ class Doors(unittest.TestCase):
         self.assertIn("Probe results", page)
 
     def test_they_are_found_by_their_resource_and_verified_offline(self):
-        found = self.cluster.said("auditor", "audit", "query", "--resource", "db/prod/*", "--type", "DOOR_TESTED")
+        found = self.cluster.said("auditor", "audit", "query", "--resource", "db/prod/*", "--type", "PROBE_RESULT")
         self.assertIn("a page was still shown", found)
         export, keys = self.cluster.dir / "audit.jsonl", self.cluster.dir / "keys.json"
         keys.write_text(eventually("the node's key", lambda: self.cluster.said("auditor", "audit", "keys")))
         export.write_text(self.cluster.said("auditor", "audit", "export"))
         self.cluster.said("auditor", "audit", "verify", export, "--keys", keys)
-        told = [json.loads(line) for line in export.read_text().splitlines() if "EVENT_DOOR_TESTED" in line]
+        told = [json.loads(line) for line in export.read_text().splitlines() if "EVENT_PROBE_RESULT" in line]
         self.assertEqual(len(told), 2)
 
     def test_nobody_else_reports(self):
         for user in ("operator", "proxy1", "dev1"):
             with refused(self, grpc.StatusCode.PERMISSION_DENIED, "prober"):
-                self.cluster.call(user, "Cluster", "ReportDoor", report=report("mine"))
+                self.cluster.call(user, "Cluster", "ReportProbe", report=report("mine"))
 
     def test_who_lets_people_in_sees_them_and_nothing_else(self):
         """Where a door stands open is no news for everybody."""
@@ -61,7 +61,7 @@ class Doors(unittest.TestCase):
         self.assertEqual(len(self.asked("oncall")), 2)
         self.assertEqual(self.asked("dev1"), [])
         self.assertEqual(self.asked("dev2"), [])
-        begun = self.cluster.call("oncall", "Audit", "Query", filter={"types": [DOOR_TESTED], "from_ms": -1}, in_force=True).records
+        begun = self.cluster.call("oncall", "Audit", "Query", filter={"types": [PROBE_RESULT], "from_ms": -1}, in_force=True).records
         self.assertEqual(list(begun), [], "an approver gets the grants of others")
 
 

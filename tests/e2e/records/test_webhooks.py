@@ -302,9 +302,9 @@ class Webhooks(unittest.TestCase):
         # Not each: a new leader hasn't been asked for time.
         self.assertGreaterEqual(statistics.median(after - before for before, after in zip(refusals, refusals[1:])), 1.9)
         self.assertIn(f"{len(grants)} revocations. See", self.said("slack"))
-        cluster.grants("operator", "RevokeMatching", filter={"subject": principal("dev1")}, reason="nobody is left")
+        cluster.grants("operator", "BulkRevoke", filter={"subject": principal("dev1")}, reason="nobody is left")
         many = [cluster.request_active() for _ in range(3)]
-        cluster.grants("operator", "RevokeMatching", filter={"subject": principal("dev1")}, reason="laptop lost")
+        cluster.grants("operator", "BulkRevoke", filter={"subject": principal("dev1")}, reason="laptop lost")
         eventually("it is told as one", lambda: f"revoked {len(many)} grants at once" in self.said("slack"))
         self.assertNotIn("nobody is left", self.said("slack"), "that ended none")
 

@@ -201,8 +201,8 @@ static void enforcement(struct story *story)
     tell(story, session);
     tell(story, fixture_about(COMMAND_REVOKE, 2, "user:ops"));
     tell(story, fixture_receipt(store_revision(story->store), 1, RECEIPT_FAILED, story->now_ms));
-    tell(story,
-         (struct command){.type = COMMAND_END_POINT, .instance = fixture_random_id(1), .count = POINT_END_LAPSED});
+    tell(story, (struct command){
+                    .type = COMMAND_END_POINT, .instance = fixture_random_id(1), .count = POINT_END_LEASE_EXPIRED});
 }
 
 static void put_issuer(struct story *story, const char *name)
@@ -292,13 +292,13 @@ static void far_nodes(struct story *story)
 
 static void door(struct story *story)
 {
-    const struct door_report report = {.door = slice_str("orders-db"),
-                                       .kind = slice_str("postgresql"),
-                                       .resource = slice_str("db/prod/orders"),
-                                       .rounds = 60,
-                                       .broken = 1,
-                                       .revoked_ms_max = 9,
-                                       .finding = slice_str("a session went on")};
+    const struct probe_report report = {.target = slice_str("orders-db"),
+                                        .kind = slice_str("postgresql"),
+                                        .resource = slice_str("db/prod/orders"),
+                                        .rounds = 60,
+                                        .violations = 1,
+                                        .revoked_ms_max = 9,
+                                        .finding = slice_str("a session went on")};
     struct command bind = by_ops(COMMAND_SET_ROLES, "", "");
     bind.member = slice_str("user:ops");
     bind.roles = ROLE_OPERATOR | ROLE_PROBER;
@@ -345,7 +345,7 @@ static void standing(struct story *story)
     const struct standing_scan scan = {.resource = slice_str("db/prod/orders"),
                                        .program = slice_str("proxy"),
                                        .database = slice_str("orders"),
-                                       .every_ms = 3600000};
+                                       .interval_ms = 3600000};
     struct command bind = by_ops(COMMAND_SET_ROLES, "", ""), command = by_ops(COMMAND_REPORT_STANDING, "", "");
     struct buf bytes;
     buf_init(&bytes, sizeof room);
@@ -372,12 +372,12 @@ static void used(struct story *story)
     tell_seed(story, "record-use", fixture_record_use(3, (struct use_batch){.sequence = 1, .through_ms = T0}, 53, use));
 }
 
-static void role_term(struct story *story)
+static void role_expiry(struct story *story)
 {
     struct command command = by_ops(COMMAND_SET_ROLE_TERM, "user:ops", "for the yearly audit");
     command.member = slice_str("group:auditors");
     command.roles = ROLE_AUDITOR;
-    command.until_ms = -LIMIT_ROLE_TERM_BRIEF_MS;
+    command.until_ms = -LIMIT_ROLE_EXPIRY_BRIEF_MS;
     tell_seed(story, "set-role-term", command);
 }
 
@@ -443,8 +443,8 @@ static void leavers(struct story *story)
         struct buf bytes;
         buf_init(&bytes, LIMIT_OBJECT_BYTES);
         struct wire_writer writer = wire_writer(&bytes);
-        scim_sender_write(
-            &writer, &(struct scim_sender){slice_str(senders[i]), slice_str("corp"), slice_of(token, sizeof token)});
+        scim_client_write(
+            &writer, &(struct scim_client){slice_str(senders[i]), slice_str("corp"), slice_of(token, sizeof token)});
         tell_seed(story, "put-scim-sender", with_value(COMMAND_PUT_SCIM_SENDER, kept(lapse_ok(), &bytes)));
     }
     tell_seed(story, "remove-scim-sender", by_ops(COMMAND_REMOVE_SCIM_SENDER, "old", "moved"));
@@ -493,7 +493,7 @@ static void owned_point(struct story *story)
     const struct catalog catalog = {.point = slice_str("edge-3"),
                                     .entries = {{slice_str("db/prod/orders"), {slice_str("read")}, 1}},
                                     .n_entries = 1,
-                                    .connects = true};
+                                    .connectable = true};
     tell_seed(story, "set-catalog", fixture_set_catalog("user:ep", &catalog));
 }
 
@@ -537,7 +537,7 @@ void seed_events(void)
     owned_point(&story);
     far_nodes(&story);
     door(&story);
-    role_term(&story);
+    role_expiry(&story);
     standing(&story);
     used(&story);
     exposures(&story);

@@ -48,7 +48,7 @@ static void seed_answers(void)
     struct lease_frame progress = {.kind = LEASE_PROGRESS, .progress = {.barrier = 310, .omitted = 3}};
     struct buf out = begin(&answer);
     lease_frame_put_admission(&out, &(struct lease_admission){instance, 7});
-    lease_frame_put_end(&out, &(struct lease_ending){instance, LEASE_END_LAPSED});
+    lease_frame_put_end(&out, &(struct lease_ending){instance, LEASE_END_EXPIRED});
     finish("answer-full", &out);
     out = begin(&progress);
     lease_frame_put_waiting(&out, &(struct lease_waiting){instance, slice_str("edge-eu-1"), LEASE_WAITING, 2900, {0}});

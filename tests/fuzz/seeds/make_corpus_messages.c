@@ -58,7 +58,7 @@ static void seed_requests(void)
                     .policy = "two-eyes",
                     .parent = GRANT_ID,
                     .states_count = 2,
-                    .states = {lapse_v1_GrantState_ACTIVE, lapse_v1_GrantState_LAPSED}},
+                    .states = {lapse_v1_GrantState_ACTIVE, lapse_v1_GrantState_TIMED_OUT}},
          .page_size = 10, .page_token = "1.2.3");
     SEED(WatchRequest, "watch", .has_scope = true, .scope = {.resource = "db/*"}, .epoch = 1, .revision = 300,
          .snapshot = true, .progress_ms = 1000);
@@ -72,13 +72,13 @@ static void seed_cluster(void)
         SetRolesRequest, "set-roles-scope", .request_id = "r-6", .has_binding = true,
         .binding = {
             .member = "user:ep", .roles_count = 1, .roles = {"enforcer"}, .scope_count = 2, .scope = {"db/*", "vm/a"}});
-    SEED(SetRolesResponse, "set-roles-answer", .epoch = 1, .revision = 300, .time_ms = 1767225600000);
+    SEED(CommitResponse, "set-roles-answer", .epoch = 1, .revision = 300, .time_ms = 1767225600000);
     SEED(TransferLeadershipRequest, "transfer", .node_id = 2);
     SEED(TransferLeadershipResponse, "transfer-answer", .leader_id = 2);
     SEED(AddNodeRequest, "add-node", .node_id = 4, .address = "n4.example.org:7401");
-    SEED(AddNodeResponse, "add-node-answer", .begun = true);
+    SEED(AddNodeResponse, "add-node-answer", .started = true);
     SEED(RemoveNodeRequest, "remove-node", .node_id = 4);
-    SEED(RemoveNodeResponse, "remove-node-answer", .begun = true);
+    SEED(RemoveNodeResponse, "remove-node-answer", .started = true);
     SEED(StatusResponse, "status-answer", .cluster = "test-1", .epoch = 1, .revision = 300, .node_id = 1,
          .state = "leader", .leader_id = 1, .term = 3, .commit_index = 40, .applied_index = 40,
          .time_ms = 1767225600000, .digest = "0123456789abcdef0123456789abcdef", .nodes_count = 2,
@@ -90,21 +90,21 @@ static void seed_enforcement(void)
 {
     SEED(EndRequest, "revoke-wait", .request_id = "r-7", .grant_id = "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z", .reason = "over",
          .wait = lapse_v1_WaitLevel_ENFORCED, .wait_ms = 2000);
-    SEED(RevokeMatchingRequest, "revoke-matching", .request_id = "r-8", .has_filter = true,
+    SEED(BulkRevokeRequest, "revoke-matching", .request_id = "r-8", .has_filter = true,
          .filter = {.ticket = "T-1", .states_count = 1, .states = {lapse_v1_GrantState_ACTIVE}}, .reason = "closed",
          .wait = lapse_v1_WaitLevel_RECEIVED);
     SEED(RevokeAndFollowRequest, "revoke-and-follow", .which_what = lapse_v1_RevokeAndFollowRequest_revoke_tag,
          .what.revoke = {.request_id = "r-9", .grant_id = "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z"});
     SEED(RevokeAndFollowRequest, "revoke-matching-and-follow",
-         .which_what = lapse_v1_RevokeAndFollowRequest_revoke_matching_tag,
-         .what.revoke_matching = {.has_filter = true, .filter = {.subject = "user:dev1"}});
-    SEED(RevokeMatchingResponse, "revoke-matching-answer", .epoch = 1, .revision = 300, .has_barrier = true,
+         .which_what = lapse_v1_RevokeAndFollowRequest_bulk_revoke_tag,
+         .what.bulk_revoke = {.has_filter = true, .filter = {.subject = "user:dev1"}});
+    SEED(BulkRevokeResponse, "revoke-matching-answer", .epoch = 1, .revision = 300, .has_barrier = true,
          .barrier = {.id = 300,
                      .revision = 310,
                      .points = 4,
                      .enforced = 1,
                      .failed = 1,
-                     .lapsed = 1,
+                     .lease_expired = 1,
                      .left = 1,
                      .done = true,
                      .time_ms = 1767225600000,
@@ -129,8 +129,8 @@ static void seed_enforcement(void)
     SEED(ListExposuresRequest, "list-exposures", .has_selector = true, .selector = {.subject = PRINCIPAL},
          .page_size = 10);
     SEED(ResolveExposureRequest, "resolve-exposure", .request_id = "r-9", .id = 300, .reason = "no backend is left");
-    SEED(SubscribeRequest, "session", .which_kind = lapse_v1_SubscribeRequest_session_began_tag,
-         .kind.session_began = {{16, "0123456789abcdef"}, "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z", "sshd pts/3"});
+    SEED(SubscribeRequest, "session", .which_kind = lapse_v1_SubscribeRequest_session_started_tag,
+         .kind.session_started = {{16, "0123456789abcdef"}, "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z", "sshd pts/3"});
     SEED(SubscribeResponse, "pong", .epoch = 1, .which_kind = lapse_v1_SubscribeResponse_pong_tag,
          .kind.pong = {7, 3000, 1767225600000000});
     SEED(SubscribeResponse, "point-ended", .epoch = 1, .which_kind = lapse_v1_SubscribeResponse_ended_tag,
@@ -187,9 +187,9 @@ static void seed_answers(void)
     struct buf out;
     buf_init(&out, SEED_BYTES_MAX);
     seed_encoded(FUZZ_Grant, "grant", &out, proto_encode_grant(&grant, &out));
-    seed_encoded(FUZZ_MutationResponse, "mutation-answer", &out,
-                 PROTO_ENCODE(&out, mutation_response, PROTO_POINT(point), .grant = &grant, .repeated_call = true,
-                              .barrier = NULL));
+    seed_encoded(
+        FUZZ_MutationResponse, "mutation-answer", &out,
+        PROTO_ENCODE(&out, mutation_response, PROTO_POINT(point), .grant = &grant, .replayed = true, .barrier = NULL));
     seed_encoded(FUZZ_GetResponse, "get-answer", &out,
                  PROTO_ENCODE(&out, get_response, PROTO_POINT(point), .grant = &grant));
     seed_encoded(FUZZ_CheckResponse, "check-answer", &out,

@@ -68,7 +68,7 @@ static void seed_documents(void)
                              .version = 12,
                              .description = S("who gets at the database"),
                              .priority = 5,
-                             .end_disallowed = true,
+                             .revoke_disallowed = true,
                              .source = S("policies 0a1b2c"),
                              .rules = rules,
                              .n_rules = 3,

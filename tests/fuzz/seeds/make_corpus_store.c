@@ -65,7 +65,7 @@ static struct command about_point(enum command_type type)
     case COMMAND_RECEIPTS:
         return fixture_receipt(FUZZ_BARRIER, 1, RECEIPT_FAILED, T0);
     case COMMAND_END_POINT:
-        return (struct command){.type = type, .instance = {{1}}, .count = POINT_END_LAPSED};
+        return (struct command){.type = type, .instance = {{1}}, .count = POINT_END_LEASE_EXPIRED};
     case COMMAND_SESSION_BEGIN:
         command.text = slice_str("sshd pts/3");
         command.grant.bytes[0] = FUZZ_ACTIVE_GRANT;
@@ -160,7 +160,7 @@ void seed_commands(void)
     command.terms.parent.bytes[0] = 1;
     seed_command("request-below-another", &command);
     command = sample_command(COMMAND_REQUEST);
-    command.terms.through = command.principal;
+    command.terms.requested_via = command.principal;
     command.terms.resource = slice_str("mcp/files/read");
     command.shown_login = command.shown_token = slice_str("0123456789abcdef0123456789abcdef");
     seed_command("request-through-a-door", &command);
@@ -242,7 +242,7 @@ static struct store *store_of_all_states(void)
     request(store, GRANT_APPROVED, (struct grant){.not_before_ms = T0 + 600000});
     request(store, GRANT_EXPIRED, (struct grant){.duration_ms = 10000});
     request(store, GRANT_EXHAUSTED, (struct grant){.max_uses = 1});
-    request(store, GRANT_LAPSED, (struct grant){.pending_until_ms = T0 + 20000});
+    request(store, GRANT_TIMED_OUT, (struct grant){.pending_until_ms = T0 + 20000});
     static const enum grant_state plain[] = {GRANT_ACTIVE, GRANT_REVOKED, GRANT_COMPLETED, GRANT_DENIED,
                                              GRANT_CANCELLED};
     for (size_t i = 0; i < ARRAY_LEN(plain); i++)
@@ -257,7 +257,7 @@ static struct store *store_of_all_states(void)
     about(store, COMMAND_COMPLETE, GRANT_COMPLETED, "user:req1");
     about(store, COMMAND_USE, GRANT_EXHAUSTED, "user:ep");
     fixture_must(store, fixture_advance(100), T0 + 60000);
-    for (uint64_t state = GRANT_PENDING; state <= GRANT_LAPSED; state++)
+    for (uint64_t state = GRANT_PENDING; state <= GRANT_TIMED_OUT; state++)
         CHECK((uint64_t)fixture_state(store, state) == state);
     return store;
 }

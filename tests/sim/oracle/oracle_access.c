@@ -163,7 +163,7 @@ static const char *check_extension(const struct governance_model *model, const s
     while (extended(model, first->extends) != NULL) {
         first = extended(model, first->extends);
     }
-    return grant->access_began_ms == first->activated_ms && grant->deadline_ms > old->deadline_ms
+    return grant->access_started_ms == first->activated_ms && grant->deadline_ms > old->deadline_ms
                ? NULL
                : "it has another beginning than the first, or ends no later than the one before";
 }
@@ -221,7 +221,7 @@ static const char *check_rule(const struct governance_model *model, const struct
         return "the rule is about others, or about something else";
     }
     bool extends = !grant_id_is_zero(grant->extends);
-    int64_t asked_ms = extends ? grant->deadline_ms - grant->access_began_ms : grant->duration_ms;
+    int64_t asked_ms = extends ? grant->deadline_ms - grant->access_started_ms : grant->duration_ms;
     if (rule->max_duration_ms != 0 && asked_ms > rule->max_duration_ms) {
         return "it is for longer than its rule allows";
     }
@@ -229,8 +229,8 @@ static const char *check_rule(const struct governance_model *model, const struct
         return "the requester is not eligible";
     }
     if (grant->n_steps != rule->n_steps || grant->self_approval != rule->self_approval ||
-        grant->automatic != (rule->automatic && !grant->held) ||
-        (grant->held && !rule->limits.hold && grant->held_reason.len == 0)) {
+        grant->automatic != (rule->automatic && !grant->needs_manual_approval) ||
+        (grant->needs_manual_approval && !rule->limits.hold && grant->manual_approval_reason.len == 0)) {
         return "it does not ask for the approvals of its rule";
     }
     if (rule->limits.concurrent != 0 && model->bulk_revocations == 0 &&
@@ -299,7 +299,7 @@ static void requested(struct governance_model *model, const struct store_event *
     }
 }
 
-/* --- end_disallowed --- */
+/* --- revoke_disallowed --- */
 
 /* No rule of the policy covers it any more, which is the least that must be true. */
 static bool is_disallowed(const struct policy *policy, const struct governed_grant_seen *seen)
@@ -491,7 +491,7 @@ void access_event(struct governance_model *model, const struct store_event *even
         activated(model, event);
         break;
     case STORE_EVENT_USED:
-    case STORE_EVENT_SESSION_BEGAN:
+    case STORE_EVENT_SESSION_STARTED:
         if (is_locked(model, event, event->grant->subject, event->grant->resource)) {
             fail(model, event, "it is locked");
         }

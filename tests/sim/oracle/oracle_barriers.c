@@ -302,7 +302,7 @@ static void check_family(struct enforcement_model *model, struct known_barrier *
 {
     for (uint64_t at = revision; at <= barrier->id; at++) {
         const struct known_grant *grant = ended_at(model, at);
-        if (grant->state != GRANT_EXPIRED && grant->state != GRANT_LAPSED) {
+        if (grant->state != GRANT_EXPIRED && grant->state != GRANT_TIMED_OUT) {
             check_named(model, barrier, &grant->barrier);
         }
     }

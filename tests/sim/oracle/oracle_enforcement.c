@@ -211,7 +211,7 @@ static void track_exposure(struct enforcement_model *model, const struct store_e
 void enforcement_model_event(struct enforcement_model *model, const struct store_event *event)
 {
     model->revision = event->revision;
-    if (event->grant != NULL && event->type != STORE_EVENT_ENFORCED) {
+    if (event->grant != NULL && event->type != STORE_EVENT_BARRIER_COMPLETED) {
         grant_event(model, event);
     }
     switch (event->type) {
@@ -221,13 +221,13 @@ void enforcement_model_event(struct enforcement_model *model, const struct store
     case STORE_EVENT_POINT_ENDED:
         point_ended(model, event);
         break;
-    case STORE_EVENT_SWEEP_BEGAN:
+    case STORE_EVENT_BULK_REVOCATION_STARTED:
         model_bulk_revocation_begins(model, event->bulk_revocation, event->time_ms);
         break;
-    case STORE_EVENT_SWEEP_ENDED:
+    case STORE_EVENT_BULK_REVOCATION_COMPLETED:
         model_bulk_revocation_ends(model, event->bulk_revocation, event);
         break;
-    case STORE_EVENT_ENFORCED:
+    case STORE_EVENT_BARRIER_COMPLETED:
         model_barrier_closes(model, event);
         break;
     case STORE_EVENT_LOCKED:

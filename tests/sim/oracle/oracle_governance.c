@@ -379,9 +379,9 @@ void governance_model_event(struct governance_model *model, const struct store_e
     if (event->object != NULL) {
         object_event(model, event);
     }
-    model->bulk_revocations += event->type == STORE_EVENT_SWEEP_BEGAN;
-    model->bulk_revocations -= event->type == STORE_EVENT_SWEEP_ENDED;
-    if (event->type == STORE_EVENT_SWEEP_ENDED && event->bulk_revocation->filter.policy.len > 0) {
+    model->bulk_revocations += event->type == STORE_EVENT_BULK_REVOCATION_STARTED;
+    model->bulk_revocations -= event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED;
+    if (event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED && event->bulk_revocation->filter.policy.len > 0) {
         access_swept(model, event);
     }
     if (event->grant != NULL) {

@@ -152,7 +152,7 @@ static const struct arrow arrows[] = {
     [STORE_EVENT_EXHAUSTED] = {BIT(GRANT_ACTIVE), GRANT_EXHAUSTED, true},
     [STORE_EVENT_DENIED] = {BIT(GRANT_PENDING), GRANT_DENIED, false},
     [STORE_EVENT_CANCELLED] = {BIT(GRANT_PENDING) | BIT(GRANT_APPROVED), GRANT_CANCELLED, false},
-    [STORE_EVENT_LAPSED] = {BIT(GRANT_PENDING), GRANT_LAPSED, false},
+    [STORE_EVENT_TIMED_OUT] = {BIT(GRANT_PENDING), GRANT_TIMED_OUT, false},
     [STORE_EVENT_TOKEN_SET] = {BIT(GRANT_ACTIVE), GRANT_ACTIVE, true},
 };
 
@@ -223,7 +223,7 @@ static const char *check_deadline(const struct grants_model *model, const struct
     if (event->type == STORE_EVENT_EXPIRED && event->time_ms < known->deadline_ms) {
         return "expires before the deadline";
     }
-    if (event->type == STORE_EVENT_LAPSED && event->time_ms < known->pending_until_ms &&
+    if (event->type == STORE_EVENT_TIMED_OUT && event->time_ms < known->pending_until_ms &&
         (known->deadline_ms == 0 || event->time_ms < known->deadline_ms)) {
         return "lapses too early";
     }
@@ -252,7 +252,7 @@ static const char *check_lateness(const struct grants_model *model, const struct
     int64_t due_ms = INT64_MAX;
     if (event->type == STORE_EVENT_EXPIRED) {
         due_ms = known->deadline_ms;
-    } else if (event->type == STORE_EVENT_LAPSED) {
+    } else if (event->type == STORE_EVENT_TIMED_OUT) {
         due_ms = known->pending_until_ms;
     } else if (event->type == STORE_EVENT_ACTIVATED && known->not_before_ms > known->requested_ms) {
         due_ms = known->not_before_ms > known->approved_ms ? known->not_before_ms : known->approved_ms;
@@ -330,7 +330,7 @@ void grants_model_event(struct grants_model *model, const struct store_event *ev
         CHECK(cluster_time_read(event->object->value, &time));
         model->slow_until_ms = time.slow_until_ms;
     }
-    if (event->grant != NULL && (event->type <= STORE_EVENT_LAPSED || event->type == STORE_EVENT_TOKEN_SET)) {
+    if (event->grant != NULL && (event->type <= STORE_EVENT_TIMED_OUT || event->type == STORE_EVENT_TOKEN_SET)) {
         grant_event(model, event);
     }
     if (model->n_revisions == model->revisions_max) {

@@ -92,7 +92,7 @@ static const char *check_carried(const struct tasks_model *model, const struct s
         const struct seen_task *task = &model->tasks[i];
         if (grant_id_compare(task->id, grant->id) != 0 && has(task->carriers, task->n_carriers, grant->requester) &&
             event->time_ms < task->end_ms + task->budget.pause_ms &&
-            (!begins || !grant->held || event->time_ms < task->end_ms)) {
+            (!begins || !grant->needs_manual_approval || event->time_ms < task->end_ms)) {
             return "escapes from the task that its requester carries";
         }
     }
@@ -114,7 +114,7 @@ static const char *requested(struct seen_task *task, const struct grant *grant)
         return "gives what no door would count, or what is spent";
     }
     for (uint32_t i = 0; i < task->n_refused; i++) {
-        if (!grant->held && !serves_another_purpose(slice_str(task->refused[i]), grant->resource)) {
+        if (!grant->needs_manual_approval && !serves_another_purpose(slice_str(task->refused[i]), grant->resource)) {
             return "is not held after a refusal";
         }
     }
@@ -161,7 +161,7 @@ static void task_event(struct tasks_model *model, const struct store_event *even
     struct task told = {.state = 0};
     CHECK(task_read(event->object->value, &told));
     struct seen_task *task = find(model, told.id);
-    if (event->type == STORE_EVENT_TASK_BEGAN) {
+    if (event->type == STORE_EVENT_TASK_STARTED) {
         ARRAY_GROW(model->tasks, model->n, model->capacity);
         task = &model->tasks[model->n++];
         *task = (struct seen_task){.id = told.id, .budget = told.budget, .end_ms = told.deadline_ms};
@@ -182,7 +182,7 @@ void tasks_model_event(struct tasks_model *model, const struct store_event *even
     if (event->object != NULL && event->object->kind == OBJECT_TASK) {
         task_event(model, event);
     }
-    if (event->grant == NULL || event->type > STORE_EVENT_LAPSED || model->n == 0) {
+    if (event->grant == NULL || event->type > STORE_EVENT_TIMED_OUT || model->n == 0) {
         return;
     }
     struct seen_task *task = find(model, event->grant->task_id);

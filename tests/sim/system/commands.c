@@ -154,9 +154,9 @@ static enum lapse_code revoke_task(struct execution *execution)
 
 static enum lapse_code revoke_in_bulk(struct execution *execution)
 {
-    const struct lapse_revoke_matching_args args = {
+    const struct lapse_bulk_revoke_args args = {
         execution->request_id, {.subject = execution->run->grant->subject}, REASON, LAPSE_WAIT_ENFORCED};
-    RETURN_OUTCOME(execution, lapse_revoke_matching, &args, struct lapse_matching_revocation);
+    RETURN_OUTCOME(execution, lapse_bulk_revoke, &args, struct lapse_bulk_revoke_result);
 }
 
 static enum lapse_code end_one_session(struct execution *execution)
@@ -251,7 +251,7 @@ static enum lapse_code disable_by_scim(struct execution *execution)
     if (person == &world.people[0] || !reserve_person(execution))
         return LAPSE_CANCELLED;
     execution->reservation = NULL;
-    (void)snprintf(name, sizeof name, SCIM_SENDER " Users %032x", (unsigned)(person - world.people));
+    (void)snprintf(name, sizeof name, SCIM_CLIENT " Users %032x", (unsigned)(person - world.people));
     (void)snprintf(account, sizeof account, ISSUER " %s", person->name);
     const struct scim_resource user = {slice_str(name), slice_str(person->name), slice_str(person->name), true};
     struct buf value;

@@ -149,7 +149,8 @@ static void update_grant(const struct store_event *event)
 static void record_event(const struct store_event *event, int64_t now_ms)
 {
     CHECK(event->revision == history.revision + 1 && event->revision < REVISIONS_MAX);
-    const int change = (event->type == STORE_EVENT_SWEEP_BEGAN) - (event->type == STORE_EVENT_SWEEP_ENDED);
+    const int change =
+        (event->type == STORE_EVENT_BULK_REVOCATION_STARTED) - (event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED);
     const int bulk_revocations = history.events[history.revision++].bulk_revocations + change;
     history.events[event->revision] = (struct recorded_event){.head = *event->head,
                                                               .type = event->type,
@@ -157,7 +158,7 @@ static void record_event(const struct store_event *event, int64_t now_ms)
                                                               .applied_ms = max_i64(now_ms, event->time_ms),
                                                               .bulk_revocations = bulk_revocations};
     history.time_ms = max_i64(history.time_ms, event->time_ms);
-    if (event->grant != NULL && event->type != STORE_EVENT_ENFORCED) {
+    if (event->grant != NULL && event->type != STORE_EVENT_BARRIER_COMPLETED) {
         update_grant(event);
         return;
     }

@@ -317,7 +317,7 @@ static bool must_be_audited(const struct known_session *session)
 
 void oracle_check_audit(struct lapse_client *auditor)
 {
-    static const enum lapse_event_type types[] = {LAPSE_EVENT_SESSION_BEGAN, LAPSE_EVENT_SESSION_ENDED};
+    static const enum lapse_event_type types[] = {LAPSE_EVENT_SESSION_STARTED, LAPSE_EVENT_SESSION_ENDED};
     struct lapse_audit_query_args query = {.filter = {.types = types, .n_types = ARRAY_LEN(types)}, .page_size = 1000};
     do {
         struct lapse_audit_page page;
@@ -327,7 +327,7 @@ void oracle_check_audit(struct lapse_client *auditor)
             struct lapse_event event;
             CHECK(lapse_is_ok(codec_decode(&schema_event, slice_of(bytes.data, bytes.len), &event, NULL)));
             struct known_session *session = points_find_session(slice_str(event.session.description));
-            session->has_start_record |= event.type == LAPSE_EVENT_SESSION_BEGAN;
+            session->has_start_record |= event.type == LAPSE_EVENT_SESSION_STARTED;
             /* A move to another grant is recorded as an end and a start. */
             session->has_end_record =
                 event.type == LAPSE_EVENT_SESSION_ENDED && event.session.other_grant_id[0] == '\0';

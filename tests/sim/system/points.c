@@ -24,14 +24,14 @@
 
 static const struct {
     const char *name, *area;
-    enum lapse_point_ends ends;
+    enum lapse_termination_mode ends;
 } kinds[POINT_KINDS] = {
-    [POINT_RELAY] = {"relay", "relay/", LAPSE_POINT_ENDS_ALWAYS},
-    [POINT_PROXY] = {"proxy", "db/", LAPSE_POINT_ENDS_SESSIONS},
-    [POINT_AGENT] = {"agent", "tcp/", LAPSE_POINT_ENDS_SESSIONS},
-    [POINT_PROVISIONER] = {"provisioner", "roles/", LAPSE_POINT_ENDS_SESSIONS},
-    [POINT_GATEWAY] = {"gateway", "mcp/", LAPSE_POINT_ENDS_ASKS},
-    [POINT_CHECKER] = {"checker", "web/", LAPSE_POINT_ENDS_NOTHING},
+    [POINT_RELAY] = {"relay", "relay/", LAPSE_TERMINATION_ALWAYS},
+    [POINT_PROXY] = {"proxy", "db/", LAPSE_TERMINATION_WHILE_RUNNING},
+    [POINT_AGENT] = {"agent", "tcp/", LAPSE_TERMINATION_WHILE_RUNNING},
+    [POINT_PROVISIONER] = {"provisioner", "roles/", LAPSE_TERMINATION_WHILE_RUNNING},
+    [POINT_GATEWAY] = {"gateway", "mcp/", LAPSE_TERMINATION_CANCEL_ONLY},
+    [POINT_CHECKER] = {"checker", "web/", LAPSE_TERMINATION_NONE},
 };
 
 const char *point_get_area(const struct enforcement_point *point)
@@ -170,7 +170,7 @@ static void release_session(struct known_session *session, const struct lapse_gu
     if (instance->guard == NULL)
         return;
     session->handle = NULL;
-    session->is_abandoned = end->failure != NULL || end->call_end == LAPSE_CALL_ASKED;
+    session->is_abandoned = end->failure != NULL || end->tool_call_outcome == LAPSE_TOOL_CALL_CANCEL_REQUESTED;
     sim_trace("%s %s", session->is_abandoned ? "abandons" : "releases", session->description);
     instance->guard_calls++;
     lapse_guard_session_ended(handle, end);
@@ -211,7 +211,8 @@ static void run_session(void *arg)
         /* The server ignores the cancellation. The gateway may keep waiting for its response. */
         const bool waits = session->must_end && sim_chance(50);
         wait_while_open(access, waits ? FOREVER : sim_now_us() + sim_spread(100, 50 * MILLISECOND));
-        end.call_end = access->closed_us <= sim_now_us() ? LAPSE_CALL_ANSWERED : LAPSE_CALL_ASKED;
+        end.tool_call_outcome =
+            access->closed_us <= sim_now_us() ? LAPSE_TOOL_CALL_COMPLETED : LAPSE_TOOL_CALL_CANCEL_REQUESTED;
     } else if (access->stuck_until_us > sim_now_us() && feature_is_enabled(WITH_REPORTED_FAILURES) && sim_chance(80)) {
         wait_while_open(access, sim_now_us() + sim_spread(100, access->point->session_end_ms * MILLISECOND));
         if (sim_chance(60))
@@ -413,7 +414,7 @@ static void open_guard(struct instance *instance)
                                           .n_scope = 1,
                                           .lease_ms = point->lease_ms,
                                           .use_share = 1 + sim_below(2),
-                                          .ends = kinds[point->kind].ends,
+                                          .termination = kinds[point->kind].ends,
                                           .end_sessions_when_stale = point->max_stale_ms == 0,
                                           .max_stale_ms = point->max_stale_ms != 0 && is_broken(BREAK_MAX_STALE)
                                                               ? LIMIT_MAX_STALE_MS
@@ -432,7 +433,7 @@ static void open_guard(struct instance *instance)
     }
     if ((is_broken(BREAK_ENDS) && point->kind == POINT_AGENT) ||
         (is_broken(BREAK_ENDS_PROXY) && point->kind == POINT_PROXY))
-        options.ends = LAPSE_POINT_ENDS_ALWAYS;
+        options.termination = LAPSE_TERMINATION_ALWAYS;
     struct lapse_guard_callbacks callbacks = {.on_state = on_state,
                                               .on_end_session = point->kind != POINT_CHECKER ? on_end_session : NULL,
                                               .on_move_session = on_move_session,
@@ -590,7 +591,7 @@ static void add_point(enum point_kind kind)
         point->max_stale_ms =
             point->max_work_ms == 0 && sim_chance(30) ? LIMIT_MAX_STALE_MS : (uint32_t)sim_spread(200, 20000);
     if ((is_broken(BREAK_ENDS) && kind == POINT_AGENT) || (is_broken(BREAK_ENDS_PROXY) && kind == POINT_PROXY))
-        point->max_stale_ms = 0; /* The guard accepts no other value with LAPSE_POINT_ENDS_ALWAYS. */
+        point->max_stale_ms = 0; /* The guard accepts no other value with LAPSE_TERMINATION_ALWAYS. */
     buf_init(&point->audit_head, LAPSE_GUARD_HEAD_MAX);
     point_start(point, false);
 }
@@ -624,7 +625,7 @@ static void run_transient_point(void *arg)
                                                 .lease_ms = 1000,
                                                 .max_work_ms = TRANSIENT_MAX_WORK_MS,
                                                 .end_sessions_when_stale = true,
-                                                .ends = LAPSE_POINT_ENDS_SESSIONS};
+                                                .termination = LAPSE_TERMINATION_WHILE_RUNNING};
     struct lapse_guard *guard;
     struct lapse_error error;
     if (!lapse_is_ok(lapse_guard_open(&options, &callbacks, NULL, &guard, &error)))

@@ -36,7 +36,7 @@ static lapse_result apply_policy(struct lapse_client *operator, const char * nam
         .budget = {.time_ms = strcmp(name, TASK_POLICY) == 0 ? 2 * HOUR_MS : 0,
                    .helpers = strcmp(name, TASK_POLICY) == 0 ? 4 : 0}};
     const struct lapse_apply_policy_args args = {
-        .policy = {.name = name, .end_disallowed = true, .rules = &rule, .n_rules = 1}};
+        .policy = {.name = name, .revoke_disallowed = true, .rules = &rule, .n_rules = 1}};
     struct lapse_change change;
     return lapse_apply_policy(operator, & args, 60000, &change, error);
 }
@@ -66,11 +66,11 @@ static void configure_identity_provider(struct lapse_client *operator)
                                                             .url = "https://login.example.org",
                                                             .client_id = "lapse",
                                                             .person = {.name = "email", .groups = "groups"}}};
-    const struct lapse_put_scim_sender_args sender = {
-        .sender = {.name = SCIM_SENDER, .issuer = ISSUER, .token_sha256 = {token_sha256, sizeof token_sha256}}};
+    const struct lapse_put_scim_client_args sender = {
+        .scim_client = {.name = SCIM_CLIENT, .issuer = ISSUER, .token_sha256 = {token_sha256, sizeof token_sha256}}};
     struct lapse_change change;
     MUST_SUCCEED(lapse_put_issuer, operator, & issuer, &change);
-    MUST_SUCCEED(lapse_put_scim_sender, operator, & sender, &change);
+    MUST_SUCCEED(lapse_put_scim_client, operator, & sender, &change);
     for (const struct person *person = world.people; person < world.people + PEOPLE; person++) {
         const struct lapse_add_account_args account = {
             .account = {.issuer = ISSUER, .id = person->name, .person = person->name}};

@@ -7,7 +7,7 @@
 /* A requester who is not among world.people, so that no command locks them. */
 #define BYSTANDER "user:dev9"
 #define ISSUER "corp"
-#define SCIM_SENDER "directory"
+#define SCIM_CLIENT "directory"
 /* Policies: one that the command "policy-change" replaces, one that requires a group, and one that starts tasks. */
 #define REPLACEABLE_POLICY "replaceable"
 #define GROUP_POLICY "by-group"

@@ -164,7 +164,7 @@ static void request(struct workload *workload, struct workload_op *op)
     }
 }
 
-static void revoke_matching(struct workload *workload, struct workload_op *op)
+static void bulk_revoke(struct workload *workload, struct workload_op *op)
 {
     struct sim *sim = workload->sim;
     struct store_filter *filter = &op->command.filter;
@@ -306,7 +306,7 @@ static void next(struct workload *workload, struct workload_op *op)
     if (type == COMMAND_REQUEST) {
         request(workload, op);
     } else if (type == COMMAND_REVOKE_MATCHING) {
-        revoke_matching(workload, op);
+        bulk_revoke(workload, op);
     } else {
         act_on(workload, op, type);
     }

@@ -33,7 +33,7 @@ static void submit_command(struct sim_node *node, const struct command *command)
 static void register_instance(struct sim_node *node)
 {
     static const char *const scopes[POINT_IDS] = {"*", "db/r0 db/r1", "db/r1 db/r2 db/r4/*", "db/r4/*", "db/r5/x"};
-    static const enum point_ends ends[] = {POINT_ENDS_ALWAYS, POINT_ENDS_SESSIONS, POINT_ENDS_NOTHING};
+    static const enum termination_mode ends[] = {TERMINATION_ALWAYS, TERMINATION_WHILE_RUNNING, TERMINATION_NONE};
     uint32_t number = (uint32_t)sim_below(node->sim, POINT_IDS);
     char principal[32], locations[32];
     snprintf(locations, sizeof(locations), "%.*s host", (int)strcspn(scopes[number], " "), scopes[number]);
@@ -58,7 +58,7 @@ static void end_instance(struct sim_node *node)
     const struct store *store = replica_store(node->replica);
     struct point point;
     if (store_point_at(store, (uint32_t)sim_below(node->sim, store_points(store) + 1), &point)) {
-        uint32_t reason = (uint32_t)sim_between(node->sim, POINT_END_LAPSED, POINT_END_LEFT_OPEN);
+        uint32_t reason = (uint32_t)sim_between(node->sim, POINT_END_LEASE_EXPIRED, POINT_END_LEFT_OPEN);
         submit_command(node, &(struct command){.type = COMMAND_END_POINT, .instance = point.instance, .count = reason});
     }
 }

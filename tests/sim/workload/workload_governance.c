@@ -374,7 +374,7 @@ static void fill_policy(struct governance *governance, struct workload_op *op)
             draw_rule(sim, &draft);
         }
     }
-    policy.end_disallowed = sim_chance(sim, 300000);
+    policy.revoke_disallowed = sim_chance(sim, 300000);
     policy.rules = draft.rules;
     policy.n_rules = draft.n_rules;
     op->command.text = (struct slice){0};
@@ -434,7 +434,7 @@ static void fill_standing(struct sim *sim, struct workload_op *op)
     const struct standing_scan scan = {.resource = slice_str("db/r1/orders"),
                                        .program = slice_str("proxy"),
                                        .database = slice_str("orders"),
-                                       .every_ms = 1000};
+                                       .interval_ms = 1000};
     struct standing_finding finding = {.kind = slice_str("login"), .account = slice_str(PICK(sim, accounts))};
     struct buf out;
     finding.gone = sim_chance(sim, 400000);
@@ -451,7 +451,7 @@ static void fill_catalog(struct sim *sim, struct workload_op *op)
     const struct catalog catalog = {.point = slice_str(op->principal + strlen("user:")),
                                     .entries = {{slice_str("db/r1/orders"), {slice_str("read")}, 1}},
                                     .n_entries = 1,
-                                    .connects = sim_chance(sim, 500000)};
+                                    .connectable = sim_chance(sim, 500000)};
     struct buf out;
     buf_init(&out, sizeof(op->value));
     struct wire_writer writer = wire_writer(&out);

@@ -210,7 +210,7 @@ static void send_numbers(struct fake_edge *edge, struct grpc_call *call, uint32_
     wire_put_uint(&writer, 2, two);
     wire_put_uint(&writer, 3, three);
     if (kind == lapse_v1_SubscribeResponse_pong_tag)
-        wire_put_uint(&writer, lapse_v1_Pong_return_ms_tag, edge->return_ms);
+        wire_put_uint(&writer, lapse_v1_Pong_reconnect_window_ms_tag, edge->reconnect_window_ms);
     if (kind == lapse_v1_SubscribeResponse_pong_tag && edge->pong_mark != 0) {
         wire_put_uint(&writer, lapse_v1_Pong_revision_tag, edge->pong_mark);
         ((struct fake_stream *)grpc_call_data(call))->told = edge->revision = edge->pong_mark;
@@ -266,7 +266,7 @@ static void note_registration(struct fake_messages *messages, const lapse_v1_Reg
     noted->epoch = message->epoch;
     noted->revision = message->revision;
     noted->lease_ms = message->lease_ms;
-    noted->ends = message->ends;
+    noted->ends = message->termination;
     noted->grace_ms = message->grace_ms;
     noted->max_stale_ms = message->max_stale_ms;
     noted->head_epoch = message->head.epoch;
@@ -434,12 +434,12 @@ static void on_word(struct fake_edge_node *node, struct grpc_call *call, const l
         check_told(messages, call, request->kind.ack.received);
         note_ack(messages, grpc_call_data(call), &request->kind.ack);
         break;
-    case lapse_v1_SubscribeRequest_session_began_tag:
+    case lapse_v1_SubscribeRequest_session_started_tag:
         messages->n_began++;
-        strcpy(messages->began_grant, request->kind.session_began.grant_id);
-        messages->began_ms = request->kind.session_began.began_ms;
-        strcpy(messages->description, request->kind.session_began.description);
-        on_session_report(node->edge, call, request->kind.session_began.sequence);
+        strcpy(messages->began_grant, request->kind.session_started.grant_id);
+        messages->started_ms = request->kind.session_started.started_ms;
+        strcpy(messages->description, request->kind.session_started.description);
+        on_session_report(node->edge, call, request->kind.session_started.sequence);
         break;
     case lapse_v1_SubscribeRequest_session_ended_tag:
         messages->n_ended++;

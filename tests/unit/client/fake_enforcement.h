@@ -69,8 +69,8 @@ struct fake_messages {
     uint64_t batch_sequence, batch_count;
     bool batch_is_last;
     uint32_t n_began, n_ended;
-    int64_t began_ms, ended_ms; /* as said of the last session that began, or ended */
-    uint32_t n_false;           /* acks and reports of what the stream had not brought: it was ended for that */
+    int64_t started_ms, ended_ms; /* as said of the last session that began, or ended */
+    uint32_t n_false;             /* acks and reports of what the stream had not brought: it was ended for that */
     char began_grant[27], description[257], record[513];
 };
 
@@ -94,7 +94,7 @@ struct fake_edge {
     struct fake_messages messages;
 
     uint32_t ttl_ms;                 /* of pongs */
-    uint32_t return_ms;              /* likewise */
+    uint32_t reconnect_window_ms;    /* likewise */
     uint64_t pong_mark;              /* in the next one */
     uint32_t lease_ms;               /* of registrations; 0: what is asked for */
     bool mute;                       /* no pongs */

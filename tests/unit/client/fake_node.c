@@ -154,7 +154,7 @@ static void on_revoke(struct grpc_call *call, struct slice message)
     grant.reason = slice_str(request.reason);
     buf_init(&answer, LIMIT_MESSAGE_OUT);
     CHECK(lapse_is_ok(PROTO_ENCODE(&answer, mutation_response, PROTO_POINT(position), .grant = &grant,
-                                   .repeated_call = !fresh, .barrier = NULL)));
+                                   .replayed = !fresh, .barrier = NULL)));
     grpc_call_reply(call, buf_slice(&answer));
     buf_free(&answer);
 }
@@ -194,7 +194,7 @@ static void on_request(struct grpc_call *call, struct slice message)
     command.terms.state = GRANT_PENDING;
     buf_init(&answer, LIMIT_MESSAGE_OUT);
     CHECK(lapse_is_ok(PROTO_ENCODE(&answer, mutation_response, PROTO_POINT(position), .grant = &command.terms,
-                                   .repeated_call = false, .barrier = NULL)));
+                                   .replayed = false, .barrier = NULL)));
     grpc_call_reply(call, buf_slice(&answer));
     buf_free(&answer);
 }

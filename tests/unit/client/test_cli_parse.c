@@ -205,16 +205,16 @@ Test(cli, lists_are_split_at_commas_and_may_be_repeated)
     struct cli_filter filter;
     char **values;
     clear_environment();
-    expect(lapse_is_ok(parse(&cli, "lapse list --state ACTIVE,PENDING --state LAPSED,ACTIVE" REMOTE, &error)), "%s",
+    expect(lapse_is_ok(parse(&cli, "lapse list --state ACTIVE,PENDING --state TIMED_OUT,ACTIVE" REMOTE, &error)), "%s",
            error.message);
     size_t n = cli_list(&cli, "state", &values);
     expect_eq(n, 4);
-    expect_str_eq(values[2], "LAPSED");
+    expect_str_eq(values[2], "TIMED_OUT");
     cli_list_free(values, n);
     cli_filter_take(&cli, &filter);
     expect_eq(filter.filter.n_states, 3, "a state named twice counts once");
     expect_eq(filter.states[0], LAPSE_STATE_ACTIVE);
-    expect_eq(filter.states[2], LAPSE_STATE_LAPSED);
+    expect_eq(filter.states[2], LAPSE_STATE_TIMED_OUT);
 }
 
 /* ---- Values */

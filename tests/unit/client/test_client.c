@@ -67,7 +67,7 @@ Test(client, a_call_returns_what_the_node_answers)
     expect(lapse_is_ok(lapse_revoke(client, &revoke_args, LONG_MS, &done, &error)), "%s", error.message);
     expect_eq(done.epoch, 3);
     expect_eq(done.revision, 42);
-    expect(!done.repeated_call);
+    expect(!done.replayed);
     expect_eq(done.grant.state, LAPSE_STATE_REVOKED);
     expect_str_eq(done.grant.reason, "left");
     expect_str_eq(done.grant.actions[1], "read");
@@ -304,7 +304,7 @@ Test(client, a_write_whose_answer_was_lost_is_repeated_with_the_same_request_id_
         struct lapse_mutation done;
         struct lapse_error error;
         expect(lapse_is_ok(lapse_revoke(client, &revoke_args, LONG_MS, &done, &error)), "%s", error.message);
-        expect_eq(done.repeated_call, fake_node_calls(broken) == 1);
+        expect_eq(done.replayed, fake_node_calls(broken) == 1);
         lapse_mutation_free(&done);
         lapse_client_free(client);
         expect_eq(cluster->n_requests, (uint32_t)i + 1, "each call is one write, whatever it took");
@@ -642,7 +642,7 @@ Test(client, a_request_has_the_bytes_that_the_generated_codec_reads_and_writes)
 Test(client, a_watch_request_has_the_bytes_that_the_generated_codec_reads_and_writes)
 {
     static lapse_v1_WatchRequest generated;
-    enum lapse_grant_state states[] = {LAPSE_STATE_ACTIVE, LAPSE_STATE_LAPSED};
+    enum lapse_grant_state states[] = {LAPSE_STATE_ACTIVE, LAPSE_STATE_TIMED_OUT};
     struct lapse_watch_options options = {{"s", "r", "q", "a", "t", "p", "P", states, 2}, 7, 9, true, 500};
     struct buf ours, theirs;
     buf_init(&ours, 4096);
@@ -650,7 +650,7 @@ Test(client, a_watch_request_has_the_bytes_that_the_generated_codec_reads_and_wr
     expect(lapse_is_ok(codec_encode(&schema_watch_options, &options, &ours)));
     expect(lapse_is_ok(proto_decode(lapse_v1_WatchRequest_fields, buf_slice(&ours), &generated, NULL)));
     expect_eq(generated.scope.states_count, 2);
-    expect_eq(generated.scope.states[1], lapse_v1_GrantState_LAPSED);
+    expect_eq(generated.scope.states[1], lapse_v1_GrantState_TIMED_OUT);
     expect_eq(generated.revision, 9);
     expect(lapse_is_ok(proto_encode(lapse_v1_WatchRequest_fields, &generated, &theirs)));
     expect(slice_equal(buf_slice(&ours), buf_slice(&theirs)));
@@ -681,7 +681,7 @@ Test(client, a_status_of_the_generated_codec_is_read_whole)
     struct buf bytes;
     generated.nodes[1].id = 77;
     strcpy(generated.nodes[1].link, "connected");
-    generated.nodes[1].certificate_ends_ms = 12;
+    generated.nodes[1].certificate_expires_ms = 12;
     buf_init(&bytes, 4096);
     expect(lapse_is_ok(proto_encode(lapse_v1_StatusResponse_fields, &generated, &bytes)));
     expect(lapse_is_ok(codec_decode(&schema_cluster_status, buf_slice(&bytes), &status, NULL)));
@@ -689,7 +689,7 @@ Test(client, a_status_of_the_generated_codec_is_read_whole)
     expect_eq(status.n_nodes, 2);
     expect_eq(status.nodes[1].id, 77);
     expect_str_eq(status.nodes[1].link, "connected");
-    expect_eq(status.nodes[1].certificate_ends_ms, 12);
+    expect_eq(status.nodes[1].certificate_expires_ms, 12);
     expect_eq(status.snapshot_index, 11);
     lapse_cluster_status_free(&status);
     buf_free(&bytes);

@@ -37,14 +37,14 @@ static void tell(struct evidence *evidence, uint64_t revision, json_t *event)
 
 static json_t *sweep_event(const char *type, int id, const char *resource, const char *label)
 {
-    return json_pack("{s:s, s:{s:i, s:s, s:s, s:s, s:s}}", "type", type, "sweep", "id", id, "by", "user:ops", "reason",
-                     "left", "resource", resource, "label", label);
+    return json_pack("{s:s, s:{s:i, s:s, s:s, s:s, s:s}}", "type", type, "bulk_revocation", "id", id, "by", "user:ops",
+                     "reason", "left", "resource", resource, "label", label);
 }
 
 static json_t *enforced_event(int id)
 {
-    return json_pack("{s:s, s:{s:i, s:i, s:i, s:b, s:s}}", "type", "EVENT_ENFORCED", "barrier", "id", id, "points", 1,
-                     "enforced", 1, "done", 1, "outcome", "OUTCOME_ENFORCED");
+    return json_pack("{s:s, s:{s:i, s:i, s:i, s:b, s:s}}", "type", "EVENT_BARRIER_COMPLETED", "barrier", "id", id,
+                     "points", 1, "enforced", 1, "done", 1, "outcome", "OUTCOME_ENFORCED");
 }
 
 static void must_be_enforced(struct evidence *evidence, const char *as)
@@ -121,12 +121,12 @@ Test(evidence, of_two_sweeps_at_work_the_one_that_is_named_must_be_confirmed)
 {
     struct evidence *evidence = evidence_new("g1", false);
     tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
-    tell(evidence, 11, sweep_event("EVENT_SWEEP_BEGAN", 11, "db/*", ""));
-    tell(evidence, 12, sweep_event("EVENT_SWEEP_BEGAN", 12, "db/*", "team=a"));
+    tell(evidence, 11, sweep_event("EVENT_BULK_REVOCATION_STARTED", 11, "db/*", ""));
+    tell(evidence, 12, sweep_event("EVENT_BULK_REVOCATION_STARTED", 12, "db/*", "team=a"));
     tell(evidence, 14, named_end("left", 12, -1));
     tell(evidence, 15, enforced_event(11));
     must_be_enforced(evidence, "MISSING");
-    json_t *end = sweep_event("EVENT_SWEEP_ENDED", 12, "db/*", "team=a");
+    json_t *end = sweep_event("EVENT_BULK_REVOCATION_COMPLETED", 12, "db/*", "team=a");
     json_object_set_new(end, "barrier_id", json_integer(12));
     json_object_set_new(end, "barrier_points", json_integer(0));
     tell(evidence, 16, end);
@@ -149,8 +149,8 @@ static struct evidence *exposed_evidence(int n)
     struct evidence *evidence = evidence_new("g1", false);
     tell(evidence, 14, named_end("left", 14, 0));
     tell(evidence, 15,
-         json_pack("{s:s, s:{s:i, s:b, s:s, s:i}, s:[{s:i, s:s}]}", "type", "EVENT_ENFORCED", "barrier", "id", 14,
-                   "done", 1, "outcome", "OUTCOME_NOT_ENDED", "exposures", n, "exposures", "id", 12, "kind",
+         json_pack("{s:s, s:{s:i, s:b, s:s, s:i}, s:[{s:i, s:s}]}", "type", "EVENT_BARRIER_COMPLETED", "barrier", "id",
+                   14, "done", 1, "outcome", "OUTCOME_NOT_ENDED", "exposures", n, "exposures", "id", 12, "kind",
                    "EXPOSURE_ABSENT"));
     must_be_enforced(evidence, "NOT_ENDED");
     return evidence;
@@ -185,12 +185,12 @@ Test(evidence, does_not_conclude_success_if_the_event_has_omitted_exposures)
 Test(evidence, a_repeated_start_does_not_reopen_a_session)
 {
     static const char form[] = "{s:s, s:{s:s, s:s, s:s, s:I, s:I}}";
-    static const char *const types[] = {"EVENT_SESSION_BEGAN", "EVENT_SESSION_ENDED", "EVENT_SESSION_BEGAN"};
+    static const char *const types[] = {"EVENT_SESSION_STARTED", "EVENT_SESSION_ENDED", "EVENT_SESSION_STARTED"};
     struct evidence *evidence = evidence_new("g1", true);
     tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
     for (uint64_t i = 0; i < 3; i++)
         tell(evidence, 11 + i,
-             json_pack(form, "type", types[i], "session", "id", "77", "point", "a", "grant_id", "g1", "began_ms", T0,
+             json_pack(form, "type", types[i], "session", "id", "77", "point", "a", "grant_id", "g1", "started_ms", T0,
                        "ended_ms", i == 1 ? T0 + 1 : 0));
     json_t *document = evidence_document(evidence, &proof, T0);
     must_stand(document, "Sessions", "PRESENT");
@@ -209,7 +209,7 @@ Test(evidence, statements_that_are_not_all_written_down_are_missing)
         tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
         tell(evidence, 11,
              json_pack(form, "type", "EVENT_SESSION_ENDED", "session", "id", "77", "point", "a", "grant_id", "g1",
-                       "record", records[i], "began_ms", T0, "ended_ms", T0 + 1));
+                       "record", records[i], "started_ms", T0, "ended_ms", T0 + 1));
         json_t *document = evidence_document(evidence, &proof, T0);
         must_stand(document, "Statements", standings[i]);
         json_decref(document);
@@ -224,14 +224,14 @@ Test(evidence, a_point_can_not_end_the_session_of_another)
     tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
     static const char form[] = "{s:s, s:{s:s, s:s, s:s, s:I, s:I}}";
     tell(evidence, 11,
-         json_pack(form, "type", "EVENT_SESSION_BEGAN", "session", "id", "77", "point", "a", "grant_id", "g1",
-                   "began_ms", T0, "ended_ms", (json_int_t)0));
+         json_pack(form, "type", "EVENT_SESSION_STARTED", "session", "id", "77", "point", "a", "grant_id", "g1",
+                   "started_ms", T0, "ended_ms", (json_int_t)0));
     tell(evidence, 12,
-         json_pack(form, "type", "EVENT_SESSION_BEGAN", "session", "id", "77", "point", "b", "grant_id", "g1",
-                   "began_ms", T0, "ended_ms", (json_int_t)0));
+         json_pack(form, "type", "EVENT_SESSION_STARTED", "session", "id", "77", "point", "b", "grant_id", "g1",
+                   "started_ms", T0, "ended_ms", (json_int_t)0));
     tell(evidence, 13,
          json_pack(form, "type", "EVENT_SESSION_ENDED", "session", "id", "77", "point", "b", "grant_id", "g1",
-                   "began_ms", T0, "ended_ms", T0 + 1));
+                   "started_ms", T0, "ended_ms", T0 + 1));
     tell(evidence, 14, grant_event("EVENT_REVOKED", "left"));
     json_t *document = evidence_document(evidence, &proof, T0);
     must_stand(document, "Sessions", "MISSING");

@@ -80,7 +80,7 @@ Test(guard, grants_that_are_there_at_the_start_are_told_and_those_that_went_unse
     expect_str_eq(f.seen.gone_grant, fake_edge_id(2));
     /* A new instance begins with nothing, and yet knows what it had told. */
     fake_edge_put_silently(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_EXPIRED});
-    fake_edge_end(f.edge, GUARD_END_LAPSED, LAPSE_OK);
+    fake_edge_end(f.edge, GUARD_END_LEASE_EXPIRED, LAPSE_OK);
     WAIT_FOR(&f.seen, f.seen.n_gone == 2);
     expect_str_eq(f.seen.gone_grant, fake_edge_id(1));
     end(&f);
@@ -338,12 +338,12 @@ static int64_t registered_ms(struct fixture *f, uint32_t n)
 }
 
 /* With a fresh promise of a minute its turn is in the last quarter of the window. */
-static void begin_in_a_crowd(struct fixture *f, uint32_t return_ms)
+static void begin_in_a_crowd(struct fixture *f, uint32_t reconnect_window_ms)
 {
     prepare(f);
     f->options.lease_ms = 60000;
     SET(f->edge, ttl_ms, 60000);
-    SET(f->edge, return_ms, return_ms);
+    SET(f->edge, reconnect_window_ms, reconnect_window_ms);
     open_guard(f);
     ready(f);
 }
@@ -407,7 +407,7 @@ Test(guard, gives_a_crowded_node_more_time_after_an_event_and_leaves_it_then)
 {
     struct fixture f;
     prepare(&f);
-    SET(f.edge, return_ms, 5000);
+    SET(f.edge, reconnect_window_ms, 5000);
     int64_t opened_ms = clock_boot_ms();
     open_guard(&f);
     ready(&f);

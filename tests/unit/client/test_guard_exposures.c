@@ -5,7 +5,7 @@
 #include "tests/unit/client/guard_fixture.h"
 
 static const struct lapse_guard_session_end failed = {.failure = "kill: not permitted"};
-static const struct lapse_guard_session_end asked = {.call_end = LAPSE_CALL_ASKED};
+static const struct lapse_guard_session_end asked = {.tool_call_outcome = LAPSE_TOOL_CALL_CANCEL_REQUESTED};
 
 /* Returns once the guard has handled all that the node has sent, and the node has received the guard's reaction. Each of
  * the two marks needs a turn of the guard's thread. */
@@ -25,7 +25,7 @@ static struct fake_messages synchronize(struct fixture *f)
 static void begin_point(struct fixture *f, uint32_t session_end_ms)
 {
     prepare(f);
-    f->options.ends = LAPSE_POINT_ENDS_SESSIONS;
+    f->options.termination = LAPSE_TERMINATION_WHILE_RUNNING;
     f->options.lease_ms = f->edge->ttl_ms = 60000;
     f->options.session_end_ms = session_end_ms;
     open_guard(f);
@@ -96,7 +96,7 @@ static void wait_confirmed(struct fixture *f, uint64_t revision)
 static void end_instance(struct fixture *f)
 {
     const uint64_t registrations = status_of(f).registrations;
-    fake_edge_end(f->edge, GUARD_END_LAPSED, LAPSE_ABORTED);
+    fake_edge_end(f->edge, GUARD_END_LEASE_EXPIRED, LAPSE_ABORTED);
     WAIT_UNTIL(status_of(f).registrations > registrations);
     ready(f);
 }
@@ -299,7 +299,8 @@ Test(guard_exposures, G5_an_abandoned_call_is_reported_for_the_grant_of_its_twin
     add_grant(&f);
     struct lapse_guard_session *call = enter(&f), *twin = enter_table(&f, 1);
     const uint64_t revision = revoke_grant(&f, 2);
-    lapse_guard_session_ended(call, &(struct lapse_guard_session_end){.call_end = LAPSE_CALL_ASKED, .twin = twin});
+    lapse_guard_session_ended(
+        call, &(struct lapse_guard_session_end){.tool_call_outcome = LAPSE_TOOL_CALL_CANCEL_REQUESTED, .twin = twin});
     wait_confirmed(&f, revision);
     expect_str_eq(f.edge->messages.report.grant, fake_edge_id(2));
     wait_confirmed(&f, revoke_grant(&f, 1));
@@ -397,7 +398,7 @@ Test(guard_exposures, a_scan_starts_only_while_the_guard_decides)
 {
     struct fixture f;
     prepare(&f);
-    f.options.ends = LAPSE_POINT_ENDS_SESSIONS;
+    f.options.termination = LAPSE_TERMINATION_WHILE_RUNNING;
     SET(f.edge, mute, true);
     open_guard(&f);
     WAIT_FOR(f.edge, f.edge->messages.n_reports > 0);

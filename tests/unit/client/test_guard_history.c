@@ -27,7 +27,7 @@ Test(guard_history, g5_a_revoked_grant_does_not_come_back_with_an_earlier_state)
     begin(&f);
     revoke_and_forget(&f, 1, NULL);
     WAIT_FOR(f.edge, f.edge->messages.n_registrations == 2);
-    fake_edge_end(f.edge, GUARD_END_LAPSED, LAPSE_ABORTED); /* a new instance has no cache, but remembers */
+    fake_edge_end(f.edge, GUARD_END_LEASE_EXPIRED, LAPSE_ABORTED); /* a new instance has no cache, but remembers */
     WAIT_FOR(f.edge, f.edge->messages.n_registrations > 3);
     expect_not(permits(&f));
     fake_edge_put_silently(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});

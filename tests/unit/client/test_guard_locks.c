@@ -269,7 +269,7 @@ Test(guard_locks, a_session_that_outlives_its_lock_stays_reported_when_its_grant
     struct fixture f;
     struct lapse_guard_decision decision;
     prepare(&f);
-    f.options.ends = LAPSE_POINT_ENDS_SESSIONS;
+    f.options.termination = LAPSE_TERMINATION_WHILE_RUNNING;
     f.options.session_end_ms = 50;
     open_guard(&f);
     ready(&f);

@@ -53,7 +53,7 @@ Test(guard_moves, at_its_deadline_a_session_goes_on_under_another_grant_and_the_
     wait_moved(&f, 1, 3);
     WAIT_FOR(f.edge, f.edge->messages.n_began == 2);
     expect_str_eq(f.edge->messages.began_grant, fake_edge_id(3));
-    expect_gt(f.edge->messages.began_ms, 0);
+    expect_gt(f.edge->messages.started_ms, 0);
     uint64_t revision = end_grant(&f, 2, GRANT_EXPIRED);
     WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
     expect_eq(f.seen.n_ends, 0);

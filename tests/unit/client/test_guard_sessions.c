@@ -179,11 +179,12 @@ Test(guard_sessions, a_call_that_began_and_ended_without_a_network_is_told_whole
     begin(&f);
     uint16_t port = fake_edge_port(f.node);
     fake_edge_stop(f.node);
-    lapse_guard_session_ended(enter(&f), &(struct lapse_guard_session_end){.call_end = LAPSE_CALL_ANSWERED});
+    lapse_guard_session_ended(enter(&f),
+                              &(struct lapse_guard_session_end){.tool_call_outcome = LAPSE_TOOL_CALL_COMPLETED});
     f.node = fake_edge_start(f.edge, port);
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
     expect_eq(f.edge->messages.n_began, 1);
-    expect(f.edge->messages.began_ms > 0 && f.edge->messages.began_ms <= f.edge->messages.ended_ms);
+    expect(f.edge->messages.started_ms > 0 && f.edge->messages.started_ms <= f.edge->messages.ended_ms);
     end(&f);
 }
 
@@ -192,14 +193,14 @@ Test(guard_sessions, a_point_says_what_it_ends_and_how_long_that_takes)
     struct fixture f;
     struct lapse_error error;
     prepare(&f);
-    f.options.ends = LAPSE_POINT_ENDS_ALWAYS;
+    f.options.termination = LAPSE_TERMINATION_ALWAYS;
     f.options.session_end_ms = 700;
     f.options.pause_ms = 250;
     expect_eq(lapse_guard_open(&f.options, NULL, NULL, &f.guard, &error).code, LAPSE_INVALID_ARGUMENT,
               "nobody would end its sessions");
     open_guard(&f);
     ready(&f);
-    expect_eq(f.edge->messages.registrations[0].ends, LAPSE_POINT_ENDS_ALWAYS);
+    expect_eq(f.edge->messages.registrations[0].ends, LAPSE_TERMINATION_ALWAYS);
     expect_eq(f.edge->messages.registrations[0].grace_ms, 950);
     end(&f);
 }
@@ -222,7 +223,7 @@ Test(guard_sessions, G5_nothing_passes_after_a_pause_that_was_longer_than_the_le
 {
     struct fixture f;
     prepare(&f);
-    f.options.ends = LAPSE_POINT_ENDS_ALWAYS;
+    f.options.termination = LAPSE_TERMINATION_ALWAYS;
     open_guard(&f);
     ready(&f);
     struct lapse_guard_session *session = enter(&f);

@@ -84,7 +84,7 @@ Test(policy_yaml, every_key_gets_where_it_belongs)
     assert_slice(policy->description, "all keys: # each");
     assert_slice(policy->source, "git@1f3c");
     expect_eq(policy->priority, 7);
-    expect(policy->end_disallowed);
+    expect(policy->revoke_disallowed);
     expect_eq(policy->n_rules, 2);
     expect(policy->rules[0].deny);
     assert_slice(policy->rules[0].description, "never");
@@ -123,7 +123,7 @@ Test(policy_yaml, what_is_left_out_is_the_schemas_default)
         parse(RULE "    token: allowed\n    eligibility: optional\n    limits: {excess: refuse}\n");
     const struct policy_rule *rule = &file.policy.rules[0];
     expect_eq(file.policy.priority, 0);
-    expect(!file.policy.end_disallowed && !rule->limits.hold && !rule->eligibility);
+    expect(!file.policy.revoke_disallowed && !rule->limits.hold && !rule->eligibility);
     expect_eq(rule->n_steps, 0);
     expect_eq(rule->max_duration_ms, 0);
     expect_eq(rule->token, TOKEN_RULE_ALLOWED);

@@ -145,7 +145,7 @@ Test(evidence, tells_a_grant_from_its_request_to_its_end)
     json_t *document = document_from(1, 1);
     const json_t *timeline = audit_member(document, "timeline");
     static const char *const types[] = {"EVENT_REQUESTED", "EVENT_APPROVED", "EVENT_ACTIVATED",
-                                        "EVENT_REVOKED",   "EVENT_RECEIPTS", "EVENT_ENFORCED"};
+                                        "EVENT_REVOKED",   "EVENT_RECEIPTS", "EVENT_BARRIER_COMPLETED"};
     expect_eq(json_array_size(timeline), 6u, "another grant's records are not told");
     for (size_t i = 0; i < 6; i++)
         expect_str_eq(audit_text(json_array_get(timeline, i), "type"), types[i]);
@@ -259,8 +259,8 @@ Test(evidence, finds_the_revocation_of_many_that_ended_it)
     fixture.now_ms += 25;
     for (uint64_t revision = 1; revision <= fixture.n; revision++) {
         json_t *event = export_fixture_event(&fixture, revision);
-        if (strcmp(audit_text(event, "type"), "EVENT_SWEEP_BEGAN") == 0)
-            barrier = (uint64_t)audit_number(event, "sweep.id");
+        if (strcmp(audit_text(event, "type"), "EVENT_BULK_REVOCATION_STARTED") == 0)
+            barrier = (uint64_t)audit_number(event, "bulk_revocation.id");
         json_decref(event);
     }
     export_fixture_do(&fixture, fixture_receipt(barrier, 5, RECEIPT_ENFORCED, fixture.now_ms));
@@ -646,10 +646,10 @@ Test(report, counts_sessions_without_a_reason_or_an_owner)
     struct report *report = report_new(0, INT64_MAX);
     add_odd(report, "{\"type\":\"EVENT_REQUESTED\",\"revision\":1,\"time_ms\":5,\"grant\":{\"id\":\"A\"}}");
     add_odd(report,
-            "{\"type\":\"EVENT_SESSION_BEGAN\",\"revision\":2,\"time_ms\":6,\"session\":{\"id\":\"1A==\",\"grant_"
+            "{\"type\":\"EVENT_SESSION_STARTED\",\"revision\":2,\"time_ms\":6,\"session\":{\"id\":\"1A==\",\"grant_"
             "id\":\"A\"}}");
     add_odd(report,
-            "{\"type\":\"EVENT_SESSION_BEGAN\",\"revision\":3,\"time_ms\":7,\"session\":{\"id\":\"2A==\",\"grant_"
+            "{\"type\":\"EVENT_SESSION_STARTED\",\"revision\":3,\"time_ms\":7,\"session\":{\"id\":\"2A==\",\"grant_"
             "id\":\"B\"}}");
     json_t *document = document_of_odd(report, 1, T0 + 1000);
     must_count(document, "without_reason", 1);
@@ -724,7 +724,7 @@ Test(report, blames_nobody_for_what_earlier_records_would_tell)
 {
     struct report *report = report_new(0, INT64_MAX);
     add_odd(report,
-            "{\"type\":\"EVENT_SESSION_BEGAN\",\"revision\":3,\"time_ms\":7,\"session\":{\"id\":\"2A==\",\"grant_"
+            "{\"type\":\"EVENT_SESSION_STARTED\",\"revision\":3,\"time_ms\":7,\"session\":{\"id\":\"2A==\",\"grant_"
             "id\":\"B\"}}");
     json_t *document = document_of_odd(report, 3, T0 + 1000);
     must_count(document, "without_owner", 0);

@@ -35,17 +35,17 @@ static void teardown(void)
 TestSuite(report_doors, .init = setup, .fini = teardown);
 
 /* An hour without a fault. */
-static struct door_report sound(const char *door)
+static struct probe_report sound(const char *door)
 {
-    return (struct door_report){.door = slice_str(door),
-                                .kind = slice_str("postgresql"),
-                                .resource = slice_str("db/prod/orders"),
-                                .rounds = 60,
-                                .revoked_ms_max = 7,
-                                .expired_ms_max = 9};
+    return (struct probe_report){.target = slice_str(door),
+                                 .kind = slice_str("postgresql"),
+                                 .resource = slice_str("db/prod/orders"),
+                                 .rounds = 60,
+                                 .revoked_ms_max = 7,
+                                 .expired_ms_max = 9};
 }
 
-static void report(const char *prober, struct door_report report)
+static void report(const char *prober, struct probe_report report)
 {
     export_fixture_do(&fixture, fixture_report_door(prober, &report));
 }
@@ -95,9 +95,9 @@ static void says(const json_t *document, const char *list, size_t i, const char 
 
 Test(report_doors, names_faults_first)
 {
-    struct door_report open = sound("b-open"), broken = sound("c-broken"), unknown = sound("d-unknown");
+    struct probe_report open = sound("b-open"), broken = sound("c-broken"), unknown = sound("d-unknown");
     open.bypasses = 1;
-    broken.broken = 2;
+    broken.violations = 2;
     broken.finding = slice_str("a session went on");
     unknown.unknown = 3;
     report("user:probe", sound("a-closed"));
@@ -117,8 +117,8 @@ Test(report_doors, names_faults_first)
 /* What another prober says of the same door neither mends a fault nor makes up for silence. */
 Test(report_doors, lets_nobody_speak_for_another_probe)
 {
-    struct door_report broken = sound("orders-db");
-    broken.broken = 1;
+    struct probe_report broken = sound("orders-db");
+    broken.violations = 1;
     report("user:probe", broken);
     for (int i = 0; i < 3; i++) {
         report("user:other", sound("orders-db"));
@@ -148,7 +148,7 @@ Test(report_doors, counts_a_probes_grants_apart)
     for (uint64_t i = 1; i <= 5; i++)
         grant(i, "user:probe", "db/prod/orders", MINUTE_MS);
     grant(6, "user:req1", "db/prod/orders", MINUTE_MS);
-    struct door_report five = sound("orders-db");
+    struct probe_report five = sound("orders-db");
     five.rounds = 5;
     fixture.now_ms += HOUR_MS;
     report("user:probe", five);
@@ -220,7 +220,7 @@ Test(report_doors, hides_no_break_glass_behind_a_probe)
 
 Test(report_doors, says_when_a_probe_had_more_grants_than_rounds)
 {
-    struct door_report two = sound("orders-db");
+    struct probe_report two = sound("orders-db");
     two.rounds = 2;
     report("user:probe", sound("orders-db"));
     for (uint64_t i = 1; i <= 5; i++)

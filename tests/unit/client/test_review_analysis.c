@@ -14,7 +14,7 @@
 #define FROM (NOW - 10 * DAY)
 
 static const struct review_limits limits = {.dormant_ms = 30 * DAY,
-                                            .ends_ms = 14 * DAY,
+                                            .expires_ms = 14 * DAY,
                                             .long_ms = 12 * HOUR,
                                             .gap_ms = 10 * MINUTE,
                                             .in_a_row = 3,

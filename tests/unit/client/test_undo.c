@@ -80,10 +80,10 @@ Test(undo, what_others_have_changed_since_is_left_alone_and_so_is_what_they_took
 /* The member is an auditor, owned by user:boss until this day of 1970. */
 static void sets_term(const char *actor, int64_t time_ms, const char *member, int day)
 {
-    json_t *event =
-        json_pack("{s:i, s:I, s:s, s:s, s:{s:s, s:[s]}, s:{s:s, s:I}}", "revision", ++revision, "time_ms",
-                  (json_int_t)time_ms, "type", "EVENT_ROLES_CHANGED", "actor", actor, "roles", "member", member,
-                  "roles", "auditor", "role_term", "owner", "user:boss", "ends_ms", (json_int_t)(day - 1) * 86400000);
+    json_t *event = json_pack("{s:i, s:I, s:s, s:s, s:{s:s, s:[s]}, s:{s:s, s:I}}", "revision", ++revision, "time_ms",
+                              (json_int_t)time_ms, "type", "EVENT_ROLES_CHANGED", "actor", actor, "roles", "member",
+                              member, "roles", "auditor", "role_expiry", "owner", "user:boss", "expires_ms",
+                              (json_int_t)(day - 1) * 86400000);
     undo_add(undo, event);
     json_decref(event);
 }
@@ -161,9 +161,9 @@ static json_t *account(const char *id, const char *person, const char *origin, c
 /* Also one that is bound by a login, with the certificate that was stolen. */
 Test(undo, accounts_are_whose_they_were)
 {
-    happens("", 900, "EVENT_ACCOUNT_BOUND", "account", account("1", "user:boss", "ACCOUNT_CAME_FIRST", "user:boss"));
+    happens("", 900, "EVENT_ACCOUNT_BOUND", "account", account("1", "user:boss", "ACCOUNT_FIRST_LOGIN", "user:boss"));
     happens("user:thief", 1000, "EVENT_ACCOUNT_REMOVED", "account",
-            account("1", "user:boss", "ACCOUNT_CAME_FIRST", "user:boss"));
+            account("1", "user:boss", "ACCOUNT_FIRST_LOGIN", "user:boss"));
     happens("user:thief", 1001, "EVENT_ACCOUNT_BOUND", "account",
             account("2", "user:boss", "ACCOUNT_ADDED", "user:thief"));
     happens("", 1002, "EVENT_ACCOUNT_BOUND", "account",

@@ -85,7 +85,7 @@ Test(use_gaps, a_point_that_lapsed_or_dropped_uses_leaves_a_gap_and_one_that_lef
 Test(use_gaps, nothing_is_known_of_the_time_before_a_restore_or_the_oldest_record)
 {
     struct use_gaps *restored = gaps_with(point(NOW), 0), *forgetful = use_gaps_new();
-    use_gaps_add_event(restored, &(struct lapse_event){.type = LAPSE_EVENT_EPOCH_BEGAN, .time_ms = 11 * HOUR});
+    use_gaps_add_event(restored, &(struct lapse_event){.type = LAPSE_EVENT_EPOCH_STARTED, .time_ms = 11 * HOUR});
     expect_says(restored, expired, "restored");
     use_gaps_listed(forgetful, 11 * HOUR, NOW);
     expect_says(forgetful, expired, "oldest record");

@@ -299,9 +299,9 @@ Test(tls_stream, those_who_are_in_go_before_a_crowd_of_handshakes_which_still_ge
     /* Nobody uses the steps up yet. A long turn has earned them all, and shows nothing. */
     const struct tls_stream *served = (const struct tls_stream *)server.stream;
     for (unsigned shown = 0; shown < 3 && server.received < sizeof block / 4;) {
-        uint64_t began_ms = served->loop->turn_at;
+        uint64_t started_ms = served->loop->turn_at;
         (void)uv_run(&loop, UV_RUN_ONCE);
-        uint64_t earned = 1 + (served->loop->turn_at - began_ms) / 4;
+        uint64_t earned = 1 + (served->loop->turn_at - started_ms) / 4;
         if (served->queue_entry.is_queued && earned < LIMIT_HANDSHAKE_STEPS) {
             expect_eq(served->loop->handshake_steps, earned);
             shown++;

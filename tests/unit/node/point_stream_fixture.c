@@ -455,7 +455,7 @@ static void summarize(const lapse_v1_SubscribeResponse *message, struct seen *se
         seen->revision = message->kind.pong.sequence;
         seen->number = message->kind.pong.ttl_ms;
         seen->time_us = message->kind.pong.time_us;
-        seen->return_ms = message->kind.pong.return_ms;
+        seen->reconnect_window_ms = message->kind.pong.reconnect_window_ms;
         seen->mark = message->kind.pong.revision;
         break;
     case lapse_v1_SubscribeResponse_write_result_tag:

@@ -20,7 +20,7 @@ struct seen {
     uint64_t epoch, revision; /* of events, marks, registered; a pong's sequence */
     uint32_t number;          /* event type, ttl, code, cause, lease */
     int64_t time_us;
-    uint32_t return_ms;
+    uint32_t reconnect_window_ms;
     uint64_t mark; /* in a pong */
     bool has_hash;
     char text[513]; /* grant id, request_id, reason */

@@ -154,7 +154,7 @@ static struct store_outcome apply(const struct command *command)
     return outcome;
 }
 
-static struct random_id point_that_ends(const char *id, enum point_ends ends)
+static struct random_id point_that_ends(const char *id, enum termination_mode ends)
 {
     struct random_id instance = {{(uint8_t)++next_instance}};
     const struct command command = {.type = COMMAND_REGISTER,
@@ -171,7 +171,7 @@ static struct random_id point_that_ends(const char *id, enum point_ends ends)
 
 static struct random_id point(const char *id)
 {
-    return point_that_ends(id, POINT_ENDS_ALWAYS);
+    return point_that_ends(id, TERMINATION_ALWAYS);
 }
 
 static uint64_t active_grant(void)
@@ -298,7 +298,7 @@ Test(core_barrier, a_wait_ends_with_the_last_receipt_and_tells_the_barrier)
     receipt(outcome.revision, one, RECEIPT_ENFORCED);
     flush();
     expect_not(answered);
-    (void)apply(&(struct command){.type = COMMAND_END_POINT, .instance = two, .count = POINT_END_LAPSED});
+    (void)apply(&(struct command){.type = COMMAND_END_POINT, .instance = two, .count = POINT_END_LEASE_EXPIRED});
     flush();
     expect(answered);
     says(call, LAPSE_OK, "");
@@ -309,7 +309,7 @@ Test(core_barrier, a_wait_ends_with_the_last_receipt_and_tells_the_barrier)
     expect(message->barrier.done);
     expect_eq(message->barrier.id, outcome.revision);
     expect_eq(message->barrier.enforced, 1);
-    expect_eq(message->barrier.lapsed, 1);
+    expect_eq(message->barrier.lease_expired, 1);
     free(message);
     core_call_free(call);
 }
@@ -350,7 +350,7 @@ Test(core_barrier, of_a_reason_that_is_too_long_for_the_message_there_is_the_beg
 
 Test(core_barrier, points_that_can_t_end_what_they_let_in_are_named_and_that_is_no_success)
 {
-    struct random_id one = point_that_ends("edge-1", POINT_ENDS_NOTHING), two = point("edge-2");
+    struct random_id one = point_that_ends("edge-1", TERMINATION_NONE), two = point("edge-2");
     struct store_outcome outcome = revoked(active_grant());
     bool answered, received;
     struct core_call *call = ask(outcome, ENFORCED, &answered);
@@ -452,7 +452,7 @@ Test(core_barrier, received_is_reached_when_no_point_is_waited_for_any_more)
     core_call_free(strict);
 }
 
-Test(core_barrier, a_repeated_call_waits_for_the_first_ones_barrier)
+Test(core_barrier, a_replayed_waits_for_the_first_ones_barrier)
 {
     struct random_id one = point("edge-1");
     uint64_t number = active_grant();
@@ -492,7 +492,7 @@ Test(core_barrier, another_store_may_hold_the_end_of_a_wait)
     core_call_free(call);
 }
 
-/* --- RevokeMatching ----------------------------------------------------------------------------------------------- */
+/* --- BulkRevoke ----------------------------------------------------------------------------------------------- */
 
 Test(core_barrier, a_revocation_of_many_is_done_when_its_bulk_revocation_and_its_points_are)
 {
@@ -506,16 +506,15 @@ Test(core_barrier, a_revocation_of_many_is_done_when_its_bulk_revocation_and_its
                                     .filter = {.subject = slice_str("user:dev1")}};
     struct store_outcome outcome = apply(&command);
     bool answered;
-    struct core_call *call = new_call(CORE_REVOKE_MATCHING, ENFORCED, 1000, &answered);
+    struct core_call *call = new_call(CORE_BULK_REVOKE, ENFORCED, 1000, &answered);
     core_barrier_committed(call, &outcome);
     expect_not(answered);
     receipt(outcome.revision, one, RECEIPT_ENFORCED);
     flush();
     expect(answered);
     says(call, LAPSE_OK, "");
-    lapse_v1_RevokeMatchingResponse message;
-    expect(
-        lapse_is_ok(proto_decode(lapse_v1_RevokeMatchingResponse_fields, buf_slice(&call->response), &message, NULL)));
+    lapse_v1_BulkRevokeResponse message;
+    expect(lapse_is_ok(proto_decode(lapse_v1_BulkRevokeResponse_fields, buf_slice(&call->response), &message, NULL)));
     expect_eq(message.barrier.grants, 3);
     expect_eq(message.barrier.id, outcome.revision);
     expect(message.barrier.done);

@@ -305,7 +305,7 @@ Test(core_point, after_its_close_a_stream_hears_nothing)
     struct core_point *point = opened();
     expect(ping(point, 1));
     core_point_on_admitted(point, 0);
-    core_point_on_ended(point, LEASE_END_LAPSED);
+    core_point_on_ended(point, LEASE_END_EXPIRED);
     core_point_close(point);
     deliver();
     heard_is("");

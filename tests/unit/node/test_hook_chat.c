@@ -164,7 +164,7 @@ Test(hook_chat, each_event_has_its_sentence)
          "`user:dev1` has access by the policy: %s for 2h"},
         {"DENIED", "user:lead", "", "`user:lead` denied the request of `user:dev1`: %s"},
         {"CANCELLED", "user:dev1", "", "`user:dev1` cancelled the request: %s"},
-        {"LAPSED", "", "", "Nobody decided in time about the request of `user:dev1`: %s"},
+        {"TIMED_OUT", "", "", "Nobody decided in time about the request of `user:dev1`: %s"},
         {"REVOKED", "user:oncall", ",\"break_glass\":true",
          "Break-glass: `user:oncall` revoked the access of `user:dev1`: %s"},
         {"EXPIRED", "", "", "Time ended the access of `user:dev1`: %s"},
@@ -180,7 +180,7 @@ Test(hook_chat, each_event_has_its_sentence)
          "`user:hr` offboarded `user:dev1`"},
         {ABOUT("UNLOCKED", "", "lock", "\"kind\":\"LOCK_RESOURCE\",\"target\":\"db/prod\""),
          "The cluster lifted the lock on `db/prod`"},
-        {ABOUT("SWEEP_ENDED", "user:oncall", "sweep", "\"by\":\"user:oncall\",\"grants\":212"),
+        {ABOUT("BULK_REVOCATION_COMPLETED", "user:oncall", "bulk_revocation", "\"by\":\"user:oncall\",\"grants\":212"),
          "`user:oncall` revoked 212 grants at once"},
         {ABOUT("REVIEW_OPENED", "", "review", REVIEW ",\"due_ms\":1767312000000"),
          "Break-glass access of `user:dev1` to `db/prod`, to be reviewed within 1d"},
@@ -213,10 +213,12 @@ Test(hook_chat, each_event_has_its_sentence)
 
 Test(hook_chat, what_nobody_needs_to_know_is_not_told)
 {
-    add(&slack, of_grant("REQUESTED", "user:dev1", ",\"automatic\":true"));                   /* APPROVED follows */
-    add(&slack, "{\"revision\":9,\"barrier_id\":5,\"type\":\"EVENT_REVOKED\",\"grant\":{}}"); /* SWEEP_ENDED follows */
+    add(&slack, of_grant("REQUESTED", "user:dev1", ",\"automatic\":true")); /* APPROVED follows */
+    add(&slack,
+        "{\"revision\":9,\"barrier_id\":5,\"type\":\"EVENT_REVOKED\",\"grant\":{}}"); /* BULK_REVOCATION_COMPLETED follows */
     add(&slack, "{\"revision\":9,\"type\":\"EVENT_LOCKED\",\"lock\":{\"kind\":\"LOCK_LOGIN\"}}");
-    add(&slack, "{\"revision\":9,\"type\":\"EVENT_SWEEP_ENDED\",\"sweep\":{\"by\":\"user:hr\"}}"); /* of no grant */
+    add(&slack, "{\"revision\":9,\"type\":\"EVENT_BULK_REVOCATION_COMPLETED\",\"bulk_revocation\":{\"by\":\"user:hr\"}"
+                "}"); /* of no grant */
     add(&slack, "{\"revision\":9,\"type\":\"EVENT_LEVEL_RAISED\"}");
     expect_eq(digest.n, 0);
     expect_not(hook_digest_add(&digest, &slack, slice_str("\x0A")), "no event");
@@ -267,7 +269,8 @@ Test(hook_chat, a_message_is_never_longer_than_a_chat_takes)
 Test(hook_chat, of_roles_only_the_lapse_is_told)
 {
 #define OF_TERM(more)                                                                                                  \
-    "{\"type\":\"EVENT_ROLES_CHANGED\",\"role_term\":{\"member\":\"user:lead1\",\"roles\":[\"approver\",\"auditor\"]," \
+    "{\"type\":\"EVENT_ROLES_CHANGED\",\"role_expiry\":{\"member\":\"user:lead1\",\"roles\":[\"approver\","            \
+    "\"auditor\"],"                                                                                                    \
     "\"owner\":\"user:boss\"" more "}}"
     add(&bare, OF_TERM(""));
     add(&bare, OF_TERM(",\"ended\":\"REMOVED\""));
@@ -281,8 +284,8 @@ Test(hook_chat, of_roles_only_the_lapse_is_told)
 Test(hook_chat, of_leavers_those_are_told_who_had_access)
 {
 #define OF_LEAVER(type, state, person)                                                                                 \
-    "{\"type\":\"EVENT_" type "\",\"leaver\":{\"sender\":\"hr\",\"state\":\"LEAVER_" state "\",\"person\":\"" person   \
-    "\"}}"
+    "{\"type\":\"EVENT_" type "\",\"leaver\":{\"scim_client\":\"hr\",\"state\":\"LEAVER_" state                        \
+    "\",\"person\":\"" person "\"}}"
     add(&bare, OF_LEAVER("DISABLED", "DISABLED", ""));
     add(&bare, OF_LEAVER("NOT_DISABLED", "HELD", "user:dev2"));
     add(&bare, OF_LEAVER("NOT_DISABLED", "LAST_OPERATOR", "user:ops"));

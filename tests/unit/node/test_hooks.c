@@ -315,7 +315,8 @@ Test(hooks, what_is_for_other_kinds_may_stand_there_empty)
 Test(hooks, people_are_told_of_many_revocations_when_they_are_of_one)
 {
     read_config("[a]\nurl = https://x\nkind = slack\nevents = REVOKED\nconsole = https://lapse.example.org/x//\n");
-    expect_eq(config.hooks[0].types.words[0], 1ull << STORE_EVENT_REVOKED | 1ull << STORE_EVENT_SWEEP_ENDED);
+    expect_eq(config.hooks[0].types.words[0],
+              1ull << STORE_EVENT_REVOKED | 1ull << STORE_EVENT_BULK_REVOCATION_COMPLETED);
     expect_str_eq(config.hooks[0].console, "https://lapse.example.org/x");
 }
 

@@ -17,8 +17,8 @@ TestSuite(point_reports, .init = fixture_begin, .fini = fixture_end);
 
 static void send_session(bool begins, unsigned id)
 {
-    lapse_v1_SubscribeRequest message = {.which_kind = begins ? SAYS(session_began) : SAYS(session_ended)};
-    lapse_v1_SessionBegan *began = &message.kind.session_began;
+    lapse_v1_SubscribeRequest message = {.which_kind = begins ? SAYS(session_started) : SAYS(session_ended)};
+    lapse_v1_SessionStarted *began = &message.kind.session_started;
     if (begins) {
         began->session.size = 16;
         memcpy(began->session.bytes, &id, sizeof id);
@@ -100,9 +100,9 @@ Test(point_reports, a_session_that_is_not_recorded_is_counted_and_the_stream_goe
     expect_eq(metric_get(METRIC_POINT_REPORTS_REFUSED), refused + 1);
     expect_not(f.ended);
     /* Nor does one that no store would take. */
-    lapse_v1_SubscribeRequest odd = {.which_kind = SAYS(session_began),
-                                     .kind.session_began = {.session.size = 16, .grant_id = "no id"}};
-    odd.kind.session_began.session.bytes[0] = 1;
+    lapse_v1_SubscribeRequest odd = {.which_kind = SAYS(session_started),
+                                     .kind.session_started = {.session.size = 16, .grant_id = "no id"}};
+    odd.kind.session_started.session.bytes[0] = 1;
     say(&odd);
     expect_eq(metric_get(METRIC_POINT_REPORTS_REFUSED), refused + 2);
     expect_not(f.ended);
@@ -173,7 +173,7 @@ Test(point_reports, a_pong_tells_how_long_all_points_of_the_node_take_to_return)
     f.point->on_pong(f.owner, 1, (struct promise){3000, 1});
     fixture_run();
     metric_add(METRIC_POINT_STREAMS, -6699);
-    expect_eq(last_seen(KIND(pong))->return_ms, 16750);
+    expect_eq(last_seen(KIND(pong))->reconnect_window_ms, 16750);
 }
 
 /* The fixture's principal has 1000 requests a second. */

@@ -383,8 +383,8 @@ Test(point_stream, it_gets_what_happens_to_usable_grants_in_its_scope_and_nothin
     uint64_t expired = append_event(STORE_EVENT_EXPIRED, GRANT_EXPIRED, "db/prod/a");
     uint64_t completed = append_event(STORE_EVENT_COMPLETED, GRANT_COMPLETED, "db/prod/a");
     uint64_t exhausted = append_event(STORE_EVENT_EXHAUSTED, GRANT_EXHAUSTED, "db/prod/a");
-    (void)append(&(struct store_event){.type = STORE_EVENT_ENFORCED});
-    (void)append(&(struct store_event){.type = STORE_EVENT_SESSION_BEGAN});
+    (void)append(&(struct store_event){.type = STORE_EVENT_BARRIER_COMPLETED});
+    (void)append(&(struct store_event){.type = STORE_EVENT_SESSION_STARTED});
     fixture_run();
     const uint64_t expected[] = {activated, used, wider, expired, completed, exhausted};
     expect_eq(f.n_seen, sizeof expected / sizeof expected[0]);
@@ -534,7 +534,7 @@ Test(point_stream, a_mark_tells_of_the_end_of_a_bulk_revocation)
 {
     be_served();
     f.n_seen = 0;
-    uint64_t revision = append(&(struct store_event){.type = STORE_EVENT_SWEEP_ENDED});
+    uint64_t revision = append(&(struct store_event){.type = STORE_EVENT_BULK_REVOCATION_COMPLETED});
     fixture_run();
     expect_eq(f.n_seen, 1);
     expect_eq(f.seen[0].revision, revision);
@@ -877,7 +877,7 @@ static const struct ending {
     enum lease_end why;
     enum lapse_code code;
     bool told;
-} endings[] = {{LEASE_END_LAPSED, LAPSE_ABORTED, true},
+} endings[] = {{LEASE_END_EXPIRED, LAPSE_ABORTED, true},
                {LEASE_END_FENCED, LAPSE_FAILED_PRECONDITION, true},
                {LEASE_END_UNKNOWN, LAPSE_ABORTED, true},
                {LEASE_END_REPLACED, LAPSE_ABORTED, false}};

@@ -84,7 +84,7 @@ Test(refusals, G8_neither_do_many_strangers_nor_the_subjects_of_one_enforcement_
     for (uint32_t i = 0; i < 1000; i++) {
         (void)snprintf(name, sizeof name, "user:stranger%u", i);
         refusal = refused(name, "", 1000 + i);
-        refusal.stranger = true;
+        refusal.caller_has_no_role = true;
         refusals_count(refusals, &refusal);
         (void)snprintf(name, sizeof name, "db/%u", i);
         refusal = refused("spiffe://example.org/proxy", name, 1000 + i);
@@ -121,7 +121,7 @@ Test(refusals, who_has_no_role_is_told_so_whatever_was_asked_for)
     struct refusal found[LIMIT_REFUSALS_FOUND], refusal = refused("user:dev9", "", 1000);
     refusals_count(refusals, &refusal);
     expect_eq(find(refusals, "user:dev9", "db/prod/orders", 0, found), 0, "another call, which says nothing of it");
-    refusal.stranger = true;
+    refusal.caller_has_no_role = true;
     refusals_count(refusals, &refusal);
     expect_eq(find(refusals, "user:dev9", "db/prod/orders", 0, found), 1);
     refusals_free(refusals);

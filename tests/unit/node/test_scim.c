@@ -36,7 +36,7 @@ static void expect_json(const json_t *json, const char *text)
 static struct scim_draft after(enum scim_type type, const char *text, struct scim_error *error)
 {
     const struct scim_resource was = {
-        .called = slice_str("dev1"), .external_id = slice_str("x1"), .inactive = type == SCIM_USERS};
+        .external_name = slice_str("dev1"), .external_id = slice_str("x1"), .inactive = type == SCIM_USERS};
     struct scim_draft draft;
     json_t *body = parse(text);
     scim_draft_init(&draft, type, &was);

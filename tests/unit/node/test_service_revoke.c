@@ -64,16 +64,16 @@ Test(service_revoke, what_it_may_wait_for)
 
 Test(service_revoke, a_revocation_of_many_says_which)
 {
-    struct core_call *call = core_call_new(CORE_REVOKE_MATCHING, "user:ops", 1000);
-    lapse_v1_RevokeMatchingRequest message = {.reason = "left"};
+    struct core_call *call = core_call_new(CORE_BULK_REVOKE, "user:ops", 1000);
+    lapse_v1_BulkRevokeRequest message = {.reason = "left"};
     struct command command;
-    expect_eq(parse_revoke_matching(call, &message, NULL).code, LAPSE_INVALID_ARGUMENT);
+    expect_eq(parse_bulk_revoke(call, &message, NULL).code, LAPSE_INVALID_ARGUMENT);
     message.has_filter = true;
     message.filter.states_count = 1;
     message.filter.states[0] = lapse_v1_GrantState_ACTIVE;
-    expect_eq(parse_revoke_matching(call, &message, NULL).code, LAPSE_INVALID_ARGUMENT, "all that are active");
+    expect_eq(parse_bulk_revoke(call, &message, NULL).code, LAPSE_INVALID_ARGUMENT, "all that are active");
     strcpy(message.filter.subject, "user:dev1");
-    expect_eq(parse_revoke_matching(call, &message, NULL).code, LAPSE_OK);
+    expect_eq(parse_bulk_revoke(call, &message, NULL).code, LAPSE_OK);
     expect(lapse_is_ok(command_decode(buf_slice(&call->command), &command)));
     expect_eq(command.type, COMMAND_REVOKE_MATCHING);
     expect(slice_equal(command.filter.subject, slice_str("user:dev1")));

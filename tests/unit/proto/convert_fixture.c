@@ -118,7 +118,7 @@ static void fill_texts(struct filler *filler, const struct grant *grant, lapse_v
         (to)->break_glass = (from)->break_glass;                                                                       \
         (to)->automatic = (from)->automatic;                                                                           \
         (to)->self_approval = (from)->self_approval;                                                                   \
-        (to)->held = (from)->held;                                                                                     \
+        (to)->needs_manual_approval = (from)->needs_manual_approval;                                                   \
         (to)->delegation_depth = (from)->delegation_depth;                                                             \
         (to)->review_within_ms = (from)->review_within_ms;                                                             \
         (to)->token_rule = (from)->token_rule;                                                                         \
@@ -133,7 +133,7 @@ static void fill_texts(struct filler *filler, const struct grant *grant, lapse_v
         (to)->activated_ms = (from)->activated_ms;                                                                     \
         (to)->ended_ms = (from)->ended_ms;                                                                             \
         (to)->end_recorded_ms = (from)->end_recorded_ms;                                                               \
-        (to)->access_began_ms = (from)->access_began_ms;                                                               \
+        (to)->access_started_ms = (from)->access_started_ms;                                                           \
         (to)->requested_revision = (from)->requested_revision;                                                         \
         (to)->approved_revision = (from)->approved_revision;                                                           \
         (to)->activated_revision = (from)->activated_revision;                                                         \
@@ -172,7 +172,7 @@ lapse_result filter_fill(const struct store_filter *filter, lapse_v1_Filter *out
     PUT_TEXT(&filler, filter->binding, out->binding);
     PUT_TEXT(&filler, filter->label, out->label);
     PUT_TEXT(&filler, filter->person, out->person);
-    for (int state = GRANT_PENDING; state <= GRANT_LAPSED; state++)
+    for (int state = GRANT_PENDING; state <= GRANT_TIMED_OUT; state++)
         if (filter->states & 1u << state)
             out->states[out->states_count++] = (lapse_v1_GrantState)state;
     return filled(&filler, error);
@@ -280,7 +280,7 @@ struct grant some_grant(void)
         .ended_revision = (uint64_t)number(),
         .revision = (uint64_t)number(),
         .extends = id(),
-        .access_began_ms = number(),
+        .access_started_ms = number(),
     };
     some_lists(&grant);
     return grant;
@@ -395,7 +395,7 @@ struct point some_point(void)
 
 void fill_point(const struct point *point, lapse_v1_Point *message)
 {
-    static const char *const ends[] = {"", "LAPSED", "LEFT", "FENCED"};
+    static const char *const ends[] = {"", "LEASE_EXPIRED", "LEFT", "FENCED"};
     FILL_TEXT(point->id, message->id);
     fill_bytes(&point->instance, message->instance.bytes, &message->instance.size);
     FILL_TEXT(point->principal, message->principal);
@@ -419,7 +419,7 @@ struct barrier some_barrier(void)
                             .points = (uint32_t)any(9),
                             .enforced = (uint32_t)any(9),
                             .failed = (uint32_t)any(9),
-                            .lapsed = (uint32_t)any(9),
+                            .lease_expired = (uint32_t)any(9),
                             .left = (uint32_t)any(9),
                             .done = any(2),
                             .untracked = any(2),
@@ -434,7 +434,7 @@ void fill_barrier(const struct barrier *barrier, lapse_v1_Barrier *message)
     message->points = barrier->points;
     message->enforced = barrier->enforced;
     message->failed = barrier->failed;
-    message->lapsed = barrier->lapsed;
+    message->lease_expired = barrier->lease_expired;
     message->left = barrier->left;
     message->done = barrier->done;
     message->time_ms = barrier->time_ms;
@@ -450,7 +450,7 @@ struct session some_session(void)
                             .point = some_text(LIMIT_POINT_ID),
                             .grant = id(),
                             .description = text(LIMIT_SESSION_DESCRIPTION),
-                            .began_ms = number()};
+                            .started_ms = number()};
 }
 
 static void fill_session(const struct session *session, int64_t ended_ms, lapse_v1_Session *message)
@@ -459,7 +459,7 @@ static void fill_session(const struct session *session, int64_t ended_ms, lapse_
     FILL_TEXT(session->point, message->point);
     fill_id(session->grant, message->grant_id);
     FILL_TEXT(session->description, message->description);
-    message->began_ms = session->began_ms;
+    message->started_ms = session->started_ms;
     message->ended_ms = ended_ms;
 }
 
@@ -478,7 +478,7 @@ struct bulk_revocation some_bulk_revocation(void)
                                     .grants = any(1000000)};
 }
 
-static void fill_bulk_revocation(const struct bulk_revocation *bulk_revocation, lapse_v1_Sweep *message)
+static void fill_bulk_revocation(const struct bulk_revocation *bulk_revocation, lapse_v1_BulkRevocation *message)
 {
     FILL_TEXT(bulk_revocation->filter.subject, message->subject);
     FILL_TEXT(bulk_revocation->filter.resource, message->resource);
@@ -505,9 +505,9 @@ static void fill_others(const struct event_message *event, lapse_v1_Event *messa
     message->has_session = event->session != NULL;
     if (event->session != NULL)
         fill_session(event->session, event->session->ended_ms, &message->session);
-    message->has_sweep = event->bulk_revocation != NULL;
+    message->has_bulk_revocation = event->bulk_revocation != NULL;
     if (event->bulk_revocation != NULL)
-        fill_bulk_revocation(event->bulk_revocation, &message->sweep);
+        fill_bulk_revocation(event->bulk_revocation, &message->bulk_revocation);
 }
 
 void fill_event(const struct event_message *event, lapse_v1_Event *message)

@@ -35,7 +35,7 @@ Test(convert, events_are_encoded_as_the_schema_says)
         struct bulk_revocation bulk_revocation = some_bulk_revocation();
         struct event_message event = {.revision = any(1000),
                                       .time_ms = number(),
-                                      .type = (uint32_t)any(STORE_EVENT_SWEEP_ENDED + 1),
+                                      .type = (uint32_t)any(STORE_EVENT_BULK_REVOCATION_COMPLETED + 1),
                                       .grant = any(2) ? &grant : NULL,
                                       .point = any(4) ? NULL : &point,
                                       .barrier = any(4) ? NULL : &barrier,
@@ -101,13 +101,13 @@ Test(convert, answers_are_encoded_as_the_schema_says)
                                             .revision = 300,
                                             .time_ms = position.time_ms,
                                             .has_grant = true,
-                                            .repeated_call = true,
+                                            .replayed = true,
                                             .has_barrier = true};
     fill(&grant, &mutation->grant);
     fill_barrier(&barrier, &mutation->barrier);
     encode(lapse_v1_MutationResponse_fields, mutation);
     expect_same_bytes(PROTO_ENCODE(&by_hand, mutation_response, PROTO_POINT(position), .grant = &grant,
-                                   .repeated_call = true, .barrier = &barrier));
+                                   .replayed = true, .barrier = &barrier));
     lapse_v1_GetResponse *get = mem_calloc(1, sizeof *get);
     *get = (lapse_v1_GetResponse){.epoch = 7, .revision = 300, .time_ms = position.time_ms, .has_grant = true};
     fill(&grant, &get->grant);
@@ -181,7 +181,7 @@ Test(convert, a_filter_survives_both_ways)
                                   .approver = slice_str("user:oncall"),
                                   .ticket = slice_str("T-1"),
                                   .parent = {{1, 2, 3}},
-                                  .states = 1u << GRANT_PENDING | 1u << GRANT_LAPSED},
+                                  .states = 1u << GRANT_PENDING | 1u << GRANT_TIMED_OUT},
                         back;
     lapse_v1_Filter message;
     expect(lapse_is_ok(filter_fill(&filter, &message, NULL)));
@@ -336,16 +336,16 @@ Test(convert, generated_bounds_are_the_limits)
     BOUND(lapse_v1_Receipt, reason, LIMIT_RECEIPT_REASON);
     BOUND(lapse_v1_Session, point, LIMIT_POINT_ID);
     BOUND(lapse_v1_Session, description, LIMIT_SESSION_DESCRIPTION);
-    BOUND(lapse_v1_Sweep, subject, LIMIT_SUBJECT);
-    BOUND(lapse_v1_Sweep, resource, LIMIT_RESOURCE);
-    BOUND(lapse_v1_Sweep, requester, LIMIT_PRINCIPAL);
-    BOUND(lapse_v1_Sweep, approver, LIMIT_PRINCIPAL);
-    BOUND(lapse_v1_Sweep, ticket, LIMIT_TICKET);
-    BOUND(lapse_v1_Sweep, policy, LIMIT_POLICY);
-    BOUND(lapse_v1_Sweep, reason, LIMIT_REASON);
-    BOUND(lapse_v1_Sweep, by, LIMIT_PRINCIPAL);
-    BOUND(lapse_v1_RevokeMatchingRequest, request_id, LIMIT_REQUEST_ID);
-    BOUND(lapse_v1_RevokeMatchingRequest, reason, LIMIT_REASON);
+    BOUND(lapse_v1_BulkRevocation, subject, LIMIT_SUBJECT);
+    BOUND(lapse_v1_BulkRevocation, resource, LIMIT_RESOURCE);
+    BOUND(lapse_v1_BulkRevocation, requester, LIMIT_PRINCIPAL);
+    BOUND(lapse_v1_BulkRevocation, approver, LIMIT_PRINCIPAL);
+    BOUND(lapse_v1_BulkRevocation, ticket, LIMIT_TICKET);
+    BOUND(lapse_v1_BulkRevocation, policy, LIMIT_POLICY);
+    BOUND(lapse_v1_BulkRevocation, reason, LIMIT_REASON);
+    BOUND(lapse_v1_BulkRevocation, by, LIMIT_PRINCIPAL);
+    BOUND(lapse_v1_BulkRevokeRequest, request_id, LIMIT_REQUEST_ID);
+    BOUND(lapse_v1_BulkRevokeRequest, reason, LIMIT_REASON);
     BOUND(lapse_v1_DecisionRequest, request_id, LIMIT_REQUEST_ID);
     BOUND(lapse_v1_DecisionRequest, comment, LIMIT_REASON);
     BOUND(lapse_v1_EndRequest, reason, LIMIT_REASON);

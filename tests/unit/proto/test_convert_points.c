@@ -76,15 +76,15 @@ Test(convert_points, what_is_said_about_a_barrier_is_encoded_as_the_schema_says)
         encode(lapse_v1_GetBarrierResponse_fields, &got);
         expect_same_bytes(PROTO_ENCODE(&by_hand, get_barrier_response, .omitted = got.omitted));
 
-        const lapse_v1_RevokeMatchingResponse matching = {.epoch = 7,
-                                                          .revision = 300,
-                                                          .time_ms = position.time_ms,
-                                                          .has_barrier = true,
-                                                          .barrier = progress.barrier,
-                                                          .repeated_call = true};
-        encode(lapse_v1_RevokeMatchingResponse_fields, &matching);
-        expect_same_bytes(PROTO_ENCODE(&by_hand, revoke_matching_response, PROTO_POINT(position), .barrier = &barrier,
-                                       .repeated_call = true));
+        const lapse_v1_BulkRevokeResponse matching = {.epoch = 7,
+                                                      .revision = 300,
+                                                      .time_ms = position.time_ms,
+                                                      .has_barrier = true,
+                                                      .barrier = progress.barrier,
+                                                      .replayed = true};
+        encode(lapse_v1_BulkRevokeResponse_fields, &matching);
+        expect_same_bytes(
+            PROTO_ENCODE(&by_hand, bulk_revoke_response, PROTO_POINT(position), .barrier = &barrier, .replayed = true));
     }
 }
 

@@ -241,7 +241,7 @@ Test(grant, the_first_test_that_fails_is_the_answer)
     expect_eq(grant_allows(&grant, &query, 150), GRANT_USED_UP);
     expect_eq(grant_allows(&grant, &query, 200), GRANT_PAST_DEADLINE);
     expect_eq(grant_allows(&grant, &query, 99), GRANT_NOT_YET);
-    for (int state = 0; state <= GRANT_LAPSED; state++) {
+    for (int state = 0; state <= GRANT_TIMED_OUT; state++) {
         grant.state = (enum grant_state)state;
         expect_eq(grant_allows(&grant, &query, 99) == GRANT_NOT_ACTIVE, state != GRANT_ACTIVE);
     }
@@ -318,7 +318,7 @@ Test(grant, an_address_must_lie_in_one_of_the_networks)
 Test(grant, names_of_states_and_verdicts_are_total)
 {
     expect_str_eq(grant_state_name(GRANT_PENDING), "PENDING");
-    expect_str_eq(grant_state_name(GRANT_LAPSED), "LAPSED");
+    expect_str_eq(grant_state_name(GRANT_TIMED_OUT), "TIMED_OUT");
     expect_str_eq(grant_state_name((enum grant_state)0), "UNKNOWN");
     expect_str_eq(grant_state_name((enum grant_state)11), "UNKNOWN");
     expect_str_eq(grant_verdict_name(GRANT_BINDING_MISSING), "BINDING_MISSING");

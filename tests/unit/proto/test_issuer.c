@@ -179,7 +179,7 @@ Test(issuer, a_person_has_a_name_groups_and_how_they_logged_in)
     expect_eq(identity.n_groups, 2);
     expect_str_eq(identity.groups[0], "group:dba");
     expect_str_eq(identity.groups[1], "group:ops");
-    expect_eq(identity.groups_left_out, 0);
+    expect_eq(identity.groups_omitted, 0);
 }
 
 Test(issuer, a_hostile_name_names_nobody)
@@ -233,7 +233,7 @@ Test(issuer, groups_that_cant_be_named_are_left_out_and_counted)
     expect(lapse_is_ok(identify(BY_EMAIL, json, &identity, &error)), "%s", error.message);
     expect_eq(identity.n_groups, 2);
     expect_str_eq(identity.groups[0], "group:dba");
-    expect_eq(identity.groups_left_out, 11);
+    expect_eq(identity.groups_omitted, 11);
 }
 
 Test(issuer, groups_have_the_names_that_directories_give_them)
@@ -248,7 +248,7 @@ Test(issuer, groups_have_the_names_that_directories_give_them)
                                 &identity, &error)),
            "%s", error.message);
     expect_eq(identity.n_groups, ARRAY_LEN(names));
-    expect_eq(identity.groups_left_out, 0);
+    expect_eq(identity.groups_omitted, 0);
     for (size_t i = 0; i < ARRAY_LEN(names); i++)
         expect_str_eq(identity.groups[i], names[i]);
 }
@@ -267,7 +267,7 @@ Test(issuer, of_ten_thousand_groups_the_first_ones_stay)
     expect_eq(identity.n_groups, LIMIT_LOGIN_GROUPS);
     expect_str_eq(identity.groups[0], "group:g0000");
     expect_str_eq(identity.groups[63], "group:g0063");
-    expect_geq(identity.groups_left_out, 9936);
+    expect_geq(identity.groups_omitted, 9936);
     buf_free(&json);
 }
 
@@ -289,7 +289,7 @@ Test(issuer, only_some_groups_and_some_people_count)
                                 &identity, &error)),
            "%s", error.message);
     expect_eq(identity.n_groups, 1);
-    expect_eq(identity.groups_left_out, 0);
+    expect_eq(identity.groups_omitted, 0);
     expect_nobody(members, "{\"sub\": \"7\", \"email\": \"a@b\", \"hd\": \"corpxexample\"}", LAPSE_PERMISSION_DENIED,
                   "claim hd");
     expect_nobody(members, "{\"sub\": \"7\", \"email\": \"a@b\"}", LAPSE_PERMISSION_DENIED, "claim hd");

@@ -72,7 +72,7 @@ static struct policy full(void)
         .version = 12,
         .description = S("who gets at the database"),
         .priority = 5,
-        .end_disallowed = true,
+        .revoke_disallowed = true,
         .source = S("git@example.org:policies 0a1b2c"),
         .rules = (struct policy_rule *)full_rules(),
         .n_rules = 3,
@@ -110,7 +110,7 @@ Test(policy_codec, every_member_comes_back_and_the_bytes_are_the_same)
     struct buf again = encode(decoded);
     expect(slice_equal(buf_slice(&bytes), buf_slice(&again)));
     expect(slice_equal(decoded->name, S("prod-db")));
-    expect(decoded->end_disallowed && decoded->version == 12 && decoded->n_rules == 3 && decoded->priority == 5);
+    expect(decoded->revoke_disallowed && decoded->version == 12 && decoded->n_rules == 3 && decoded->priority == 5);
     const struct policy_rule *rule = &decoded->rules[1];
     expect_eq(rule->requesters.n, 2);
     expect(slice_equal(rule->requesters.items[1], S("user:ops1")));

@@ -310,7 +310,8 @@ Test(policy_decide, each_requirement_that_is_not_met_is_named)
     } while (0)
     EXPECT(grant.duration_ms++, "policy p, rule r: at most 1h at a time; ask for less");
     EXPECT((grant.duration_ms = 0, grant.deadline_ms = NOW + HOURS(1) + 1), "at most 1h");
-    EXPECT((grant.access_began_ms = NOW - 9, grant.deadline_ms = NOW - 8 + HOURS(1)), "at most 1h from the beginning");
+    EXPECT((grant.access_started_ms = NOW - 9, grant.deadline_ms = NOW - 8 + HOURS(1)),
+           "at most 1h from the beginning");
     EXPECT(grant.justification = S("too short"), "the justification needs at least 10 characters");
     EXPECT(grant.justification = S("\xC3\xA9\xC3\xA9\xC3\xA9\xC3\xA9\xC3\xA9"), "at least 10 characters");
     EXPECT(grant.justification = S("          "), "at least 10 characters");
@@ -441,7 +442,7 @@ Test(policy_decide, up_to_its_limits_a_rule_allows)
     struct outcome outcome = decide_used(
         false, (struct policy_usage){.concurrent = 1, .requests = 4, .resources = 3, .since_end_ms = MINUTES(1)});
     expect_rule(outcome, "limited");
-    expect_not(outcome.decision.held);
+    expect_not(outcome.decision.needs_manual_approval);
     expect_rule(decide_used(false, (struct policy_usage){.since_end_ms = -1}), "limited");
 }
 
@@ -466,7 +467,7 @@ Test(policy_decide, a_rule_that_holds_holds_all_but_concurrency)
     for (size_t i = 0; i < 3; i++) {
         struct outcome outcome = decide_used(true, held[i]);
         expect_rule(outcome, "limited");
-        expect(outcome.decision.held);
+        expect(outcome.decision.needs_manual_approval);
         expect_eq(outcome.error.code, LAPSE_OK);
         expect_eq(outcome.error.message[0], '\0');
     }

@@ -139,7 +139,7 @@ Test(reflection, all_services_are_listed)
                                            "lapse.v1.Policies",
                                            "lapse.v1.Locks",
                                            "lapse.v1.Eligibilities",
-                                           "lapse.v1.RoleTerms",
+                                           "lapse.v1.RoleExpiries",
                                            "lapse.v1.Reviews",
                                            "lapse.v1.Lifecycle",
                                            "lapse.v1.Standing",

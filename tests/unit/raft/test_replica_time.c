@@ -172,7 +172,7 @@ Test(replica, after_a_cold_start_the_median_of_the_wall_clocks_decides_and_never
 
 static bool in_doubt(struct fixture *fixture)
 {
-    return store_cluster_time(replica_store(fixture_leader(fixture)->replica))->in_doubt;
+    return store_cluster_time(replica_store(fixture_leader(fixture)->replica))->unverified;
 }
 
 /* A machine's clock has a minute to be set. */

@@ -24,7 +24,7 @@ static void on_event(void *arg, const struct store_event *event)
         log->barrier = *event->barrier;
     if (event->session != NULL) {
         log->session_ended_ms = event->session->ended_ms;
-        log->other_grants[event->type == STORE_EVENT_SESSION_BEGAN] = event->session->other_grant;
+        log->other_grants[event->type == STORE_EVENT_SESSION_STARTED] = event->session->other_grant;
     }
     if (event->grant != NULL)
         log->grant = event->grant->id;

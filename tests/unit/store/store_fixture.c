@@ -77,7 +77,7 @@ struct command fixture_register(const char *id, uint64_t instance, const char *s
                             .instance = fixture_random_id(instance),
                             .scope = slice_str(scope),
                             .lease_ms = 3000,
-                            .ends = POINT_ENDS_ALWAYS};
+                            .ends = TERMINATION_ALWAYS};
 }
 
 struct command fixture_receipt(uint64_t barrier, uint64_t instance, enum receipt_level level, int64_t time_ms)
@@ -144,13 +144,13 @@ struct command fixture_attest(uint64_t id, struct exposure_selector selector)
                             .value = buf_slice(&bytes)};
 }
 
-struct command fixture_report_door(const char *prober, const struct door_report *report)
+struct command fixture_report_door(const char *prober, const struct probe_report *report)
 {
     static struct buf bytes;
     buf_free(&bytes);
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     struct wire_writer writer = wire_writer(&bytes);
-    door_report_write(&writer, report);
+    probe_report_write(&writer, report);
     CHECK(!writer.failed);
     return (struct command){.type = COMMAND_REPORT_DOOR, .principal = slice_str(prober), .value = buf_slice(&bytes)};
 }
@@ -280,9 +280,9 @@ uint32_t fixture_pick(struct fixture_random *random, uint32_t n)
     return (uint32_t)(fixture_random(random) % n);
 }
 
-static struct member_roles member_roles_of(uint32_t bits, struct slice scope, struct slice owner, int64_t ends_ms)
+static struct member_roles member_roles_of(uint32_t bits, struct slice scope, struct slice owner, int64_t expires_ms)
 {
-    struct member_roles roles = {.scope = scope, .owner = owner, .ends_ms = ends_ms};
+    struct member_roles roles = {.scope = scope, .owner = owner, .expires_ms = expires_ms};
     for (uint32_t role = 1; role <= ROLE_ALL; role <<= 1)
         if ((bits & role) != 0)
             roles.roles[roles.n_roles++] = slice_str(role_name(role));
@@ -292,15 +292,15 @@ static struct member_roles member_roles_of(uint32_t bits, struct slice scope, st
 static struct change_item roles_item(const struct store *store, const struct command *command)
 {
     struct change_item item = {.kind = ITEM_ROLES, .name = command->member, .remove = command->roles == 0};
-    const struct object *object = store_object(store, OBJECT_ROLE_TERM, item.name);
-    struct role_term term = {0};
+    const struct object *object = store_object(store, OBJECT_ROLE_EXPIRY, item.name);
+    struct role_expiry term = {0};
     struct role_binding binding;
-    CHECK(object == NULL || role_term_read(object->value, &term));
+    CHECK(object == NULL || role_expiry_read(object->value, &term));
     if (!item.remove)
         item.roles = member_roles_of(command->roles, command->scope, command->name, command->until_ms);
     for (uint32_t i = 0; store_role_at(store, i, &binding); i++)
         if (slice_equal(binding.member, item.name))
-            item.had = member_roles_of(binding.roles, binding.scope, term.owner, term.ends_ms);
+            item.expected_roles = member_roles_of(binding.roles, binding.scope, term.owner, term.expires_ms);
     return item;
 }
 

@@ -39,7 +39,7 @@ struct command fixture_attest(uint64_t id, struct exposure_selector selector);
 
 /* REPORT_DOOR and SET_CATALOG, likewise. */
 struct command fixture_set_catalog(const char *principal, const struct catalog *catalog);
-struct command fixture_report_door(const char *prober, const struct door_report *report);
+struct command fixture_report_door(const char *prober, const struct probe_report *report);
 
 /* RECORD_USE by user:ep, likewise: `batch` with one use of that grant (0: none) in it. */
 struct command fixture_record_use(uint64_t instance, struct use_batch batch, uint64_t grant, struct grant_use use);

@@ -35,7 +35,7 @@ static struct model_grant *parent_of(struct model *model, struct model_grant *gr
 static int own_state(struct model *model, struct model_grant *grant)
 {
     if (grant->state == GRANT_PENDING && model->now_ms >= grant->pending_until_ms)
-        return GRANT_LAPSED;
+        return GRANT_TIMED_OUT;
     if ((grant->state == GRANT_APPROVED || grant->state == GRANT_ACTIVE) && model->now_ms >= grant->deadline_ms)
         return GRANT_EXPIRED;
     return grant->state;
@@ -243,7 +243,7 @@ static enum lapse_code advance(struct model *model, const struct command *comman
         if (grant == NULL || due_ms > model->now_ms)
             break;
         if (grant->state == GRANT_PENDING)
-            end(model, grant, GRANT_LAPSED, "");
+            end(model, grant, GRANT_TIMED_OUT, "");
         else if (grant->state == GRANT_ACTIVE)
             end(model, grant, GRANT_EXPIRED, "");
         else if (grant->state == GRANT_APPROVED && ended_above(model, grant) != NULL)
@@ -377,7 +377,7 @@ static bool times(struct model *model, struct model_grant *grant, int64_t *start
 {
     struct model_grant *parent = parent_of(model, grant);
     *start = grant->not_before_ms > model->now_ms ? grant->not_before_ms : model->now_ms;
-    bool fixed = grant->duration_ms == 0 || grant->access_began_ms > 0;
+    bool fixed = grant->duration_ms == 0 || grant->access_started_ms > 0;
     *deadline = fixed ? grant->deadline_ms : *start + grant->duration_ms;
     if (parent == NULL)
         return true;
@@ -435,7 +435,7 @@ static enum lapse_code extend(struct model *model, const struct grant *terms, st
     grant->actions = old->actions;
     grant->networks = old->networks;
     grant->extends = old->id;
-    grant->access_began_ms = old->access_began_ms > 0 ? old->access_began_ms : old->activated_ms;
+    grant->access_started_ms = old->access_started_ms > 0 ? old->access_started_ms : old->activated_ms;
     grant->duration_ms = terms->duration_ms;
     grant->deadline_ms = terms->deadline_ms;
     if (terms->duration_ms == 0 && terms->deadline_ms == 0)
@@ -466,7 +466,7 @@ static enum lapse_code request(struct model *model, const struct command *comman
         enum lapse_code code = extend(model, terms, &grant);
         if (code != LAPSE_OK)
             return code;
-        start = grant.access_began_ms;
+        start = grant.access_started_ms;
     }
     if ((grant.deadline_ms > 0 && grant.deadline_ms <= now) || grant.deadline_ms > start + LIMIT_DURATION_MS_MAX ||
         terms->not_before_ms > now + LIMIT_NOT_BEFORE_AHEAD_MS_MAX ||
@@ -673,7 +673,7 @@ static void bind(struct model *model, const char *member, uint32_t roles)
     if ((roles & ADMIN_ROLES) == 0)
         model->roles[i].expires_ms = 0;
     else if (model->roles[i].expires_ms == 0 && model->initialised)
-        model->roles[i].expires_ms = model->now_ms + LIMIT_ROLE_TERM_MS_DEFAULT;
+        model->roles[i].expires_ms = model->now_ms + LIMIT_ROLE_EXPIRY_MS_DEFAULT;
     if (roles == 0)
         model->roles[i] = model->roles[--model->n_roles];
     model->revision++;

@@ -32,7 +32,7 @@ struct model_grant {
     uint64_t requested_revision, revision;
     int ends; /* how often it has ended */
     struct grant_id extends;
-    int64_t activated_ms, access_began_ms;
+    int64_t activated_ms, access_started_ms;
 };
 
 /* Each network except the last lies within the previous one. */

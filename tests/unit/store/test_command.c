@@ -288,7 +288,7 @@ Test(command, a_request_brings_nothing_that_the_policy_decides)
     expect_eq(REQUEST_WITH(terms->n_steps = 1; terms->steps[0].count = 1), LAPSE_INVALID_ARGUMENT);
     expect_eq(REQUEST_WITH(terms->automatic = true), LAPSE_INVALID_ARGUMENT);
     expect_eq(REQUEST_WITH(terms->self_approval = true), LAPSE_INVALID_ARGUMENT);
-    expect_eq(REQUEST_WITH(terms->held = true), LAPSE_INVALID_ARGUMENT);
+    expect_eq(REQUEST_WITH(terms->needs_manual_approval = true), LAPSE_INVALID_ARGUMENT);
     expect_eq(REQUEST_WITH(terms->delegation_depth = 1), LAPSE_INVALID_ARGUMENT);
     expect_eq(REQUEST_WITH(terms->review_within_ms = 1), LAPSE_INVALID_ARGUMENT);
     expect_eq(REQUEST_WITH(terms->reviewers = slice_str("user:req1")), LAPSE_INVALID_ARGUMENT);
@@ -397,7 +397,7 @@ Test(command, every_limit_of_receipts_ends_and_sessions_is_checked)
     expect_eq(CHANGED(fixture_receipt(0, 1, RECEIPT_ENFORCED, T0), ), LAPSE_OUT_OF_RANGE);
     expect_eq(CHANGED(fixture_receipt(1, 0, RECEIPT_ENFORCED, T0), ), LAPSE_INVALID_ARGUMENT);
     expect_eq(CHANGED(fixture_receipt(1, 1, (enum receipt_level)0, T0), ), LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(fixture_receipt(1, 1, RECEIPT_LAPSED, T0), ), LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(fixture_receipt(1, 1, RECEIPT_LEASE_EXPIRED, T0), ), LAPSE_INVALID_ARGUMENT);
     expect_eq(CHANGED(fixture_receipt(1, 1, RECEIPT_FAILED, LIMIT_TIME_MS_MAX + 1), ), LAPSE_OUT_OF_RANGE);
     expect_eq(CHANGED(full_receipts(), command.receipts.len = 0), LAPSE_OUT_OF_RANGE);
     expect_eq(CHANGED(full_receipts(), command.receipts.len--), LAPSE_INVALID_ARGUMENT);

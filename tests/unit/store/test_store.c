@@ -114,7 +114,7 @@ Test(store, a_request_lapses_at_its_absolute_deadline)
     expect_eq(fixture_apply(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0 + 1000).error.code,
               LAPSE_FAILED_PRECONDITION);
     fixture_must(store, fixture_advance(1), T0 + 1000);
-    expect_eq(fixture_state(store, 1), GRANT_LAPSED);
+    expect_eq(fixture_state(store, 1), GRANT_TIMED_OUT);
     store_free(store);
 }
 
@@ -377,7 +377,7 @@ Test(store, ended_grants_leave_after_their_retention_without_an_event)
     expect_eq(fixture_must(store, fixture_advance(1), T0 + 1000).n_events, 0);
     expect_eq(fixture_state(store, 1), 0);
     expect_eq(store_revision(store), revision);
-    expect_eq(store_next_due_ms(store), T0 + LIMIT_ROLE_TERM_MS_DEFAULT, "only the role bindings expire");
+    expect_eq(store_next_due_ms(store), T0 + LIMIT_ROLE_EXPIRY_MS_DEFAULT, "only the role bindings expire");
     store_free(store);
 }
 

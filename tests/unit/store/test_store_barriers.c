@@ -115,7 +115,7 @@ Test(store_barriers, the_last_receipt_closes_the_barrier)
     points_told(store, fixture_receipt(id, 1, RECEIPT_FAILED, T0 + 5), T0 + 6, &log);
     expect_eq(log.n, 2);
     expect_eq(log.types[0], STORE_EVENT_EXPOSURE_OPENED);
-    expect_eq(log.types[1], STORE_EVENT_ENFORCED);
+    expect_eq(log.types[1], STORE_EVENT_BARRIER_COMPLETED);
     expect_eq(log.barriers[1], id);
     expect_eq(log.barrier.outcome, OUTCOME_FAILED);
     expect_eq(grant_id_compare(log.grant, fixture_id(1)), 0);
@@ -151,12 +151,12 @@ Test(store_barriers, receipts_can_be_read_also_of_points_that_are_gone)
         fixture_must(store, fixture_register(i == 1 ? "c" : i == 2 ? "a" : "b", i, SCOPE), T0);
     points_activate(store, 1);
     uint64_t id = points_revoke(store, 1);
-    fixture_must(store, points_end(1, POINT_END_LAPSED), T0 + 2);
+    fixture_must(store, points_end(1, POINT_END_LEASE_EXPIRED), T0 + 2);
     fixture_must(store, fixture_receipt(id, 3, RECEIPT_FAILED, T0 + 4), T0 + 9);
     expect(store_barrier_receipts(store, id, on_receipt, &receipts));
     expect_eq(receipts.n, 2, "the one that waits has none");
     expect_str_eq(receipts.points[0], "c");
-    expect_eq(receipts.levels[0], RECEIPT_LAPSED);
+    expect_eq(receipts.levels[0], RECEIPT_LEASE_EXPIRED);
     expect_eq(receipts.times[0], T0 + 2);
     expect_str_eq(receipts.points[1], "b");
     expect_not_null(strstr(receipts.reasons[1], "did not confirm"));
@@ -188,7 +188,7 @@ Test(store_barriers, the_receipts_are_told_as_evidence_before_the_barrier_is_don
     expect_gt(full.bytes, 100 * log.evidence[0].bytes);
     expect_gt(log.evidence[0].bytes, 0);
     expect_eq(log.revisions[0], store_revision(store), "ENFORCED comes last");
-    expect_eq(log.types[0], STORE_EVENT_ENFORCED);
+    expect_eq(log.types[0], STORE_EVENT_BARRIER_COMPLETED);
     points_finish(store);
 }
 
@@ -206,15 +206,15 @@ Test(store_barriers, a_point_whose_lease_ran_out_is_ended_for_all_its_barriers)
     }
     fixture_must(store, fixture_receipt(ids[0], 2, RECEIPT_ENFORCED, T0 + 2), T0 + 2);
     fixture_must(store, fixture_receipt(ids[2], 2, RECEIPT_ENFORCED, T0 + 2), T0 + 2);
-    points_told(store, points_end(1, POINT_END_LAPSED), T0 + 4, &log);
+    points_told(store, points_end(1, POINT_END_LEASE_EXPIRED), T0 + 4, &log);
     expect_eq(log.n, 3);
     expect_eq(log.types[0], STORE_EVENT_POINT_ENDED);
-    expect_eq(log.point.ended, POINT_END_LAPSED);
-    expect(log.types[1] == STORE_EVENT_ENFORCED && log.barriers[1] == ids[0]);
-    expect(log.types[2] == STORE_EVENT_ENFORCED && log.barriers[2] == ids[2]);
+    expect_eq(log.point.ended, POINT_END_LEASE_EXPIRED);
+    expect(log.types[1] == STORE_EVENT_BARRIER_COMPLETED && log.barriers[1] == ids[0]);
+    expect(log.types[2] == STORE_EVENT_BARRIER_COMPLETED && log.barriers[2] == ids[2]);
     expect_not(store_point_get(store, fixture_random_id(1), &point));
     expect_eq(store_points(store), 1);
-    expect_eq(points_barrier(store, ids[1]).lapsed, 1);
+    expect_eq(points_barrier(store, ids[1]).lease_expired, 1);
     expect_not(points_barrier(store, ids[1]).done);
     points_finish(store);
 }
@@ -224,7 +224,7 @@ Test(store_barriers, each_way_to_end_leaves_its_receipt)
     static const struct {
         enum point_end how;
         uint32_t lapsed, left;
-    } cases[] = {{POINT_END_LAPSED, 1, 0}, {POINT_END_LEFT, 0, 1}, {POINT_END_FENCED, 1, 0}};
+    } cases[] = {{POINT_END_LEASE_EXPIRED, 1, 0}, {POINT_END_LEFT, 0, 1}, {POINT_END_FENCED, 1, 0}};
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct store *store = fixture_store(NULL);
         struct points_log log;
@@ -234,7 +234,7 @@ Test(store_barriers, each_way_to_end_leaves_its_receipt)
         points_told(store, points_end(1, cases[i].how), T0 + 5, &log);
         expect_eq(log.n, 2);
         expect_eq(log.point.ended, cases[i].how);
-        expect_eq(points_barrier(store, id).lapsed, cases[i].lapsed);
+        expect_eq(points_barrier(store, id).lease_expired, cases[i].lapsed);
         expect_eq(points_barrier(store, id).left, cases[i].left);
         expect_eq(fixture_apply(store, points_end(1, cases[i].how), T0).error.code, LAPSE_NOT_FOUND);
         points_finish(store);
@@ -347,7 +347,7 @@ Test(store_barriers, what_is_done_is_forgotten_after_its_retention)
     points_activate(store, 1);
     points_activate_on(store, 2, "web");
     uint64_t id = points_revoke(store, 1), plain = points_revoke(store, 2);
-    fixture_must(store, points_end(1, POINT_END_LAPSED), T0 + 500);
+    fixture_must(store, points_end(1, POINT_END_LEASE_EXPIRED), T0 + 500);
     /* An instance that has ended must not return while it is remembered. */
     expect_eq(fixture_apply(store, fixture_register("edge-1", 1, SCOPE), T0 + 500).error.code,
               LAPSE_FAILED_PRECONDITION);
@@ -379,7 +379,7 @@ Test(store_barriers, an_open_barrier_outlives_its_grant)
     fixture_must(store, fixture_advance(10), T0 + 5000);
     expect_eq((int)fixture_state(store, 1), 0);
     points_told(store, fixture_receipt(id, 1, RECEIPT_ENFORCED, T0 + 5000), T0 + 5000, &log);
-    expect_eq(log.types[0], STORE_EVENT_ENFORCED);
+    expect_eq(log.types[0], STORE_EVENT_BARRIER_COMPLETED);
     expect(grant_id_is_zero(log.grant));
     store_free(store);
 }
@@ -428,7 +428,7 @@ Test(store_barriers, G8_bounded_a_revocation_beyond_the_open_barriers_takes_effe
     expect_not(points_barrier(store, id).done);
     expect_eq(fixture_state(store, LIMIT_BARRIERS_OPEN + 1), GRANT_REVOKED);
     expect_eq(store_barriers_open(store), LIMIT_BARRIERS_OPEN);
-    fixture_must(store, points_end(1000, POINT_END_LAPSED), T0 + 2);
+    fixture_must(store, points_end(1000, POINT_END_LEASE_EXPIRED), T0 + 2);
     expect_eq(store_barriers_open(store), 0);
     points_activate(store, LIMIT_BARRIERS_OPEN + 2);
     expect(points_barrier(store, points_revoke(store, LIMIT_BARRIERS_OPEN + 2)).done, "there is room again");

@@ -1,4 +1,4 @@
-/* RevokeMatching: which grants a bulk revocation selects, that they count as ended at once, and that slices, order and
+/* BulkRevoke: which grants a bulk revocation selects, that they count as ended at once, and that slices, order and
  * restores agree. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,7 +15,7 @@
 struct telling {
     uint64_t hash, n_events, n_revoked, n_cancelled;
     uint64_t began, ended; /* revisions of the latest */
-    uint64_t grants;       /* as SWEEP_ENDED says */
+    uint64_t grants;       /* as BULK_REVOCATION_COMPLETED says */
 };
 
 static void on_event(void *arg, const struct store_event *event)
@@ -31,9 +31,9 @@ static void on_event(void *arg, const struct store_event *event)
     telling->n_events++;
     telling->n_revoked += event->type == STORE_EVENT_REVOKED;
     telling->n_cancelled += event->type == STORE_EVENT_CANCELLED;
-    if (event->type == STORE_EVENT_SWEEP_BEGAN)
+    if (event->type == STORE_EVENT_BULK_REVOCATION_STARTED)
         telling->began = event->revision;
-    if (event->type == STORE_EVENT_SWEEP_ENDED) {
+    if (event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED) {
         telling->ended = event->revision;
         telling->grants = event->bulk_revocation->grants;
     }
@@ -118,7 +118,7 @@ Test(store_bulk_revocations, an_operator_ends_all_grants_that_match_and_no_other
     uint64_t before = store_revision(store);
     struct store_outcome outcome = tell(store, by_subject("user:dev1"), T0, &telling);
     expect_eq(outcome.error.code, LAPSE_OK);
-    expect_eq(outcome.revision, before + 1, "that of SWEEP_BEGAN");
+    expect_eq(outcome.revision, before + 1, "that of BULK_REVOCATION_STARTED");
     expect_eq(telling.began, before + 1);
     expect_eq(telling.ended, before + 4);
     expect_eq(telling.grants, 2);

@@ -111,7 +111,7 @@ static void on_event(void *arg, const struct store_event *event)
 {
     struct world *world = arg;
     mix(&world->hash, event);
-    if (event->type == STORE_EVENT_SWEEP_ENDED)
+    if (event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED)
         end_bulk_revocation(world, event->bulk_revocation->id);
     if (event->grant != NULL && slice_equal(event->grant->reason, slice_str("sweep")))
         expect(is_taken(world, number_of(event->grant->id)), "seed %llu: %u is ended by a sweep that didn't match",

@@ -34,7 +34,7 @@ static void advance_to(struct store *store, int64_t time_ms)
     tasks_advance(store, time_ms);
 }
 
-static struct command registration(const char *id, uint64_t instance, enum point_ends ends)
+static struct command registration(const char *id, uint64_t instance, enum termination_mode ends)
 {
     struct command command = fixture_register(id, instance, SCOPE);
     command.ends = ends;
@@ -46,7 +46,7 @@ static struct command registration(const char *id, uint64_t instance, enum point
 static void add_point(struct store *store, const char *id, uint64_t instance, const char *scope)
 {
     struct command command = fixture_register(id, instance, scope);
-    command.ends = POINT_ENDS_SESSIONS;
+    command.ends = TERMINATION_WHILE_RUNNING;
     run(store, command);
 }
 
@@ -57,7 +57,7 @@ static void activate_for(struct store *store, uint64_t number, const char *subje
 }
 
 /* Adds instance 1 of "edge-1", grant 1 of user:dev1 on db/prod/orders, and grant 2 of user:dev2 on db/test/x. */
-static struct store *populate(struct store *store, enum point_ends ends)
+static struct store *populate(struct store *store, enum termination_mode ends)
 {
     run(store, registration("edge-1", 1, ends));
     points_activate(store, 1);
@@ -65,7 +65,7 @@ static struct store *populate(struct store *store, enum point_ends ends)
     return store;
 }
 
-static struct store *new_store(enum point_ends ends)
+static struct store *new_store(enum termination_mode ends)
 {
     return populate(fixture_store(NULL), ends);
 }
@@ -76,7 +76,7 @@ static struct store *store_with_logins(void)
     struct store *store = store_with_issuer();
     run(store, log_in("user:dev1", 1, NULL));
     run(store, log_in("user:dev2", 2, NULL));
-    return populate(store, POINT_ENDS_SESSIONS);
+    return populate(store, TERMINATION_WHILE_RUNNING);
 }
 
 static void report(struct store *store, uint64_t instance, uint64_t version, const struct unverified_session *session)
@@ -195,7 +195,7 @@ static void extend(struct store *store, uint64_t number, uint64_t old, const cha
 
 Test(store_exposures, E1_a_repeated_or_delayed_report_changes_nothing)
 {
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     report_grant(store, 1, 3, 1);
     const uint64_t revision = store_revision(store);
     expect_eq(only_exposure(store).id, revision);
@@ -211,7 +211,7 @@ Test(store_exposures, E1_a_repeated_or_delayed_report_changes_nothing)
 
 Test(store_exposures, E1_a_truncated_report_matches_the_whole_scope_and_resolves_nothing)
 {
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     report_grant(store, 1, 2, 1);
     run(store, fixture_report(1, (struct exposure_report){.version = 3, .truncated = true}, NULL, 0));
     expect_eq(store_exposures_open(store), 2);
@@ -224,7 +224,7 @@ Test(store_exposures, E1_a_truncated_report_matches_the_whole_scope_and_resolves
 
 Test(store_exposures, E1_an_attestation_does_not_cover_a_newer_truncated_report)
 {
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     struct exposure_report set = {.version = 2, .truncated = true};
     run(store, fixture_attest(run(store, fixture_report(1, set, NULL, 0)), EVERYTHING));
     run(store, fixture_report(1, set, NULL, 0));
@@ -237,7 +237,7 @@ Test(store_exposures, E1_an_attestation_does_not_cover_a_newer_truncated_report)
 
 Test(store_exposures, E2_a_missed_confirmation_needs_evidence_from_its_revision_or_later)
 {
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     const uint64_t earlier = run(store, revocation(2)), id = run(store, revocation(1));
     run(store, fixture_receipt(id, 1, RECEIPT_FAILED, T0));
     expect_eq(only_exposure(store).kind, EXPOSURE_UNCONFIRMED);
@@ -251,10 +251,10 @@ Test(store_exposures, E2_a_missed_confirmation_needs_evidence_from_its_revision_
 
 Test(store_exposures, E5_an_omission_resolves_only_the_reporter_s_exposure)
 {
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     report_grant(store, 1, 2, 1);
-    run(store, registration("edge-2", 2, POINT_ENDS_SESSIONS));
-    run(store, registration("edge-1", 3, POINT_ENDS_SESSIONS));
+    run(store, registration("edge-2", 2, TERMINATION_WHILE_RUNNING));
+    run(store, registration("edge-1", 3, TERMINATION_WHILE_RUNNING));
     report(store, 2, 2, NULL);
     report(store, 3, 2, NULL);
     run(store, scan(3, store_revision(store)));
@@ -265,7 +265,7 @@ Test(store_exposures, E5_an_omission_resolves_only_the_reporter_s_exposure)
 
 Test(store_exposures, a_point_that_can_only_cancel_does_not_fail_the_command)
 {
-    struct store *store = new_store(POINT_ENDS_ASKS);
+    struct store *store = new_store(TERMINATION_CANCEL_ONLY);
     report_grant(store, 1, 2, 1);
     const uint64_t id = run(store, revocation(1));
     expect_eq(confirm(store, id), OUTCOME_NOT_ENDED);
@@ -276,13 +276,13 @@ Test(store_exposures, a_point_that_can_only_cancel_does_not_fail_the_command)
 
 Test(store_exposures, only_an_attestation_resolves_an_abandoned_session)
 {
-    struct store *store = new_store(POINT_ENDS_ASKS);
+    struct store *store = new_store(TERMINATION_CANCEL_ONLY);
     struct unverified_session session = fixture_unverified(1, 1);
     session.abandoned = true;
     report(store, 1, 2, &session);
     report(store, 1, 3, NULL);
     run(store, points_end(1, POINT_END_LEFT));
-    run(store, scan(2, run(store, registration("edge-1", 2, POINT_ENDS_ASKS))));
+    run(store, scan(2, run(store, registration("edge-1", 2, TERMINATION_CANCEL_ONLY))));
     run(store, fixture_attest(only_exposure(store).id, EVERYTHING));
     expect_eq(enforce(store, revocation(1)), OUTCOME_ENFORCED);
     points_finish(store);
@@ -290,13 +290,13 @@ Test(store_exposures, only_an_attestation_resolves_an_abandoned_session)
 
 Test(store_exposures, an_abandoned_session_that_the_same_process_reports_again_has_one_exposure)
 {
-    struct store *store = new_store(POINT_ENDS_ASKS);
+    struct store *store = new_store(TERMINATION_CANCEL_ONLY);
     struct unverified_session session = fixture_unverified(1, 1);
     session.abandoned = true;
     report(store, 1, 2, &session);
     const uint64_t id = only_exposure(store).id;
-    run(store, points_end(1, POINT_END_LAPSED));
-    struct command again = registration("edge-1", 2, POINT_ENDS_ASKS);
+    run(store, points_end(1, POINT_END_LEASE_EXPIRED));
+    struct command again = registration("edge-1", 2, TERMINATION_CANCEL_ONLY);
     again.process = fixture_random_id(1);
     run(store, again);
     report(store, 2, 2, &session);
@@ -306,9 +306,9 @@ Test(store_exposures, an_abandoned_session_that_the_same_process_reports_again_h
 
 Test(store_exposures, an_invalid_report_is_rejected_and_a_point_cannot_obstruct_other_scopes)
 {
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     run(store, points_bind("user:ep2", ROLE_ENFORCER, ""));
-    run(store, registration("checker", 2, POINT_ENDS_NOTHING));
+    run(store, registration("checker", 2, TERMINATION_NONE));
     const uint64_t future = store_revision(store) + 1;
     struct command command = scan(1, 1);
     command.principal = S("user:ep2");
@@ -332,16 +332,22 @@ Test(store_exposures, an_invalid_report_is_rejected_and_a_point_cannot_obstruct_
 Test(store_exposures, E3_an_instance_leaves_an_exposure_if_its_work_can_continue)
 {
     static const struct {
-        enum point_ends ends;
+        enum termination_mode ends;
         enum point_end how;
         bool is_exposed;
     } cases[] = {
-        {POINT_ENDS_NOTHING, POINT_END_LAPSED, true},   {POINT_ENDS_NOTHING, POINT_END_LEFT, true},
-        {POINT_ENDS_SESSIONS, POINT_END_LAPSED, true},  {POINT_ENDS_SESSIONS, POINT_END_FENCED, true},
-        {POINT_ENDS_SESSIONS, POINT_END_LEFT, false},   {POINT_ENDS_SESSIONS, POINT_END_LEFT_OPEN, true},
-        {POINT_ENDS_ALWAYS, POINT_END_LAPSED, false},   {POINT_ENDS_ALWAYS, POINT_END_LEFT, false},
-        {POINT_ENDS_ALWAYS, POINT_END_LEFT_OPEN, true}, {POINT_ENDS_ASKS, POINT_END_LAPSED, true},
-        {POINT_ENDS_ASKS, POINT_END_LEFT, false},       {POINT_ENDS_ASKS, POINT_END_LEFT_OPEN, true},
+        {TERMINATION_NONE, POINT_END_LEASE_EXPIRED, true},
+        {TERMINATION_NONE, POINT_END_LEFT, true},
+        {TERMINATION_WHILE_RUNNING, POINT_END_LEASE_EXPIRED, true},
+        {TERMINATION_WHILE_RUNNING, POINT_END_FENCED, true},
+        {TERMINATION_WHILE_RUNNING, POINT_END_LEFT, false},
+        {TERMINATION_WHILE_RUNNING, POINT_END_LEFT_OPEN, true},
+        {TERMINATION_ALWAYS, POINT_END_LEASE_EXPIRED, false},
+        {TERMINATION_ALWAYS, POINT_END_LEFT, false},
+        {TERMINATION_ALWAYS, POINT_END_LEFT_OPEN, true},
+        {TERMINATION_CANCEL_ONLY, POINT_END_LEASE_EXPIRED, true},
+        {TERMINATION_CANCEL_ONLY, POINT_END_LEFT, false},
+        {TERMINATION_CANCEL_ONLY, POINT_END_LEFT_OPEN, true},
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct store *store = new_store(cases[i].ends);
@@ -350,18 +356,18 @@ Test(store_exposures, E3_an_instance_leaves_an_exposure_if_its_work_can_continue
         run(store, points_end(1, cases[i].how));
         expect_eq(outcome_of(store, id), expected, "case %zu", i);
         expect_eq(outcome_of(store, run(store, revocation(2))), expected, "case %zu", i);
-        expect_eq(store_exposures_open(store), cases[i].is_exposed && cases[i].ends != POINT_ENDS_NOTHING);
+        expect_eq(store_exposures_open(store), cases[i].is_exposed && cases[i].ends != TERMINATION_NONE);
         points_finish(store);
     }
 }
 
 Test(store_exposures, E3_absence_lists_only_the_grants_that_the_instance_may_have_used)
 {
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     points_activate(store, 3);
     points_activate_on(store, 4, "web/shop");
     run(store, fixture_request(5));
-    struct command end = points_end(1, POINT_END_LAPSED);
+    struct command end = points_end(1, POINT_END_LEASE_EXPIRED);
     end.revision = run(store, revocation(1));
     expect_eq(confirm(store, end.revision), OUTCOME_ENFORCED);
     run(store, fixture_about(COMMAND_COMPLETE, 3, "user:req1"));
@@ -373,18 +379,18 @@ Test(store_exposures, E3_absence_lists_only_the_grants_that_the_instance_may_hav
     expect_eq(enforce(store, revocation(6)), OUTCOME_ENFORCED);
 
     add_point(store, "idle", 2, "mail/*");
-    run(store, points_end(2, POINT_END_LAPSED));
+    run(store, points_end(2, POINT_END_LEASE_EXPIRED));
     expect_eq(store_exposures_open(store), 1);
     points_finish(store);
 }
 
 Test(store_exposures, E3_a_widened_exposure_matches_its_scope_except_for_later_access)
 {
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     for (uint64_t i = 0; i < LIMIT_EXPOSURE_GRANTS; i++)
         points_activate(store, 100 + i);
     points_activate_on(store, 3, "web/shop");
-    run(store, points_end(1, POINT_END_LAPSED));
+    run(store, points_end(1, POINT_END_LEASE_EXPIRED));
     expect(only_exposure(store).widened);
     advance_to(store, T0 + 1);
     points_activate(store, 4);
@@ -399,10 +405,10 @@ Test(store_exposures, E3_a_widened_exposure_shows_when_its_grants_may_have_been_
     enum { RETENTION, LIMIT, CASES };
     for (int i = RETENTION; i < CASES; i++) {
         const struct store_options options = {.ended_retention_ms = 60000, .ended_grants_max = 8};
-        struct store *store = populate(fixture_store(&options), POINT_ENDS_SESSIONS);
+        struct store *store = populate(fixture_store(&options), TERMINATION_WHILE_RUNNING);
         for (uint64_t n = 0; n < LIMIT_EXPOSURE_GRANTS; n++)
             points_activate(store, 100 + n);
-        run(store, points_end(1, POINT_END_LAPSED));
+        run(store, points_end(1, POINT_END_LEASE_EXPIRED));
         expect(only_exposure(store).widened && !only_exposure(store).grants_dropped);
         for (uint64_t n = 0; n < (i == LIMIT ? 10 : 1); n++)
             run(store, fixture_about(COMMAND_COMPLETE, 100 + n, "user:req1"));
@@ -419,19 +425,19 @@ Test(store_exposures, E4_a_scan_counts_only_from_the_same_principal_and_location
 {
     enum { VALID, OTHER_PRINCIPAL, OTHER_LOCATION, NARROWER, TOO_EARLY, NO_SCAN, FENCED, LOCKED, CASES };
     for (int i = VALID; i < CASES; i++) {
-        struct store *store = new_store(POINT_ENDS_SESSIONS);
+        struct store *store = new_store(TERMINATION_WHILE_RUNNING);
         run(store, points_bind("user:ep2", ROLE_ENFORCER, ""));
         report_grant(store, 1, 2, 1);
         const uint64_t ended = store_revision(store) + 1;
-        run(store, points_end(1, POINT_END_LAPSED));
+        run(store, points_end(1, POINT_END_LEASE_EXPIRED));
         const uint64_t id = run(store, revocation(1));
-        struct command command = registration("edge-2", 2, POINT_ENDS_SESSIONS);
+        struct command command = registration("edge-2", 2, TERMINATION_WHILE_RUNNING);
         const struct slice principal = command.principal = S(i == OTHER_PRINCIPAL ? "user:ep2" : "user:ep");
         command.scope = S(i == NARROWER ? "db/test/*" : SCOPE);
         command.locations = S(i == NARROWER ? "db/test/* db-1" : i == OTHER_LOCATION ? "db/* db-2" : LOCATIONS);
         run(store, command);
         if (i == FENCED)
-            run(store, registration("edge-2", 3, POINT_ENDS_SESSIONS));
+            run(store, registration("edge-2", 3, TERMINATION_WHILE_RUNNING));
         if (i == LOCKED)
             run(store, locking(LOCK_POINT, "edge-2"));
         const struct exposure_report set = {1, store_revision(store), i == NO_SCAN ? 0 : ended - (i == TOO_EARLY)};
@@ -447,16 +453,16 @@ Test(store_exposures, E4_a_scan_counts_only_from_the_same_principal_and_location
 Test(store_exposures, E4_a_scan_of_some_locations_leaves_the_others)
 {
     static const char *const scans[] = {"db/* db-1\ndb/test/* db-3", "db/* db-2"};
-    struct store *store = new_store(POINT_ENDS_ALWAYS);
-    struct command command = registration("wide", 2, POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_ALWAYS);
+    struct command command = registration("wide", 2, TERMINATION_WHILE_RUNNING);
     command.scope = S("db/prod/* db/test/*");
     command.locations = S("db/prod/* db-1\ndb/prod/* db-2\ndb/test/* db-3");
     run(store, command);
-    run(store, points_end(2, POINT_END_LAPSED));
+    run(store, points_end(2, POINT_END_LEASE_EXPIRED));
     const uint64_t prod = run(store, revocation(1)), test = run(store, revocation(2));
     expect(confirm(store, prod) == OUTCOME_NOT_ENDED && confirm(store, test) == OUTCOME_NOT_ENDED);
     for (uint64_t i = 0; i < ARRAY_LEN(scans); i++) {
-        command = registration("scanner", 3 + i, POINT_ENDS_SESSIONS);
+        command = registration("scanner", 3 + i, TERMINATION_WHILE_RUNNING);
         command.scope = S("db/* db/test/*");
         command.locations = S(scans[i]);
         run(store, scan(3 + i, run(store, command)));
@@ -469,9 +475,10 @@ Test(store_exposures, E4_a_scan_of_some_locations_leaves_the_others)
 
 Test(store_exposures, E4_a_scan_that_finds_a_session_does_not_turn_the_outcome_into_success)
 {
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
-    run(store, points_end(1, POINT_END_LAPSED));
-    const uint64_t id = run(store, revocation(1)), now = run(store, registration("edge-1", 2, POINT_ENDS_SESSIONS));
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
+    run(store, points_end(1, POINT_END_LEASE_EXPIRED));
+    const uint64_t id = run(store, revocation(1)),
+                   now = run(store, registration("edge-1", 2, TERMINATION_WHILE_RUNNING));
     const struct unverified_session found = fixture_unverified(7, 1);
     run(store, fixture_report(2, (struct exposure_report){2, now, now}, &found, 1));
     expect_eq(only_exposure(store).kind, EXPOSURE_SESSION);
@@ -481,11 +488,11 @@ Test(store_exposures, E4_a_scan_that_finds_a_session_does_not_turn_the_outcome_i
 
 Test(store_exposures, E4_the_same_process_needs_no_scan_and_keeps_its_session_s_exposure)
 {
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     report_grant(store, 1, 2, 1);
     const uint64_t id = only_exposure(store).id;
-    run(store, points_end(1, POINT_END_LAPSED));
-    struct command again = registration("edge-1", 2, POINT_ENDS_SESSIONS);
+    run(store, points_end(1, POINT_END_LEASE_EXPIRED));
+    struct command again = registration("edge-1", 2, TERMINATION_WHILE_RUNNING);
     again.process = fixture_random_id(1);
     run(store, again);
     run(store, fixture_report(2, (struct exposure_report){.version = 1, .revision = id}, NULL, 0));
@@ -500,7 +507,7 @@ Test(store_exposures, E4_the_same_process_needs_no_scan_and_keeps_its_session_s_
 Test(store_exposures, E4_a_locked_point_that_leaves_is_not_believed)
 {
     for (int i = 0; i < 2; i++) {
-        struct store *store = new_store(POINT_ENDS_SESSIONS);
+        struct store *store = new_store(TERMINATION_WHILE_RUNNING);
         run(store, i == 0 ? locking(LOCK_POINT, "edge-1") : locking(LOCK_SUBJECT, "user:ep"));
         run(store, points_end(1, POINT_END_LEFT));
         expect_eq(only_exposure(store).kind, EXPOSURE_ABSENT);
@@ -512,13 +519,13 @@ Test(store_exposures, E4_a_locked_point_that_leaves_is_not_believed)
 
 Test(store_exposures, the_maximum_duration_of_work_starts_when_the_instance_ends)
 {
-    struct store *store = new_store(POINT_ENDS_ALWAYS);
-    struct command command = registration("pod", 2, POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_ALWAYS);
+    struct command command = registration("pod", 2, TERMINATION_WHILE_RUNNING);
     command.max_work_ms = 5000;
     run(store, command);
     report_grant(store, 2, 2, 1);
     advance_to(store, T0 + 10000);
-    run(store, points_end(2, POINT_END_LAPSED));
+    run(store, points_end(2, POINT_END_LEASE_EXPIRED));
     const uint64_t id = run(store, revocation(1));
     store = tasks_restored(store);
     advance_to(store, T0 + 14999);
@@ -530,16 +537,16 @@ Test(store_exposures, the_maximum_duration_of_work_starts_when_the_instance_ends
 
 Test(store_exposures, the_attestation_of_an_absence_waits_for_the_sessions_that_the_point_keeps)
 {
-    struct store *store = new_store(POINT_ENDS_ALWAYS);
-    struct command command = registration("pod", 2, POINT_ENDS_ALWAYS);
+    struct store *store = new_store(TERMINATION_ALWAYS);
+    struct command command = registration("pod", 2, TERMINATION_ALWAYS);
     command.max_work_ms = 5000;
     command.max_stale_ms = 20000;
     expect_eq(try(store, command), LAPSE_OUT_OF_RANGE, "the absence of such a point would open no exposure");
-    command.ends = POINT_ENDS_SESSIONS;
+    command.ends = TERMINATION_WHILE_RUNNING;
     run(store, command);
     store = tasks_restored(store);
     advance_to(store, T0 + 10000);
-    run(store, points_end(2, POINT_END_LAPSED));
+    run(store, points_end(2, POINT_END_LEASE_EXPIRED));
     const uint64_t id = run(store, revocation(1));
     advance_to(store, T0 + 34999);
     expect_eq(confirm(store, id), OUTCOME_NOT_ENDED);
@@ -551,7 +558,7 @@ Test(store_exposures, the_attestation_of_an_absence_waits_for_the_sessions_that_
 Test(store_exposures, an_attestation_needs_an_operator_and_a_reason_and_outlasts_later_reports)
 {
     static char long_reason[LIMIT_REASON + 1];
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     report_grant(store, 1, 2, 1);
     const uint64_t exposure = only_exposure(store).id, id = run(store, revocation(1));
     expect_eq(confirm(store, id), OUTCOME_FAILED);
@@ -580,8 +587,8 @@ Test(store_exposures, an_attestation_with_a_selector_leaves_the_other_grants)
     const struct exposure_selector selectors[] = {
         {.grant = fixture_id(1)}, {.subject = S("user:dev1")}, {.resource = S("db/prod/*")}};
     for (size_t i = 0; i < ARRAY_LEN(selectors); i++) {
-        struct store *store = new_store(POINT_ENDS_SESSIONS);
-        run(store, points_end(1, POINT_END_LAPSED));
+        struct store *store = new_store(TERMINATION_WHILE_RUNNING);
+        run(store, points_end(1, POINT_END_LEASE_EXPIRED));
         run(store, fixture_attest(only_exposure(store).id, selectors[i]));
         expect_eq(only_exposure(store).n_grants, 1);
         expect_eq(enforce(store, revocation(1)), OUTCOME_ENFORCED);
@@ -592,14 +599,14 @@ Test(store_exposures, an_attestation_with_a_selector_leaves_the_other_grants)
 
 Test(store_exposures, only_an_attestation_of_everything_resolves_a_restore)
 {
-    struct store *store = new_store(POINT_ENDS_ALWAYS);
+    struct store *store = new_store(TERMINATION_ALWAYS);
     struct command open = {.type = COMMAND_OPEN_CLUSTER, .principal = S("user:ops")};
     for (int i = 0; i < 2; i++) {
         open.epoch = epoch_after(store_epoch(store), 0, 1);
         run(store, (struct command){.type = COMMAND_BEGIN_EPOCH, .epoch = open.epoch, .count = 1, .text = S("lost")});
         run(store, open);
     }
-    run(store, scan(2, run(store, registration("edge-2", 2, POINT_ENDS_SESSIONS))));
+    run(store, scan(2, run(store, registration("edge-2", 2, TERMINATION_WHILE_RUNNING))));
     const struct exposure exposure = only_exposure(store);
     expect_eq(exposure.kind, EXPOSURE_RESTORE);
     const uint64_t id = run(store, locking(LOCK_SUBJECT, "user:dev9"));
@@ -630,7 +637,7 @@ static void abandon_sessions(struct store *store, const char *principal, uint64_
 
 Test(store_exposures, E6_a_report_replaces_the_merged_exposure_only_once)
 {
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     abandon_sessions(store, "user:ep", 1, LIMIT_EXPOSURES_PER_PRINCIPAL + 1);
     add_point(store, "edge-2", 2, SCOPE);
     const uint64_t before = store_revision(store);
@@ -643,7 +650,7 @@ Test(store_exposures, E6_a_report_replaces_the_merged_exposure_only_once)
 Test(store_exposures, E6_a_merged_exposure_blocks_commands_only_within_the_principal_s_scope)
 {
     char scope[32];
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     run(store, points_bind("user:ep", 0, ""));
     run(store, points_bind("user:e*", ROLE_ENFORCER, "db/*"));
     points_activate_on(store, 3, "web/shop");
@@ -660,7 +667,7 @@ Test(store_exposures, E6_a_merged_exposure_blocks_commands_only_within_the_princ
     expect(merged.kind == EXPOSURE_MERGED && slice_equal(merged.scope, S("db/*")));
     expect_eq(store_exposures_open(store), LIMIT_EXPOSURES_PER_PRINCIPAL + 1);
     store = tasks_restored(store);
-    run(store, scan(2, run(store, registration("edge-2", 2, POINT_ENDS_SESSIONS))));
+    run(store, scan(2, run(store, registration("edge-2", 2, TERMINATION_WHILE_RUNNING))));
     expect_eq(enforce(store, revocation(3)), OUTCOME_ENFORCED);
     const uint64_t id = run(store, revocation(2));
     expect_eq(confirm(store, id), OUTCOME_NOT_ENDED);
@@ -673,17 +680,18 @@ Test(store_exposures, E6_the_table_is_bounded_for_any_number_of_principals, .tim
 {
     const uint32_t n_full = LIMIT_EXPOSURES / LIMIT_EXPOSURES_PER_PRINCIPAL;
     char name[32];
-    struct store *store = new_store(POINT_ENDS_ALWAYS);
+    struct store *store = new_store(TERMINATION_ALWAYS);
     run(store, points_bind("user:e*", ROLE_ENFORCER, ""));
     for (uint32_t i = 0; i < n_full + LIMIT_EXPOSURES_MERGED + 8; i++) {
         (void)snprintf(name, sizeof name, "user:e%u", i);
         const bool only_checks = i >= n_full && i % 2 == 0;
-        struct command command = registration(name + 5, 10 + i, only_checks ? POINT_ENDS_NOTHING : POINT_ENDS_ASKS);
+        struct command command =
+            registration(name + 5, 10 + i, only_checks ? TERMINATION_NONE : TERMINATION_CANCEL_ONLY);
         command.principal = S(name);
         run(store, command);
         if (i < n_full)
             abandon_sessions(store, name, 10 + i, LIMIT_EXPOSURES_PER_PRINCIPAL);
-        run(store, points_end(10 + i, i < n_full ? POINT_END_LEFT : POINT_END_LAPSED));
+        run(store, points_end(10 + i, i < n_full ? POINT_END_LEFT : POINT_END_LEASE_EXPIRED));
     }
     expect_eq(store_exposures_open(store), LIMIT_EXPOSURES + LIMIT_EXPOSURES_MERGED / 2 + 1);
     expect_null(store_object_at(store, OBJECT_EXPOSURE, LIMIT_EXPOSURES + LIMIT_EXPOSURES_MERGED + 2));
@@ -695,7 +703,7 @@ Test(store_exposures, E6_the_table_is_bounded_for_any_number_of_principals, .tim
 
 Test(store_exposures, E7_success_is_final_and_any_other_outcome_is_evaluated_again)
 {
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     const uint64_t first = run(store, revocation(1));
     expect_eq(outcome_of(store, first), OUTCOME_PENDING);
     expect_eq(confirm(store, first), OUTCOME_ENFORCED);
@@ -712,7 +720,7 @@ Test(store_exposures, E7_success_is_final_and_any_other_outcome_is_evaluated_aga
 
 Test(store_exposures, E7_a_second_revocation_fails_and_refers_to_the_exposures)
 {
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     run(store, revocation(1));
     expect_refused(store, revocation(1), LAPSE_FAILED_PRECONDITION, "lapse exposures --grant");
     points_finish(store);
@@ -750,7 +758,7 @@ Test(store_exposures, E7_each_selector_matches_only_the_access_that_it_covers)
             session.login_key = key(1);
             if (is_absent) {
                 add_point(store, "prod", 2, "db/prod/*");
-                run(store, points_end(2, POINT_END_LAPSED));
+                run(store, points_end(2, POINT_END_LEASE_EXPIRED));
             } else {
                 report(store, 1, 2, &session);
             }
@@ -790,11 +798,11 @@ Test(store_exposures, E7_a_person_s_second_logout_covers_the_sessions_that_the_f
 
 Test(store_exposures, E7_a_policy_change_covers_its_revocations_after_the_policy_allows_them_again)
 {
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     struct policy_rule rule;
     struct policy policy = fixture_open_policy(&rule);
     struct barrier barrier;
-    policy.end_disallowed = rule.automatic = true;
+    policy.revoke_disallowed = rule.automatic = true;
     run(store, fixture_applying(&policy));
     run(store, task_ask(3, "user:req1", "user:dev1", "db/test/y"));
     rule.max_duration_ms = 1000;
@@ -810,11 +818,11 @@ Test(store_exposures, E7_a_policy_change_covers_its_revocations_after_the_policy
 
 Test(store_exposures, E7_a_policy_change_covers_an_expired_grant_after_the_policy_allows_it_again)
 {
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     struct policy_rule rule;
     struct policy policy = fixture_open_policy(&rule);
     struct barrier barrier;
-    policy.end_disallowed = rule.automatic = true;
+    policy.revoke_disallowed = rule.automatic = true;
     run(store, fixture_applying(&policy));
     run(store, task_ask(3, "user:req1", "user:dev1", "db/test/y"));
     advance_to(store, T0 + MINUTE_MS);
@@ -1094,7 +1102,7 @@ Test(store_exposures, revoking_the_ancestor_of_a_task_s_root_covers_an_absent_po
     for (int is_bulk = 0; is_bulk <= 1; is_bulk++) {
         struct store *store = store_with_task(true);
         run(store, points_end(1, POINT_END_LEFT));
-        run(store, points_end(2, POINT_END_LAPSED));
+        run(store, points_end(2, POINT_END_LEASE_EXPIRED));
         struct command command = revocation(5);
         if (is_bulk) /* The filter selects the ancestor, but not the root. */
             command = revocation_by((struct store_filter){.ticket = S("T-5")});
@@ -1138,7 +1146,7 @@ Test(store_exposures, a_full_store_keeps_named_grants_and_widens_for_dropped_one
 {
     const struct store_options options = {.ended_grants_max = 2};
     struct store *store = fixture_store(&options);
-    run(store, registration("edge-1", 1, POINT_ENDS_SESSIONS));
+    run(store, registration("edge-1", 1, TERMINATION_WHILE_RUNNING));
     for (uint64_t grant = 1; grant <= 6; grant++) {
         points_activate(store, grant);
         run(store, fixture_about(COMMAND_COMPLETE, grant, "user:req1"));
@@ -1153,7 +1161,7 @@ Test(store_exposures, a_full_store_keeps_named_grants_and_widens_for_dropped_one
     points_activate(store, 7);
     run(store, fixture_about(COMMAND_COMPLETE, 7, "user:req1"));
     expect(fixture_state(store, 1) == GRANT_COMPLETED && fixture_state(store, 6) == 0);
-    run(store, points_end(1, POINT_END_LAPSED));
+    run(store, points_end(1, POINT_END_LEASE_EXPIRED));
     expect(list(store, EVERYTHING).last.kind == EXPOSURE_ABSENT && list(store, EVERYTHING).last.widened);
     store_free(store);
 }
@@ -1163,7 +1171,7 @@ Test(store_exposures, a_full_store_keeps_named_grants_and_widens_for_dropped_one
 Test(store_exposures, a_check_only_point_counts_for_an_hour_and_only_for_access_in_its_scope)
 {
     for (int has_left = 0; has_left <= 1; has_left++) {
-        struct store *store = new_store(POINT_ENDS_NOTHING);
+        struct store *store = new_store(TERMINATION_NONE);
         activate_for(store, 3, "user:dev3", "web/shop");
         const uint64_t id = run(store, revocation(1));
         expect_eq(confirm(store, id), OUTCOME_NOT_ENDED);
@@ -1185,31 +1193,31 @@ Test(store_exposures, a_check_only_point_counts_for_an_hour_and_only_for_access_
 
 Test(store_exposures, E8_a_session_is_recorded_with_its_own_time_after_its_grant_has_ended)
 {
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     struct command begin = points_session(COMMAND_SESSION_BEGIN, 5, 1, 1);
     struct session session;
     run(store, fixture_request(3));
     fixture_must(store, revocation(1), T0 + 6);
     begin.until_ms = T0 + 4;
     run(store, begin);
-    expect(store_session_get(store, fixture_random_id(5), &session) && session.began_ms == T0 + 4);
+    expect(store_session_get(store, fixture_random_id(5), &session) && session.started_ms == T0 + 4);
     expect_eq(try(store, points_session(COMMAND_SESSION_BEGIN, 6, 1, 3)), LAPSE_FAILED_PRECONDITION);
     struct command end = points_session(COMMAND_SESSION_END, 5, 1, 0);
-    end.count = CALL_ASKED + 1;
+    end.count = TOOL_CALL_CANCEL_REQUESTED + 1;
     expect_eq(try(store, end), LAPSE_INVALID_ARGUMENT);
     points_finish(store);
 }
 
 Test(store_exposures, E8_a_later_instance_reports_the_end_of_a_forgotten_session)
 {
-    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     struct session session;
     struct points_log log;
     run(store, points_session(COMMAND_SESSION_BEGIN, 5, 1, 1));
-    run(store, points_end(1, POINT_END_LAPSED));
+    run(store, points_end(1, POINT_END_LEASE_EXPIRED));
     expect_not(store_session_get(store, fixture_random_id(5), &session));
     expect_eq(try(store, points_session(COMMAND_SESSION_END, 5, 1, 1)), LAPSE_ABORTED);
-    run(store, registration("edge-1", 2, POINT_ENDS_SESSIONS));
+    run(store, registration("edge-1", 2, TERMINATION_WHILE_RUNNING));
     points_told(store, points_session(COMMAND_SESSION_END, 5, 2, 1), T0, &log);
     expect(log.n == 1 && log.types[0] == STORE_EVENT_SESSION_ENDED);
     points_finish(store);

@@ -44,7 +44,7 @@ static void add_point(struct store *store, uint32_t i, const char *scope)
     char id[32];
     (void)snprintf(id, sizeof id, "edge-%u", i);
     struct command command = fixture_register(id, 1000 + i, scope);
-    command.ends = POINT_ENDS_ALWAYS;
+    command.ends = TERMINATION_ALWAYS;
     fixture_must(store, command, T0);
 }
 
@@ -147,7 +147,7 @@ static void count_receipts(void *arg, const struct store_event *event)
     expect_not(evidence->enforced);
     for (struct slice rest = event->receipts; wire_take(&rest, &receipt);)
         evidence->receipts++;
-    evidence->enforced = event->type == STORE_EVENT_ENFORCED;
+    evidence->enforced = event->type == STORE_EVENT_BARRIER_COMPLETED;
 }
 
 /* One receipt for `n` points, which come in no order. */

@@ -241,7 +241,7 @@ static void compare_grant(struct world *world, const struct model_grant *expecte
     expect_eq(grant.deadline_ms, expected->deadline_ms);
     expect_eq(grant.ended_ms, expected->ended_ms);
     expect_eq(grant_id_compare(grant.extends, expected->extends), 0);
-    expect_eq(grant.access_began_ms, expected->access_began_ms);
+    expect_eq(grant.access_started_ms, expected->access_started_ms);
     expect_eq(grant.end_recorded_ms, expected->end_recorded_ms);
     expect_eq(grant.requested_revision, expected->requested_revision);
     expect_eq(grant.pending_until_ms, expected->pending_until_ms);

@@ -89,7 +89,7 @@ Test(store_named_barriers, a_revocation_of_many_counts_its_points_at_its_end)
     expect_eq(log.types[1], STORE_EVENT_REVOKED);
     expect_named(&log, 1, id, NOT_TOLD);
     expect_named(&log, 2, id, NOT_TOLD);
-    expect_eq(log.types[3], STORE_EVENT_SWEEP_ENDED);
+    expect_eq(log.types[3], STORE_EVENT_BULK_REVOCATION_COMPLETED);
     expect_named(&log, 3, id, 1);
     points_finish(store);
 }

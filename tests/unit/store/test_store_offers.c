@@ -28,7 +28,7 @@ static void start(struct store *store, const char *principal, const char *point,
 {
     struct command command = sent_by(principal, fixture_register(point, instance, scope));
     command.address = slice_str(strcmp(point, "agent") == 0 ? "" : "postgresql://db1:6432");
-    command.ends = POINT_ENDS_ALWAYS;
+    command.ends = TERMINATION_ALWAYS;
     fixture_must(store, command, store_time_ms(store));
 }
 
@@ -50,9 +50,9 @@ static struct store *store_with_proxy(struct policy_rule *rules, uint32_t n, con
 
 static void add_line(void *arg, const struct offer *offer)
 {
-    static const char *const outlooks[] = {"", "refused", "partly", "approval", "at once", "waits", "has"};
-    fprintf(arg, "%.*s %.*s %s%s\n", SHOWN(offer->resource), SHOWN(offer->action), outlooks[offer->prospect.outlook],
-            offer->away ? " away" : "");
+    static const char *const availabilities[] = {"", "refused", "partly", "approval", "at once", "waits", "has"};
+    fprintf(arg, "%.*s %.*s %s%s\n", SHOWN(offer->resource), SHOWN(offer->action),
+            availabilities[offer->access_preview.availability], offer->offline ? " away" : "");
 }
 
 static uint32_t n_pages;

@@ -244,11 +244,11 @@ Test(store_points, a_session_begins_and_ends)
     fixture_must(store, fixture_register("edge-1", 1, SCOPE), T0);
     points_activate(store, 1);
     points_told(store, points_session(COMMAND_SESSION_BEGIN, 5, 1, 1), T0 + 1, &log);
-    expect_eq(log.types[0], STORE_EVENT_SESSION_BEGAN);
+    expect_eq(log.types[0], STORE_EVENT_SESSION_STARTED);
     expect(store_session_get(store, fixture_random_id(5), &seen));
     expect(slice_equal(seen.point, slice_str("edge-1")));
     expect(slice_equal(seen.description, slice_str("sshd pts/3")));
-    expect_eq(seen.began_ms, T0 + 1);
+    expect_eq(seen.started_ms, T0 + 1);
     points_told(store, points_session(COMMAND_SESSION_BEGIN, 5, 1, 1), T0 + 2, &log);
     expect_eq(log.n, 0, "told again");
     expect(store_point_get(store, fixture_random_id(1), &point) && point.sessions == 1);
@@ -334,12 +334,12 @@ Test(store_points, a_session_that_goes_on_under_another_grant_is_told_under_both
     points_told(store, moves, T0 + 50, &log);
     expect_eq(log.n, 2);
     expect_eq(log.types[0], STORE_EVENT_SESSION_ENDED);
-    expect_eq(log.types[1], STORE_EVENT_SESSION_BEGAN);
+    expect_eq(log.types[1], STORE_EVENT_SESSION_STARTED);
     expect_eq(grant_id_compare(log.other_grants[0], fixture_id(2)), 0, "where it goes on");
     expect_eq(grant_id_compare(log.other_grants[1], fixture_id(1)), 0, "where it came from");
     expect(store_session_get(store, fixture_random_id(5), &seen));
     expect_eq(grant_id_compare(seen.grant, fixture_id(2)), 0);
-    expect_eq(seen.began_ms, T0 + 20);
+    expect_eq(seen.started_ms, T0 + 20);
     points_told(store, moves, T0 + 60, &log);
     expect_eq(log.n, 0, "told again");
     (void)points_revoke(store, 1);
@@ -392,9 +392,9 @@ Test(store_points, sessions_go_with_their_point_without_a_word)
     /* Its barrier remembers the point. */
     points_activate(store, 2);
     uint64_t id = points_revoke(store, 2);
-    points_told(store, points_end(1, POINT_END_LAPSED), T0, &log);
+    points_told(store, points_end(1, POINT_END_LEASE_EXPIRED), T0, &log);
     expect_eq(log.n, 1);
-    expect_eq(points_barrier(store, id).lapsed, 1);
+    expect_eq(points_barrier(store, id).lease_expired, 1);
     expect_eq(log.point.sessions, 149);
     expect_not(store_session_get(store, fixture_random_id(2), &seen));
     expect(store_session_get(store, fixture_random_id(3), &seen));
@@ -489,7 +489,7 @@ static struct store *store_of_everything(void)
     ids[3] = points_revoke(store, 5);
     for (uint64_t i = 1; i <= 4; i++)
         fixture_must(store, fixture_receipt(ids[1], i, i == 2 ? RECEIPT_FAILED : RECEIPT_ENFORCED, T0 + 2), T0 + 2);
-    fixture_must(store, points_end(4, POINT_END_LAPSED), T0 + 3);
+    fixture_must(store, points_end(4, POINT_END_LEASE_EXPIRED), T0 + 3);
     fixture_must(store, fixture_receipt(ids[2], 3, RECEIPT_ENFORCED, T0 + 3), T0 + 3);
     return store;
 }

@@ -141,7 +141,7 @@ static void done_if_all(struct world *world, struct m_barrier *barrier)
     barrier->done_ms = world->now_ms;
     barrier->has_failed = is_exposed(world, barrier);
     expect_event(world, STORE_EVENT_RECEIPTS, barrier->id, -1);
-    expect_event(world, STORE_EVENT_ENFORCED, barrier->id, -1);
+    expect_event(world, STORE_EVENT_BARRIER_COMPLETED, barrier->id, -1);
 }
 
 static void m_end(struct world *world, uint32_t instance, enum receipt_level level)
@@ -285,7 +285,7 @@ static enum lapse_code m_session(struct world *world, bool begin, uint32_t sessi
     if (found->open && found->grant != grant)
         expect_event(world, STORE_EVENT_SESSION_ENDED, 0, -1);
     *found = (struct m_session){true, instance, grant};
-    expect_event(world, STORE_EVENT_SESSION_BEGAN, 0, -1);
+    expect_event(world, STORE_EVENT_SESSION_STARTED, 0, -1);
     return LAPSE_OK;
 }
 
@@ -440,7 +440,7 @@ static void do_end(struct world *world)
     bool registered = world->points[instance].registered;
     begin(world);
     if (registered)
-        m_end(world, instance, how == POINT_END_LEFT ? RECEIPT_LEFT : RECEIPT_LAPSED);
+        m_end(world, instance, how == POINT_END_LEFT ? RECEIPT_LEFT : RECEIPT_LEASE_EXPIRED);
     apply(world, &command, registered ? LAPSE_OK : LAPSE_NOT_FOUND);
 }
 
@@ -502,7 +502,7 @@ static void compare_barrier(struct world *world, const struct m_barrier *expecte
     expect_eq(barrier.points, points);
     expect_eq(barrier.enforced, counts[RECEIPT_ENFORCED]);
     expect_eq(barrier.failed, counts[RECEIPT_FAILED]);
-    expect_eq(barrier.lapsed, counts[RECEIPT_LAPSED]);
+    expect_eq(barrier.lease_expired, counts[RECEIPT_LEASE_EXPIRED]);
     expect_eq(barrier.left, counts[RECEIPT_LEFT]);
     expect_eq(barrier.done, expected->done_place != 0);
     expect_eq(barrier.done_ms, expected->done_ms);

@@ -6,7 +6,7 @@
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 
-#define STATES (GRANT_LAPSED + 1)
+#define STATES (GRANT_TIMED_OUT + 1)
 
 /* A store whose grant 1 is in the wanted state. */
 static struct store *store_in(enum grant_state state)
@@ -17,7 +17,7 @@ static struct store *store_in(enum grant_state state)
     if (state == GRANT_APPROVED)
         request.terms.not_before_ms = T0 + 1000;
     fixture_must(store, request, T0);
-    if (state != GRANT_PENDING && state != GRANT_DENIED && state != GRANT_CANCELLED && state != GRANT_LAPSED)
+    if (state != GRANT_PENDING && state != GRANT_DENIED && state != GRANT_CANCELLED && state != GRANT_TIMED_OUT)
         fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
     if (state == GRANT_EXPIRED)
         fixture_must(store, fixture_advance(9), T0 + 60000);
@@ -31,7 +31,7 @@ static struct store *store_in(enum grant_state state)
         fixture_must(store, fixture_about(COMMAND_DENY, 1, "user:app1"), T0);
     if (state == GRANT_CANCELLED)
         fixture_must(store, fixture_about(COMMAND_CANCEL, 1, "user:req1"), T0);
-    if (state == GRANT_LAPSED)
+    if (state == GRANT_TIMED_OUT)
         fixture_must(store, fixture_advance(9), T0 + LIMIT_PENDING_MS_DEFAULT);
     expect_eq(fixture_state(store, 1), state);
     return store;

@@ -335,6 +335,6 @@ Test(store_twins, one_that_is_restored_again_and_again_goes_on_as_one_that_never
     for (int type = COMMAND_REQUEST; type < KINDS; type++)
         expect(type == COMMAND_INIT || strcmp(command_name(type), "UNKNOWN") == 0 || done[type] > 0,
                "the runs are worth something: no command %d took effect", type);
-    for (unsigned type = STORE_EVENT_TASK_BEGAN; type <= STORE_EVENT_TASK_ENDED; type++)
+    for (unsigned type = STORE_EVENT_TASK_STARTED; type <= STORE_EVENT_TASK_ENDED; type++)
         expect(event_types_have(told, type), "the runs are worth something: no event %u", type);
 }

@@ -11,10 +11,11 @@ static inline bool fixture_has_way_in(const struct store *store)
 {
     struct role_binding binding;
     for (uint32_t i = 0; store_role_at(store, i, &binding); i++) {
-        const struct object *object = store_object(store, OBJECT_ROLE_TERM, binding.member);
-        struct role_term term = {0};
-        CHECK(object == NULL || role_term_read(object->value, &term));
-        if (!term.brief && !principal_is_group(binding.member) && binding.member.data[binding.member.len - 1] != '*' &&
+        const struct object *object = store_object(store, OBJECT_ROLE_EXPIRY, binding.member);
+        struct role_expiry term = {0};
+        CHECK(object == NULL || role_expiry_read(object->value, &term));
+        if (!term.short_lived && !principal_is_group(binding.member) &&
+            binding.member.data[binding.member.len - 1] != '*' &&
             (binding.roles & store_standing_roles(store, binding.member, (struct slice){0}, store_time_ms(store)) &
              ROLE_OPERATOR) != 0)
             return true;

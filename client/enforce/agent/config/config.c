@@ -228,7 +228,7 @@ static lapse_result check_agent(const char *file, const struct agent_config *con
             file);
     if (config->local[0] != '\0' && *config->local != 'u')
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: local.listen must be unix:/PATH", file);
-    return config->ends == LAPSE_POINT_ENDS_NOTHING ? lapse_ok() : check_ends(file, config, error);
+    return config->ends == LAPSE_TERMINATION_NONE ? lapse_ok() : check_ends(file, config, error);
 }
 
 lapse_result agent_config_load(const char *file, struct agent_config *config, struct lapse_error *error)

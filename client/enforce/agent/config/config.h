@@ -16,7 +16,7 @@ struct agent_config {
     /* [point] */
     char scope[LIMIT_SCOPE_PATTERNS][LIMIT_RESOURCE + 1];
     uint32_t n_scope;
-    enum lapse_point_ends ends;
+    enum lapse_termination_mode ends;
     uint32_t use_share;
     /* Where it listens: "127.0.0.1:7480", "[::1]:7480", "unix:/run/lapse/agent.sock"; "": not at all. Loopback only. */
     char http[AGENT_PATH_SIZE], ext_authz[AGENT_PATH_SIZE];
@@ -35,7 +35,7 @@ struct agent_config {
 /* Returns true if the HTTP callers are programs that terminate their own connections. */
 static inline bool agent_config_has_programs(const struct agent_config *config)
 {
-    return config->http[0] != '\0' && config->ends == LAPSE_POINT_ENDS_SESSIONS;
+    return config->http[0] != '\0' && config->ends == LAPSE_TERMINATION_WHILE_RUNNING;
 }
 
 /* Fills in the defaults and reads `file`. FAILED_PRECONDITION with "FILE:LINE: ..."; `config` is untouched then.

@@ -146,7 +146,7 @@ static void answer_decided(struct local_client *client, const struct local_reque
     struct lapse_error error;
     if (answer->permit && request->op == LOCAL_SESSION_BEGIN)
         begin_session(client, request, answer);
-    else if (answer->permit && local->options.config->ends == LAPSE_POINT_ENDS_SESSIONS &&
+    else if (answer->permit && local->options.config->ends == LAPSE_TERMINATION_WHILE_RUNNING &&
              !lapse_is_ok(local_session_expect(&local->sessions, request, &answer->decision, client->peer.pid, &error)))
         refuse(client, request, answer, &error);
     else

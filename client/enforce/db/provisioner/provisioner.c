@@ -145,7 +145,7 @@ static lapse_result begin(struct provisioner *provisioner, bool accept_new_histo
                   .n_scope = config->n_databases,
                   .locations = locations.items,
                   .n_locations = locations.n,
-                  .ends = LAPSE_POINT_ENDS_SESSIONS,
+                  .termination = LAPSE_TERMINATION_WHILE_RUNNING,
                   .misses_use = true, /* people log in at the server, which is only looked at from time to time */
                   /* Less than the lease, after which the cluster records a failure by itself, without our reason. */
                   .session_end_ms = (uint32_t)min_i64(config->point.lease_ms * 5 / 6, REPORT_MS_MAX)},

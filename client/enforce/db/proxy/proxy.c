@@ -266,7 +266,7 @@ static void on_tick(struct point *point)
 static void add_catalog(struct point *point, struct point_catalog *served)
 {
     const struct proxy_config *config = config_of(CONTAINER_OF(point, struct proxy, point));
-    served->catalog.connects = config->address[0] != '\0';
+    served->catalog.connectable = config->address[0] != '\0';
     for (const struct proxy_database *each = config->databases;
          each < ARRAY_END(config->databases, config->n_databases); each++)
         point_catalog_add(served, each->resource, each->roles, each->n_roles);
@@ -299,7 +299,7 @@ static lapse_result begin(struct proxy *proxy, const struct proxy_config *config
                   .locations = locations.items,
                   .n_locations = locations.n,
                   /* Not ALWAYS: a statement continues while the proxy and its watchdogs are paused. */
-                  .ends = LAPSE_POINT_ENDS_SESSIONS,
+                  .termination = LAPSE_TERMINATION_WHILE_RUNNING,
                   .session_end_ms = SESSION_END_MS < most_ms ? SESSION_END_MS : most_ms},
         .callbacks = {.guard = {.on_end_session = on_end_session,
                                 .on_move_session = on_move_session,

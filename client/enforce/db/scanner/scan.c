@@ -118,7 +118,7 @@ static struct lapse_standing_scan describe(const struct scan *scan)
     return (struct lapse_standing_scan){.resource = (const char *)target->database + target->program->resource_at,
                                         .program = target->program->name,
                                         .database = target->database,
-                                        .every_ms =
+                                        .interval_ms =
                                             (uint32_t)max_i64(standing_settings_of(target)->every_ms, STILL_SO_MS),
                                         .problem = scan->problem == NULL ? "" : scan->problem};
 }
@@ -158,8 +158,9 @@ lapse_result scan_read_kept(struct scan *scan, struct lapse_error *error)
             strcmp(it->database, now.database) != 0)
             continue;
         /* The next scan must not be too late for the promise. */
-        scan->is_current = !it->more && it->every_ms == now.every_ms && strcmp(it->problem, now.problem) == 0 &&
-                           list.time_ms - it->reported_ms + standing_settings_of(scan->target)->every_ms < now.every_ms;
+        scan->is_current =
+            !it->more && it->interval_ms == now.interval_ms && strcmp(it->problem, now.problem) == 0 &&
+            list.time_ms - it->reported_ms + standing_settings_of(scan->target)->every_ms < now.interval_ms;
         result = read_findings(scan, it->name, error);
     }
     lapse_standing_scan_list_free(&list);

@@ -158,12 +158,12 @@ Test(audit_frame, receipts_are_found_by_each_barrier_once)
 Test(audit_frame, a_doors_report_is_found_by_its_resource)
 {
     struct buf bytes, value;
-    const struct door_report report = {
-        .door = slice_str("orders-db"), .kind = slice_str("postgresql"), .resource = slice_str("db/prod/orders")};
+    const struct probe_report report = {
+        .target = slice_str("orders-db"), .kind = slice_str("postgresql"), .resource = slice_str("db/prod/orders")};
     struct wire_writer writer = wire_writer(&value);
     buf_init(&value, 4096);
-    door_report_write(&writer, &report);
-    const struct object object = {.kind = OBJECT_DOOR, .name = slice_str("n"), .value = buf_slice(&value)};
+    probe_report_write(&writer, &report);
+    const struct object object = {.kind = OBJECT_PROBE_REPORT, .name = slice_str("n"), .value = buf_slice(&value)};
     struct event_message words = {.type = 52, .object = &object};
     struct audit_fields fields = fields_of(&words, &bytes);
     EXPECT_TEXT(fields.resource, "db/prod/orders");

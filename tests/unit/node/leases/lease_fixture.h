@@ -77,7 +77,7 @@ struct world {
     struct buf held[8];
     uint32_t n_held;
     uint64_t n_grants;
-    /* The oracle: LAPSED or FENCED was proposed for a point that could still decide, or ENFORCED for one that had not.
+    /* The oracle: LEASE_EXPIRED or FENCED was proposed for a point that could still decide, or ENFORCED for one that had not.
      */
     uint32_t violations;
     uint32_t proposals, receipts[RECEIPT_LEFT + 1];

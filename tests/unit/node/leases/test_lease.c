@@ -1,4 +1,4 @@
-/* Leases: no promise runs at the moment a LAPSED receipt is proposed, whatever the network, the clocks and the
+/* Leases: no promise runs at the moment a LEASE_EXPIRED receipt is proposed, whatever the network, the clocks and the
  * processes do; and nobody is waited for longer than necessary. Each row of the table in
  * docs/decisions/0010-enforcement-leases.md has a scenario, which shows a violation when that row's wait is left out.
  */
@@ -90,7 +90,7 @@ static void a_deaf_point(enum lease_broken broken)
     if (broken == LEASE_BROKEN_NOTHING) {
         expect(waited >= LEASE_MS - 510 && waited <= LEASE_MS_MAX, "%lld", (long long)waited);
         world_run(world, 200);
-        expect(deaf->over && world->nodes[1].why == LEASE_END_LAPSED);
+        expect(deaf->over && world->nodes[1].why == LEASE_END_EXPIRED);
     }
     finish(world);
 }
@@ -377,7 +377,7 @@ Test(lease, a_node_that_comes_back_does_not_promise_to_a_point_that_was_decided_
     world_run(world, 5000);
     expect_gt(world->n_held, 0);
     /* Its admission is older than the decision, which is in no log yet. The point may have confirmed by then, but
-     * LAPSED will take it out of barriers that it knows nothing of. */
+     * LEASE_EXPIRED will take it out of barriers that it knows nothing of. */
     point->deaf = false;
     world_heal(world, 1);
     world_run(world, 1000);

@@ -24,7 +24,7 @@ struct desk {
     bool leased;                /* by the newest answer */
     uint32_t answers, progress;
     uint8_t first_level;
-    uint32_t receipts[RECEIPT_LEFT + 1]; /* The end of an instance whose lease expired counts as LAPSED. */
+    uint32_t receipts[RECEIPT_LEFT + 1]; /* The end of an instance whose lease expired counts as LEASE_EXPIRED. */
     uint64_t confirmed_at_end;
 };
 
@@ -55,7 +55,7 @@ static void on_propose(void *arg, const struct command *command)
     while (command->type == COMMAND_RECEIPTS && receipts_next(&list, &receipt))
         desk->receipts[receipt.level]++;
     if (command->type == COMMAND_END_POINT) {
-        desk->receipts[RECEIPT_LAPSED] += command->count == POINT_END_LAPSED;
+        desk->receipts[RECEIPT_LEASE_EXPIRED] += command->count == POINT_END_LEASE_EXPIRED;
         desk->confirmed_at_end = command->revision;
     }
     fixture_apply(desk->store, *command, T0);
@@ -176,13 +176,13 @@ Test(lease_races, a_wish_that_is_repeated_while_it_is_being_granted_takes_nothin
         run(desk, 100);
     }
     expect(desk->leased, "so the node may promise to it");
-    expect_eq(desk->receipts[RECEIPT_LAPSED], 0);
+    expect_eq(desk->receipts[RECEIPT_LEASE_EXPIRED], 0);
     for (uint32_t i = 0; i < 34; i++)
         run(desk, 100);
-    expect_eq(desk->receipts[RECEIPT_LAPSED], 0);
+    expect_eq(desk->receipts[RECEIPT_LEASE_EXPIRED], 0);
     for (uint32_t i = 0; i < 4; i++)
         run(desk, 100);
-    expect_eq(desk->receipts[RECEIPT_LAPSED], 1);
+    expect_eq(desk->receipts[RECEIPT_LEASE_EXPIRED], 1);
     desk_free(desk);
 }
 
@@ -283,7 +283,7 @@ Test(lease_races, a_receipt_is_proposed_once_while_another_point_is_waited_for)
     for (uint32_t i = 0; i < 30; i++)
         run(desk, 100);
     expect_eq(desk->receipts[RECEIPT_ENFORCED], 1);
-    expect_eq(desk->receipts[RECEIPT_LAPSED], 0);
+    expect_eq(desk->receipts[RECEIPT_LEASE_EXPIRED], 0);
     desk_free(desk);
 }
 
@@ -295,14 +295,14 @@ Test(lease_races, many_points_that_are_waited_out_beside_many_barriers_are_ended
     uint32_t most = 0;
     for (uint64_t i = 1; i <= BARRIERS; i++)
         revoke(desk, i);
-    for (uint32_t i = 0; i < 2000 && desk->receipts[RECEIPT_LAPSED] < POINTS; i++) {
-        uint32_t before = desk->receipts[RECEIPT_LAPSED];
+    for (uint32_t i = 0; i < 2000 && desk->receipts[RECEIPT_LEASE_EXPIRED] < POINTS; i++) {
+        uint32_t before = desk->receipts[RECEIPT_LEASE_EXPIRED];
         run(desk, 5);
         ping(desk);
-        uint32_t ended = desk->receipts[RECEIPT_LAPSED] - before;
+        uint32_t ended = desk->receipts[RECEIPT_LEASE_EXPIRED] - before;
         most = ended > most ? ended : most;
     }
-    expect_eq(desk->receipts[RECEIPT_LAPSED], POINTS);
+    expect_eq(desk->receipts[RECEIPT_LEASE_EXPIRED], POINTS);
     expect(most >= 1 && most <= 100000 / BARRIERS, "%u in one turn", most);
     desk_free(desk);
 }

@@ -106,7 +106,7 @@ struct command scim_disable(struct store *store, const char *person)
     struct buf value;
     buf_init(&value, LIMIT_OBJECT_BYTES);
     struct wire_writer writer = wire_writer(&value);
-    scim_sender_write(&writer, &(struct scim_sender){slice_str("hr"), slice_str("corp"), key(1)});
+    scim_client_write(&writer, &(struct scim_client){slice_str("hr"), slice_str("corp"), key(1)});
     fixture_must(
         store,
         (struct command){.type = COMMAND_PUT_SCIM_SENDER, .principal = slice_str("user:ops"), .value = keep(&value)},

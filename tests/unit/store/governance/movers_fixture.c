@@ -39,7 +39,7 @@ struct command company_policy(const char *databases, const char *dba, bool for_a
     for (size_t i = 0; i < ARRAY_LEN(resources); i++)
         rules[i].resources = (struct policy_patterns){resources + i, 1};
     return fixture_applying(
-        &(struct policy){.name = S("p"), .rules = rules, .n_rules = for_all ? 6 : 5, .end_disallowed = true});
+        &(struct policy){.name = S("p"), .rules = rules, .n_rules = for_all ? 6 : 5, .revoke_disallowed = true});
 }
 
 struct command company_request(uint64_t number, uint32_t person, const char *resource)

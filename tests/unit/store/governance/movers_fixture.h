@@ -1,5 +1,5 @@
 /* A company for the tests of movers. Its people are user:p0, user:p1, ...; all of them have the role requester by the
- * prefix "user:p*". Its policy "p" says end_disallowed, and has these rules:
+ * prefix "user:p*". Its policy "p" says revoke_disallowed, and has these rules:
  *
  *   db    for group:dba and group:ops, also for others    at once; may be passed on to anybody
  *   web   for whoever has an eligibility                  at once

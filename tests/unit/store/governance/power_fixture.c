@@ -27,11 +27,11 @@ struct command ask_for_role(uint64_t number, const char *principal, uint32_t rol
     return command;
 }
 
-struct command give_term(const char *member, uint32_t roles, int64_t ends_ms)
+struct command give_term(const char *member, uint32_t roles, int64_t expires_ms)
 {
     struct command command = give_roles(member, roles);
     command.type = COMMAND_SET_ROLE_TERM;
-    command.until_ms = ends_ms;
+    command.until_ms = expires_ms;
     return command;
 }
 
@@ -87,11 +87,11 @@ uint32_t power_at(const struct store *store, const char *principal, int64_t now_
     return store_roles_at(store, slice_str(principal), (struct slice){0}, now_ms, &until_ms) & POWER_ROLES;
 }
 
-struct role_term term_for(const struct store *store, const char *member)
+struct role_expiry term_for(const struct store *store, const char *member)
 {
-    const struct object *object = store_object(store, OBJECT_ROLE_TERM, slice_str(member));
-    struct role_term term = {0};
-    CHECK(object == NULL || role_term_read(object->value, &term));
+    const struct object *object = store_object(store, OBJECT_ROLE_EXPIRY, slice_str(member));
+    struct role_expiry term = {0};
+    CHECK(object == NULL || role_expiry_read(object->value, &term));
     return term;
 }
 

@@ -18,7 +18,7 @@ struct command sent_by(const char *principal, struct command command);
 /* A request for oneself, for an hour. */
 struct command ask_for_role(uint64_t number, const char *principal, uint32_t role);
 /* These are by user:ops. A negative time counts from the command's. */
-struct command give_term(const char *member, uint32_t roles, int64_t ends_ms);
+struct command give_term(const char *member, uint32_t roles, int64_t expires_ms);
 struct command lock_on(enum lock_kind kind, const char *target, int64_t until_ms);
 struct command lift_lock(const char *name);
 struct command offboard_one(const char *member);
@@ -29,7 +29,7 @@ void catch_up_to(struct store *store, int64_t now_ms);
 /* Of POWER_ROLES, with a certificate that isn't a login's. */
 uint32_t power_at(const struct store *store, const char *principal, int64_t now_ms);
 /* Its member is empty when there is none. */
-struct role_term term_for(const struct store *store, const char *member);
+struct role_expiry term_for(const struct store *store, const char *member);
 /* A store made from this one's snapshot. */
 struct store *restored_from(struct store *store);
 

@@ -205,9 +205,9 @@ Test(store_approvals, an_undecided_request_lapses_with_the_approvals_that_it_has
     fixture_must(store, fixture_advance(10), T0 + 4999);
     expect_eq(fixture_state(store, 1), GRANT_PENDING);
     fixture_must(store, fixture_advance(10), T0 + 5000);
-    expect_eq(fixture_state(store, 1), GRANT_LAPSED);
+    expect_eq(fixture_state(store, 1), GRANT_TIMED_OUT);
     expect_eq(get(store, 1).n_approvals, 1);
-    refused(approve(store, 1, "user:a2"), LAPSE_FAILED_PRECONDITION, "LAPSED");
+    refused(approve(store, 1, "user:a2"), LAPSE_FAILED_PRECONDITION, "TIMED_OUT");
     store_free(store);
 }
 
@@ -287,7 +287,7 @@ Test(store_approvals, a_held_request_waits_for_an_approver)
         fixture_must(store, fixture_request(i), T0);
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
     expect_eq(fixture_state(store, 3), GRANT_PENDING);
-    expect(get(store, 3).held);
+    expect(get(store, 3).needs_manual_approval);
     taken(approve(store, 3, "user:a1"));
     expect_eq(fixture_state(store, 3), GRANT_ACTIVE);
     store_free(store);

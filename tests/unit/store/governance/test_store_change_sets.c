@@ -60,7 +60,7 @@ static struct command domain(const char *name, bool own)
 static struct command ending_policy(const char *name, const char *resources)
 {
     struct policy_rule rule = governed_rule("all", resources);
-    const struct policy policy = {.name = slice_str(name), .rules = &rule, .n_rules = 1, .end_disallowed = true};
+    const struct policy policy = {.name = slice_str(name), .rules = &rule, .n_rules = 1, .revoke_disallowed = true};
     struct command command = sent_by("user:ops", (struct command){.type = COMMAND_APPLY_POLICY});
     struct buf bytes;
     rule.automatic = true;
@@ -88,7 +88,7 @@ Test(store_change_sets, all_items_take_effect_and_one_event_says_who_and_why)
     expect(outcome.revision == before + told.n && told.set.first_revision == before + 1 && told.set.n_items == 5);
     expect(slice_equal(told.set.reason, slice_str("reviewed")) &&
            slice_equal(told.set.source, slice_str("access@1f3c")));
-    expect_eq(term_for(store, "user:aud").ends_ms, T0 + DAY_MS);
+    expect_eq(term_for(store, "user:aud").expires_ms, T0 + DAY_MS);
     expect(apply_told(store, command, &told).repeated && told.n == 0, "sent again, it does nothing");
     struct store *restored = restored_from(store);
     expect(fixture_same_digest(store, restored));
@@ -122,7 +122,7 @@ Test(store_change_sets, the_first_operators_term_begins_as_with_a_single_command
     expect_nothing(store, CHANGES(store, give_roles("user:a", ROLE_AUDITOR), eligible("mine", "user:ops")),
                    LAPSE_PERMISSION_DENIED, "nobody makes themselves eligible");
     fixture_must(store, CHANGES(store, give_roles("user:a", ROLE_AUDITOR), give_roles("user:b", ROLE_AUDITOR)), T0);
-    expect_eq(term_for(store, "user:ops").ends_ms, T0 + LIMIT_ROLE_TERM_MS_DEFAULT);
+    expect_eq(term_for(store, "user:ops").expires_ms, T0 + LIMIT_ROLE_EXPIRY_MS_DEFAULT);
     store_free(store);
 }
 

@@ -33,7 +33,7 @@ Test(store_cluster_time, in_doubt_nobody_gets_access_until_somebody_knows_the_ti
     refused(store, (struct command){.type = COMMAND_DOUBT_TIME}, "already");
     fixture_must(store, saying(T0 + 3600000, ""), T0);
     expect_eq(store_time_ms(store), T0 + 3600000, "it was set forward");
-    expect(!store_cluster_time(store)->in_doubt);
+    expect(!store_cluster_time(store)->unverified);
     fixture_must(store, fixture_request(1), T0);
     store_free(store);
 }
@@ -70,7 +70,7 @@ Test(store_cluster_time, is_never_set_so_late_that_grants_would_end_beyond_all_t
 {
     struct store *store = in_doubt();
     expect_eq(fixture_apply(store, saying(CLUSTER_TIME_MS_MAX + 1, "user:ops"), T0).error.code, LAPSE_OUT_OF_RANGE);
-    expect(store_cluster_time(store)->in_doubt);
+    expect(store_cluster_time(store)->unverified);
     expect_eq(store_time_ms(store), T0);
     fixture_must(store, saying(CLUSTER_TIME_MS_MAX, "user:ops"), T0);
     expect_eq(store_time_ms(store), CLUSTER_TIME_MS_MAX);

@@ -14,19 +14,19 @@ static struct command bind(const char *member, uint32_t roles)
         .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .member = slice_str(member), .roles = roles};
 }
 
-static struct door_report orders(void)
+static struct probe_report orders(void)
 {
-    return (struct door_report){.door = slice_str("orders-db"),
-                                .kind = slice_str("postgresql"),
-                                .resource = slice_str("db/prod/orders"),
-                                .rounds = 60,
-                                .revoked_ms_max = 9};
+    return (struct probe_report){.target = slice_str("orders-db"),
+                                 .kind = slice_str("postgresql"),
+                                 .resource = slice_str("db/prod/orders"),
+                                 .rounds = 60,
+                                 .revoked_ms_max = 9};
 }
 
 static struct command report(const char *prober, const char *door)
 {
-    struct door_report report = orders();
-    report.door = slice_str(door);
+    struct probe_report report = orders();
+    report.target = slice_str(door);
     return fixture_report_door(prober, &report);
 }
 
@@ -49,7 +49,7 @@ static void refused(struct store *store, struct command command, int64_t time_ms
 
 struct seen {
     uint32_t n;
-    struct door_report report;
+    struct probe_report report;
     char actor[64];
     uint8_t bytes[1024];
 };
@@ -57,11 +57,11 @@ struct seen {
 static void on_event(void *arg, const struct store_event *event)
 {
     struct seen *seen = arg;
-    expect_eq(event->type, STORE_EVENT_DOOR_TESTED);
+    expect_eq(event->type, STORE_EVENT_PROBE_RESULT);
     expect(slice_to_cstr(event->actor, seen->actor, sizeof seen->actor));
     struct slice value = event->object->value;
     lapse_result result =
-        door_report_decode(slice_of(memcpy(seen->bytes, value.data, value.len), value.len), &seen->report, NULL);
+        probe_report_decode(slice_of(memcpy(seen->bytes, value.data, value.len), value.len), &seen->report, NULL);
     expect(lapse_is_ok(result));
     seen->n++;
 }
@@ -69,8 +69,8 @@ static void on_event(void *arg, const struct store_event *event)
 Test(store_doors, a_report_is_an_event_with_all_that_it_says)
 {
     struct store *store = store_with_probers();
-    struct door_report said = orders();
-    said.broken = 2;
+    struct probe_report said = orders();
+    said.violations = 2;
     said.finding = slice_str("a session went on after the revocation");
     struct command command = fixture_report_door("user:probe1", &said);
     struct store_outcome outcome;
@@ -79,7 +79,7 @@ Test(store_doors, a_report_is_an_event_with_all_that_it_says)
     expect_eq(outcome.error.code, LAPSE_OK, "%s", outcome.error.message);
     expect_eq(seen.n, 1);
     expect_str_eq(seen.actor, "user:probe1");
-    expect(seen.report.rounds == 60 && seen.report.broken == 2 && seen.report.revoked_ms_max == 9);
+    expect(seen.report.rounds == 60 && seen.report.violations == 2 && seen.report.revoked_ms_max == 9);
     expect(slice_equal(seen.report.finding, said.finding) && slice_equal(seen.report.resource, said.resource));
     store_free(store);
 }
@@ -106,10 +106,10 @@ Test(store_doors, a_door_is_reported_once_in_ten_seconds_and_by_each_prober)
 {
     struct store *store = store_with_probers();
     fixture_must(store, report("user:probe1", "orders-db"), T0);
-    refused(store, report("user:probe1", "orders-db"), T0 + LIMIT_DOOR_REPORT_MS - 1, LAPSE_RESOURCE_EXHAUSTED,
+    refused(store, report("user:probe1", "orders-db"), T0 + LIMIT_PROBE_REPORT_MS - 1, LAPSE_RESOURCE_EXHAUSTED,
             "just reported");
-    fixture_must(store, report("user:probe2", "orders-db"), T0 + LIMIT_DOOR_REPORT_MS - 1);
-    fixture_must(store, report("user:probe1", "orders-db"), T0 + LIMIT_DOOR_REPORT_MS);
+    fixture_must(store, report("user:probe2", "orders-db"), T0 + LIMIT_PROBE_REPORT_MS - 1);
+    fixture_must(store, report("user:probe1", "orders-db"), T0 + LIMIT_PROBE_REPORT_MS);
     store_free(store);
 }
 
@@ -125,7 +125,7 @@ Test(store_doors, one_prober_leaves_room_for_the_others)
     fixture_must(store, report("user:probe2", "one-more"), T0);
     /* A day later they are forgotten. */
     fixture_must(store, fixture_advance(LIMIT_DOORS), T0 + LIMIT_DOOR_KEPT_MS);
-    expect_null(store_object_at(store, OBJECT_DOOR, 0));
+    expect_null(store_object_at(store, OBJECT_PROBE_REPORT, 0));
     fixture_must(store, report("user:probe1", "one-more"), T0 + LIMIT_DOOR_KEPT_MS);
     store_free(store);
 }
@@ -135,11 +135,11 @@ Test(store_doors, what_cannot_be_is_refused)
     struct store *store = store_with_probers();
     static char text[LIMIT_REASON + 1];
     memset(text, 'a', sizeof text);
-    struct door_report wrong[] = {orders(), orders(), orders(), orders(), orders()};
-    static const char *const says[] = {"rounds", "finding", "door", "resource", "kind"};
+    struct probe_report wrong[] = {orders(), orders(), orders(), orders(), orders()};
+    static const char *const says[] = {"rounds", "finding", "target", "resource", "kind"};
     wrong[0].rounds = 0;
     wrong[1].finding = slice_of(text, sizeof text);
-    wrong[2].door = slice_str("two words");
+    wrong[2].target = slice_str("two words");
     wrong[3].resource = slice_str("db/prod/*");
     wrong[4].kind = slice_of(text, 65);
     for (size_t i = 0; i < ARRAY_LEN(wrong); i++)

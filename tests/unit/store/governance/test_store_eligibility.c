@@ -384,7 +384,7 @@ Test(store_eligibility, it_ends_by_the_clock_also_before_its_event)
     expect_eq(told.n[STORE_EVENT_ELIGIBILITY_ENDED], 1);
     expect(told_text(&told, "EXPIRED"));
     expect_null(kept(store, "orders"));
-    expect_eq(store_next_due_ms(store), T0 + LIMIT_ROLE_TERM_MS_DEFAULT, "only the role bindings expire");
+    expect_eq(store_next_due_ms(store), T0 + LIMIT_ROLE_EXPIRY_MS_DEFAULT, "only the role bindings expire");
     store_free(store);
 }
 
@@ -557,7 +557,7 @@ Test(store_campaigns, what_is_in_scope_and_not_certified_in_time_lapses)
     lapse_result result = campaign_decode(slice_of(told.bytes, told.len), true, &last, NULL);
     expect(lapse_is_ok(result));
     expect_eq(last.items, 2);
-    expect_eq(last.lapsed, 1);
+    expect_eq(last.uncertified, 1);
     expect_not_null(kept(store, "a"), "certified");
     expect_null(kept(store, "b"));
     expect_not_null(kept(store, "c"), "out of scope");
@@ -652,7 +652,7 @@ Test(store_campaigns, many_lapse_in_slices_and_a_restored_store_goes_on_the_same
     (void)tell(store, fixture_advance(UINT32_MAX), due, &told);
     expect_eq(told.n[STORE_EVENT_ELIGIBILITY_ENDED], LIMIT_ADVANCE_BATCH);
     expect_eq(store_next_due_ms(store), due, "more is due at once");
-    expect_eq(kept_campaign(store, "all")->lapsed, LIMIT_ADVANCE_BATCH);
+    expect_eq(kept_campaign(store, "all")->uncertified, LIMIT_ADVANCE_BATCH);
     struct store *copy = copy_of(store);
     for (struct store *one = store; one != NULL; one = one == store ? copy : NULL) {
         memset(&told, 0, sizeof told);

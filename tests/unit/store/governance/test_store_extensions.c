@@ -77,7 +77,7 @@ Test(store_extensions, an_extension_is_for_the_same_and_ends_so_much_later)
     expect_eq(old.state, GRANT_ACTIVE, "both hold until the first one's deadline");
     expect_eq(grant.activated_ms, SECONDS(40));
     expect_eq(grant.deadline_ms, old.deadline_ms + 60000);
-    expect_eq(grant.access_began_ms, SECONDS(10));
+    expect_eq(grant.access_started_ms, SECONDS(10));
     expect_eq(grant_id_compare(grant.extends, old.id), 0);
     expect(slice_equal(grant.subject, S("user:dev1")) && slice_equal(grant.resource, S("db/prod/orders")));
     expect(grant.n_actions == 1 && slice_equal(grant.actions[0], S("read")));
@@ -201,7 +201,7 @@ Test(store_extensions, an_extension_brings_no_terms_of_its_own)
     struct command wider = extending(1, 2), later = extending(1, 2), forged = extending(1, 2);
     wider.terms.resource = S("*");
     later.terms.not_before_ms = SECONDS(3000);
-    forged.terms.access_began_ms = SECONDS(50);
+    forged.terms.access_started_ms = SECONDS(50);
     expect_refused(store, wider, T0, LAPSE_INVALID_ARGUMENT, "leave out subject, resource");
     expect_refused(store, later, T0, LAPSE_INVALID_ARGUMENT, "begins at once");
     expect_refused(store, forged, T0, LAPSE_INVALID_ARGUMENT, "what the cluster makes of a request");

@@ -39,7 +39,7 @@ static struct command by_operator(enum command_type type, const char *name)
 static struct command put_sender(const char *name, const char *issuer, uint8_t token)
 {
     struct command command = by_operator(COMMAND_PUT_SCIM_SENDER, NULL);
-    command.value = VALUE(scim_sender_write, &(struct scim_sender){slice_str(name), slice_str(issuer), key(token)});
+    command.value = VALUE(scim_client_write, &(struct scim_client){slice_str(name), slice_str(issuer), key(token)});
     command.count = issuer == NULL;
     return command;
 }
@@ -216,10 +216,10 @@ Test(store_leavers, a_deactivation_covers_a_dead_point_that_may_have_a_session_u
 {
     struct store *store = store_with_dev1();
     struct command proxy = fixture_register("proxy", 7, SCOPE);
-    proxy.ends = POINT_ENDS_SESSIONS;
+    proxy.ends = TERMINATION_WHILE_RUNNING;
     fixture_must(store, proxy, T0);
     activate(store, 1, "user:req1", "user:spare");
-    fixture_must(store, points_end(7, POINT_END_LAPSED), T0 + 5);
+    fixture_must(store, points_end(7, POINT_END_LEASE_EXPIRED), T0 + 5);
     for (int again = 0; again < 2; again++) { /* the second time no grant is left */
         say(store, 1, DEV1, false);
         pass(store, 1);
@@ -353,7 +353,7 @@ Test(store_leavers, nobody_comes_back_by_accident)
     fixture_must(store, by_operator(COMMAND_REMOVE_ACCOUNT, "corp " DEV1), T0);
     pass(store, 10);
     expect(is_disabled(store, DEV1) && is_disabled(store, "user:spare"));
-    expect(store_object_at(store, OBJECT_SCIM_RESOURCE, 0) == NULL && !scim_senders_of(store, slice_str("corp")));
+    expect(store_object_at(store, OBJECT_SCIM_RESOURCE, 0) == NULL && !scim_clients_of(store, slice_str("corp")));
     struct command by_approver = by_operator(COMMAND_ENABLE, "corp " DEV1);
     by_approver.principal = slice_str("user:app1");
     expect_refused(store, by_approver, LAPSE_PERMISSION_DENIED, "operator");
@@ -504,7 +504,7 @@ Test(store_leavers, an_operator_is_kept_past_their_end_when_the_other_one_is_dis
         disable_many(store, 1, held);
         say(store, 9, DEV1, false);
         expect_eq(leaver_of(store, DEV1).state, held ? LEAVER_HELD : LEAVER_DISABLED);
-        pass(store, LIMIT_ROLE_TERM_MS_DEFAULT);
+        pass(store, LIMIT_ROLE_EXPIRY_MS_DEFAULT);
         expect_eq(store_roles_of(store, slice_str("user:ops")) & ROLE_OPERATOR, ROLE_OPERATOR, "held: %u", held);
         store_free(store);
     }
@@ -654,12 +654,12 @@ Test(store_leavers, a_sender_without_room_can_still_take_access_away)
 Test(store_leavers, senders_are_the_operators_and_their_word_is_the_clusters)
 {
     struct store *store = store_with_sender();
-    struct scim_sender sender;
+    struct scim_client sender;
     struct command rotate = put_sender("hr", NULL, 2);
     rotate.until_ms = -1000;
     fixture_must(store, rotate, T0);
-    expect(scim_senders_find(store, slice_str("hr"), &sender) && scim_sender_has_token(&sender, key(2), T0 + 1000));
-    expect(scim_sender_has_token(&sender, key(1), T0 + 999) && !scim_sender_has_token(&sender, key(1), T0 + 1000));
+    expect(scim_clients_find(store, slice_str("hr"), &sender) && scim_client_has_token(&sender, key(2), T0 + 1000));
+    expect(scim_client_has_token(&sender, key(1), T0 + 999) && !scim_client_has_token(&sender, key(1), T0 + 1000));
     expect_refused(store, put_sender("hr", "corp", 3), LAPSE_ALREADY_EXISTS, "rotate");
     expect_refused(store, put_sender("other", "corp", 1), LAPSE_ALREADY_EXISTS, "token");
     expect_refused(store, put_sender("other", "nobody", 3), LAPSE_NOT_FOUND, "issuer");

@@ -456,8 +456,8 @@ Test(offboarding, is_one_step_that_locks_ends_grants_cancels_requests_and_takes_
     expect_eq(log.types[0], STORE_EVENT_LOCKED);
     expect_eq(log.types[1], STORE_EVENT_OFFBOARDED);
     expect_eq(count_of(&log, STORE_EVENT_ROLES_CHANGED), 1);
-    expect_eq(count_of(&log, STORE_EVENT_SWEEP_BEGAN), 1);
-    expect_eq(count_of(&log, STORE_EVENT_SWEEP_ENDED), 1);
+    expect_eq(count_of(&log, STORE_EVENT_BULK_REVOCATION_STARTED), 1);
+    expect_eq(count_of(&log, STORE_EVENT_BULK_REVOCATION_COMPLETED), 1);
     expect_eq(store_roles_bound(store, slice_str("user:req1")), ROLE_REQUESTER, "a prefix is others', too");
     expect_eq(store_roles_of(store, slice_str("user:req1")), 0, "but it is locked");
     expect_eq(store_roles_of(store, slice_str("user:req11")), ROLE_REQUESTER);

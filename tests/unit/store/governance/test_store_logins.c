@@ -398,7 +398,7 @@ static int64_t certificate_of(const struct store *store, const char *name)
     struct role_binding binding;
     for (uint32_t i = 0; store_role_at(store, i, &binding); i++)
         if (slice_equal(binding.member, slice_str(name)))
-            return binding.certificate_ends_ms;
+            return binding.certificate_expires_ms;
     return -1;
 }
 
@@ -552,10 +552,10 @@ Test(unknown_groups, who_never_comes_lets_the_request_lapse_and_its_requester_re
     ask_and_approve(store, 1, "user:new1");
     fixture_must(store, fixture_advance(10), T0 + LIMIT_PENDING_MS_DEFAULT);
     struct grant grant = grant_of(store, 1);
-    expect_eq(grant.state, GRANT_LAPSED);
+    expect_eq(grant.state, GRANT_TIMED_OUT);
     expect(slice_equal(grant.reason, slice_str("its subject didn't log in in time")));
     first_login(store, "user:new1", 1, NULL, T0 + 25LL * HOUR_MS);
-    expect_eq(fixture_state(store, 1), GRANT_LAPSED);
+    expect_eq(fixture_state(store, 1), GRANT_TIMED_OUT);
     points_finish(store);
 }
 

@@ -39,7 +39,7 @@ static struct command offboard(const char *name)
     return (struct command){.type = COMMAND_OFFBOARD, .principal = S("user:ops"), .member = S(name), .text = S("left")};
 }
 
-static struct command revoke_matching(struct store_filter filter)
+static struct command bulk_revoke(struct store_filter filter)
 {
     return (struct command){.type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops"), .filter = filter};
 }
@@ -178,9 +178,9 @@ Test(store_person, G5_a_barrier_covers_a_name_that_is_removed_after_its_command)
         fixture_must(store, fixture_register("gateway", 7, "db/*"), T0);
         fixture_must(store, task_ask(1, SECOND, way < 3 ? SECOND : HELPER, "db/x"), T0);
         const struct command commands[] = {
-            offboard(FIRST), lock_subject(FIRST), revoke_matching((struct store_filter){.person = S(FIRST)}),
-            revoke_matching((struct store_filter){.responsible = S(SECOND)}),
-            revoke_matching((struct store_filter){.person = S(HELPER), .responsible = S(SECOND)})};
+            offboard(FIRST), lock_subject(FIRST), bulk_revoke((struct store_filter){.person = S(FIRST)}),
+            bulk_revoke((struct store_filter){.responsible = S(SECOND)}),
+            bulk_revoke((struct store_filter){.person = S(HELPER), .responsible = S(SECOND)})};
         struct unverified_session session = fixture_unverified(1, 1);
         session.subject = fixture_get(store, 1).subject;
         session.resource = S("db/x");
@@ -211,7 +211,7 @@ Test(store_person, G5_the_grants_of_all_names_are_revoked_under_one_barrier)
         expect_eq(fixture_state(store, 3), needs_scan ? GRANT_REVOKED : GRANT_ACTIVE, "way %d", way);
         uint32_t revocations = 0;
         for (uint32_t i = 0; i < log.n; i++)
-            revocations += log.types[i] == STORE_EVENT_SWEEP_BEGAN;
+            revocations += log.types[i] == STORE_EVENT_BULK_REVOCATION_STARTED;
         expect_eq(revocations, 1, "way %d", way);
         points_finish(store);
     }
@@ -224,7 +224,7 @@ Test(store_person, a_revocation_in_progress_keeps_its_names_after_an_account_cha
     for (uint32_t i = 1; i <= n; i++)
         fixture_must(store, task_ask(i, SECOND, NULL, "db/x"), T0);
     fixture_must(store, task_ask(n + 1, AGENT, THIRD, "db/x"), T0);
-    const uint64_t id = fixture_must(store, revoke_matching((struct store_filter){.person = S(FIRST)}), T0).revision;
+    const uint64_t id = fixture_must(store, bulk_revoke((struct store_filter){.person = S(FIRST)}), T0).revision;
     expect_eq(fixture_state(store, n), GRANT_ACTIVE, "the revocation must still be in progress");
     fixture_must(store, by_operator(COMMAND_REMOVE_ACCOUNT, CERTIFICATE_ISSUER " " SECOND), T0);
     fixture_must(store, add_name(FIRST, THIRD), T0);
@@ -287,7 +287,7 @@ Test(store_person, G5_a_bulk_revocation_of_a_root_grant_waits_for_the_helpers_of
         for (uint32_t i = 0; is_queued && i < LIMIT_TASK_GRANTS - 2; i++)
             fixture_must(store, task_ask(10 + i, AGENT, HELPER, "mcp/db/inner"), T0);
         const uint64_t id =
-            fixture_must(store, revoke_matching((struct store_filter){.resource = S("mcp/work/a")}), T0).revision;
+            fixture_must(store, bulk_revoke((struct store_filter){.resource = S("mcp/work/a")}), T0).revision;
         store = tasks_restored(store);
         const struct barrier barrier = finish_revocation(store, id);
         expect_revoked_before(store, 2, &barrier);

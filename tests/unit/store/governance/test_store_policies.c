@@ -295,7 +295,7 @@ Test(store_policies, a_grant_records_what_its_rule_made_of_it)
     fixture_must(store, fixture_request(1), T0 + 10);
     struct grant grant = fixture_get(store, 1);
     expect(slice_equal(grant.policy, S("p")) && grant.policy_version == version);
-    expect(slice_equal(grant.rule, S("r")) && grant.self_approval && !grant.automatic && !grant.held);
+    expect(slice_equal(grant.rule, S("r")) && grant.self_approval && !grant.automatic && !grant.needs_manual_approval);
     expect(grant.n_steps == 2 && grant.steps[0].count == 2 && grant.steps[1].count == 1);
     expect(slice_equal(grant.steps[0].approvers, S("user:app* user:lead1")) && grant.steps[1].approvers.len == 0);
     expect(grant.delegation_depth == 3 && grant.token_rule == TOKEN_RULE_BOUND);

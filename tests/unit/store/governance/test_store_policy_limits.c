@@ -153,11 +153,11 @@ Test(store_policy_limits, an_automatic_rule_that_holds_waits_for_an_approver_pas
         limited_store((struct policy_limits){.requests = 1, .window_ms = MINUTES(10), .hold = true}, true);
     expect_taken(request_for(store, 1, "user:dev1", "a", T0));
     struct grant grant = fixture_get(store, 1);
-    expect(grant.automatic && !grant.held);
+    expect(grant.automatic && !grant.needs_manual_approval);
     expect_eq(grant.state, GRANT_ACTIVE, "%s", grant_state_name(grant.state));
     expect_taken(request_for(store, 2, "user:dev1", "a", T0));
     grant = fixture_get(store, 2);
-    expect(!grant.automatic && grant.held);
+    expect(!grant.automatic && grant.needs_manual_approval);
     expect_eq(grant.state, GRANT_PENDING, "%s", grant_state_name(grant.state));
     fixture_must(store, fixture_about(COMMAND_APPROVE, 2, "user:app1"), T0);
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
@@ -196,11 +196,12 @@ Test(store_policy_limits, a_version_may_end_what_it_does_not_allow_any_more)
     fixture_must(store, fixture_about(COMMAND_APPROVE, 2, "user:app1"), T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 3, "user:app1"), T0);
     rule.resources = (struct policy_patterns)LIST(S("db/test/*"));
-    policy.end_disallowed = true;
+    policy.revoke_disallowed = true;
     struct store_outcome outcome = fixture_apply_heard(store, fixture_applying(&policy), T0 + 1, &heard);
     expect_eq(outcome.error.code, LAPSE_OK, "%s", outcome.error.message);
-    static const enum store_event_type told[] = {STORE_EVENT_POLICY_APPLIED, STORE_EVENT_SWEEP_BEGAN,
-                                                 STORE_EVENT_REVOKED, STORE_EVENT_CANCELLED, STORE_EVENT_SWEEP_ENDED};
+    static const enum store_event_type told[] = {STORE_EVENT_POLICY_APPLIED, STORE_EVENT_BULK_REVOCATION_STARTED,
+                                                 STORE_EVENT_REVOKED, STORE_EVENT_CANCELLED,
+                                                 STORE_EVENT_BULK_REVOCATION_COMPLETED};
     for (uint32_t i = 0; i < 5; i++)
         expect_eq(heard.types[i], told[i], "%u: %s", i, store_event_name(heard.types[i]));
     expect_eq(fixture_state(store, 1), GRANT_PENDING);
@@ -224,7 +225,7 @@ Test(store_policy_limits, a_policy_applied_anew_ends_what_its_removed_version_ha
     fixture_must(store, fixture_removing("p"), T0);
     expect_eq(fixture_state(store, 1), GRANT_PENDING);
     rule.max_duration_ms = 1;
-    policy.end_disallowed = true;
+    policy.revoke_disallowed = true;
     fixture_must(store, fixture_applying(&policy), T0);
     expect_eq(fixture_state(store, 1), GRANT_CANCELLED);
     store_free(store);
@@ -242,7 +243,7 @@ static struct store *store_in_the_middle(struct policy *policy, struct policy_ru
     for (uint32_t i = 1; i <= MANY; i++)
         expect_taken(request_for(store, i, "user:dev1", i % 2 == 0 ? "db/test/x" : "db/prod/x", T0));
     rule->resources = (struct policy_patterns){&allowed, 1};
-    policy->end_disallowed = true;
+    policy->revoke_disallowed = true;
     fixture_must(store, fixture_applying(policy), T0 + 1);
     return store;
 }

@@ -85,10 +85,10 @@ static uint32_t power_allowed(const struct world *world, const char *person)
     uint32_t roles = 0;
     for (uint32_t i = 0; store_role_at(world->store, i, &binding); i++) {
         expect(slice_to_cstr(binding.member, member, sizeof member));
-        const struct role_term term = term_for(world->store, member);
-        expect_eq((binding.roles & POWER_ROLES) != 0, term.owner.len > 0 && term.ends_ms > 0, "%s", member);
-        bool may_be_last = (binding.roles & ROLE_OPERATOR) != 0 && !term.brief && strchr(member, '*') == NULL;
-        if (principal_matches(binding.member, slice_str(person)) && (world->now_ms < term.ends_ms || may_be_last))
+        const struct role_expiry term = term_for(world->store, member);
+        expect_eq((binding.roles & POWER_ROLES) != 0, term.owner.len > 0 && term.expires_ms > 0, "%s", member);
+        bool may_be_last = (binding.roles & ROLE_OPERATOR) != 0 && !term.short_lived && strchr(member, '*') == NULL;
+        if (principal_matches(binding.member, slice_str(person)) && (world->now_ms < term.expires_ms || may_be_last))
             roles |= binding.roles;
     }
     for (uint64_t i = world->n_grants; i > 0 && i + 40 > world->n_grants; i--)

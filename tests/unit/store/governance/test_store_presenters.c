@@ -35,7 +35,7 @@ static struct store *store_with_door(void)
 static struct command through(const char *door, uint64_t number, const char *subject, const char *resource)
 {
     struct command command = sent_by(door, fixture_request(number));
-    command.terms.through = command.principal;
+    command.terms.requested_via = command.principal;
     command.terms.subject = slice_str(subject);
     command.terms.resource = slice_str(resource);
     command.terms.actions[0] = slice_str("call");
@@ -55,7 +55,7 @@ static struct command drop(uint64_t number)
 static void give_token(struct store *store, uint8_t number, const char *requester, const char *subject)
 {
     struct command command = through(requester, number, subject, "mcp/files/*");
-    command.terms.through = (struct slice){0};
+    command.terms.requested_via = (struct slice){0};
     command.terms.actions[0] = slice_str("connect");
     fixture_must(store, command, T0);
     command = fixture_about(COMMAND_SET_TOKEN, number, requester);
@@ -75,19 +75,19 @@ static bool is(struct grant_id id, uint64_t number)
     return grant_id_compare(id, fixture_id(number)) == 0;
 }
 
-/* Its outlook is 0 if the caller is told nothing. */
-static struct prospect preview_by(const struct store *store, struct store_previewer who, const char *resource)
+/* Its availability is 0 if the caller is told nothing. */
+static struct access_preview preview_by(const struct store *store, struct store_previewer who, const char *resource)
 {
     static struct lapse_error error;
     const struct store_digest before = store_digest(store);
-    struct prospect prospect = {0};
+    struct access_preview access_preview = {0};
     uint32_t looked = 0;
     lapse_result result =
-        store_preview(store, &who, slice_str(resource), slice_str("call"), T0, &prospect, &looked, &error);
+        store_preview(store, &who, slice_str(resource), slice_str("call"), T0, &access_preview, &looked, &error);
     const struct store_digest after = store_digest(store);
     expect_arr_eq(&before, &after, sizeof before);
-    expect_eq(lapse_is_ok(result), prospect.outlook != 0);
-    return prospect;
+    expect_eq(lapse_is_ok(result), access_preview.availability != 0);
+    return access_preview;
 }
 
 static struct store_previewer door_sees(const char *subject)
@@ -96,7 +96,7 @@ static struct store_previewer door_sees(const char *subject)
                                     .presenter = {.subject = slice_str(subject), .address = slice_str("10.0.0.1")}};
 }
 
-static struct prospect preview(const struct store *store, const char *resource)
+static struct access_preview preview(const struct store *store, const char *resource)
 {
     return preview_by(store, door_sees(AGENT), resource);
 }
@@ -108,7 +108,7 @@ Test(presenters, the_agent_is_the_requester_and_the_record_names_the_door)
     struct store *copy = restored_from(store);
     const struct grant grant = grant_of(copy, 1);
     expect_eq(grant.state, GRANT_ACTIVE);
-    expect(slice_equal(grant.requester, slice_str(AGENT)) && slice_equal(grant.through, slice_str(DOOR)));
+    expect(slice_equal(grant.requester, slice_str(AGENT)) && slice_equal(grant.requested_via, slice_str(DOOR)));
     expect_refused(store, fixture_about(COMMAND_REVOKE, 1, DOOR), LAPSE_PERMISSION_DENIED, "REVOKE");
     store_free(copy);
     store_free(store);
@@ -129,11 +129,11 @@ Test(presenters, only_a_door_asks_and_only_for_tools_that_it_guards)
     struct command command = through(DOOR, 1, AGENT, "mcp/files/read");
     command.terms.break_glass = true;
     expect_refused(store, command, LAPSE_INVALID_ARGUMENT, "plain grant");
-    expect_eq(preview(store, "mcp/other/read").outlook, 0);
-    expect_eq(preview(store, "db/orders").outlook, 0);
+    expect_eq(preview(store, "mcp/other/read").availability, 0);
+    expect_eq(preview(store, "db/orders").availability, 0);
     struct store_previewer nosy = door_sees(AGENT);
     nosy.caller = slice_str("user:req1");
-    expect_eq(preview_by(store, nosy, "mcp/files/read").outlook, 0);
+    expect_eq(preview_by(store, nosy, "mcp/files/read").availability, 0);
     fixture_must(store, lock_on(LOCK_SUBJECT, DOOR, 0), T0);
     expect_refused(store, through(DOOR, 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
     store_free(store);
@@ -184,13 +184,13 @@ Test(presenters, a_token_speaks_for_who_has_requested_it_for_themselves_while_it
     /* req1 has the other token, and must not become the agent by it. */
     struct store_previewer who = door_sees(AGENT);
     who.presenter.token_sha256 = command.shown_token = key(8);
-    expect_eq(preview_by(store, who, "mcp/files/read").outlook, OUTLOOK_REFUSED);
+    expect_eq(preview_by(store, who, "mcp/files/read").availability, AVAILABILITY_REFUSED);
     expect_refused(store, command, LAPSE_PERMISSION_DENIED, "somebody else has requested");
     who.presenter.token_sha256 = command.shown_token = key(9);
-    expect_eq(preview_by(store, who, "mcp/files/read").outlook, OUTLOOK_HAS);
+    expect_eq(preview_by(store, who, "mcp/files/read").availability, AVAILABILITY_GRANTED);
 
     fixture_must(store, fixture_about(COMMAND_REVOKE, 9, "user:ops"), T0);
-    expect_eq(preview_by(store, who, "mcp/files/read").outlook, 0);
+    expect_eq(preview_by(store, who, "mcp/files/read").availability, 0);
     expect_refused(store, command, LAPSE_PERMISSION_DENIED, "not that of an active grant");
     store_free(store);
 }
@@ -201,7 +201,7 @@ Test(presenters, there_is_one_request_however_often_doors_ask)
     fixture_must(store, drop(1), T0);
     for (int approved = 0; approved < 2; approved++) {
         struct command again = drop(2);
-        again.principal = again.terms.through = slice_str("user:ep");
+        again.principal = again.terms.requested_via = slice_str("user:ep");
         again.terms.justification = slice_str("in other words");
         const struct store_outcome outcome = fixture_apply(store, again, T0);
         expect(outcome.repeated && outcome.n_events == 0 && is(outcome.grant, 1));
@@ -222,11 +222,12 @@ Test(presenters, what_somebody_has_revoked_comes_back_only_by_an_approver)
     fixture_must(store, through(DOOR, 2, AGENT, "mcp/files/read"), T0);
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE, "the agent has given it back itself");
     fixture_must(store, fixture_about(COMMAND_REVOKE, 2, "user:ops"), T0);
-    const struct prospect prospect = preview(store, "mcp/files/read");
-    expect(prospect.outlook == OUTLOOK_NEEDS_APPROVAL && prospect.held && is(prospect.grant_id, 2));
+    const struct access_preview access_preview = preview(store, "mcp/files/read");
+    expect(access_preview.availability == AVAILABILITY_NEEDS_APPROVAL && access_preview.needs_manual_approval &&
+           is(access_preview.grant_id, 2));
     for (uint64_t n = 3; n < 5; n++) {
         fixture_must(store, through(DOOR, n, AGENT, "mcp/files/read"), T0);
-        expect(fixture_state(store, n) == GRANT_PENDING && grant_of(store, n).held);
+        expect(fixture_state(store, n) == GRANT_PENDING && grant_of(store, n).needs_manual_approval);
         fixture_must(store, fixture_about(n == 3 ? COMMAND_CANCEL : COMMAND_APPROVE, n, n == 3 ? AGENT : "user:app1"),
                      T0);
     }
@@ -240,34 +241,38 @@ Test(presenters, what_somebody_has_revoked_comes_back_only_by_an_approver)
 Test(presenters, a_preview_says_what_a_request_would_come_to)
 {
     struct store *store = store_with_door();
-    struct prospect prospect = preview(store, "mcp/files/read");
-    expect(prospect.outlook == OUTLOOK_AT_ONCE && prospect.max_duration_ms == 60000 && !prospect.needs_ticket);
-    prospect = preview(store, "mcp/files/deploy");
-    expect(prospect.outlook == OUTLOOK_REFUSED && slice_starts_with(prospect.refusal, slice_str("no rule")));
-    expect_eq(preview(store, "mcp/files/query/*").outlook, OUTLOOK_PARTLY);
-    expect_eq(preview(store, "mcp/files/deploy/*").outlook, OUTLOOK_REFUSED);
-    prospect = preview(store, "mcp/files/drop");
-    expect(prospect.outlook == OUTLOOK_NEEDS_APPROVAL && prospect.max_uses == 2 && prospect.needs_ticket);
-    expect(prospect.binds_network && slice_equal(prospect.steps[0].approvers, slice_str("user:app1 user:app2")));
+    struct access_preview access_preview = preview(store, "mcp/files/read");
+    expect(access_preview.availability == AVAILABILITY_AUTOMATIC && access_preview.max_duration_ms == 60000 &&
+           !access_preview.needs_ticket);
+    access_preview = preview(store, "mcp/files/deploy");
+    expect(access_preview.availability == AVAILABILITY_REFUSED &&
+           slice_starts_with(access_preview.refusal, slice_str("no rule")));
+    expect_eq(preview(store, "mcp/files/query/*").availability, AVAILABILITY_PARTIAL);
+    expect_eq(preview(store, "mcp/files/deploy/*").availability, AVAILABILITY_REFUSED);
+    access_preview = preview(store, "mcp/files/drop");
+    expect(access_preview.availability == AVAILABILITY_NEEDS_APPROVAL && access_preview.max_uses == 2 &&
+           access_preview.needs_ticket);
+    expect(access_preview.binds_network &&
+           slice_equal(access_preview.steps[0].approvers, slice_str("user:app1 user:app2")));
 
     fixture_must(store, drop(1), T0);
-    expect_eq(preview(store, "mcp/files/drop").outlook, OUTLOOK_WAITS);
+    expect_eq(preview(store, "mcp/files/drop").availability, AVAILABILITY_PENDING);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
-    prospect = preview(store, "mcp/files/drop");
-    expect(prospect.outlook == OUTLOOK_HAS && is(prospect.grant_id, 1));
+    access_preview = preview(store, "mcp/files/drop");
+    expect(access_preview.availability == AVAILABILITY_GRANTED && is(access_preview.grant_id, 1));
     struct store_previewer who = door_sees(AGENT);
     who.presenter.address = slice_str("10.0.0.2");
-    expect_eq(preview_by(store, who, "mcp/files/drop").outlook, OUTLOOK_NEEDS_APPROVAL);
+    expect_eq(preview_by(store, who, "mcp/files/drop").availability, AVAILABILITY_NEEDS_APPROVAL);
 
     const struct store_previewer itself = {.caller = slice_str(AGENT)};
-    expect_eq(preview_by(store, itself, "mcp/files/drop").outlook, OUTLOOK_HAS);
-    expect_eq(preview_by(store, itself, "db/orders").outlook, OUTLOOK_AT_ONCE);
+    expect_eq(preview_by(store, itself, "mcp/files/drop").availability, AVAILABILITY_GRANTED);
+    expect_eq(preview_by(store, itself, "db/orders").availability, AVAILABILITY_AUTOMATIC);
     fixture_must(store, lock_on(LOCK_RESOURCE, "mcp/files/drop", 0), T0);
-    expect_eq(preview(store, "mcp/files/drop").outlook, OUTLOOK_REFUSED);
+    expect_eq(preview(store, "mcp/files/drop").availability, AVAILABILITY_REFUSED);
     fixture_must(store, lock_on(LOCK_RESOURCE, "mcp/files/query/secrets", 0), T0);
-    expect_eq(preview(store, "mcp/files/query/*").outlook, OUTLOOK_PARTLY);
+    expect_eq(preview(store, "mcp/files/query/*").availability, AVAILABILITY_PARTIAL);
     fixture_must(store, lock_on(LOCK_RESOURCE, "mcp/files/query/*", 0), T0);
-    expect_eq(preview(store, "mcp/files/query/*").outlook, OUTLOOK_REFUSED);
+    expect_eq(preview(store, "mcp/files/query/*").availability, AVAILABILITY_REFUSED);
     store_free(store);
 }
 
@@ -285,7 +290,7 @@ Test(presenters, a_last_use_that_lasts_leaves_the_grant_to_be_revoked_until_it_i
         expect_refused(store, over, LAPSE_FAILED_PRECONDITION, "not used up");
         fixture_must(store, use, T0);
         expect_refused(store, use, LAPSE_RESOURCE_EXHAUSTED, "0 of 2 left");
-        expect_eq(preview(store, "mcp/files/drop").outlook, OUTLOOK_NEEDS_APPROVAL);
+        expect_eq(preview(store, "mcp/files/drop").availability, AVAILABILITY_NEEDS_APPROVAL);
         struct store *copy = restored_from(store);
         expect_eq(fixture_state(copy, 1), GRANT_ACTIVE);
         fixture_must(copy, revoked ? fixture_about(COMMAND_REVOKE, 1, "user:ops") : over, T0);
@@ -295,12 +300,13 @@ Test(presenters, a_last_use_that_lasts_leaves_the_grant_to_be_revoked_until_it_i
     }
 }
 
-static enum outlook outlook_in_task(const struct store *store, const char *subject, uint8_t token, const char *resource)
+static enum availability availability_in_task(const struct store *store, const char *subject, uint8_t token,
+                                              const char *resource)
 {
     const struct store_previewer who = {
         .caller = slice_str("user:ep"),
         .presenter = {.subject = slice_str(subject), .token_sha256 = token == 0 ? (struct slice){0} : key(token)}};
-    return preview_by(store, who, resource).outlook;
+    return preview_by(store, who, resource).availability;
 }
 
 static void pass_on_with_token(struct store *store, uint8_t number, uint64_t parent, const char *who,
@@ -326,15 +332,16 @@ Test(presenters, the_token_of_a_helper_asks_in_its_task_and_opens_nothing_outsid
     command.shown_token = key(4);
     const struct grant grant = task_got(store, command, T0);
     expect(task_has(&grant, 2));
-    expect_eq(outlook_in_task(store, HELPER, 4, "mcp/db/read"), OUTLOOK_HAS);
-    expect_eq(outlook_in_task(store, HELPER, 3, "mcp/db/read"), OUTLOOK_AT_ONCE);
-    expect_eq(outlook_in_task(store, "user:dev1", 5, "mcp/db/read"), OUTLOOK_REFUSED, "no agent becomes a person");
+    expect_eq(availability_in_task(store, HELPER, 4, "mcp/db/read"), AVAILABILITY_GRANTED);
+    expect_eq(availability_in_task(store, HELPER, 3, "mcp/db/read"), AVAILABILITY_AUTOMATIC);
+    expect_eq(availability_in_task(store, "user:dev1", 5, "mcp/db/read"), AVAILABILITY_REFUSED,
+              "no agent becomes a person");
     command = through("user:ep", 7, HELPER, "mcp/db/read");
     command.shown_token = key(3);
     fixture_must(store, command, T0);
     fixture_must(store, task_ask(8, AGENT, NULL, "mcp/work/b"), T0);
     fixture_must(store, task_use(8, 1), T0);
-    expect_eq(outlook_in_task(store, HELPER, 3, "mcp/db/read"), OUTLOOK_REFUSED, "the task has no uses left");
+    expect_eq(availability_in_task(store, HELPER, 3, "mcp/db/read"), AVAILABILITY_REFUSED, "the task has no uses left");
     store_free(store);
 }
 
@@ -353,7 +360,7 @@ Test(presenters, who_holds_the_token_of_an_agent_does_not_approve_what_it_asks_f
     fixture_must(store, task_ask(2, AGENT, NULL, "mcp/db/ask"), T0);
     task_refuses(store, fixture_about(COMMAND_APPROVE, 2, "user:app1"), T0, LAPSE_PERMISSION_DENIED, "the same task");
     pass_on_with_token(store, 3, 1, "user:app2", AGENT);
-    expect_eq(outlook_in_task(store, AGENT, 3, "mcp/db/ask"), OUTLOOK_REFUSED, "app2 is not in the task");
+    expect_eq(availability_in_task(store, AGENT, 3, "mcp/db/ask"), AVAILABILITY_REFUSED, "app2 is not in the task");
     store_free(store);
 }
 
@@ -361,9 +368,9 @@ Test(presenters, a_preview_is_no_refusal_in_a_task_and_a_request_is)
 {
     struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS}, false);
     fixture_must(store, task_ask(1, AGENT, NULL, "mcp/work/*"), T0);
-    expect_eq(outlook_in_task(store, AGENT, 0, "mcp/db/drop"), OUTLOOK_REFUSED);
-    expect_eq(outlook_in_task(store, AGENT, 0, "mcp/db/wipe"), OUTLOOK_AT_ONCE);
+    expect_eq(availability_in_task(store, AGENT, 0, "mcp/db/drop"), AVAILABILITY_REFUSED);
+    expect_eq(availability_in_task(store, AGENT, 0, "mcp/db/wipe"), AVAILABILITY_AUTOMATIC);
     task_refuses(store, through("user:ep", 2, AGENT, "mcp/db/drop"), T0, LAPSE_PERMISSION_DENIED, "denies");
-    expect_eq(outlook_in_task(store, AGENT, 0, "mcp/db/wipe"), OUTLOOK_NEEDS_APPROVAL);
+    expect_eq(availability_in_task(store, AGENT, 0, "mcp/db/wipe"), AVAILABILITY_NEEDS_APPROVAL);
     store_free(store);
 }

@@ -180,7 +180,7 @@ static struct command stricter_policy(void)
     struct policy_rule rule = governed_rule("all", "db/*");
     rule.automatic = true;
     rule.max_duration_ms = 30000;
-    struct policy policy = {.name = slice_str("test"), .rules = &rule, .n_rules = 1, .end_disallowed = true};
+    struct policy policy = {.name = slice_str("test"), .rules = &rule, .n_rules = 1, .revoke_disallowed = true};
     buf_free(&bytes);
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(policy_encode(&policy, &bytes)));

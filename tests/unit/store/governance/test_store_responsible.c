@@ -41,7 +41,7 @@ static struct command policy_for_branch(const char *branch)
         rules[i].delegation_depth = 2;
     }
     return fixture_applying(
-        &(struct policy){.name = S("p"), .rules = rules, .n_rules = ARRAY_LEN(rules), .end_disallowed = true});
+        &(struct policy){.name = S("p"), .rules = rules, .n_rules = ARRAY_LEN(rules), .revoke_disallowed = true});
 }
 
 /* p0 and p1 are in group:dba, p2 and p3 in no group. */
@@ -115,8 +115,8 @@ Test(store_responsible, the_login_the_request_the_requester_or_the_rule_names_th
     expect_responsible(store, ask(4, AGENT, 0, "own/x", ""), P2, RESPONSIBLE_BY_POLICY);
     expect_responsible(store, ask(5, P3, 0, "own/x", ""), P2, RESPONSIBLE_BY_POLICY);
     expect_responsible(store, ask(6, P0, 0, "own/x", ""), P0, RESPONSIBLE_BY_REQUESTER);
-    expect_responsible(store, ask(7, AGENT, 0, "db/x", ""), "", RESPONSIBLE_BY_NOBODY);   /* as before an upgrade */
-    expect_responsible(store, company_request(8, 3, "dba/x"), "", RESPONSIBLE_BY_NOBODY); /* a person's own */
+    expect_responsible(store, ask(7, AGENT, 0, "db/x", ""), "", RESPONSIBLE_BY_NONE);   /* as before an upgrade */
+    expect_responsible(store, company_request(8, 3, "dba/x"), "", RESPONSIBLE_BY_NONE); /* a person's own */
     points_finish(store);
 }
 
@@ -296,7 +296,7 @@ Test(store_responsible, a_token_at_a_door_brings_the_person_and_the_claims_of_it
     agent_logs_in(store, 50, P0, "ref=main");
     fixture_must(store, ask(1, AGENT, 50, "mcp/y", ""), T0);
     token.value = by_door.shown_token = key(99);
-    by_door.terms.through = S("user:ep");
+    by_door.terms.requested_via = S("user:ep");
     fixture_must(store, token, T0);
     expect_responsible(store, by_door, P0, RESPONSIBLE_BY_INHERITANCE);
     expect_eq(fixture_get(store, 2).n_claims, 1);

@@ -4,7 +4,7 @@
 #include "tests/unit/store/governance/power_fixture.h"
 #include "tests/unit/unit.h"
 
-#define YEAR_MS LIMIT_ROLE_TERM_MS_DEFAULT
+#define YEAR_MS LIMIT_ROLE_EXPIRY_MS_DEFAULT
 
 static struct store *store;
 
@@ -18,7 +18,7 @@ static void end(void)
     store_free(store);
 }
 
-TestSuite(role_terms, .init = begin, .fini = end);
+TestSuite(role_expiries, .init = begin, .fini = end);
 
 static void must_at(struct command command, int64_t now_ms)
 {
@@ -46,10 +46,10 @@ struct seen {
 static void on_event(void *arg, const struct store_event *event)
 {
     struct seen *seen = arg;
-    struct role_term term = {0};
+    struct role_expiry term = {0};
     if (event->type != STORE_EVENT_ROLES_CHANGED)
         return;
-    expect(role_term_read(event->object->value, &term) && slice_equal(term.member, event->member));
+    expect(role_expiry_read(event->object->value, &term) && slice_equal(term.member, event->member));
     expect(slice_to_cstr(term.ended, seen->ended, sizeof seen->ended));
     seen->roles = event->roles;
     seen->n++;
@@ -64,17 +64,17 @@ static struct seen advance(int64_t now_ms)
     return seen;
 }
 
-Test(role_terms, bindings_from_before_the_upgrade_get_a_year_and_who_upgraded_as_owner)
+Test(role_expiries, bindings_from_before_the_upgrade_get_a_year_and_who_upgraded_as_owner)
 {
     static const char *const members[] = {"user:ops", "user:app1", "user:app2"};
     for (size_t i = 0; i < ARRAY_LEN(members); i++) {
-        const struct role_term term = term_for(store, members[i]);
-        expect(term.ends_ms == T0 + YEAR_MS && slice_equal(term.owner, slice_str("user:ops")), "%s", members[i]);
+        const struct role_expiry term = term_for(store, members[i]);
+        expect(term.expires_ms == T0 + YEAR_MS && slice_equal(term.owner, slice_str("user:ops")), "%s", members[i]);
     }
-    expect_null(store_object_at(store, OBJECT_ROLE_TERM, ARRAY_LEN(members)), "other roles have none");
+    expect_null(store_object_at(store, OBJECT_ROLE_EXPIRY, ARRAY_LEN(members)), "other roles have none");
 }
 
-Test(role_terms, the_first_operators_term_begins_when_the_cluster_knows_the_time)
+Test(role_expiries, the_first_operators_term_begins_when_the_cluster_knows_the_time)
 {
     struct command init = {.type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("new")};
     init.member = slice_str("user:ops");
@@ -83,19 +83,19 @@ Test(role_terms, the_first_operators_term_begins_when_the_cluster_knows_the_time
     must_at(init, 1);
     catch_up_to(store, T0);
     must(give_roles("user:second", ROLE_OPERATOR));
-    const struct role_term term = term_for(store, "user:ops");
-    expect(term.ends_ms == T0 + YEAR_MS && term.kept_until_ms == 0);
+    const struct role_expiry term = term_for(store, "user:ops");
+    expect(term.expires_ms == T0 + YEAR_MS && term.kept_until_ms == 0);
 }
 
-Test(role_terms, setting_the_same_roles_again_prolongs_nothing)
+Test(role_expiries, setting_the_same_roles_again_prolongs_nothing)
 {
     must(give_roles("user:aud", ROLE_AUDITOR));
     must_at(give_roles("user:aud", ROLE_AUDITOR | ROLE_APPROVER), T0 + 100 * DAY_MS);
-    const struct role_term term = term_for(store, "user:aud");
-    expect(term.ends_ms == T0 + YEAR_MS && term.n_roles == 2 && slice_equal(term.owner, slice_str("user:ops")));
+    const struct role_expiry term = term_for(store, "user:aud");
+    expect(term.expires_ms == T0 + YEAR_MS && term.n_roles == 2 && slice_equal(term.owner, slice_str("user:ops")));
 }
 
-Test(role_terms, G3_at_its_end_a_binding_loses_its_power_with_an_event_and_keeps_its_other_roles)
+Test(role_expiries, G3_at_its_end_a_binding_loses_its_power_with_an_event_and_keeps_its_other_roles)
 {
     struct command command = give_term("group:leads", ROLE_APPROVER | ROLE_REQUESTER, -HOUR_MS);
     command.name = slice_str("user:boss");
@@ -116,7 +116,7 @@ Test(role_terms, G3_at_its_end_a_binding_loses_its_power_with_an_event_and_keeps
     expect_eq(term_for(store, "group:leads").member.len, 0);
 }
 
-Test(role_terms, what_is_wrong_with_a_term_is_said)
+Test(role_expiries, what_is_wrong_with_a_term_is_said)
 {
     expect_refused(store, give_term("user:app1", 0, T0), LAPSE_OUT_OF_RANGE, "within the next 366 days");
     expect_refused(store, give_term("user:app1", 0, -367 * DAY_MS), LAPSE_OUT_OF_RANGE, "within the next 366 days");
@@ -126,17 +126,17 @@ Test(role_terms, what_is_wrong_with_a_term_is_said)
                    "operator");
 }
 
-Test(role_terms, nobody_prolongs_their_own_by_name_or_prefix)
+Test(role_expiries, nobody_prolongs_their_own_by_name_or_prefix)
 {
     must(give_term("user:op*", ROLE_AUDITOR, -40 * DAY_MS));
     must(give_roles("user:second", ROLE_OPERATOR));
     expect_refused(store, give_term("user:ops", 0, -366 * DAY_MS), LAPSE_PERMISSION_DENIED, "their own");
     expect_refused(store, give_term("user:op*", 0, -41 * DAY_MS), LAPSE_PERMISSION_DENIED, "their own");
     must(sent_by("user:second", give_term("user:ops", 0, -366 * DAY_MS)));
-    expect_eq(term_for(store, "user:ops").ends_ms, T0 + 366 * DAY_MS);
+    expect_eq(term_for(store, "user:ops").expires_ms, T0 + 366 * DAY_MS);
 }
 
-Test(role_terms, the_end_is_announced_three_weeks_before)
+Test(role_expiries, the_end_is_announced_three_weeks_before)
 {
     must(give_term("user:stand-in", ROLE_APPROVER, -DAY_MS));
     must(give_term("user:aud", ROLE_AUDITOR, -40 * DAY_MS));
@@ -146,7 +146,7 @@ Test(role_terms, the_end_is_announced_three_weeks_before)
     expect_eq(counts_at(T0).ending, 2);
 }
 
-Test(role_terms, in_a_campaign_they_are_certified_by_somebody_else_or_lapse)
+Test(role_expiries, in_a_campaign_they_are_certified_by_somebody_else_or_lapse)
 {
     struct campaign campaign;
     must(give_roles("user:second", ROLE_OPERATOR));
@@ -169,7 +169,7 @@ Test(role_terms, in_a_campaign_they_are_certified_by_somebody_else_or_lapse)
               ROLE_APPROVER | ROLE_OPERATOR);
 }
 
-Test(role_terms, operators_who_end_together_are_all_kept_until_one_is_certified)
+Test(role_expiries, operators_who_end_together_are_all_kept_until_one_is_certified)
 {
     int64_t now_ms = T0 + YEAR_MS;
     must(give_roles("user:second", ROLE_OPERATOR));
@@ -186,7 +186,7 @@ Test(role_terms, operators_who_end_together_are_all_kept_until_one_is_certified)
     expect_eq(counts_at(now_ms).kept, 0);
 }
 
-Test(role_terms, the_last_operator_with_an_offline_certificate_is_kept_beside_those_who_log_in)
+Test(role_expiries, the_last_operator_with_an_offline_certificate_is_kept_beside_those_who_log_in)
 {
     const struct command certificate = {.type = COMMAND_REGISTER_CERTIFICATE, .until_ms = T0 + 50 * DAY_MS};
     must(give_term("user:safe", ROLE_OPERATOR, -40 * DAY_MS));
@@ -197,7 +197,7 @@ Test(role_terms, the_last_operator_with_an_offline_certificate_is_kept_beside_th
     expect_eq(power_at(store, "user:safe", T0 + 50 * DAY_MS), 0, "its certificate has ended");
 }
 
-Test(role_terms, a_campaign_that_nobody_answers_leaves_the_last_operator)
+Test(role_expiries, a_campaign_that_nobody_answers_leaves_the_last_operator)
 {
     must(start_campaign_on("q1", NULL, -DAY_MS));
     catch_up_to(store, T0 + DAY_MS);
@@ -206,7 +206,7 @@ Test(role_terms, a_campaign_that_nobody_answers_leaves_the_last_operator)
     expect_eq(counts_at(T0 + DAY_MS).kept, 1);
 }
 
-Test(role_terms, a_temporary_operator_a_group_a_prefix_and_one_who_ends_tomorrow_are_no_way_in)
+Test(role_expiries, a_temporary_operator_a_group_a_prefix_and_one_who_ends_tomorrow_are_no_way_in)
 {
     must(ask_for_role(1, "user:req1", ROLE_OPERATOR));
     must(fixture_about(COMMAND_APPROVE, 1, "user:app1"));
@@ -224,7 +224,7 @@ Test(role_terms, a_temporary_operator_a_group_a_prefix_and_one_who_ends_tomorrow
     expect_eq(term_for(store, "user:ops").member.len, 0);
 }
 
-Test(role_terms, a_cluster_that_has_only_a_prefix_of_operators_keeps_it)
+Test(role_expiries, a_cluster_that_has_only_a_prefix_of_operators_keeps_it)
 {
     store_free(store);
     store = store_new(NULL);
@@ -235,7 +235,7 @@ Test(role_terms, a_cluster_that_has_only_a_prefix_of_operators_keeps_it)
     expect_eq(power_at(store, "user:ops", T0 + 2 * YEAR_MS), ROLE_OPERATOR);
 }
 
-Test(role_terms, the_operator_whom_a_restore_names_has_a_new_term)
+Test(role_expiries, the_operator_whom_a_restore_names_has_a_new_term)
 {
     must(give_term("user:safe", ROLE_AUDITOR, -1));
     must((struct command){
@@ -244,7 +244,7 @@ Test(role_terms, the_operator_whom_a_restore_names_has_a_new_term)
     expect_eq(power_at(store, "user:safe", T0 + DAY_MS), ROLE_OPERATOR | ROLE_AUDITOR);
 }
 
-Test(role_terms, the_last_person_is_kept_beside_the_workload_that_makes_backups)
+Test(role_expiries, the_last_person_is_kept_beside_the_workload_that_makes_backups)
 {
     must_at(give_roles("spiffe://x/workload/backup", ROLE_OPERATOR), T0 + DAY_MS);
     for (int64_t days = 0; days < 3; days++)
@@ -252,7 +252,7 @@ Test(role_terms, the_last_person_is_kept_beside_the_workload_that_makes_backups)
     expect_eq(power_at(store, "user:ops", T0 + YEAR_MS + 2 * DAY_MS), ROLE_OPERATOR);
 }
 
-Test(role_terms, after_an_outage_past_their_ends_all_operators_by_name_are_there)
+Test(role_expiries, after_an_outage_past_their_ends_all_operators_by_name_are_there)
 {
     must(give_term("user:early", ROLE_OPERATOR, -40 * DAY_MS));
     must(give_term("user:late", ROLE_OPERATOR, -90 * DAY_MS));
@@ -261,7 +261,7 @@ Test(role_terms, after_an_outage_past_their_ends_all_operators_by_name_are_there
     expect_eq(counts_at(T0 + 2 * YEAR_MS).kept, 3);
 }
 
-Test(role_terms, a_campaign_counts_a_binding_that_enters_its_scope_later)
+Test(role_expiries, a_campaign_counts_a_binding_that_enters_its_scope_later)
 {
     fixture_must(store, give_roles("user:late", ROLE_APPROVER), T0);
     fixture_must(store, give_roles("user:later", ROLE_APPROVER), T0);

@@ -25,7 +25,7 @@ static struct command command_of(struct report report)
     const struct standing_scan scan = {.resource = slice_str("db/prod/orders"),
                                        .program = slice_str("proxy"),
                                        .database = slice_str(report.database == NULL ? "orders" : report.database),
-                                       .every_ms = 1000,
+                                       .interval_ms = 1000,
                                        .problem = slice_str(report.problem == NULL ? "" : report.problem)};
     char account[16];
     struct buf bytes;

@@ -19,9 +19,10 @@ Test(store_task_abuse, a_task_that_nobody_has_approved_gives_nothing)
     task_refuses(store, task_ask(2, AGENT, NULL, "mcp/db/inner"), T0, LAPSE_FAILED_PRECONDITION, "is not approved");
     fixture_must(store, fixture_about(COMMAND_CANCEL, 1, AGENT), T0);
     task_refuses(store, task_ask(3, AGENT, NULL, "db/a"), T0, LAPSE_FAILED_PRECONDITION, "is not approved");
-    expect(task_got(store, task_ask(4, AGENT, NULL, "mcp/work/a"), T0).held, "it would start the other rule's budget");
-    expect(!task_got(store, task_ask(5, AGENT, NULL, "mcp/db/ask"), T0).held);
-    expect_eq(task_numbered(store, 1).started_ms, 0);
+    expect(task_got(store, task_ask(4, AGENT, NULL, "mcp/work/a"), T0).needs_manual_approval,
+           "it would start the other rule's budget");
+    expect(!task_got(store, task_ask(5, AGENT, NULL, "mcp/db/ask"), T0).needs_manual_approval);
+    expect_eq(task_numbered(store, 1).approved_ms, 0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 5, "user:app1"), T0);
     expect_eq(task_got(store, task_ask(6, AGENT, NULL, "mcp/db/inner"), T0).state, GRANT_ACTIVE);
     points_finish(store);
@@ -77,7 +78,7 @@ Test(store_task_abuse, an_operator_who_was_made_a_helper_still_revokes_from_outs
     fixture_must(store, task_ask(2, AGENT, "user:ops", "db/a"), T0);
     fixture_must(store, task_ask(3, AGENT, NULL, "mcp/db/wipe"), T0);
     fixture_must(store, fixture_about(COMMAND_REVOKE, 3, "user:ops"), T0);
-    expect(task_got(store, task_ask(4, AGENT, NULL, "mcp/db/wipe"), T0).held);
+    expect(task_got(store, task_ask(4, AGENT, NULL, "mcp/db/wipe"), T0).needs_manual_approval);
     points_finish(store);
 }
 

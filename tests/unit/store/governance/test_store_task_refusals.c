@@ -16,10 +16,10 @@ static struct store *working(bool purposes)
 
 static void expect_held(struct store *store, struct command command, const char *why)
 {
-    char reason[LIMIT_TASK_HELD_REASON + 1];
+    char reason[LIMIT_TASK_MANUAL_APPROVAL_REASON + 1];
     const struct grant grant = task_got(store, command, T0);
-    expect(grant.state == GRANT_PENDING && grant.held && !grant.automatic && !grant.self_approval);
-    expect(slice_to_cstr(grant.held_reason, reason, sizeof reason));
+    expect(grant.state == GRANT_PENDING && grant.needs_manual_approval && !grant.automatic && !grant.self_approval);
+    expect(slice_to_cstr(grant.manual_approval_reason, reason, sizeof reason));
     expect_not_null(strstr(reason, why), "\"%s\" lacks \"%s\"", reason, why);
 }
 
@@ -79,7 +79,7 @@ Test(store_task_refusals, after_a_denial_another_reason_or_helper_is_held_and_sa
     struct store *store = working(true);
     struct command again = task_ask(4, AGENT, NULL, "mcp/db/ask");
     again.terms.justification = S("it is urgent");
-    expect(!task_got(store, task_ask(3, AGENT, NULL, "mcp/db/ask"), T0).held);
+    expect(!task_got(store, task_ask(3, AGENT, NULL, "mcp/db/ask"), T0).needs_manual_approval);
     fixture_must(store, fixture_about(COMMAND_DENY, 3, "user:app1"), T0);
     expect_held(store, again, "by user:app1, and this asks for it again");
     expect_held(store, task_ask(5, AGENT, HELPER2, "mcp/db/ask"), "by user:app1, and this asks for it again");

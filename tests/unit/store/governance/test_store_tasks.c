@@ -41,7 +41,7 @@ Test(store_tasks, a_rule_with_a_budget_begins_one_and_the_text_task_decides_noth
     plain.terms.task = first.terms.task = other.terms.task = S("clean up");
     expect(grant_id_is_zero(task_got(store, plain, T0).task_id));
     fixture_apply_heard(store, first, T0, &heard);
-    expect(heard.n == 4 && heard.types[0] == STORE_EVENT_TASK_BEGAN);
+    expect(heard.n == 4 && heard.types[0] == STORE_EVENT_TASK_STARTED);
     const struct grant root = fixture_get(store, 2);
     const struct task task = task_numbered(store, 2);
     expect(task_has(&root, 2) && root.task_root && slice_equal(task.agent, S(AGENT)));
@@ -111,7 +111,7 @@ Test(store_tasks, a_person_carries_a_task_only_under_rules_for_tasks)
     fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
     expect(fixture_state(store, 2) == GRANT_REVOKED && fixture_state(store, 3) == GRANT_ACTIVE);
     expect_eq(task_got(store, task_ask(4, "user:req1", NULL, "db/b"), T0).state, GRANT_ACTIVE);
-    expect(task_got(store, task_ask(5, "user:req1", NULL, "mcp/work/a"), T0).held);
+    expect(task_got(store, task_ask(5, "user:req1", NULL, "mcp/work/a"), T0).needs_manual_approval);
     points_finish(store);
 }
 
@@ -219,9 +219,11 @@ Test(store_tasks, who_completes_its_task_gets_the_next_one_only_from_an_approver
         task_refuses(store, refused[i], T0 + 2, LAPSE_FAILED_PRECONDITION, "was completed");
 
     const struct grant next = task_got(store, by_login(task_ask(3, AGENT, NULL, "mcp/work/a"), 2), T0 + 2);
-    expect(next.state == GRANT_PENDING && next.held && next.held_reason.len > 0 && task_has(&next, 3));
+    expect(next.state == GRANT_PENDING && next.needs_manual_approval && next.manual_approval_reason.len > 0 &&
+           task_has(&next, 3));
     fixture_must(store, fixture_about(COMMAND_CANCEL, 3, AGENT), T0 + 2);
-    expect(task_got(store, task_ask(4, AGENT, NULL, "mcp/work/b"), T0 + 2).held, "the new task is no way around");
+    expect(task_got(store, task_ask(4, AGENT, NULL, "mcp/work/b"), T0 + 2).needs_manual_approval,
+           "the new task is no way around");
     fixture_must(store, fixture_about(COMMAND_APPROVE, 4, "user:app1"), T0 + 3);
     expect_eq(task_got(store, task_ask(5, AGENT, NULL, "db/b"), T0 + 3).state, GRANT_ACTIVE);
     points_finish(store);

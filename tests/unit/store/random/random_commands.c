@@ -136,7 +136,7 @@ static void request(struct random_commands *world, struct command *command)
         terms->resource = parent.resource;
         terms->binding.spiffe_id = parent.binding.spiffe_id;
     } else if (!terms->break_glass && random_chance(world, 15)) {
-        command->principal = terms->through = slice_str("user:ep");
+        command->principal = terms->requested_via = slice_str("user:ep");
         terms->resource = slice_str(random_chance(world, 50) ? "mcp/files/read" : "mcp/files/*");
         if (store_get(world->store, some_grant(world), &parent) && parent.token_sha256.len > 0) {
             terms->subject = random_keep(world, parent.subject);
@@ -178,7 +178,7 @@ static void set_roles(struct random_commands *world, struct command *command)
     }
 }
 
-static void revoke_matching(struct random_commands *world, struct command *command)
+static void bulk_revoke(struct random_commands *world, struct command *command)
 {
     command->principal = slice_str("user:ops");
     command->text = slice_str("sweep");
@@ -253,10 +253,10 @@ static void about_point(struct random_commands *world, struct command *command)
         *command = fixture_register(points[id], ++world->n_instances, scopes[random_pick(world, ARRAY_LEN(scopes))]);
         command->address = slice_str(random_chance(world, 50) ? "postgresql://db-1:5432" : "");
         command->count = random_chance(world, 70) ? level_newest() : 0;
-        command->ends = (enum point_ends)random_pick(world, POINT_ENDS_ASKS + 1);
+        command->ends = (enum termination_mode)random_pick(world, TERMINATION_CANCEL_ONLY + 1);
         command->process = fixture_random_id(random_pick(world, 3));
         command->max_work_ms = random_chance(world, 30) ? LIMIT_MAX_WORK_MS_MIN : 0;
-        command->max_stale_ms = command->ends == POINT_ENDS_SESSIONS ? command->max_work_ms : 0;
+        command->max_stale_ms = command->ends == TERMINATION_WHILE_RUNNING ? command->max_work_ms : 0;
         if (location_append(random_value(world), command->scope, PICK(world, names)))
             command->locations = buf_slice(&world->value);
     } else if (command->type == COMMAND_END_POINT) {
@@ -269,7 +269,7 @@ static void about_point(struct random_commands *world, struct command *command)
         command->session = fixture_random_id(1 + random_pick(world, 6));
         command->grant = some_grant(world);
         command->text = slice_str("shell");
-        command->count = instance % 4 == 0 && command->type == COMMAND_SESSION_END ? CALL_ASKED : 0;
+        command->count = instance % 4 == 0 && command->type == COMMAND_SESSION_END ? TOOL_CALL_CANCEL_REQUESTED : 0;
         if (command->type == COMMAND_END_SESSION)
             command->principal = slice_str("user:ops");
     }
@@ -364,7 +364,7 @@ static void apply_policy(struct random_commands *world, struct command *command)
                             .rules = rules,
                             .n_rules = n,
                             .priority = random_pick(world, 3),
-                            .end_disallowed = random_chance(world, 40)};
+                            .revoke_disallowed = random_chance(world, 40)};
     lapse_result result = policy_encode(&policy, random_value(world));
     CHECK(lapse_is_ok(result));
     command->principal = slice_str("user:ops");
@@ -516,13 +516,13 @@ static void govern(struct random_commands *world, struct command *command)
 /* Mostly by who may: see set_roles(). */
 static void report_door(struct random_commands *world, struct command *command)
 {
-    const struct door_report report = {.door = PICK(world, names),
-                                       .kind = slice_str("http"),
-                                       .resource = slice_str("web/shop"),
-                                       .rounds = 1 + random_pick(world, 60),
-                                       .broken = random_pick(world, 2)};
+    const struct probe_report report = {.target = PICK(world, names),
+                                        .kind = slice_str("http"),
+                                        .resource = slice_str("web/shop"),
+                                        .rounds = 1 + random_pick(world, 60),
+                                        .violations = random_pick(world, 2)};
     struct wire_writer writer = wire_writer(random_value(world));
-    door_report_write(&writer, &report);
+    probe_report_write(&writer, &report);
     command->principal = random_chance(world, 80) ? PICK(world, probers) : random_person(world);
     command->value = buf_slice(&world->value);
 }
@@ -553,7 +553,7 @@ static void report_standing(struct random_commands *world, struct command *comma
     }
     struct standing_scan scan = {.program = slice_str("proxy"),
                                  .database = slice_str("orders"),
-                                 .every_ms = 1000,
+                                 .interval_ms = 1000,
                                  .changes = buf_slice(&changes)};
     scan.resource = slice_str(random_chance(world, 80) ? "db/prod/orders" : "web/shop");
     scan.problem = slice_str(random_chance(world, 20) ? "the server is down" : "");
@@ -580,14 +580,14 @@ static void lifecycle(struct random_commands *world, struct command *command)
 }
 
 /* Mostly brief ones, which end within the run. */
-static void set_role_term(struct random_commands *world, struct command *command)
+static void set_role_expiry(struct random_commands *world, struct command *command)
 {
     command->principal = caller(world);
     command->member = PICK(world, members);
     command->roles = random_chance(world, 30) ? 0 : 1 + random_pick(world, ROLE_ENFORCER - 1);
     command->name = random_chance(world, 50) ? random_person(world) : (struct slice){0};
     command->until_ms =
-        random_chance(world, 70) ? random_time(world) : -LIMIT_ROLE_TERM_BRIEF_MS * random_pick(world, 2);
+        random_chance(world, 70) ? random_time(world) : -LIMIT_ROLE_EXPIRY_BRIEF_MS * random_pick(world, 2);
 }
 
 static void fill(struct random_commands *world, struct command *command);
@@ -629,7 +629,7 @@ static void fill(struct random_commands *world, struct command *command)
         set_roles(world, command);
         break;
     case COMMAND_REVOKE_MATCHING:
-        revoke_matching(world, command);
+        bulk_revoke(world, command);
         break;
     case COMMAND_REGISTER:
     case COMMAND_END_POINT:
@@ -671,7 +671,7 @@ static void fill(struct random_commands *world, struct command *command)
         record_use(world, command);
         break;
     case COMMAND_SET_ROLE_TERM:
-        set_role_term(world, command);
+        set_role_expiry(world, command);
         break;
     case COMMAND_APPLY_CHANGES:
         apply_changes(world, command);

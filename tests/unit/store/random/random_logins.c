@@ -127,8 +127,8 @@ static void put_sender(struct random_commands *world, struct command *command)
     struct wire_writer writer = wire_writer(random_value(world));
     command->count = random_chance(world, 20);
     command->until_ms = -(int64_t)(command->count * random_pick(world, 100));
-    scim_sender_write(&writer,
-                      &(struct scim_sender){slice_str("hr"), command->count ? (struct slice){0} : some_issuer(world),
+    scim_client_write(&writer,
+                      &(struct scim_client){slice_str("hr"), command->count ? (struct slice){0} : some_issuer(world),
                                             some_key(world)});
     command->value = buf_slice(&world->value);
 }
@@ -157,7 +157,7 @@ static void word_of_sender(struct random_commands *world, struct command *comman
         now.external_id = object != NULL && random_chance(world, 70) ? was.external_id : random_person(world);
         now.inactive = random_chance(world, 35);
     } else if (random_chance(world, 30)) {
-        now.called = slice_str(random_chance(world, 50) ? "dba" : "renamed");
+        now.external_name = slice_str(random_chance(world, 50) ? "dba" : "renamed");
     }
     scim_resource_write(&writer, &now);
     command->revision = was.revision;
