@@ -239,7 +239,7 @@ static lapse_result seed_roles(struct node *node, struct lapse_error *error)
 static lapse_result append_exports(struct buf *out, const struct dev *dev, uint16_t port, const char *user)
 {
     char path[CONFIG_PATH_SIZE + 16];
-    const char *const files[][2] = {{"AUTHORITIES", "ca.pem"}, {"CERTIFICATE", ".pem"}, {"KEY", ".key"}};
+    const char *const files[][2] = {{"CA_FILE", "ca.pem"}, {"CERTIFICATE", ".pem"}, {"KEY", ".key"}};
     lapse_result result = buf_printf(out, "export LAPSE_ENDPOINTS=127.0.0.1:%u\n", (unsigned)port);
     for (size_t i = 0; i < ARRAY_LEN(files) && lapse_is_ok(result); i++) {
         (void)snprintf(path, sizeof path, "%s/%s%s", dev->pki, files[i][1][0] == '.' ? user : "", files[i][1]);

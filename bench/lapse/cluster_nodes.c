@@ -147,7 +147,7 @@ lapse_result cluster_node_start(struct cluster *cluster, uint32_t node, struct l
     format(text[4], TEXT_SIZE, "--listen-http=%s:%u", host, cluster->http_port[node - 1]);
     format(text[5], TEXT_SIZE, "--tls-certificate=%s/node%u.pem", cluster->pki, node);
     format(text[6], TEXT_SIZE, "--tls-key=%s/node%u.key", cluster->pki, node);
-    format(text[7], TEXT_SIZE, "--tls-authorities=%s/ca.pem", cluster->pki);
+    format(text[7], TEXT_SIZE, "--tls-ca-file=%s/ca.pem", cluster->pki);
     format(text[8], TEXT_SIZE, "--log-level=warn");
     /* One principal writes for all. */
     format(text[9], TEXT_SIZE, "--limits-writes-per-second=10000000");

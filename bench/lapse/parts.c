@@ -15,7 +15,7 @@
 static const struct {
     const char *name, *metric, *what; /* metric NULL: counted here */
 } kinds[] = {
-    {"network", "lapse_round_trip_seconds", "network: from a node to another and back"},
+    {"network", "lapse_peer_round_trip_seconds", "network: from a node to another and back"},
     {"disk", "lapse_log_sync_seconds", "disk: a sync of a node's log"},
     {"consensus", "lapse_commit_seconds", "consensus: from the call to its commit"},
     {"fan_out", "lapse_fanout_seconds", "fan-out: from a node to each subscriber"},

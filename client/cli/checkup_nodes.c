@@ -11,7 +11,7 @@
 #include "client/lib/text/value.h"
 
 #define DAY_MS (24 * 3600 * 1000LL)
-/* As the alert LapseCertificateEnds. */
+/* As the alert LapseCertificateExpiring. */
 #define CERTIFICATE_WARNING_MS (30 * DAY_MS)
 /* Too short for a weekend. */
 #define CERTIFICATE_FAILED_MS (3 * DAY_MS)
@@ -184,7 +184,7 @@ static void check_certificates(struct checkup *checkup)
         say_end(checkup, "the first of its certificates", node->status.first_certificate_expires_ms, renew);
         authority_ms = min_i64(authority_ms, node->status.ca_expires_ms);
     }
-    checkup_about(checkup, "certificate", "authorities");
+    checkup_about(checkup, "certificate", "CA");
     say_end(checkup, "the first of them", authority_ms,
             "Replace it: docs/operations/certificates.md#replace-the-authority");
     for (size_t i = 0; i < status->n_certificates; i++) {

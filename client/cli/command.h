@@ -22,7 +22,7 @@
      .help = "your certificate, PEM"}, \
     {.name = "key", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_KEY", .setting = PROFILE_KEY, .required = true, \
      .help = "its private key, PEM"}, \
-    {.name = "ca", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_AUTHORITIES", .setting = PROFILE_AUTHORITIES, .required = true, \
+    {.name = "ca", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_CA_FILE", .setting = PROFILE_AUTHORITIES, .required = true, \
      .help = "certificates of the authorities to trust, PEM"}
 /* Select grants: list, watch and revoke. */
 #define FILTER_FLAGS \

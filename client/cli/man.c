@@ -123,7 +123,7 @@ void cli_print_man(FILE *out)
     for (const struct cli_command *const *each = cli_commands, *command; (command = *each) != NULL; each++)
         print_command(out, command);
     print_forms(out);
-    fputs(".Sh ENVIRONMENT\nA flag that is given overrides its variable.\n.Bl -tag -width LAPSE_AUTHORITIES\n", out);
+    fputs(".Sh ENVIRONMENT\nA flag that is given overrides its variable.\n.Bl -tag -width LAPSE_CA_FILE\n", out);
     for (const struct cli_flag *flag = cli_global_flags; flag->name != NULL; flag++)
         if (flag->environment != NULL)
             fprintf(out, ".It Ev %s\nAs\n.Fl \\-%s .\n", flag->environment, flag->name);

@@ -123,7 +123,7 @@ static lapse_result take_value(const struct setting *setting, const char *value,
 #define VALUE(setting) take_value, SETTING_MEMBER(struct profile, values[setting])
 static const struct setting file_settings[] = {{"", "use", take_use, .fallback = ""}, {.key = NULL}};
 static const struct setting profile_settings[] = {{NULL, "endpoints", VALUE(PROFILE_ENDPOINTS)},
-                                                  {NULL, "authorities", VALUE(PROFILE_AUTHORITIES)},
+                                                  {NULL, "ca-file", VALUE(PROFILE_AUTHORITIES)},
                                                   {NULL, "certificate", VALUE(PROFILE_CERTIFICATE)},
                                                   {NULL, "key", VALUE(PROFILE_KEY)},
                                                   {NULL, "login", VALUE(PROFILE_LOGIN)},

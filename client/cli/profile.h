@@ -4,7 +4,7 @@
  *
  *   [prod]
  *   endpoints = lapse1.example.org:7400,lapse2.example.org:7400
- *   authorities = /home/dev1/.lapse/ca.pem
+ *   ca-file = /home/dev1/.lapse/ca.pem
  *   certificate = /home/dev1/.lapse/dev1.pem
  *   key = /home/dev1/.lapse/dev1.key
  *

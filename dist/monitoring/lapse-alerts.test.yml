@@ -8,11 +8,11 @@ evaluation_interval: 1m
 tests:
   - interval: 1m
     input_series:
-      - {series: 'lapse_scim_last_operator{instance="node1"}', values: 0x9 1x60}
+      - {series: 'lapse_scim_last_operator_accounts{instance="node1"}', values: 0x9 1x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseLastOperatorLeft",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseLastOperatorDisabled",alertstate="firing"})'
         eval_time: 10m
-      - expr: 'count(ALERTS{alertname="LapseLastOperatorLeft",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseLastOperatorDisabled",alertstate="firing"})'
         eval_time: 11m
         exp_samples: [{labels: '{}', value: 1}]
 
@@ -49,12 +49,12 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_node_lease{instance="node1"}', values: 1x9 0x60}
+      - {series: 'lapse_node_lease_held{instance="node1"}', values: 1x9 0x60}
       - {series: 'lapse_ready{instance="node1"}', values: 1x70}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseNoPromises",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseNodeLeaseLost",alertstate="firing"})'
         eval_time: 10m
-      - expr: 'count(ALERTS{alertname="LapseNoPromises",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseNodeLeaseLost",alertstate="firing"})'
         eval_time: 11m
         exp_samples: [{labels: '{}', value: 1}]
 
@@ -65,9 +65,9 @@ tests:
       - {series: 'up{job="lapse-nodes",instance="node2"}', values: 1x70}
       - {series: 'up{job="lapse-nodes",instance="node3"}', values: 1x70}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapsePeersApart",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapsePeerUnreachable",alertstate="firing"})'
         eval_time: 11m
-      - expr: 'count(ALERTS{alertname="LapsePeersApart",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapsePeerUnreachable",alertstate="firing"})'
         eval_time: 12m
         exp_samples: [{labels: '{}', value: 1}]
 
@@ -75,19 +75,19 @@ tests:
     input_series:
       - {series: 'lapse_raft_elections_total{instance="node1"}', values: 0 4x8 5x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseElections",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseFrequentElections",alertstate="firing"})'
         eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapseElections",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseFrequentElections",alertstate="firing"})'
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_raft_early_wrong_total{instance="node1"}', values: 0x9 1x60}
+      - {series: 'lapse_raft_false_leader_suspicions_total{instance="node1"}', values: 0x9 1x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseConnectionsCut",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapsePeerConnectionsDropped",alertstate="firing"})'
         eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapseConnectionsCut",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapsePeerConnectionsDropped",alertstate="firing"})'
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
@@ -116,9 +116,9 @@ tests:
     input_series:
       - {series: 'lapse_watch_resyncs_total{instance="node1"}', values: 0 9x8 10x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseWatchersBehind",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseWatchersLagging",alertstate="firing"})'
         eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapseWatchersBehind",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseWatchersLagging",alertstate="firing"})'
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
@@ -126,9 +126,9 @@ tests:
     input_series:
       - {series: 'lapse_webhook_dropped_total{instance="node1"}', values: 0x9 1x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseWebhookGaveUp",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseWebhookEventsDropped",alertstate="firing"})'
         eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapseWebhookGaveUp",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseWebhookEventsDropped",alertstate="firing"})'
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
@@ -161,11 +161,11 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_receipts_lapsed_total{instance="node1"}', values: 0x9 1x60}
+      - {series: 'lapse_receipts_lease_expired_total{instance="node1"}', values: 0x9 1x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapsePointCutOff",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapsePointLeaseExpired",alertstate="firing"})'
         eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapsePointCutOff",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapsePointLeaseExpired",alertstate="firing"})'
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
@@ -181,37 +181,37 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_agent_deciding{instance="web1"}', values: 1x9 0x60}
+      - {series: 'lapse_guard_ready{instance="web1"}', values: 1x9 0x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapsePointDenies",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapsePointDenyingAll",alertstate="firing"})'
         eval_time: 10m
-      - expr: 'count(ALERTS{alertname="LapsePointDenies",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapsePointDenyingAll",alertstate="firing"})'
         eval_time: 11m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_agent_history_refused{instance="web1"}', values: 0x9 1x60}
+      - {series: 'lapse_guard_history_mismatch{instance="web1"}', values: 0x9 1x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapsePointRefusesHistory",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapsePointHistoryMismatch",alertstate="firing"})'
         eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapsePointRefusesHistory",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapsePointHistoryMismatch",alertstate="firing"})'
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_probe_broken_total{instance="probe1",door="orders"}', values: 0x9 1x60}
+      - {series: 'lapse_probe_violations_total{instance="probe1",target="orders"}', values: 0x9 1x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapsePromiseBroken",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseAccessAfterRevocation",alertstate="firing"})'
         eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapsePromiseBroken",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseAccessAfterRevocation",alertstate="firing"})'
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_agent_standing_findings{instance="db1",database="orders",kind="left",expected="no"}', values: 0x9 1x60}
+      - {series: 'lapse_standing_findings{instance="db1",database="orders",kind="leaver",expected="no"}', values: 0x9 1x60}
     promql_expr_test:
       - expr: 'count(ALERTS{alertname="LapseLeaverHasAccount",alertstate="firing"})'
         eval_time: 39m
@@ -222,54 +222,54 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_agent_standing_complete{instance="db1",database="orders"}', values: 1x9 0x60}
+      - {series: 'lapse_standing_scan_complete{instance="db1",database="orders"}', values: 1x9 0x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseStandingUnknown",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseStandingScanIncomplete",alertstate="firing"})'
         eval_time: 39m
         exp_samples: []
-      - expr: 'count(ALERTS{alertname="LapseStandingUnknown",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseStandingScanIncomplete",alertstate="firing"})'
         eval_time: 40m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_probe_bypasses_total{instance="probe1",door="orders"}', values: 0x9 1x60}
+      - {series: 'lapse_probe_bypasses_total{instance="probe1",target="orders"}', values: 0x9 1x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseDoorOpen",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseAccessWithoutGrant",alertstate="firing"})'
         eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapseDoorOpen",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseAccessWithoutGrant",alertstate="firing"})'
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_probe_left_behind_total{instance="probe1",door="orders"}', values: 0x9 1x60}
+      - {series: 'lapse_probe_leftovers_total{instance="probe1",target="orders"}', values: 0x9 1x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseLeftRunning",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseStatementNotTerminated",alertstate="firing"})'
         eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapseLeftRunning",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseStatementNotTerminated",alertstate="firing"})'
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_probe_unknown_total{instance="probe1",door="orders"}', values: 0 9x8 10x60}
+      - {series: 'lapse_probe_inconclusive_total{instance="probe1",target="orders"}', values: 0 9x8 10x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseDoorUnknown",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseProbeInconclusive",alertstate="firing"})'
         eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapseDoorUnknown",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseProbeInconclusive",alertstate="firing"})'
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
     # As with backups: 900 s and 901 s ago in those minutes.
     input_series:
-      - {series: 'lapse_probe_last_complete_timestamp_seconds{instance="probe1",door="orders"}', values: -360x9 -301x60}
+      - {series: 'lapse_probe_last_complete_timestamp_seconds{instance="probe1",target="orders"}', values: -360x9 -301x60}
       - {series: 'up{job="lapse-probes",instance="probe1"}', values: 1x70}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseProbeSilent",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseProbeStale",alertstate="firing"})'
         eval_time: 14m
-      - expr: 'count(ALERTS{alertname="LapseProbeSilent",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseProbeStale",alertstate="firing"})'
         eval_time: 15m
         exp_samples: [{labels: '{}', value: 1}]
 
@@ -278,19 +278,19 @@ tests:
     input_series:
       - {series: 'up{job="lapse-probes",instance="probe1"}', values: 1x19 0x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseProbeSilent",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseProbeStale",alertstate="firing"})'
         eval_time: 24m
-      - expr: 'count(ALERTS{alertname="LapseProbeSilent",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseProbeStale",alertstate="firing"})'
         eval_time: 25m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_disk_hangs{instance="node1"}', values: 0x9 1x60}
+      - {series: 'lapse_disk_stalled{instance="node1"}', values: 0x9 1x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseDiskHangs",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseDiskStalled",alertstate="firing"})'
         eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapseDiskHangs",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseDiskStalled",alertstate="firing"})'
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
@@ -327,21 +327,21 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_memory_short{instance="node1"}', values: 0x9 1x60}
+      - {series: 'lapse_memory_pressure{instance="node1"}', values: 0x9 1x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseMemoryShort",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseMemoryPressure",alertstate="firing"})'
         eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapseMemoryShort",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseMemoryPressure",alertstate="firing"})'
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_cluster_time_in_doubt{instance="node1"}', values: 0x9 1x60}
+      - {series: 'lapse_cluster_time_unverified{instance="node1"}', values: 0x9 1x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseTimeInDoubt",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseTimeUnverified",alertstate="firing"})'
         eval_time: 10m
-      - expr: 'count(ALERTS{alertname="LapseTimeInDoubt",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseTimeUnverified",alertstate="firing"})'
         eval_time: 11m
         exp_samples: [{labels: '{}', value: 1}]
 
@@ -349,9 +349,9 @@ tests:
     input_series:
       - {series: 'lapse_cluster_time_ahead_seconds{instance="node1"}', values: -5x9 -6x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseTimeOff",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseClusterTimeOffset",alertstate="firing"})'
         eval_time: 14m
-      - expr: 'count(ALERTS{alertname="LapseTimeOff",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseClusterTimeOffset",alertstate="firing"})'
         eval_time: 15m
         exp_samples: [{labels: '{}', value: 1}]
 
@@ -359,15 +359,15 @@ tests:
     input_series:
       - {series: 'lapse_clock_faults_total{instance="node1"}', values: 0x9 1x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseClocksDisagree",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseClockSkew",alertstate="firing"})'
         eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapseClocksDisagree",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseClockSkew",alertstate="firing"})'
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_agent_machine_paused_seconds_total{instance="web1"}', values: 0x9 0.02x60}
+      - {series: 'lapse_guard_machine_paused_seconds_total{instance="web1"}', values: 0x9 0.02x60}
     promql_expr_test:
       - expr: 'count(ALERTS{alertname="LapseMachinePaused",alertstate="firing"})'
         eval_time: 9m
@@ -377,51 +377,51 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_certificate_nodes_left_seconds{instance="node1"}', values: 2592000x9 2591999x60}
+      - {series: 'lapse_node_certificates_remaining_seconds{instance="node1"}', values: 2592000x9 2591999x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseCertificateEnds",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseCertificateExpiring",alertstate="firing"})'
         eval_time: 14m
-      - expr: 'count(ALERTS{alertname="LapseCertificateEnds",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseCertificateExpiring",alertstate="firing"})'
         eval_time: 15m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_agent_certificate_left_seconds{instance="web1"}', values: 2592000x9 2591999x60}
+      - {series: 'lapse_guard_certificate_remaining_seconds{instance="web1"}', values: 2592000x9 2591999x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapsePointCertificateEnds",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapsePointCertificateExpiring",alertstate="firing"})'
         eval_time: 14m
-      - expr: 'count(ALERTS{alertname="LapsePointCertificateEnds",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapsePointCertificateExpiring",alertstate="firing"})'
         eval_time: 15m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_certificate_authority_left_seconds{instance="node1"}', values: 2592000x9 2591999x60}
+      - {series: 'lapse_ca_certificate_remaining_seconds{instance="node1"}', values: 2592000x9 2591999x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseAuthorityEnds",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseCACertificateExpiring",alertstate="firing"})'
         eval_time: 14m
-      - expr: 'count(ALERTS{alertname="LapseAuthorityEnds",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseCACertificateExpiring",alertstate="firing"})'
         eval_time: 15m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_role_terms_ending{instance="node1"}', values: 0x9 1x60}
+      - {series: 'lapse_admin_roles_expiring{instance="node1"}', values: 0x9 1x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseRolesEnding",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseRolesExpiring",alertstate="firing"})'
         eval_time: 14m
-      - expr: 'count(ALERTS{alertname="LapseRolesEnding",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseRolesExpiring",alertstate="firing"})'
         eval_time: 15m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_role_terms_kept{instance="node1"}', values: 0x9 1x60}
+      - {series: 'lapse_admin_roles_overdue{instance="node1"}', values: 0x9 1x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseLastOperatorOver",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseLastOperatorExpired",alertstate="firing"})'
         eval_time: 14m
-      - expr: 'count(ALERTS{alertname="LapseLastOperatorOver",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseLastOperatorExpired",alertstate="firing"})'
         eval_time: 15m
         exp_samples: [{labels: '{}', value: 1}]
 
@@ -448,11 +448,11 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_audit_lag{instance="node1"}', values: 5000x9 5001x60}
+      - {series: 'lapse_audit_lag_revisions{instance="node1"}', values: 5000x9 5001x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseAuditBehind",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseAuditLagging",alertstate="firing"})'
         eval_time: 19m
-      - expr: 'count(ALERTS{alertname="LapseAuditBehind",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseAuditLagging",alertstate="firing"})'
         eval_time: 20m
         exp_samples: [{labels: '{}', value: 1}]
 
@@ -510,9 +510,9 @@ tests:
     input_series:
       - {series: 'lapse_mcp_calls_total{instance="mcp1",outcome="refused"}', values: 0 99x8 100x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseAgentsRefused",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseToolCallsRefused",alertstate="firing"})'
         eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapseAgentsRefused",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseToolCallsRefused",alertstate="firing"})'
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
@@ -520,9 +520,9 @@ tests:
     input_series:
       - {series: 'lapse_mcp_messages_refused_total{instance="mcp1"}', values: 0 99x8 100x60}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseGatewayRefuses",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseGatewayMessagesRefused",alertstate="firing"})'
         eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapseGatewayRefuses",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseGatewayMessagesRefused",alertstate="firing"})'
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 

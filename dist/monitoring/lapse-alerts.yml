@@ -33,36 +33,36 @@ groups:
           summary: No quorum answers this node
           runbook: docs/OPERATIONS.md#lapsenodenotready
 
-      - alert: LapseNoPromises
-        expr: lapse_ready == 1 and lapse_node_lease < 1
+      - alert: LapseNodeLeaseLost
+        expr: lapse_ready == 1 and lapse_node_lease_held < 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: Enforcement points at this node deny everybody
-          runbook: docs/OPERATIONS.md#lapsenopromises
+          runbook: docs/OPERATIONS.md#lapsenodeleaselost
 
       # Of three nodes that are up, each has two peers.
-      - alert: LapsePeersApart
+      - alert: LapsePeerUnreachable
         expr: lapse_peers_up - on (cluster) group_left () sum by (cluster) (up{job="lapse-nodes"}) < -1
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: This node has no connection to a node that is up
-          runbook: docs/OPERATIONS.md#lapsepeersapart
+          runbook: docs/OPERATIONS.md#lapsepeerunreachable
 
-      - alert: LapseElections
+      - alert: LapseFrequentElections
         expr: max by (cluster) (increase(lapse_raft_elections_total[1h])) >= 5
         labels: {severity: warning}
         annotations:
           summary: The cluster changes its leader again and again
-          runbook: docs/OPERATIONS.md#lapseelections
+          runbook: docs/OPERATIONS.md#lapsefrequentelections
 
-      - alert: LapseConnectionsCut
-        expr: increase(lapse_raft_early_wrong_total[1h]) >= 1
+      - alert: LapsePeerConnectionsDropped
+        expr: increase(lapse_raft_false_leader_suspicions_total[1h]) >= 1
         labels: {severity: warning}
         annotations:
           summary: Something closes connections between living nodes
-          runbook: docs/OPERATIONS.md#lapseconnectionscut
+          runbook: docs/OPERATIONS.md#lapsepeerconnectionsdropped
 
       - alert: LapseCoreSlow
         expr: increase(lapse_core_loop_seconds_count[10m]) - ignoring (le) increase(lapse_core_loop_seconds_bucket{le="0.01"}[10m]) >= 50
@@ -78,19 +78,19 @@ groups:
           summary: This node refuses clients
           runbook: docs/OPERATIONS.md#lapseconnectionsrefused
 
-      - alert: LapseWatchersBehind
+      - alert: LapseWatchersLagging
         expr: increase(lapse_watch_resyncs_total[1h]) >= 10
         labels: {severity: warning}
         annotations:
           summary: Watchers are too slow, and begin again
-          runbook: docs/OPERATIONS.md#lapsewatchersbehind
+          runbook: docs/OPERATIONS.md#lapsewatcherslagging
 
-      - alert: LapseWebhookGaveUp
+      - alert: LapseWebhookEventsDropped
         expr: increase(lapse_webhook_dropped_total[1h]) >= 1
         labels: {severity: warning}
         annotations:
           summary: A webhook was not told of an event
-          runbook: docs/OPERATIONS.md#lapsewebhookgaveup
+          runbook: docs/OPERATIONS.md#lapsewebhookeventsdropped
 
   # Whether access that has ended is closed everywhere
   - name: lapse-revocations
@@ -114,12 +114,12 @@ groups:
           summary: Access may still be usable although no grant allows it
           runbook: docs/OPERATIONS.md#lapseexposureopen
 
-      - alert: LapsePointCutOff
-        expr: sum by (cluster) (increase(lapse_receipts_lapsed_total[15m])) >= 1
+      - alert: LapsePointLeaseExpired
+        expr: sum by (cluster) (increase(lapse_receipts_lease_expired_total[15m])) >= 1
         labels: {severity: warning}
         annotations:
           summary: An enforcement point didn't confirm a revocation, and was waited out
-          runbook: docs/OPERATIONS.md#lapsepointcutoff
+          runbook: docs/OPERATIONS.md#lapsepointleaseexpired
 
       - alert: LapsePointDown
         expr: up{job="lapse-points"} < 1
@@ -129,37 +129,37 @@ groups:
           summary: An enforcement point doesn't answer
           runbook: docs/OPERATIONS.md#lapsepointdown
 
-      - alert: LapsePointDenies
-        expr: lapse_agent_deciding < 1
+      - alert: LapsePointDenyingAll
+        expr: lapse_guard_ready < 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: An enforcement point denies everything
-          runbook: docs/OPERATIONS.md#lapsepointdenies
+          runbook: docs/OPERATIONS.md#lapsepointdenyingall
 
-      - alert: LapsePointRefusesHistory
-        expr: lapse_agent_history_refused >= 1
+      - alert: LapsePointHistoryMismatch
+        expr: lapse_guard_history_mismatch >= 1
         labels: {severity: critical}
         annotations:
           summary: An enforcement point knows another history than the cluster, and denies everything
-          runbook: docs/OPERATIONS.md#lapsepointrefuseshistory
+          runbook: docs/OPERATIONS.md#lapsepointhistorymismatch
 
   # What agents do at gateways of MCP
   - name: lapse-mcp
     rules:
-      - alert: LapseAgentsRefused
+      - alert: LapseToolCallsRefused
         expr: increase(lapse_mcp_calls_total{outcome="refused"}[10m]) >= 100
         labels: {severity: warning}
         annotations:
           summary: Agents keep calling tools that they have no grant for
-          runbook: docs/OPERATIONS.md#lapseagentsrefused
+          runbook: docs/OPERATIONS.md#lapsetoolcallsrefused
 
-      - alert: LapseGatewayRefuses
+      - alert: LapseGatewayMessagesRefused
         expr: increase(lapse_mcp_messages_refused_total[10m]) >= 100
         labels: {severity: warning}
         annotations:
           summary: An MCP gateway refuses messages that it does not know, or that are past a limit
-          runbook: docs/OPERATIONS.md#lapsegatewayrefuses
+          runbook: docs/OPERATIONS.md#lapsegatewaymessagesrefused
 
       # Four fifths of what a gateway takes of each.
       - alert: LapseGatewayFull
@@ -173,71 +173,71 @@ groups:
   # What `lapse probe` finds from outside
   - name: lapse-probes
     rules:
-      - alert: LapsePromiseBroken
-        expr: increase(lapse_probe_broken_total[1h]) >= 1
+      - alert: LapseAccessAfterRevocation
+        expr: increase(lapse_probe_violations_total[1h]) >= 1
         labels: {severity: critical}
         annotations:
           summary: People still get in at this door after their access has ended
-          runbook: docs/OPERATIONS.md#lapsepromisebroken
+          runbook: docs/OPERATIONS.md#lapseaccessafterrevocation
 
-      - alert: LapseDoorOpen
+      - alert: LapseAccessWithoutGrant
         expr: increase(lapse_probe_bypasses_total[1h]) >= 1
         labels: {severity: critical}
         annotations:
           summary: This door opens without a grant
-          runbook: docs/OPERATIONS.md#lapsedooropen
+          runbook: docs/OPERATIONS.md#lapseaccesswithoutgrant
 
-      - alert: LapseLeftRunning
-        expr: increase(lapse_probe_left_behind_total[1h]) >= 1
+      - alert: LapseStatementNotTerminated
+        expr: increase(lapse_probe_leftovers_total[1h]) >= 1
         labels: {severity: critical}
         annotations:
           summary: A statement still ran at this database after its access had ended
-          runbook: docs/OPERATIONS.md#lapseleftrunning
+          runbook: docs/OPERATIONS.md#lapsestatementnotterminated
 
-      - alert: LapseDoorUnknown
-        expr: increase(lapse_probe_unknown_total[1h]) >= 10
+      - alert: LapseProbeInconclusive
+        expr: increase(lapse_probe_inconclusive_total[1h]) >= 10
         labels: {severity: warning}
         annotations:
           summary: Nobody knows whether access ends at this door
-          runbook: docs/OPERATIONS.md#lapsedoorunknown
+          runbook: docs/OPERATIONS.md#lapseprobeinconclusive
 
       # The second part fires when Prometheus can't scrape the prober.
-      - alert: LapseProbeSilent
+      - alert: LapseProbeStale
         expr: time() - (lapse_probe_last_complete_timestamp_seconds or (up{job="lapse-probes"} < 1)) > 900
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: This door has not been tested for 15 minutes
-          runbook: docs/OPERATIONS.md#lapseprobesilent
+          runbook: docs/OPERATIONS.md#lapseprobestale
 
   # Standing access beside Lapse
   - name: lapse-standing
     rules:
       - alert: LapseLeaverHasAccount
-        expr: lapse_agent_standing_findings{kind="left"} >= 1
+        expr: lapse_standing_findings{kind="leaver"} >= 1
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: Somebody who is shut out of Lapse still has an account at this database
           runbook: docs/OPERATIONS.md#lapseleaverhasaccount
 
-      - alert: LapseStandingUnknown
-        expr: lapse_agent_standing_complete < 1
+      - alert: LapseStandingScanIncomplete
+        expr: lapse_standing_scan_complete < 1
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: Nobody knows who has access to this database without Lapse
-          runbook: docs/OPERATIONS.md#lapsestandingunknown
+          runbook: docs/OPERATIONS.md#lapsestandingscanincomplete
 
   # Disk, memory and clocks
   - name: lapse-machines
     rules:
-      - alert: LapseDiskHangs
-        expr: lapse_disk_hangs >= 1
+      - alert: LapseDiskStalled
+        expr: lapse_disk_stalled >= 1
         labels: {severity: warning}
         annotations:
           summary: This node's disk hangs
-          runbook: docs/OPERATIONS.md#lapsediskhangs
+          runbook: docs/OPERATIONS.md#lapsediskstalled
 
       - alert: LapseDiskSlow
         expr: increase(lapse_log_sync_seconds_count[10m]) - ignoring (le) increase(lapse_log_sync_seconds_bucket{le="0.1"}[10m]) >= 50
@@ -260,35 +260,35 @@ groups:
           summary: "Most nodes' disks are nearly full: the cluster refuses new grants"
           runbook: docs/OPERATIONS.md#lapsedisksfull
 
-      - alert: LapseMemoryShort
-        expr: lapse_memory_short >= 1
+      - alert: LapseMemoryPressure
+        expr: lapse_memory_pressure >= 1
         labels: {severity: critical}
         annotations:
           summary: "This node's memory runs short: the cluster refuses new grants"
-          runbook: docs/OPERATIONS.md#lapsememoryshort
+          runbook: docs/OPERATIONS.md#lapsememorypressure
 
-      - alert: LapseTimeInDoubt
-        expr: max by (cluster) (lapse_cluster_time_in_doubt) >= 1
+      - alert: LapseTimeUnverified
+        expr: max by (cluster) (lapse_cluster_time_unverified) >= 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: Nobody is let in until the machines' clocks are right
-          runbook: docs/OPERATIONS.md#lapsetimeindoubt
+          runbook: docs/OPERATIONS.md#lapsetimeunverified
 
-      - alert: LapseTimeOff
+      - alert: LapseClusterTimeOffset
         expr: abs(lapse_cluster_time_ahead_seconds) > 5
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Cluster time and this machine's clock differ
-          runbook: docs/OPERATIONS.md#lapsetimeoff
+          runbook: docs/OPERATIONS.md#lapseclustertimeoffset
 
-      - alert: LapseClocksDisagree
+      - alert: LapseClockSkew
         expr: increase(lapse_clock_faults_total[1h]) >= 1
         labels: {severity: warning}
         annotations:
           summary: The nodes' clocks disagree
-          runbook: docs/OPERATIONS.md#lapseclocksdisagree
+          runbook: docs/OPERATIONS.md#lapseclockskew
 
       - alert: LapseMachinePaused
         expr: increase({__name__=~"lapse(_agent)?_machine_paused_seconds_total"}[1h]) > 0
@@ -300,37 +300,37 @@ groups:
   # What has to be renewed in time
   - name: lapse-upkeep
     rules:
-      - alert: LapseCertificateEnds
-        expr: min by (cluster) (lapse_certificate_nodes_left_seconds) < 2592000
+      - alert: LapseCertificateExpiring
+        expr: min by (cluster) (lapse_node_certificates_remaining_seconds) < 2592000
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: A node's certificate ends in less than 30 days
-          runbook: docs/OPERATIONS.md#lapsecertificateends
+          runbook: docs/OPERATIONS.md#lapsecertificateexpiring
 
-      - alert: LapsePointCertificateEnds
-        expr: lapse_agent_certificate_left_seconds < 2592000
+      - alert: LapsePointCertificateExpiring
+        expr: lapse_guard_certificate_remaining_seconds < 2592000
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: An enforcement point's certificate ends in less than 30 days
-          runbook: docs/OPERATIONS.md#lapsepointcertificateends
+          runbook: docs/OPERATIONS.md#lapsepointcertificateexpiring
 
-      - alert: LapseLastOperatorLeft
-        expr: max by (cluster) (lapse_scim_last_operator) > 0
+      - alert: LapseLastOperatorDisabled
+        expr: max by (cluster) (lapse_scim_last_operator_accounts) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: The identity provider has disabled the last operator, who still gets in
-          runbook: docs/OPERATIONS.md#lapselastoperatorleft
+          runbook: docs/OPERATIONS.md#lapselastoperatordisabled
 
-      - alert: LapseAuthorityEnds
-        expr: min by (cluster) (lapse_certificate_authority_left_seconds) < 2592000
+      - alert: LapseCACertificateExpiring
+        expr: min by (cluster) (lapse_ca_certificate_remaining_seconds) < 2592000
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: An authority's certificate ends in less than 30 days, and with it all that it has signed
-          runbook: docs/OPERATIONS.md#lapseauthorityends
+          runbook: docs/OPERATIONS.md#lapsecacertificateexpiring
 
       - alert: LapseChangeHeld
         expr: max by (cluster) (lapse_holds) > 0
@@ -359,32 +359,32 @@ groups:
           summary: No policy is in force, so any one approver can give anything for 30 days
           runbook: docs/OPERATIONS.md#lapsenopolicy
 
-      - alert: LapseRolesEnding
-        expr: max by (cluster) (lapse_role_terms_ending) > 0
+      - alert: LapseRolesExpiring
+        expr: max by (cluster) (lapse_admin_roles_expiring) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Approvers, operators or auditors lose their roles within three weeks unless they are certified
-          runbook: docs/OPERATIONS.md#lapserolesending
+          runbook: docs/OPERATIONS.md#lapserolesexpiring
 
-      - alert: LapseLastOperatorOver
-        expr: max by (cluster) (lapse_role_terms_kept) > 0
+      - alert: LapseLastOperatorExpired
+        expr: max by (cluster) (lapse_admin_roles_overdue) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: An operator is past their end, and keeps the role only as the last way in
-          runbook: docs/OPERATIONS.md#lapselastoperatorover
+          runbook: docs/OPERATIONS.md#lapselastoperatorexpired
 
   # Whether the evidence is complete, and true
   - name: lapse-audit
     rules:
-      - alert: LapseAuditBehind
-        expr: lapse_audit_lag > 5000
+      - alert: LapseAuditLagging
+        expr: lapse_audit_lag_revisions > 5000
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: This node's audit database doesn't keep up
-          runbook: docs/OPERATIONS.md#lapseauditbehind
+          runbook: docs/OPERATIONS.md#lapseauditlagging
 
       - alert: LapseAuditFull
         expr: lapse_audit_full >= 1

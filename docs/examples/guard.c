@@ -2,7 +2,7 @@
  * once.
  *
  *   cc guard.c $(pkg-config --cflags --libs lapse) -pthread -o guard
- *   LAPSE_ENDPOINTS=... LAPSE_CERTIFICATE=... LAPSE_KEY=... LAPSE_AUTHORITIES=... ./guard SCOPE SUBJECT RESOURCE ACTION
+ *   LAPSE_ENDPOINTS=... LAPSE_CERTIFICATE=... LAPSE_KEY=... LAPSE_CA_FILE=... ./guard SCOPE SUBJECT RESOURCE ACTION
  */
 #include <inttypes.h>
 #include <lapse_guard.h>
@@ -42,7 +42,7 @@ int main(int argc, char **argv)
     struct lapse_guard_options options = {.client = {.endpoints = getenv("LAPSE_ENDPOINTS"),
                                                      .certificate = getenv("LAPSE_CERTIFICATE"),
                                                      .key = getenv("LAPSE_KEY"),
-                                                     .authorities = getenv("LAPSE_AUTHORITIES")},
+                                                     .authorities = getenv("LAPSE_CA_FILE")},
                                           .id = "example",
                                           .scope = scope,
                                           .n_scope = 1};

@@ -1,7 +1,7 @@
 /* Revokes a grant and says when and at which revision. Blocking calls are all it takes.
  *
  *   cc revoke.c $(pkg-config --cflags --libs lapse) -o revoke
- *   LAPSE_ENDPOINTS=... LAPSE_CERTIFICATE=... LAPSE_KEY=... LAPSE_AUTHORITIES=... ./revoke GRANT-ID REASON */
+ *   LAPSE_ENDPOINTS=... LAPSE_CERTIFICATE=... LAPSE_KEY=... LAPSE_CA_FILE=... ./revoke GRANT-ID REASON */
 #include <inttypes.h>
 #include <lapse.h>
 #include <stdio.h>
@@ -12,7 +12,7 @@ int main(int argc, char **argv)
     struct lapse_client_options options = {.endpoints = getenv("LAPSE_ENDPOINTS"),
                                            .certificate = getenv("LAPSE_CERTIFICATE"),
                                            .key = getenv("LAPSE_KEY"),
-                                           .authorities = getenv("LAPSE_AUTHORITIES")};
+                                           .authorities = getenv("LAPSE_CA_FILE")};
     struct lapse_client *client;
     struct lapse_mutation done;
     struct lapse_error error;

@@ -2,7 +2,7 @@
  * after on_resync what was printed before no longer counts.
  *
  *   cc watch.c $(pkg-config --cflags --libs lapse) -pthread -o watch
- *   LAPSE_ENDPOINTS=... LAPSE_CERTIFICATE=... LAPSE_KEY=... LAPSE_AUTHORITIES=... ./watch 'db/prod/' EVENTS
+ *   LAPSE_ENDPOINTS=... LAPSE_CERTIFICATE=... LAPSE_KEY=... LAPSE_CA_FILE=... ./watch 'db/prod/' EVENTS
  *
  * with an asterisk behind the last slash. */
 #include <inttypes.h>
@@ -75,7 +75,7 @@ int main(int argc, char **argv)
     struct lapse_client_options options = {.endpoints = getenv("LAPSE_ENDPOINTS"),
                                            .certificate = getenv("LAPSE_CERTIFICATE"),
                                            .key = getenv("LAPSE_KEY"),
-                                           .authorities = getenv("LAPSE_AUTHORITIES")};
+                                           .authorities = getenv("LAPSE_CA_FILE")};
     static const struct lapse_watch_callbacks callbacks = {.on_event = on_event,
                                                            .on_resync = on_resync,
                                                            .on_snapshot_grant = on_snapshot_grant,

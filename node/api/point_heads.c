@@ -81,7 +81,7 @@ static void refuse_history(struct point_stream *stream, const char *what)
         ", and %s (it is at %" PRIu64 "). What was revoked since may be in force. Bring the newer state back, or "
         "restore a backup with `lapsed restore` and sign that, or start the point with --accept-new-history",
         stream->known.revision, what, asked->revision);
-    metric_add(METRIC_POINT_FALSE_CURSORS, 1);
+    metric_add(METRIC_POINT_INVALID_CURSORS, 1);
     point_complain(stream, "an enforcement point has seen history that this cluster doesn't have", error.message);
     subscription_end(&stream->subscription, error.code, error.message);
 }

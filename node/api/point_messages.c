@@ -158,7 +158,7 @@ static lapse_result check_revision(const struct point_stream *stream, uint64_t r
 {
     if (revision <= stream->subscription.told)
         return lapse_ok();
-    metric_add(METRIC_POINT_FALSE_ACKS, 1);
+    metric_add(METRIC_POINT_INVALID_ACKS, 1);
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                       "revision %" PRIu64 " was not sent on this stream, which stands at %" PRIu64
                       ": acknowledge only what has arrived",

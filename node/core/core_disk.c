@@ -55,7 +55,7 @@ void core_space_look(struct core *core, bool low)
     replica_set_low_on_space(core->replica, low);
     bool no_room = replica_short_of_space(core->replica, who, sizeof who);
     metric_set(METRIC_LOW_ON_SPACE, low);
-    metric_set(METRIC_NO_ROOM, no_room);
+    metric_set(METRIC_DISKS_FULL, no_room);
     if (begins(&core->low_ms, low, now_ms))
         log_warn("this node is low on disk space: make room before others are, too",
                  LOG_STR("directory", core->config.data_dir), LOG_U64("free_bytes", log_free_bytes(core->log)));

@@ -14,7 +14,7 @@ bool core_failover_publish(struct core *core)
     uint64_t ids[LIMIT_PEERS] = {0};
     bool has_changed = false;
     const uint32_t n_silent = replica_silent_members(core->replica, ids);
-    metric_set(METRIC_SILENT_NODES, n_silent);
+    metric_set(METRIC_UNRESPONSIVE_NODES, n_silent);
     /* A node without a lease could not serve the clients that it attracts. */
     const bool is_serving = n_silent > 0 && core_lease_is_held(core);
     for (uint32_t i = 0; i < LIMIT_PEERS; i++) {

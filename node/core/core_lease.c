@@ -308,8 +308,8 @@ void core_lease_set_gauges(struct core *core)
     metric_set(METRIC_NODE_LEASE, node.holds_lease);
     metric_set(METRIC_POINTS, store_points(store));
     metric_set(METRIC_EXPOSURES, store_exposures_open(store));
-    metric_set(METRIC_PROMISES, (int64_t)node.promises);
-    metric_set(METRIC_PROMISES_REFUSED, (int64_t)node.refused_promises);
+    metric_set(METRIC_LEASE_RENEWALS, (int64_t)node.promises);
+    metric_set(METRIC_LEASE_RENEWALS_REFUSED, (int64_t)node.refused_promises);
     metric_set(METRIC_BARRIERS_OPEN, store_barriers_open(store));
     /* Their names are text, so all come before this one. */
     metric_set(METRIC_HOLDS, store_object_from(store, OBJECT_HOLD, slice_str("\xff")));
@@ -317,6 +317,6 @@ void core_lease_set_gauges(struct core *core)
     metric_set(METRIC_BARRIER_OLDEST_MS, oldest_barrier_ms(core));
     metric_set(METRIC_RECEIPTS_ENFORCED, (int64_t)leader.receipts_enforced);
     metric_set(METRIC_RECEIPTS_FAILED, (int64_t)leader.receipts_failed);
-    metric_set(METRIC_RECEIPTS_LAPSED, (int64_t)leader.receipts_lapsed);
+    metric_set(METRIC_RECEIPTS_LEASE_EXPIRED, (int64_t)leader.receipts_lapsed);
     metric_set(METRIC_RECEIPTS_LEFT, (int64_t)leader.receipts_left);
 }

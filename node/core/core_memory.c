@@ -100,7 +100,7 @@ void core_memory_look(struct core *core, uint64_t store_bytes, bool closely)
         metric_set(METRIC_MEMORY_USED, (int64_t)memory->use.used);
     }
     memory->state = judge(core, store_bytes);
-    metric_set(METRIC_MEMORY_SHORT, memory->state);
+    metric_set(METRIC_MEMORY_PRESSURE, memory->state);
     replica_set_memory(core->replica, memory->state, memory->use.max);
     report(core);
 }

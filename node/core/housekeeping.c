@@ -113,7 +113,7 @@ static void set_gauges(struct core *core)
     replica_get_status(core->replica, &status);
     store_counts(replica_store(core->replica), &counts);
     core_time_note(core, status.time_ms);
-    metric_set(METRIC_TIME_IN_DOUBT, store_cluster_time(replica_store(core->replica))->unverified);
+    metric_set(METRIC_TIME_UNVERIFIED, store_cluster_time(replica_store(core->replica))->unverified);
     metric_set(METRIC_TIME_AHEAD_MS, status.time_ms == 0 ? 0 : status.time_ms - clock_wall_ms());
     metric_set(METRIC_COMMIT_INDEX, (int64_t)status.commit_index);
     metric_set(METRIC_APPLIED_INDEX, (int64_t)status.applied_index);
@@ -137,8 +137,8 @@ static void set_gauges(struct core *core)
     struct store_power_counts power;
     store_power_counts(replica_store(core->replica), status.time_ms, &power);
     metric_set(METRIC_ROLE_GRANTS, power.temporary);
-    metric_set(METRIC_ROLE_TERMS_ENDING, power.ending);
-    metric_set(METRIC_ROLE_TERMS_KEPT, power.kept);
+    metric_set(METRIC_ADMIN_ROLES_EXPIRING, power.ending);
+    metric_set(METRIC_ADMIN_ROLES_OVERDUE, power.kept);
     core_lease_set_gauges(core);
     core_audit_set_gauges(core);
 }

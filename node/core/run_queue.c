@@ -26,7 +26,7 @@ void core_run_queue_add(struct core_call *call)
 {
     struct paced_queue *calls = &call->core->run_queue.calls;
     if (paced_queue_push(calls, fair_queue_owner(slice_str(call->principal)), &call->queued))
-        metric_set(METRIC_LONG_ANSWERS, calls->length);
+        metric_set(METRIC_LARGE_RESPONSES, calls->length);
     else
         core_call_refuse(call, LAPSE_RESOURCE_EXHAUSTED,
                          "too many reads are waiting on this node: retry later, or use another node");
@@ -74,7 +74,7 @@ void core_run_queue_tick(struct core *core)
     const bool is_busy = is_writing(core, now_us);
     while (now_us < until_us && paced_queue_run_next(calls, now_us, is_busy, run_call))
         now_us = clock_boot_us();
-    metric_set(METRIC_LONG_ANSWERS, calls->length);
+    metric_set(METRIC_LARGE_RESPONSES, calls->length);
 }
 
 static int64_t refuse_call(struct paced_entry *entry)

@@ -134,7 +134,7 @@ class Deployment:
 endpoints = {",".join(node.endpoint for node in self.cluster.nodes)}
 certificate = {certificate}
 key = {key}
-authorities = {ca}
+ca-file = {ca}
 [point]
 id = {name}
 scope = {name}/*

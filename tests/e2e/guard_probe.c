@@ -2,7 +2,7 @@
  * over, as fast as it is told to, and leaves a record that survives its own kill -9.
  *
  *   guard-probe --endpoints E --certificate C --key K --authorities A --id ID --scope S... --slots FILE
- *               [--ends nothing|sessions|always] [--lease-ms N] [--session-end-ms N] [--use-share N] [--pause-us N]
+ *               [--ends nothing|sessions|always] [--lease-ms N] [--session-end-ms N] [--use-batch-size N] [--pause-us N]
  *               [--end-sessions-when-stale] [--location NAME] [--max-work-ms N]
  *
  * The default is `--ends always`. With --location, the probe registers that location for each pattern of its scope. It
@@ -493,7 +493,7 @@ static const struct option flags[] = {{"endpoints", 1, NULL, OPT_ENDPOINTS},
                                       {"slots", 1, NULL, OPT_SLOTS},
                                       {"lease-ms", 1, NULL, OPT_LEASE},
                                       {"session-end-ms", 1, NULL, OPT_END},
-                                      {"use-share", 1, NULL, OPT_SHARE},
+                                      {"use-batch-size", 1, NULL, OPT_SHARE},
                                       {"pause-us", 1, NULL, OPT_PAUSE},
                                       {"end-sessions-when-stale", 0, NULL, OPT_STALE},
                                       {"ends", 1, NULL, OPT_ENDS},

@@ -223,7 +223,7 @@ class Node:
         flags = {
             "node-id": self.id, "data-dir": self.dir, "listen-client": self.endpoint,
             "listen-peer": f"{self.host}:{self.peer_port}", "listen-http": f"{self.host}:{self.http_port}",
-            "tls-certificate": certificate, "tls-key": key, "tls-authorities": ca, "log-format": "json",
+            "tls-certificate": certificate, "tls-key": key, "tls-ca-file": ca, "log-format": "json",
             **self.cluster.settings,
         }
         return [f"--{key}={value(self) if callable(value) else value}" for key, value in flags.items()]
@@ -394,7 +394,7 @@ class Cluster:
         """In which `lapse` is this user, against all nodes."""
         certificate, key, ca = self.pki.files(user)
         return {**os.environ, "LAPSE_ENDPOINTS": ",".join(node.endpoint for node in self.nodes), "LAPSE_CERTIFICATE": str(certificate),
-                "LAPSE_KEY": str(key), "LAPSE_AUTHORITIES": str(ca), "LAPSE_TIMEOUT": f"{PATIENCE_S}s", "TZ": "UTC",
+                "LAPSE_KEY": str(key), "LAPSE_CA_FILE": str(ca), "LAPSE_TIMEOUT": f"{PATIENCE_S}s", "TZ": "UTC",
                 "XDG_CONFIG_HOME": str(self.dir / "config"), "XDG_CACHE_HOME": str(self.dir / "cache"),
                 "PATH": f"{LAPSE.parent}:{os.environ['PATH']}"}
 

@@ -28,7 +28,7 @@ rules:
 
 
 class Prober(Process):
-    """`doors`: a dictionary of settings for each name; `never.NAME` and others as in the file. `identity`: of whom it has a certificate."""
+    """`doors`: a dictionary of settings for each name; `bypass.NAME` and others as in the file. `identity`: of whom it has a certificate."""
 
     def __init__(self, cluster, doors, name="probe", identity="probe", interval_s=0):
         self.cluster, self.doors, self.metrics_port = cluster, list(doors), free_ports(1)[0]
@@ -43,7 +43,7 @@ class Prober(Process):
 endpoints = {",".join(node.endpoint for node in cluster.nodes)}
 certificate = {certificate}
 key = {key}
-authorities = {authorities}
+ca-file = {authorities}
 [metrics]
 listen = 127.0.0.1:{self.metrics_port}
 [log]
@@ -51,7 +51,7 @@ format = json
 level = debug
 [probe]
 interval-s = {interval_s}
-""" + "".join(f"[door {door}]\n" + "".join(f"{key} = {value}\n" for key, value in {"access-ms": 2000, "pause-ms": 10, "late-ms": 100, **settings}.items())
+""" + "".join(f"[target {door}]\n" + "".join(f"{key} = {value}\n" for key, value in {"access-ms": 2000, "pause-ms": 10, "max-delay-ms": 100, **settings}.items())
               for door, settings in doors.items()))
         super().__init__(name, cluster.dir, LAPSE, "probe", "--config", self.path)
 
@@ -62,12 +62,12 @@ interval-s = {interval_s}
 
     def metric(self, name, door):
         for line in fetch(self.metrics_port, "/metrics")[2].splitlines():
-            if line.startswith(f'{name}{{door="{door}"}} '):
+            if line.startswith(f'{name}{{target="{door}"}} '):
                 return float(line.split()[-1])
         return 0.0
 
     def complete(self, door):
-        return self.metric("lapse_probe_rounds_total", door) - self.metric("lapse_probe_unknown_total", door)
+        return self.metric("lapse_probe_rounds_total", door) - self.metric("lapse_probe_inconclusive_total", door)
 
     def raises_no_alarm(self, test, n):
         """In so many rounds that found out all, while one node after the other is killed, or falls silent as if it were cut off."""
@@ -116,7 +116,7 @@ class Web:
 endpoints = {self.endpoints}
 certificate = {certificate}
 key = {key}
-authorities = {authorities}
+ca-file = {authorities}
 [point]
 id = web1
 scope = web/*

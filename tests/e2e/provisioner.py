@@ -18,7 +18,7 @@ class Provisioner(Process):
 endpoints = {",".join(node.endpoint for node in cluster.nodes)}
 certificate = {certificate}
 key = {key}
-authorities = {authorities}
+ca-file = {authorities}
 [point]
 id = {name}
 lease-ms = {lease_ms}

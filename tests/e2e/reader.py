@@ -32,7 +32,7 @@ class Point:
         self.log_path = reader.dir / f"agent-{point_id}.log"
         pki, self.config = reader.dir / "cluster" / "pki", reader.dir / f"agent-{point_id}.conf"
         self.config.write_text(f"[cluster]\nendpoints = {reader.endpoints}\ncertificate = {pki}/{user}.pem\nkey = {pki}/{user}.key\n"
-                               f"authorities = {pki}/ca.pem\n[point]\nid = {point_id}\nscope = {scope}\n[http]\nlisten = 127.0.0.1:{self.port}\n")
+                               f"ca-file = {pki}/ca.pem\n[point]\nid = {point_id}\nscope = {scope}\n[http]\nlisten = 127.0.0.1:{self.port}\n")
 
     def begin(self):
         with open(self.log_path, "ab") as log:

@@ -84,7 +84,7 @@ class AgentTest(unittest.TestCase):
 endpoints = {",".join(node.endpoint for node in cls.cluster.nodes)}
 certificate = {certificate}
 key = {key}
-authorities = {ca}
+ca-file = {ca}
 [point]
 id = web1
 scope = web/*
@@ -562,12 +562,12 @@ action.* = write
             for row in fetch(self.metrics_port, "/metrics")[2].splitlines():
                 if row.startswith(line + " "):
                     return float(row.split()[-1])
-        before = value('lapse_agent_decisions_total{reason="NO_GRANT"}')
+        before = value('lapse_guard_decisions_total{reason="NO_GRANT"}')
         self.check("web/nobody/has/this")
-        self.assertEqual(value('lapse_agent_decisions_total{reason="NO_GRANT"}'), before + 1)
-        self.assertEqual(value("lapse_agent_deciding"), 1)
-        self.assertGreaterEqual(value("lapse_agent_valid_for_seconds"), 0)
-        self.assertGreater(value("lapse_agent_certificate_left_seconds"), 0)
+        self.assertEqual(value('lapse_guard_decisions_total{reason="NO_GRANT"}'), before + 1)
+        self.assertEqual(value("lapse_guard_ready"), 1)
+        self.assertGreaterEqual(value("lapse_guard_lease_remaining_seconds"), 0)
+        self.assertGreater(value("lapse_guard_certificate_remaining_seconds"), 0)
         assert_conventional(self, fetch(self.metrics_port, "/metrics")[2])
 
     def test_metrics_are_read_from_elsewhere_by_those_who_are_named(self):
@@ -586,7 +586,7 @@ action.* = write
         def read(source):
             return subprocess.run(["nsenter", f"--net=/proc/{agent.process.pid}/ns/net", "curl", "--silent", "--interface", source,
                                    f"http://{point}:{self.metrics_port}/metrics"], capture_output=True, text=True).stdout
-        eventually("Prometheus reads them", lambda: "lapse_agent_deciding 0" in read(prometheus))
+        eventually("Prometheus reads them", lambda: "lapse_guard_ready 0" in read(prometheus))
         self.assertEqual(read(other), "")
 
     # --- Envoy

@@ -55,7 +55,7 @@ class Secrets:
         self.publish(*names)
         for name in names:
             (self.dir / name).symlink_to(f"..data/{name}")
-        for setting, name in zip(("tls-certificate", "tls-key", "tls-authorities"), names):
+        for setting, name in zip(("tls-certificate", "tls-key", "tls-ca-file"), names):
             cluster.settings[setting] = self.dir / name
 
     def publish(self, *changed):
@@ -102,13 +102,13 @@ class Renewal(unittest.TestCase):
             eventually("node 1 says that node 2's ends", lambda: "another node's certificate ends soon" in first.log())
             eventually("node 2 says that its own ends", lambda: "this node's certificate ends soon" in second.log())
             eventually("both see it in their metrics", lambda: all(
-                0 < days_left(node, "lapse_certificate_nodes_left_seconds") < 11 for node in cluster.nodes))
+                0 < days_left(node, "lapse_node_certificates_remaining_seconds") < 11 for node in cluster.nodes))
             self.assertLess(days_to_end(cluster, first, second), 11)
             self.assertGreater(days_to_end(cluster, first, first), 360)
 
             renew(cluster, second)
             eventually("node 1 sees the new one", lambda: days_to_end(cluster, first, second) > 360)
-            eventually("no alarm is left", lambda: days_left(first, "lapse_certificate_nodes_left_seconds") > 360)
+            eventually("no alarm is left", lambda: days_left(first, "lapse_node_certificates_remaining_seconds") > 360)
             self.assertEqual(cluster.status(first).term, term, "a new certificate is no reason to change the leader")
 
             second.kill()
@@ -126,7 +126,7 @@ class Clock(unittest.TestCase):
                           "FAKETIME_DONT_FAKE_MONOTONIC=1"]
             node.start()
             cluster.wait_ready()
-            eventually("certificates are judged by cluster time", lambda: node.metric("lapse_certificate_left_seconds"))
+            eventually("certificates are judged by cluster time", lambda: node.metric("lapse_certificate_remaining_seconds"))
             for step in "+7168d", "-7168d":
                 clock.write_text(f"{step}\n")
                 cluster.renew("operator", node)  # a new connection: an open one is looked at once a minute

@@ -153,7 +153,7 @@ class ConnectionsTest(unittest.TestCase):
 endpoints = {",".join(node.endpoint for node in cls.cluster.nodes)}
 certificate = {certificate}
 key = {key}
-authorities = {ca}
+ca-file = {ca}
 [point]
 id = {point}
 scope = web/*

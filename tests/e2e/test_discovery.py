@@ -29,7 +29,7 @@ class Agent(Process):
 endpoints = {",".join(node.endpoint for node in seeds)}
 certificate = {certificate}
 key = {key}
-authorities = {ca}
+ca-file = {ca}
 {settings}
 [point]
 id = {name}

@@ -351,9 +351,9 @@ class DocumentsTest(unittest.TestCase):
         print(said, flush=True)
         self.assertRegex(said, r"writes: [1-9]\d?\n")
         reader.grant("dev1", "db/prod/orders")  # by the starter policy
-        head = (reader.work / "probe.conf").read_text().partition("[door")[0]
-        for doors in documents.block(reader.path, "[door stock]"), documents.block("docs/man/lapse-probe.5", "[door orders]").partition("[door")[2]:
-            (reader.work / "others.conf").write_text(head + ("" if doors.startswith("[") else "[door") + doors)
+        head = (reader.work / "probe.conf").read_text().partition("[target")[0]
+        for doors in documents.block(reader.path, "[target stock]"), documents.block("docs/man/lapse-probe.5", "[target orders]").partition("[target")[2]:
+            (reader.work / "others.conf").write_text(head + ("" if doors.startswith("[") else "[target") + doors)
             self.assertIn("is right", reader.shell("operator", "lapse probe --config others.conf --check-config"))
         reader.is_through()
 
@@ -386,7 +386,7 @@ class DocumentsTest(unittest.TestCase):
             self.addCleanup(process.kill)
         certificate, key, ca = pki.files("operator")
         operator = {**os.environ, "PATH": f"{LAPSE.parent}:{os.environ['PATH']}", "LAPSE_ENDPOINTS": ",".join(f"127.0.0.1:{ports[0]}" for ports in nodes.values()),
-                    "LAPSE_CERTIFICATE": str(certificate), "LAPSE_KEY": str(key), "LAPSE_AUTHORITIES": str(ca), "LAPSE_TIMEOUT": f"{harness.PATIENCE_S}s"}
+                    "LAPSE_CERTIFICATE": str(certificate), "LAPSE_KEY": str(key), "LAPSE_CA_FILE": str(ca), "LAPSE_TIMEOUT": f"{harness.PATIENCE_S}s"}
         harness.run(LAPSE, "cluster", "roles", "set", "user:oncall", "approver", env=operator)
         self.assertIn("user:oncall", harness.run(LAPSE, "cluster", "roles", "list", env=operator).stdout)
         status = harness.run(LAPSE, "cluster", "status", env=operator).stdout

@@ -275,7 +275,7 @@ class Enforcement(unittest.TestCase):
         status = self.cluster.status(node)
         point = self.point(node, epoch=status.epoch, revision=status.revision + 1_000_000)
         self.assert_ended(point, grpc.StatusCode.DATA_LOSS, "put back to an earlier state")
-        self.assertGreaterEqual(node.metric("lapse_point_false_cursors_total"), 1)
+        self.assertGreaterEqual(node.metric("lapse_point_invalid_cursors_total"), 1)
         self.assertIn("has seen history that this cluster doesn't have", node.log())
         self.assert_ended(self.point(node, epoch=status.epoch + 1, revision=5), grpc.StatusCode.UNAVAILABLE, "a later epoch")
 
@@ -285,7 +285,7 @@ class Enforcement(unittest.TestCase):
         revision = point.wait_served().revision
         point.say(ack={"received": revision + 1_000_000, "enforced": 0})
         self.assert_ended(point, grpc.StatusCode.INVALID_ARGUMENT, "not sent")
-        self.assertGreaterEqual(node.metric("lapse_point_false_acks_total"), 1)
+        self.assertGreaterEqual(node.metric("lapse_point_invalid_acks_total"), 1)
 
     def test_a_lease_is_no_longer_than_the_nodes_allow(self):
         point = self.point(lease_ms=3_600_000)

@@ -41,7 +41,7 @@ class Failover(unittest.TestCase):
                     self.assertIn("peer's process is gone", node.log())
                 old.start()
                 cluster.wait_ready()
-            self.assertEqual(sum_of(cluster.nodes, "lapse_raft_early_wrong_total"), 0)
+            self.assertEqual(sum_of(cluster.nodes, "lapse_raft_false_leader_suspicions_total"), 0)
             cluster.assert_one_history()
 
     def test_the_end_of_a_follower_is_no_reason_for_an_election(self):
@@ -55,7 +55,7 @@ class Failover(unittest.TestCase):
                 follower.start()
                 cluster.wait_ready()
             self.assertEqual(cluster.status(leader).term, term)
-            self.assertEqual(sum_of(cluster.nodes, "lapse_raft_early_given_up_total"), 0)
+            self.assertEqual(sum_of(cluster.nodes, "lapse_raft_leader_suspicions_total"), 0)
 
     def test_a_leader_that_stops_in_order_hands_over(self):
         with Cluster(settings=PATIENT) as cluster:
@@ -98,10 +98,10 @@ class Failover(unittest.TestCase):
             time.sleep(LEARN_S + 2)
             for node in others:
                 cluster.request_active(node=node)  # it has heard the leader since
-            self.assertEqual(sum_of(others, "lapse_raft_early_given_up_total"), 0)
+            self.assertEqual(sum_of(others, "lapse_raft_leader_suspicions_total"), 0)
             old.pause()
             cluster.request_active(node=others[0])
-            eventually("they gave it up, and one began an election", lambda: early(others) > 0 and sum_of(others, "lapse_raft_early_given_up_total") > 0)
+            eventually("they gave it up, and one began an election", lambda: early(others) > 0 and sum_of(others, "lapse_raft_leader_suspicions_total") > 0)
             old.resume()
             cluster.wait_ready()
             cluster.assert_one_history()

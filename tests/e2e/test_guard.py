@@ -139,7 +139,7 @@ class Guard(WithProbes):
             grant = self.cluster.request_active(resource=f"db/uses/{self.n_grants}", max_uses=3)
             for probe in probes:
                 self.assertEqual(probe.ask("wait", grant.revision, 60000)["code"], 0)
-                self.assertEqual(probe.check(grant)["verdict"], "USES")
+                self.assertEqual(probe.check(grant)["verdict"], "USE_REQUIRED")
             for probe in probes:
                 probe.ask("spend", 3, grant.subject, grant.resource, "read")
             eventually("it is used up", lambda: self.cluster.grants("dev1", "Get", grant_id=grant.id).grant.state == messages("grant").EXHAUSTED)

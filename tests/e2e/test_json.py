@@ -65,7 +65,7 @@ def read_events(lines):
 class Calls(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(settings={"limits-ring-events": 200})
+        cls.cluster = Cluster(settings={"limits-event-buffer-size": 200})
         cls.cluster.__enter__()
         cls.document = Api(cls.cluster, "dev1").send("GET", "/openapi.json").json()
 

@@ -90,7 +90,7 @@ class JudgedTest(unittest.TestCase):
 endpoints = {cls.cluster.nodes[0].endpoint}
 certificate = {certificate}
 key = {key}
-authorities = {ca}
+ca-file = {ca}
 [point]
 id = web1
 scope = web/*

@@ -143,11 +143,11 @@ def agent(cluster, metrics_port):
 endpoints = {",".join(node.endpoint for node in cluster.nodes)}
 certificate = {certificate}
 key = {key}
-authorities = {authorities}
+ca-file = {authorities}
 [point]
 id = db1
 scope = db/*
-ends = sessions
+termination = sessions
 [local]
 listen = unix:{cluster.dir}/local.sock
 state = {cluster.dir}/sessions

@@ -92,12 +92,12 @@ class Agent:
 endpoints = {",".join(node.endpoint for node in self.cluster.nodes)}
 certificate = {certificate}
 key = {key}
-authorities = {ca}
+ca-file = {ca}
 [point]
 id = host1
 scope = host/*
 lease-ms = {lease_ms}
-ends = sessions
+termination = sessions
 [metrics]
 listen = 127.0.0.1:{self.http_port}
 [local]
@@ -199,7 +199,7 @@ class PamTest(unittest.TestCase):
 
         service(TOOL, "%u", "host/%h", "login")
         service("lapse-test-domain", "%u@partner.example", "host/%h", "login")
-        service(TOOL_RUNS_ON, "%i", "host/runs-on", "sudo", "end_sessions=no")
+        service(TOOL_RUNS_ON, "%i", "host/runs-on", "sudo", "terminate_sessions=no")
         service("lapse-test-sudo", "%i", "host/web1", "sudo")
         service("lapse-test-counted", "%i", "host/counted", "sudo")
         service("lapse-test-wrong", "%u", "host/%h", "login", "end_session=yes")
@@ -774,7 +774,7 @@ time.sleep(1000)
         with self.assertRaises(grpc.RpcError) as caught:
             self.revoke(grant)
         self.assertEqual(caught.exception.code(), grpc.StatusCode.ABORTED)
-        self.assertIn("end_sessions=no", self.receipts(grant)["host1", FAILED])
+        self.assertIn("terminate_sessions=no", self.receipts(grant)["host1", FAILED])
         self.assertEqual(len(session.alive()), 4)
         session.clean()
         self.wait_resolved(grant)
@@ -845,7 +845,7 @@ time.sleep(1000)
         self.agent.start()
         self.wait_resolved(other)
         exposure, = self.exposures(grant)
-        self.assertIn("end_sessions=no", exposure.reason)
+        self.assertIn("terminate_sessions=no", exposure.reason)
         self.assertEqual(len(session.alive()), 4)
         session.clean()
         self.wait_resolved(grant)
@@ -948,7 +948,7 @@ UseDNS no
     def test_another_way_of_sudo_is_found_by_a_prober(self):
         other = pathlib.Path("/etc/pam.d/sudo-i")
         self.addCleanup(other.unlink, missing_ok=True)
-        sudo = {"kind": "sudo", "resource": "host/web1", "action": "sudo", "never.login-shell": "-i"}
+        sudo = {"kind": "sudo", "resource": "host/web1", "action": "sudo", "bypass.login-shell": "-i"}
         as_user = {"user": USER, "group": "nogroup", "extra_groups": [], "cwd": "/"}
         code, said = self.probed(USER, sudo, **as_user)
         self.assertEqual(code, RIGHT, said)

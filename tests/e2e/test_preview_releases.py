@@ -20,7 +20,7 @@ AGENT_CONFIG = """
 endpoints = {endpoint}
 certificate = {certificate}
 key = {key}
-authorities = {authorities}
+ca-file = {authorities}
 [point]
 id = web1
 scope = *

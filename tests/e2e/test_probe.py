@@ -14,7 +14,7 @@ from point import Point
 from prober import FAULT, NOT_KNOWN, RIGHT, Prober, Web
 from proxies import fetch
 
-HISTOGRAM = 'lapse_probe_closed_seconds_count{{door="reports",end="{}"}} '
+HISTOGRAM = 'lapse_probe_enforcement_seconds_count{{target="reports",cause="{}"}} '
 
 
 class WebPoint(Point):
@@ -109,7 +109,7 @@ class ProbeTest(unittest.TestCase):
         eventually("the second round waits for the deadline", lambda: prober.metric("lapse_probe_rounds_total", "stopped"))
         self.assertEqual(prober.stop(), 0)
         records = self.cluster.said("auditor", "audit", "query", "--output", "json", "--type", "PROBE_RESULT").splitlines()
-        told, = [door for door in (json.loads(record)["record"]["readable"]["probe"] for record in records) if door["target"] == "stopped"]
+        told, = [target for door in (json.loads(record)["record"]["readable"]["probe"] for record in records) if door["target"] == "stopped"]
         self.assertGreater(told["rounds"], 0)
         self.assertNotIn("unknown", told)
 
@@ -144,11 +144,11 @@ class ProbeTest(unittest.TestCase):
             records = self.cluster.said("auditor", "audit", "query", "--output", "json").splitlines()
             return any("daily" in record and "after their access has ended" in record for record in records)
         eventually("the cluster has its words", recorded)
-        self.assertGreater(prober.metric("lapse_probe_broken_total", "daily"), 0)
+        self.assertGreater(prober.metric("lapse_probe_violations_total", "daily"), 0)
         self.assertIn("access doesn't end as it should", [line["message"] for line in prober.lines("error")])
 
     def test_a_way_past_nginx_is_found(self):
-        way = {"never.application": f"http://127.0.0.1:{self.web.application.server_port}/reports/probe"}
+        way = {"bypass.application": f"http://127.0.0.1:{self.web.application.server_port}/reports/probe"}
         self.finds(FAULT, "reports: FAULT: application opens without a grant", reports=self.web.door(**way))
 
     def test_a_point_that_confirms_and_goes_on_is_found(self):

@@ -68,12 +68,12 @@ class ProgramsCase:
 endpoints = {",".join(node.endpoint for node in cls.cluster.nodes)}
 certificate = {certificate}
 key = {key}
-authorities = {ca}
+ca-file = {ca}
 [point]
 id = programs
 scope = db/*
 {cls.point_settings}
-ends = sessions
+termination = sessions
 state-directory = {cls.cluster.dir}/agent
 [http]
 listen = 127.0.0.1:{cls.agent_port}

@@ -13,14 +13,14 @@ AGENT = """
 endpoints = {endpoint}
 certificate = {certificate}
 key = {key}
-authorities = {authorities}
+ca-file = {authorities}
 [point]
 id = web1
 scope = *
 state-directory = {state}
 """
 CHECKS = "[http]\nlisten = 127.0.0.1:{port}\n"
-SESSIONS = "ends = sessions\n[local]\nlisten = unix:{state}.sock\nstate = {state}-sessions\n"
+SESSIONS = "termination = sessions\n[local]\nlisten = unix:{state}.sock\nstate = {state}-sessions\n"
 
 
 class RestorePoints(unittest.TestCase):

@@ -88,7 +88,7 @@ class Points(Case):
         done = self.cluster.lapse("operator", "revoke", grant.id, "--reason", "test", "--timeout", "2s", "--endpoints", other.endpoint, code=None)
         self.assertIn("PENDING", done.stderr)
         self.assertEqual(agent.verdict(), "ALLOWS")
-        eventually("the other follower reports the frozen node", lambda: other.metric("lapse_silent_nodes") == 1)
+        eventually("the other follower reports the frozen node", lambda: other.metric("lapse_unresponsive_nodes") == 1)
         self.assertEqual(total(self.others(node), "lapse_standby_connections"), 0)
 
 

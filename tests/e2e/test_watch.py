@@ -76,7 +76,7 @@ class Subscriber:
 class Watch(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(settings={"limits-ring-events": 200})
+        cls.cluster = Cluster(settings={"limits-event-buffer-size": 200})
         cls.cluster.__enter__()
 
     @classmethod

@@ -85,7 +85,7 @@ class Why(unittest.TestCase):
         certificate, key, ca = self.cluster.pki.files("proxy1")
         port = free_ports(1)[0]
         config = self.cluster.dir / "agent.conf"
-        config.write_text(f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nauthorities = {ca}\n"
+        config.write_text(f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
                           f"[point]\nid = agent-1\nscope = db/*\n[http]\nlisten = 127.0.0.1:{port}\n")
         agent = Process("agent", self.cluster.dir, LAPSE, "agent", "--config", config).start()
         self.addCleanup(agent.stop)

@@ -73,7 +73,7 @@ class Members(unittest.TestCase):
         certificate, key, ca = self.cluster.pki.files("proxy1")
         http_port, metrics_port = free_ports(2)
         config = self.cluster.dir / "agent.conf"
-        config.write_text(f"[cluster]\nendpoints = {self.cluster.endpoints}\ncertificate = {certificate}\nkey = {key}\nauthorities = {ca}\n"
+        config.write_text(f"[cluster]\nendpoints = {self.cluster.endpoints}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
                           f"[point]\nid = web1\nscope = web/*\nstate-directory = {self.cluster.dir}/agent\n[http]\nlisten = 127.0.0.1:{http_port}\n"
                           f"[metrics]\nlisten = 127.0.0.1:{metrics_port}\n[map all]\nsubject = user:${{header:X-User}}\nresource = web/all\naction = read\n")
         agent = Process("agent", self.cluster.dir, LAPSE, "agent", "--config", config)
@@ -203,7 +203,7 @@ class OtherServers(unittest.TestCase):
             os.chown(shutil.copy(path, self.server.data), unprivileged()["user"], unprivileged()["group"])
         self.server.configure({"ssl": "on", "ssl_cert_file": certificate.name, "ssl_key_file": key.name})
         self.server.reload()
-        proxy = test_proxy.Proxy(self, lease_ms=60000, server=f"{SERVER}:{self.server.port}", authorities=ca).start()
+        proxy = test_proxy.Proxy(self, lease_ms=60000, server=f"{SERVER}:{self.server.port}", ca_file=ca).start()
         self.addCleanup(proxy.stop, signal.SIGINT)
         grant = self.cluster.request_active(resource=test_proxy.RESOURCE, actions=("read",))
         eventually("the proxy admits the user", lambda: proxy.psql("read", "select 1").returncode == 0)

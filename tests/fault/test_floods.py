@@ -55,7 +55,7 @@ def floods():
 class Floods(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(settings={"limits-ring-events": 2000, **({"limits-edge-threads": cls.edges} if cls.edges else {})})
+        cls.cluster = Cluster(settings={"limits-event-buffer-size": 2000, **({"limits-edge-threads": cls.edges} if cls.edges else {})})
         cls.cluster.__enter__()
         cls.node = cls.cluster.leader()
 

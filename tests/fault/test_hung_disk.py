@@ -30,7 +30,7 @@ class HungDisk(unittest.TestCase):
             before = cluster.request_active()
             hung = cluster.leader()
             switch = self.switches[hung.id - 1]
-            self.assertEqual(hung.metric("lapse_disk_hangs"), 0)
+            self.assertEqual(hung.metric("lapse_disk_stalled"), 0)
             switch.touch()
             during = cluster.request_active(resource="db/prod/payments")
 

@@ -88,7 +88,7 @@ class Mute(Point):
 class Points(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(settings={"limits-ring-events": 20000, **LONG_LEASES, **({"limits-edge-threads": cls.edges} if cls.edges else {})})
+        cls.cluster = Cluster(settings={"limits-event-buffer-size": 20000, **LONG_LEASES, **({"limits-edge-threads": cls.edges} if cls.edges else {})})
         cls.cluster.__enter__()
         for user, scope in (("proxy2", []), ("webproxy", ["web/*"])):
             cls.set_roles(user, ["enforcer"], scope)

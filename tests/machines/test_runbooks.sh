@@ -156,7 +156,7 @@ while_revoking follow certificates.md "Replace the authority" 4
 on_machine backup <<<'systemctl start lapse-backup' || die "there is no backup any more"
 in_plan <<'END' || die "the old authority still counts"
 lapse whoami --profile oncall
-export LAPSE_ENDPOINTS=lapse1.example.org:7400 LAPSE_AUTHORITIES=pki/ca.pem LAPSE_CERTIFICATE=pki/before/oncall.pem LAPSE_KEY=pki/before/oncall.key
+export LAPSE_ENDPOINTS=lapse1.example.org:7400 LAPSE_CA_FILE=pki/ca.pem LAPSE_CERTIFICATE=pki/before/oncall.pem LAPSE_KEY=pki/before/oncall.key
 for try in {1..20}; do # nodes look at their files every 2 s
   lapse whoami --timeout 5s || exit 0
   sleep 0.5

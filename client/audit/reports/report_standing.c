@@ -54,7 +54,7 @@ void report_take_standing(struct report *report, const json_t *event)
 
 static size_t rank_of(const json_t *finding)
 {
-    static const char *const kinds[] = {"left", "superuser", "login", "membership", "owner", "default"};
+    static const char *const kinds[] = {"leaver", "superuser", "login", "membership", "owner", "default"};
     size_t i = 0;
     while (i < ARRAY_LEN(kinds) && strcmp(kinds[i], audit_text(finding, "kind")) != 0)
         i++;

@@ -12,7 +12,7 @@ static const struct cli_flag mcp_flags[] = {
     {.name = "endpoints", .value = "HOST:PORT,...", .kind = CLI_TEXT, .help = "without --config: addresses of the cluster's nodes; otherwise LAPSE_ENDPOINTS"},
     {.name = "cert", .value = "FILE", .kind = CLI_FILE, .help = "without --config: the gateway's certificate, PEM, with the role enforcer; otherwise LAPSE_CERTIFICATE"},
     {.name = "key", .value = "FILE", .kind = CLI_FILE, .help = "without --config: its private key, PEM; otherwise LAPSE_KEY"},
-    {.name = "ca", .value = "FILE", .kind = CLI_FILE, .help = "without --config: certificates of the authorities to trust, PEM; otherwise LAPSE_AUTHORITIES"},
+    {.name = "ca", .value = "FILE", .kind = CLI_FILE, .help = "without --config: certificates of the authorities to trust, PEM; otherwise LAPSE_CA_FILE"},
     {.name = "check-config", .kind = CLI_SWITCH, .help = "check the settings, then exit"},
     {.name = "example", .kind = CLI_SWITCH, .help = "print example settings, then exit"},
     {.name = "accept-new-history", .kind = CLI_SWITCH, .help = "accept that the cluster's history has changed, after somebody has checked why; sets the kept state aside"},

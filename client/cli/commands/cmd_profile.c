@@ -123,7 +123,7 @@ static int list(struct cli *cli)
         if (cli_output(cli) == CLI_JSON) {
             output_json_line(cli->out,
                              json_pack("{s:s, s:b, s:s*, s:s*, s:s*, s:s*}", "name", profile->name, "in_use", in_use,
-                                       "endpoints", profile->values[PROFILE_ENDPOINTS], "authorities",
+                                       "endpoints", profile->values[PROFILE_ENDPOINTS], "ca_file",
                                        profile->values[PROFILE_AUTHORITIES], "certificate",
                                        profile->values[PROFILE_CERTIFICATE], "key", profile->values[PROFILE_KEY]));
         } else if (cli_output(cli) == CLI_ID)

@@ -10,7 +10,7 @@ import { Badge, Empty, Failure, Loading, PageHead, useFirst } from './ui.js';
 
 const CHANGES = ['EVENT_STANDING_SCANNED'];
 /** The more urgent come first. */
-const KINDS = { left: 'Has left', superuser: 'Superuser', login: 'Login', membership: 'Membership', owner: 'Owner', default: 'Default right', right: 'Right' };
+const KINDS = { leaver: 'Has left', superuser: 'Superuser', login: 'Login', membership: 'Membership', owner: 'Owner', default: 'Default right', privilege: 'Privilege' };
 const rankOf = ({ kind }) => [...Object.keys(KINDS), kind].indexOf(kind);
 const byUrgency = (a, b) => rankOf(a) - rankOf(b) || a.account.localeCompare(b.account) || (a.detail ?? '').localeCompare(b.detail ?? '');
 

@@ -4,7 +4,7 @@
  *   scripts -------JSON----> http.c -------> decide.c --> map.c --> the guard (lapse_guard.h) <== the cluster
  *   Envoy ---------gRPC----> ext_authz.c -/                  \-- waits for the cluster: worker_pool.c
  *
- * With point.ends = sessions programs open a stream, on which they hear which of their connections have to end
+ * With point.termination = sessions programs open a stream, on which they hear which of their connections have to end
  * (programs.h).
  *
  * With [connections] a permit belongs to the client's TCP connection (connections.h), which is closed when access ends,

@@ -90,22 +90,22 @@ const struct setting point_settings[] = {
     {"cluster", "certificate", setting_text, MEMBER(certificate), .example = "/etc/lapse/agent.pem",
      .help = "the agent's certificate, PEM"},
     {"cluster", "key", setting_text, MEMBER(key), .example = "/etc/lapse/agent.key", .help = "its private key, PEM"},
-    {"cluster", "authorities", setting_text, MEMBER(authorities), .example = "/etc/lapse/ca.pem",
+    {"cluster", "ca-file", setting_text, MEMBER(authorities), .example = "/etc/lapse/ca.pem",
      .help = "the authorities to trust, PEM"},
     {"point", "id", set_id, MEMBER(id), .example = "web-${hostname}",
      .help = "of this enforcement point, unique in the cluster; ${hostname} stands for this machine's name"},
     {"point", "lease-ms", setting_number, MEMBER(lease_ms), .fallback = "3000", .min = LIMIT_LEASE_MS_MIN,
      .max = LIMIT_LEASE_MS_MAX, .help = "how long it decides without hearing from the cluster"},
-    {"point", "pause-ms", setting_number, MEMBER(pause_ms), .fallback = "0", .min = 0, .max = LIMIT_POINT_PAUSE_MS,
+    {"point", "max-pause-ms", setting_number, MEMBER(pause_ms), .fallback = "0", .min = 0, .max = LIMIT_POINT_PAUSE_MS,
      .help = "for how long this machine may be stopped with all its clocks: live migration, snapshots with memory"},
     {"point", "max-work-ms", set_max_work, MEMBER(max_work_ms), .fallback = "0", .max = LIMIT_MAX_WORK_MS_MAX,
      .accepted = "0, or a number from 1000 to 2592000000",
      .help = "how long work can continue without this point, after which its exposures are attested; 0: the default"},
-    {"point", "end-when-stale", setting_word, MEMBER(end_when_stale), .fallback = "default", .words = stale_words,
+    {"point", "terminate-when-stale", setting_word, MEMBER(end_when_stale), .fallback = "default", .words = stale_words,
      .help = "whether existing sessions are terminated when the lease expires: yes, no or default"},
     {"point", "max-stale-ms", setting_number, MEMBER(max_stale_ms), .fallback = "0", .max = LIMIT_MAX_STALE_MS,
      .help =
-         "with end-when-stale = no, how long sessions continue after the lease has expired; 0: until their deadlines"},
+         "with terminate-when-stale = no, how long sessions continue after the lease has expired; 0: until their deadlines"},
     {"point", "grants-max", setting_number, MEMBER(grants_max), .fallback = "1000000", .min = 1, .max = 4000000,
      .help = "grants in memory"},
     {"point", "state-directory", setting_text, MEMBER(state_directory), .fallback = "",
@@ -152,7 +152,7 @@ lapse_result point_config_resolve_stale(const char *file, struct point_config *c
         return lapse_ok();
     return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                       "%s: point.max-stale-ms has no effect, because sessions are terminated when the lease expires. "
-                      "Set point.end-when-stale = no, or remove point.max-stale-ms",
+                      "Set point.terminate-when-stale = no, or remove point.max-stale-ms",
                       file);
 }
 

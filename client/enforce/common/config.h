@@ -48,7 +48,7 @@ lapse_result point_config_load_client(const char *file, const struct settings_pa
 /* For a program that reads the file by itself: what these settings must be to one another. FAILED_PRECONDITION. */
 lapse_result point_config_finish(const char *file, struct point_config *config,
                                  struct lapse_error *error) LAPSE_MUST_USE;
-/* Applies the program's default to point.end-when-stale. FAILED_PRECONDITION if point.max-stale-ms would have no effect. */
+/* Applies the program's default to point.terminate-when-stale. FAILED_PRECONDITION if point.max-stale-ms would have no effect. */
 lapse_result point_config_resolve_stale(const char *file, struct point_config *config, enum end_when_stale fallback,
                                         struct lapse_error *error) LAPSE_MUST_USE;
 /* Whether the certificate, its key and the authorities can be used. FAILED_PRECONDITION with the file and what is

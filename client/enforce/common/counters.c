@@ -11,8 +11,8 @@
 static const char *const names[] = {
     "ALLOWS",       "NO_GRANT",        "STARTING",      "STALE",       "FENCED",         "FAILED",
     "NOT_ACTIVE",   "NOT_YET",         "PAST_DEADLINE", "USED_UP",     "OTHER_SUBJECT",  "OTHER_RESOURCE",
-    "OTHER_ACTION", "BINDING_MISSING", "USES",          "BAD_REQUEST", "NO_MAP",         "NO_SUBJECT",
-    "NO_VALUE",     "UNCLEAR_VALUE",   "BAD_VALUE",     "NO_ACTION",   "BUSY",           "NOT_KNOWN",
+    "OTHER_ACTION", "BINDING_MISSING", "USE_REQUIRED",          "BAD_REQUEST", "NO_MAP",         "NO_SUBJECT",
+    "NO_VALUE",     "AMBIGUOUS_VALUE",   "BAD_VALUE",     "NO_ACTION",   "BUSY",           "CLUSTER_TIMEOUT",
     "BEHIND",       "LOCKED",          "UNKNOWN_TOKEN", "BAD_TOKEN",   "FOREIGN_CALLER", "PUBLIC",
     "OUT_OF_SCOPE", "NO_REASON",       "PENDING",       "DENIED",      "REFUSED",        "SIGNER_REMOVED",
     "OTHER"};
@@ -37,12 +37,12 @@ bool counters_count(struct counters *counters, const char *reason, int64_t took_
 void counters_write(struct counters *counters, struct exposition *page)
 {
     char labels[40];
-    exposition_metric(page, "lapse_agent_decisions_total", "counter", "Decisions by reason");
+    exposition_metric(page, "lapse_guard_decisions_total", "counter", "Decisions by reason");
     for (size_t i = 0; i < ARRAY_LEN(names); i++) {
         (void)snprintf(labels, sizeof labels, "reason=\"%s\"", names[i]);
-        exposition_sample(page, "lapse_agent_decisions_total", labels,
+        exposition_sample(page, "lapse_guard_decisions_total", labels,
                           (double)atomic_load_explicit(&counters->reasons[i].decisions, memory_order_relaxed));
     }
-    exposition_metric(page, "lapse_agent_decision_seconds", "histogram", "Time of a decision, without HTTP or gRPC");
-    exposition_histogram(page, "lapse_agent_decision_seconds", "", &counters->took, 1);
+    exposition_metric(page, "lapse_guard_decision_seconds", "histogram", "Time of a decision, without HTTP or gRPC");
+    exposition_histogram(page, "lapse_guard_decision_seconds", "", &counters->took, 1);
 }

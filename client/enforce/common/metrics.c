@@ -38,24 +38,24 @@ static lapse_result render(void *arg, struct buf *out)
         const char *name, *type, *help;
         double value;
     } rows[] = {
-        {"lapse_agent_deciding", "gauge", "1 while the guard decides; 0: it denies everything",
+        {"lapse_guard_ready", "gauge", "1 while the guard decides; 0: it denies everything",
          status.state == LAPSE_GUARD_DECIDING},
-        {"lapse_agent_state", "gauge", "1 starting, 2 deciding, 3 stale, 4 fenced, 5 failed", status.state},
-        {"lapse_agent_history_refused", "gauge",
+        {"lapse_guard_state", "gauge", "1 starting, 2 deciding, 3 stale, 4 fenced, 5 failed", status.state},
+        {"lapse_guard_history_mismatch", "gauge",
          "1 while everything is denied since the cluster's history isn't the one that this point knows",
          status.history_refused},
-        {"lapse_agent_staleness_seconds", "gauge", "Since the cluster was last heard; -1: never",
+        {"lapse_guard_staleness_seconds", "gauge", "Since the cluster was last heard; -1: never",
          seconds(status.staleness_ms)},
-        {"lapse_agent_valid_for_seconds", "gauge", "How long the guard may still decide", seconds(status.valid_for_ms)},
-        {"lapse_agent_revision", "gauge", "Revision of the cache", (double)status.revision},
-        {"lapse_agent_grants", "gauge", "Grants in the cache", (double)status.grants},
-        {"lapse_agent_sessions", "gauge", "Open sessions", (double)status.sessions},
-        {"lapse_agent_resyncs_total", "counter", "Snapshots taken again", (double)status.resyncs},
-        {"lapse_agent_reconnects_total", "counter", "Connections to the cluster lost", (double)status.reconnects},
-        {"lapse_agent_registrations_total", "counter", "Instances registered", (double)status.registrations},
-        {"lapse_agent_certificate_left_seconds", "gauge",
+        {"lapse_guard_lease_remaining_seconds", "gauge", "How long the guard may still decide", seconds(status.valid_for_ms)},
+        {"lapse_guard_revision", "gauge", "Revision of the cache", (double)status.revision},
+        {"lapse_guard_grants", "gauge", "Grants in the cache", (double)status.grants},
+        {"lapse_guard_sessions", "gauge", "Open sessions", (double)status.sessions},
+        {"lapse_guard_resyncs_total", "counter", "Snapshots taken again", (double)status.resyncs},
+        {"lapse_guard_reconnects_total", "counter", "Connections to the cluster lost", (double)status.reconnects},
+        {"lapse_guard_registrations_total", "counter", "Instances registered", (double)status.registrations},
+        {"lapse_guard_certificate_remaining_seconds", "gauge",
          "Until this point's certificate ends; 0: it is over, or can't be used", certificate_left_s(point->config)},
-        {"lapse_agent_machine_paused_seconds_total", "counter",
+        {"lapse_guard_machine_paused_seconds_total", "counter",
          "Time for which a hypervisor had paused this machine and its clock, as far as it was noticed",
          (double)clock_paused_us() / 1e6},
     };
@@ -65,12 +65,12 @@ static lapse_result render(void *arg, struct buf *out)
         exposition_number(&page, rows[i].name, rows[i].type, rows[i].help, rows[i].value);
     if (point->callbacks.metrics != NULL)
         point->callbacks.metrics(point, &page);
-    exposition_metric(&page, "lapse_agent_session_end_seconds", "histogram",
+    exposition_metric(&page, "lapse_guard_session_termination_seconds", "histogram",
                       "From when this point knew that access is over to when its session was ended");
-    exposition_histogram(&page, "lapse_agent_session_end_seconds", "", &guard_ending_times, 10);
-    exposition_metric(&page, "lapse_agent_confirmation_seconds", "histogram",
+    exposition_histogram(&page, "lapse_guard_session_termination_seconds", "", &guard_ending_times, 10);
+    exposition_metric(&page, "lapse_guard_confirmation_seconds", "histogram",
                       "From when this point heard of a change to when it had confirmed it, ended sessions included");
-    exposition_histogram(&page, "lapse_agent_confirmation_seconds", "", &guard_confirming_times, 10);
+    exposition_histogram(&page, "lapse_guard_confirmation_seconds", "", &guard_confirming_times, 10);
     exposition_process(&page, lapse_version());
     return exposition_end(&page);
 }

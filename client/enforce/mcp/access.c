@@ -325,8 +325,8 @@ static void try_here(struct mcp_ask *ask)
 {
     struct mcp_known_grant *known = ask->agent.has_token ? mcp_agent_grant(ask->known, &ask->target) : NULL;
     ask->grant = known != NULL ? *known : (struct mcp_known_grant){.id = ""};
-    const char *verdict = must_spend(ask) ? "USES" : begin_sessions(ask);
-    if (strcmp(verdict, "USES") == 0) {
+    const char *verdict = must_spend(ask) ? "USE_REQUIRED" : begin_sessions(ask);
+    if (strcmp(verdict, "USE_REQUIRED") == 0) {
         ask->grant.counts_uses = true;
         if (must_spend(ask) && strcmp(ask->grant.id, ask->spent_in_vain) != 0) {
             pass_turn(ask);

@@ -112,7 +112,7 @@ void mcp_list_finish(struct mcp_ask *ask)
                 *star = '-';
             query.only_asks = true;
             const bool has = lapse_guard_check(ask->access->point->guard, &query, &decision) ||
-                             strcmp(decision.verdict, "USES") == 0;
+                             strcmp(decision.verdict, "USE_REQUIRED") == 0;
             listed->availability = has ? LAPSE_AVAILABILITY_GRANTED : LAPSE_AVAILABILITY_REFUSED;
         }
         const bool takes_request = listed->availability == LAPSE_AVAILABILITY_NEEDS_APPROVAL ||

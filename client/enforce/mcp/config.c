@@ -49,7 +49,7 @@ static const struct setting settings[] = {
      .help = "the server's name in resources: mcp/NAME/TOOL"},
     {"server", "url", set_url, MEMBER(url), .fallback = "",
      .accepted = "an http or https URL without a user or password", .help = "where the server is"},
-    {"server", "authorities", setting_text, MEMBER(authorities), .fallback = "",
+    {"server", "ca-file", setting_text, MEMBER(authorities), .fallback = "",
      .help = "the authorities of the server's certificate, PEM; otherwise the system's"},
     {"server", "secret-file", setting_text, MEMBER(secret_file), .fallback = "", .live = true,
      .help = "a file with the secret that the server wants"},
@@ -156,7 +156,7 @@ const char mcp_config_example[] = "# lapse mcp --config FILE; see lapse-mcp(5).\
                                   "endpoints = 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420\n"
                                   "certificate = /etc/lapse/mcp.pem\n"
                                   "key = /etc/lapse/mcp.key\n"
-                                  "authorities = /etc/lapse/ca.pem\n"
+                                  "ca-file = /etc/lapse/ca.pem\n"
                                   "\n"
                                   "[point]\n"
                                   "id = mcp-tickets-${hostname}\n"

@@ -234,10 +234,10 @@ void mcp_core_free(struct mcp_core *core)
 
 void mcp_core_write_metrics(struct mcp_core *core, struct exposition *page)
 {
-    static const char *const labels[] = {[LAPSE_TOOL_CALL_COMPLETED] = "outcome=\"answered\"",
+    static const char *const labels[] = {[LAPSE_TOOL_CALL_COMPLETED] = "outcome=\"completed\"",
                                          [LAPSE_TOOL_CALL_KILLED] = "outcome=\"killed\"",
-                                         [LAPSE_TOOL_CALL_NOT_SENT] = "outcome=\"unsent\"",
-                                         [LAPSE_TOOL_CALL_CANCEL_REQUESTED] = "outcome=\"asked_to_stop\""};
+                                         [LAPSE_TOOL_CALL_NOT_SENT] = "outcome=\"not_sent\"",
+                                         [LAPSE_TOOL_CALL_CANCEL_REQUESTED] = "outcome=\"cancel_requested\""};
     exposition_number(page, "lapse_mcp_sessions", "gauge", "Open sessions of agents", core->n_sessions);
     exposition_number(page, "lapse_mcp_calls", "gauge", "Requests that wait, run, or may still run at the server",
                       core->n_calls);

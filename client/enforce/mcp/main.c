@@ -20,7 +20,7 @@ static int cmd_mcp(struct cli *cli)
                                {"endpoints", "cluster", "endpoints", NULL},
                                {"cert", "cluster", "certificate", NULL},
                                {"key", "cluster", "key", NULL},
-                               {"ca", "cluster", "authorities", NULL}};
+                               {"ca", "cluster", "ca-file", NULL}};
     const struct mcp_source source = {
         .file = cli_text(cli, "config"), .flags = flags, .n_flags = ARRAY_LEN(flags), .command = cli->program};
     struct lapse_error error;

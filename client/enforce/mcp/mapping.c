@@ -71,7 +71,7 @@ static lapse_result set_action(const struct setting *setting, const char *value,
 }
 
 static const struct setting mapping_settings[] = {
-    {NULL, "below", set_below, SETTING_MEMBER(struct mcp_mapping, below), .fallback = "", .live = true,
+    {NULL, "resource-suffix", set_below, SETTING_MEMBER(struct mcp_mapping, below), .fallback = "", .live = true,
      .accepted = "segments with slashes between: each a word, ${ARGUMENT}, or as the last one ${ARGUMENT:path}",
      .example = "${database}/${table}", .help = "what follows the tool's name in the resource"},
     {NULL, "action", set_action, SETTING_MEMBER(struct mcp_mapping, action), .fallback = "call", .live = true,

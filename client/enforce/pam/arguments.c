@@ -25,7 +25,7 @@ static const struct setting settings[] = {
     {NULL, "subject", keep, MEMBER(subject)},
     {NULL, "resource", keep, MEMBER(resource)},
     {NULL, "action", keep, MEMBER(action)},
-    {NULL, "end_sessions", setting_switch, MEMBER(end_sessions)},
+    {NULL, "terminate_sessions", setting_switch, MEMBER(terminate_sessions)},
     {NULL, "timeout_ms", setting_number, MEMBER(timeout_ms), .min = 100, .max = 60000},
     {.key = NULL},
 #undef MEMBER
@@ -33,7 +33,7 @@ static const struct setting settings[] = {
 
 static lapse_result set(const char *argument, struct pam_arguments *out, struct lapse_error *error)
 {
-    char key[16] = "";
+    char key[32] = "";
     struct lapse_error inner;
     const char *equals = strchr(argument, '=');
     bool debug = strcmp(argument, "debug") == 0, silent = strcmp(argument, "silent") == 0;
@@ -44,7 +44,7 @@ static lapse_result set(const char *argument, struct pam_arguments *out, struct 
     if (equals == NULL || !slice_to_cstr(slice_of(argument, (size_t)(equals - argument)), key, sizeof key) ||
         settings_find(settings, NULL, key) == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "\"%s\"; accepted: socket=, subject=, resource=, action=, end_sessions=, timeout_ms=, "
+                          "\"%s\"; accepted: socket=, subject=, resource=, action=, terminate_sessions=, timeout_ms=, "
                           "silent, debug",
                           argument);
     if (!lapse_is_ok(settings_set(settings, NULL, key, equals + 1, out, &inner)))
@@ -55,7 +55,7 @@ static lapse_result set(const char *argument, struct pam_arguments *out, struct 
 lapse_result pam_arguments_parse(int argc, const char **argv, struct pam_arguments *out, struct lapse_error *error)
 {
     struct pam_arguments made = {
-        .socket = SOCKET_DEFAULT, .resource = RESOURCE_DEFAULT, .end_sessions = true, .timeout_ms = TIMEOUT_MS_DEFAULT};
+        .socket = SOCKET_DEFAULT, .resource = RESOURCE_DEFAULT, .terminate_sessions = true, .timeout_ms = TIMEOUT_MS_DEFAULT};
     for (int i = 0; i < argc; i++) {
         lapse_result result = set(argv[i], &made, error);
         if (!lapse_is_ok(result))

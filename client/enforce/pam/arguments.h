@@ -14,7 +14,7 @@
 struct pam_arguments {
     const char *socket;
     const char *subject, *resource, *action; /* templates */
-    bool end_sessions;
+    bool terminate_sessions;
     bool debug;
     bool silent;
     uint32_t timeout_ms; /* for the agent's answer */

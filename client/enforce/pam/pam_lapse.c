@@ -257,7 +257,7 @@ EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const ch
     (void)flags;
     if (!prepare(pamh, argc, argv, &arguments, &question))
         return PAM_PERM_DENIED;
-    if (arguments.end_sessions && !orphans_adopt(true)) {
+    if (arguments.terminate_sessions && !orphans_adopt(true)) {
         pam_syslog(pamh, LOG_ERR, "denied: this process can't become the reaper of its descendants: %s",
                    strerror(errno));
         return PAM_PERM_DENIED;
@@ -266,7 +266,7 @@ EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const ch
     json_t *object = pack(&question, "session_begin");
     if (object != NULL) {
         (void)json_object_set_new(object, "description", json_string(question.description));
-        (void)json_object_set_new(object, "end_processes", json_boolean(arguments.end_sessions));
+        (void)json_object_set_new(object, "end_processes", json_boolean(arguments.terminate_sessions));
         (void)json_object_set_new(object, "grant", json_string(memory == NULL ? "" : memory->grant));
     }
     if (!ask(pamh, &arguments, &question, object))
@@ -289,7 +289,7 @@ EXPORT int pam_sm_close_session(pam_handle_t *pamh, int flags, int argc, const c
         return PAM_SUCCESS;
     json_t *object = json_pack("{s:s,s:s}", "op", "session_end", "session", memory->session);
     lapse_result result = pam_arguments_parse(argc, argv, &arguments, &error);
-    if (lapse_is_ok(result) && arguments.end_sessions && !memory->has_cgroup && orphans_live())
+    if (lapse_is_ok(result) && arguments.terminate_sessions && !memory->has_cgroup && orphans_live())
         (void)json_object_set_new(object, "left", json_true());
     if (lapse_is_ok(result) && object != NULL)
         result = pam_ask(&arguments, object, &answer, &error);

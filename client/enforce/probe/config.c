@@ -14,7 +14,7 @@
 static lapse_result add_way(void *config, const char *name, const char *value, struct lapse_error *error)
 {
     struct probe_door *door = config;
-    struct probe_way *way = &door->never[door->n_never];
+    struct probe_way *way = &door->never[target->n_never];
     if (door->n_never == LIMIT_PROBE_WAYS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u ways", LIMIT_PROBE_WAYS);
     lapse_result result = setting_take_text(name, way->name, sizeof way->name, error);
@@ -33,7 +33,7 @@ static lapse_result add_header(const struct setting *setting, const char *value,
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u headers", LIMIT_PROBE_HEADERS);
     if (strchr(value, ':') == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "accepted: NAME: VALUE");
-    return setting_take_text(value, door->headers[door->n_headers++], sizeof door->headers[0], error);
+    return setting_take_text(value, door->headers[target->n_headers++], sizeof door->headers[0], error);
 }
 
 static lapse_result set_action(const struct setting *setting, const char *value, void *config,
@@ -54,15 +54,15 @@ static const struct setting of_door[] = {
     {NULL, "url", setting_text, MEMBER(target)},
     {NULL, "server", setting_text, MEMBER(target)},
     {NULL, "command", setting_text, MEMBER(target)},
-    {NULL, "never.", NULL, MEMBER(never), .add = add_way},
+    {NULL, "bypass.", NULL, MEMBER(never), .add = add_way},
     {NULL, "refused", setting_text, MEMBER(refused)},
     {NULL, "bound", setting_switch, MEMBER(bound), .fallback = "yes"},
     {NULL, "access-ms", setting_number, MEMBER(access_ms), MS("10000", 1000, 600000)},
     {NULL, "timeout-ms", setting_number, MEMBER(timeout_ms), MS("5000", 100, 60000)},
     {NULL, "pause-ms", setting_number, MEMBER(pause_ms), MS("100", 0, 60000)},
-    {NULL, "late-ms", setting_number, MEMBER(late_ms), MS("3000", 0, 60000)},
+    {NULL, "max-delay-ms", setting_number, MEMBER(late_ms), MS("3000", 0, 60000)},
     {NULL, "header", add_header, MEMBER(headers), .repeats = true},
-    {NULL, "authorities", setting_text, MEMBER(authorities)},
+    {NULL, "ca-file", setting_text, MEMBER(authorities)},
     {NULL, "status", setting_number, MEMBER(status), MS("200", 100, 599)},
     {NULL, "query", setting_text, MEMBER(query), .fallback = "SELECT 1"},
     {.key = NULL},
@@ -114,13 +114,13 @@ static const char *missing_in(const struct probe_door *door)
 #endif
     if (*door->resource == '\0' || *door->action == '\0')
         return "resource and action must be set: which grant opens it?";
-    return door->kind < ARRAY_LEN(targets) && *door->target == '\0' ? targets[door->kind] : NULL;
+    return door->kind < ARRAY_LEN(targets) && *door->target == '\0' ? targets[target->kind] : NULL;
 }
 
 static lapse_result complete(const char *file, const struct probe_config *config, struct lapse_error *error)
 {
     if (config->n_doors == 0)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: there is no section [door NAME]: nothing to do", file);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: there is no section [target NAME]: nothing to do", file);
     for (uint32_t i = 0; i < config->n_doors; i++) {
         const char *missing = missing_in(&config->doors[i]);
         if (missing != NULL)
@@ -140,7 +140,7 @@ lapse_result probe_config_load(const char *file, struct probe_config *config, st
 {
     struct probe_config *made = mem_calloc(1, sizeof *made);
     const struct settings_part parts[] = {{of_probe, made},
-                                          {of_door, made, .prefix = "door ", .get = get_door, .last_counts = true}};
+                                          {of_door, made, .prefix = "target ", .get = get_door, .last_counts = true}};
     settings_set_defaults(of_probe, made);
     lapse_result result = point_config_load_client(file, parts, ARRAY_LEN(parts), &made->cluster, error);
     if (lapse_is_ok(result))
@@ -159,16 +159,16 @@ const char probe_config_example[] = "# lapse probe --config FILE; see lapse-prob
                                     "endpoints = 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420\n"
                                     "certificate = /etc/lapse/probe.pem\n"
                                     "key = /etc/lapse/probe.key\n"
-                                    "authorities = /etc/lapse/ca.pem\n"
+                                    "ca-file = /etc/lapse/ca.pem\n"
                                     "\n"
                                     "[metrics]\n"
                                     "listen = 127.0.0.1:7483\n"
                                     "\n"
                                     "# This page has to open with a grant, and only with one.\n"
-                                    "[door reports]\n"
+                                    "[target reports]\n"
                                     "kind = http\n"
                                     "resource = web/reports/probe\n"
                                     "action = read\n"
                                     "url = https://www.example.org/reports/probe\n"
                                     "# Another way in, which must never open: the application's own port.\n"
-                                    "never.application = http://app1.example.org:8081/reports/probe\n";
+                                    "bypass.application = http://app1.example.org:8081/reports/probe\n";

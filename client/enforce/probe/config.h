@@ -1,5 +1,5 @@
 /* What the prober is told: one file, lapse-probe(5). [cluster], [log] and [metrics] are the agent's
- * (client/enforce/common/config.h); each [door NAME] is a place where people get in by a grant. */
+ * (client/enforce/common/config.h); each [target NAME] is a place where people get in by a grant. */
 #ifndef LAPSE_CLIENT_ENFORCE_PROBE_CONFIG_H
 #define LAPSE_CLIENT_ENFORCE_PROBE_CONFIG_H
 
@@ -9,7 +9,7 @@
 enum probe_kind { PROBE_HTTP, PROBE_POSTGRESQL, PROBE_MARIADB, PROBE_EXEC, PROBE_SSH, PROBE_SUDO };
 extern const char *const probe_kinds[];
 
-/* never.NAME = TARGET: nobody gets in there without a grant either. */
+/* bypass.NAME = TARGET: nobody gets in there without a grant either. */
 struct probe_way {
     char name[LIMIT_POINT_ID + 1];
     char target[AGENT_PATH_SIZE];

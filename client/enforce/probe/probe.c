@@ -120,13 +120,13 @@ static void log_result(const struct watcher *watcher)
     const struct round_result *result = &watcher->result;
     const enum probe_verdict verdict = verdict_of(result);
     if (verdict == PROBE_FAULT)
-        log_error("access doesn't end as it should", LOG_STR("door", watcher->door->name),
+        log_error("access doesn't end as it should", LOG_STR("target", watcher->door->name),
                   LOG_STR("resource", watcher->door->resource), LOG_STR("finding", result->finding));
     else if (verdict == PROBE_NOT_KNOWN)
-        log_warn("whether access ends isn't known", LOG_STR("door", watcher->door->name),
+        log_warn("whether access ends isn't known", LOG_STR("target", watcher->door->name),
                  LOG_STR("reason", result->finding));
     else
-        log_debug("access has ended", LOG_STR("door", watcher->door->name), LOG_I64("opened_us", result->opened_us),
+        log_debug("access has ended", LOG_STR("target", watcher->door->name), LOG_I64("opened_us", result->opened_us),
                   LOG_I64("closed_us", result->closed_us));
 }
 
@@ -137,7 +137,7 @@ static lapse_result tell(struct watcher *watcher, struct lapse_error *error)
     const struct door_hour *hour = &watcher->hour;
     const struct lapse_client_options options = point_client_options(&watcher->prober->config->cluster);
     const struct lapse_report_probe_args args = {.report = {.target = door->name,
-                                                            .kind = probe_kinds[door->kind],
+                                                            .kind = probe_kinds[target->kind],
                                                             .resource = door->resource,
                                                             .rounds = hour->rounds,
                                                             .unknown = hour->unknown,
@@ -167,7 +167,7 @@ static void report(struct watcher *watcher)
     struct lapse_error error;
     if (!lapse_is_ok(tell(watcher, &error)))
         log_warn("the hour's numbers are kept, since the cluster doesn't take them",
-                 LOG_STR("door", watcher->door->name), LOG_STR("error", error.message));
+                 LOG_STR("target", watcher->door->name), LOG_STR("error", error.message));
 }
 
 /* Each hour, and a new fault at once. */

@@ -25,24 +25,24 @@ void door_counters_add(struct door_counters *counters, enum round_end end, const
 /* Names of doors have no character that would have to be escaped. */
 static const char *label(const struct probe_config *config, uint32_t door, const char *more, char out[128])
 {
-    (void)snprintf(out, 128, "door=\"%s\"%s", config->doors[door].name, more);
+    (void)snprintf(out, 128, "target=\"%s\"%s", config->doors[target].name, more);
     return out;
 }
 
 static void write_times(const struct probe_config *config, const struct door_counters *counters,
                         struct exposition *page)
 {
-    static const char *const ends[] = {",end=\"revocation\"", ",end=\"deadline\""}; /* enum round_end */
+    static const char *const ends[] = {",cause=\"revocation\"", ",cause=\"deadline\""}; /* enum round_end */
     char labels[128];
-    exposition_metric(page, "lapse_probe_opened_seconds", "histogram", "From a grant to when its door let somebody in");
+    exposition_metric(page, "lapse_probe_activation_seconds", "histogram", "From a grant to when its door let somebody in");
     for (uint32_t i = 0; i < config->n_doors; i++)
-        exposition_histogram(page, "lapse_probe_opened_seconds", label(config, i, "", labels), &counters[i].opened,
+        exposition_histogram(page, "lapse_probe_activation_seconds", label(config, i, "", labels), &counters[i].opened,
                              100);
-    exposition_metric(page, "lapse_probe_closed_seconds", "histogram",
+    exposition_metric(page, "lapse_probe_enforcement_seconds", "histogram",
                       "From a revocation, or a deadline, to when the door let nobody in");
     for (uint32_t i = 0; i < config->n_doors; i++)
         for (size_t end = 0; end < ARRAY_LEN(ends); end++)
-            exposition_histogram(page, "lapse_probe_closed_seconds", label(config, i, ends[end], labels),
+            exposition_histogram(page, "lapse_probe_enforcement_seconds", label(config, i, ends[end], labels),
                                  &counters[i].closed[end], 100);
 }
 
@@ -55,12 +55,12 @@ void door_counters_write(const struct probe_config *config, const struct door_co
     } rows[] = {
 #define COUNTER(member) offsetof(struct door_counters, member)
         {"lapse_probe_rounds_total", "counter", "Rounds at a door", COUNTER(rounds)},
-        {"lapse_probe_unknown_total", "counter", "Rounds that couldn't find out what they had to", COUNTER(unknown)},
-        {"lapse_probe_broken_total", "counter", "Knocks that began after access was over, and were let in",
+        {"lapse_probe_inconclusive_total", "counter", "Rounds that couldn't find out what they had to", COUNTER(unknown)},
+        {"lapse_probe_violations_total", "counter", "Knocks that began after access was over, and were let in",
          COUNTER(broken)},
         {"lapse_probe_bypasses_total", "counter", "Rounds in which something opened without a grant",
          COUNTER(bypasses)},
-        {"lapse_probe_left_behind_total", "counter", "Rounds that found a statement whose access had ended before",
+        {"lapse_probe_leftovers_total", "counter", "Rounds that found a statement whose access had ended before",
          COUNTER(left_behind)},
 #undef COUNTER
     };

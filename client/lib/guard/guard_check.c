@@ -78,7 +78,7 @@ static void judge(const struct guard_view *view, const struct guard_match *match
     if (match->verdict != GRANT_ALLOWS)
         decision->verdict = grant_verdict_name(match->verdict);
     else if (entry->max_uses > 0)
-        decision->verdict = "USES";
+        decision->verdict = "USE_REQUIRED";
     else
         permit(view, entry, now_us, time_ms, decision);
 }

@@ -52,7 +52,7 @@ static bool decide_here(struct lapse_guard *guard, const struct lapse_guard_quer
     guard_read_begin();
     const struct guard_view *view = guard_view(guard);
     const struct guard_entry *entry = guard_decide(view, query, now_us, &question, decision);
-    bool counted = entry != NULL && !decision->permit && strcmp(decision->verdict, "USES") == 0;
+    bool counted = entry != NULL && !decision->permit && strcmp(decision->verdict, "USE_REQUIRED") == 0;
     if (counted && share_take(entry)) {
         permit(view, entry->deadline_ms, now_us, decision);
         guard_tally_count(guard->tally, entry, guard_state_time_ms(&view->state, now_us));

@@ -213,7 +213,7 @@ struct lapse_guard_query {
 struct lapse_guard_decision {
     bool permit;
     /* "ALLOWS", or why not: "LOCKED", "NO_GRANT", "OUT_OF_SCOPE" (this guard doesn't guard the resource:
-     * see `scope`), "UNKNOWN_TOKEN", "STARTING", "STALE", "FENCED", "FAILED", "USES" (the
+     * see `scope`), "UNKNOWN_TOKEN", "STARTING", "STALE", "FENCED", "FAILED", "USE_REQUIRED" (the
      * grant counts its uses: lapse_guard_use decides), or a grant's: "PAST_DEADLINE", "OTHER_ACTION",
      * "BINDING_MISSING", ... Static. */
     const char *verdict;

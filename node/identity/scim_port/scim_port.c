@@ -68,7 +68,7 @@ static bool authenticate(struct scim_visit *visit)
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
     if (visit->sender[0] != '\0')
         return true;
-    metric_add(METRIC_SCIM_STRANGERS, 1);
+    metric_add(METRIC_SCIM_UNAUTHENTICATED, 1);
     /* A node that has just started, or is cut off, may not know a good token yet. After a 401 Entra pauses for hours. */
     if (metric_get(METRIC_READY) == 0)
         return scim_fail(&visit->error, 503, NULL, "this node is not ready: ask again, or ask another one");

@@ -188,7 +188,7 @@ class Connect(unittest.TestCase):
         """A real one, which guards db/real."""
         certificate, key, authorities = self.cluster.pki.files("proxy1")
         port, path = free_ports(1)[0], self.cluster.dir / "proxy.conf"
-        path.write_text(f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nauthorities = {authorities}\n"
+        path.write_text(f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {authorities}\n"
                         f"[point]\nid = real\n[proxy]\nlisten = 127.0.0.1:{port}\naddress = postgresql://127.0.0.1:{port}\n"
                         f"[database orders]\nresource = db/real\nserver = unix:{self.server.socket}\ndatabase = postgres\nrole.read = read\n")
         proxy = Process("proxy", self.cluster.dir, LAPSE, "proxy", "--config", path).start()

@@ -53,7 +53,7 @@ class Offers(unittest.TestCase):
         certificate, key, authorities = cls.cluster.pki.files("proxy1")
         server = f"server = unix:{cls.server.socket}\ndatabase = postgres\nrole.read = read\n"
         (cls.cluster.dir / "proxy.conf").write_text(
-            f"[cluster]\nendpoints = {cls.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nauthorities = {authorities}\n"
+            f"[cluster]\nendpoints = {cls.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {authorities}\n"
             f"[point]\nid = orders\n[proxy]\nlisten = 127.0.0.1:{cls.port}\naddress = postgresql://127.0.0.1:{cls.port}\n"
             f"[database merger]\nresource = db/secret/merger\n{server}[database orders]\nresource = {ORDERS}\n{server}role.write = read\n{more}")
 

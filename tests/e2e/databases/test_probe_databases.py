@@ -31,7 +31,7 @@ class Finds:
             self.assertIn(word, said)
 
     def raises_no_alarm(self, **doors):
-        prober = Prober(self.cluster, {name: {**door, "late-ms": 3000} for name, door in doors.items()}).start()
+        prober = Prober(self.cluster, {name: {**door, "max-delay-ms": 3000} for name, door in doors.items()}).start()
         self.addCleanup(prober.stop)
         prober.raises_no_alarm(self, rounds(4, 100))
         self.assertEqual(prober.stop(), 0)
@@ -43,7 +43,7 @@ class BehindTheProxy(Finds, ProxyCase):
                 "server": f"host=127.0.0.1 port={self.proxy.port} user=read dbname=orders sslmode=verify-ca", **more}
 
     def test_a_line_in_pg_hba_that_leads_around_the_proxy_is_found(self):
-        past = {"never.past-the-proxy": self.server.conninfo("orders_read", host="127.0.0.1")}
+        past = {"bypass.past-the-proxy": self.server.conninfo("orders_read", host="127.0.0.1")}
         self.server.set_hba("local all all trust\n")
         self.server.reload()
         eventually("the server has read it", lambda: self.server.sql("SELECT count(*) FROM pg_hba_file_rules") == "1")
@@ -134,7 +134,7 @@ class BehindAPooler(Finds, unittest.TestCase):
         self.agent_port, = free_ports(1)
         certificate, key, authorities = self.cluster.pki.files("proxy1")
         config = self.cluster.dir / "agent.conf"
-        config.write_text(f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nauthorities = {authorities}\n"
+        config.write_text(f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {authorities}\n"
                           f"[point]\nid = gate\nscope = db/pool/*\nends = sessions\nstate-directory = {self.cluster.dir}/agent\n[http]\nlisten = 127.0.0.1:{self.agent_port}\n")
         agent = Process("agent", self.cluster.dir, LAPSE, "agent", "--config", config).start()
         self.addCleanup(agent.stop)

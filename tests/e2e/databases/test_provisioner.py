@@ -547,7 +547,7 @@ role.write = orders_write
     @starts_its_own
     def test_a_role_at_the_server_can_say_whose_accounts_are_people_s(self):
         self.server.sql("CREATE ROLE staff")
-        self.provisioner = self.start_provisioner("people", "people = staff")
+        self.provisioner = self.start_provisioner("people", "people-role = staff")
         self.grants.append(self.cluster.request_active(resource=self.resource))
         eventually("it is said", lambda: "it doesn't have the role staff" in self.provisioner.log())
         self.server.sql("GRANT staff TO dev1; GRANT CREATE ON DATABASE orders TO dev1")

@@ -47,12 +47,14 @@ class Proxy(Process):
         certificate, key, authorities = self.cluster.pki.files("proxy1")
         lines = {"resource": RESOURCE, "server": f"unix:{self.server.socket}", "database": "postgres", "role.read": "orders_read",
                  "role.write": "orders_write", "statements": self.statements, **settings}
+        if "ca_file" in lines:
+            lines["ca-file"] = lines.pop("ca_file")
         path = self.dir / f"{name}.conf"
         path.write_text(f"""[cluster]
 endpoints = {",".join(node.endpoint for node in self.cluster.nodes)}
 certificate = {certificate}
 key = {key}
-authorities = {authorities}
+ca-file = {authorities}
 [point]
 id = {name}
 {self.lease}
@@ -147,7 +149,7 @@ class ProxyTest(ProxyCase):
         self.assertEqual(self.server.started_at(), started)
         page = fetch(self.proxy.metrics_port, "/metrics")[2]
         for counted in ('decisions_total{reason="ALLOWS"}', 'decisions_total{reason="NO_GRANT"}', "decision_seconds_count", "session_end_seconds_count"):
-            self.assertRegex(page, rf"\nlapse_agent_{re.escape(counted)} [1-9]")
+            self.assertRegex(page, rf"\nlapse_guard_{re.escape(counted)} [1-9]")
         assert_conventional(self, page)
 
     def test_each_connection_is_one_use_of_its_grant(self):
@@ -446,7 +448,7 @@ class ProxyTest(ProxyCase):
         self.server.set_hba(TRUST.replace("host all all 127.0.0.1/32 trust", "hostssl all all 127.0.0.1/32 trust clientcert=verify-ca"))
         self.server.reload()
         certificate, key, authorities = self.cluster.pki.files("proxy1")
-        there = {"server": f"localhost:{self.server.port}", "certificate": certificate, "key": key, "authorities": authorities}
+        there = {"server": f"localhost:{self.server.port}", "certificate": certificate, "key": key, "ca-file": authorities}
         self.proxy.stop()
         near, self.__class__.proxy = self.proxy, Proxy(self, "remote", **there).start()
         try:

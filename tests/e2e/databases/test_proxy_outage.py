@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""lapse proxy with point.end-when-stale = no, in front of a real PostgreSQL: existing sessions survive the loss of the lease, within their limits."""
+"""lapse proxy with point.terminate-when-stale = no, in front of a real PostgreSQL: existing sessions survive the loss of the lease, within their limits."""
 
 import contextlib
 import signal
@@ -25,7 +25,7 @@ class OutageTest(ProxyCase):
         cls.server.sql(SCHEMA)
 
     def start_proxy(self, name, more="", exit_codes=(0,)):
-        self.proxy = Proxy(self, name, lease_ms=LEASE_MS, point=f"end-when-stale = no\n{more}").start()
+        self.proxy = Proxy(self, name, lease_ms=LEASE_MS, point=f"terminate-when-stale = no\n{more}").start()
         self.addCleanup(lambda proxy: self.assertIn(proxy.stop(signal.SIGINT), exit_codes, proxy.log()[-6000:]), self.proxy)
         eventually("the proxy has a lease", lambda: "NO_GRANT" in self.proxy.psql("read", "select 1").stderr)
 

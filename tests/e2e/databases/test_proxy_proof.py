@@ -367,7 +367,7 @@ balance roundrobin
         self.cluster.pki.issue("postgres", "workload/postgres", ["localhost"])
         for server in (self.server, standby):
             self.serve_tls(server)
-        proxy = Proxy(self, "named", server=f"localhost:{self.server.port},localhost:{standby.port}", authorities=self.cluster.pki.dir / "ca.pem").start()
+        proxy = Proxy(self, "named", server=f"localhost:{self.server.port},localhost:{standby.port}", ca_file=self.cluster.pki.dir / "ca.pem").start()
         self.addCleanup(proxy.stop, signal.SIGINT)
         self.assertNotIn("standby", self.check(proxy)[1])
         grant = self.grant("write")

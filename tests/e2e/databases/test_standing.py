@@ -101,10 +101,10 @@ FOUND = {
     "superuser boss is a superuser", "superuser maker has CREATEROLE", "superuser copier has REPLICATION", "login analyst may log in",
     "membership analysts is a member of pg_read_all_data", "membership analyst is a member of analysts",
     "membership analyst is a member of pg_read_all_data through analysts", "membership by_hand is a member of orders_read",
-    "right by_hand UPDATE on column public.orders.state", "right by_hand CREATE on schema public", "right by_hand SELECT on table pg_catalog.pg_authid",
-    "right dev1 DELETE, SELECT on table public.orders", "right PUBLIC SELECT on table public.orders", "owner by_hand owns table public.notes",
-    "default analysts SELECT on new tables of postgres in schema public", "right by_hand EXECUTE on routine public.harmless()",
-    "right PUBLIC EXECUTE on SECURITY DEFINER routine public.as_owner(integer)"}
+    "privilege by_hand UPDATE on column public.orders.state", "privilege by_hand CREATE on schema public", "privilege by_hand SELECT on table pg_catalog.pg_authid",
+    "privilege dev1 DELETE, SELECT on table public.orders", "privilege PUBLIC SELECT on table public.orders", "owner by_hand owns table public.notes",
+    "default analysts SELECT on new tables of postgres in schema public", "privilege by_hand EXECUTE on routine public.harmless()",
+    "privilege PUBLIC EXECUTE on SECURITY DEFINER routine public.as_owner(integer)"}
 CATALOGS = " UNION ALL ".join(f"SELECT md5(string_agg(t::text, ',' ORDER BY t::text)) FROM (SELECT xmin::text, * FROM {table}) t" for table in (
     "pg_authid", "pg_auth_members", "pg_database", "pg_namespace", "pg_class", "pg_attribute", "pg_proc", "pg_default_acl"))
 
@@ -140,7 +140,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.provisioner()
         self.grant(self.has_role)
         self.lists([])
-        self.assertEqual(lines(self.resource, expected=True), {"superuser postgres is a superuser", "login app may log in", "right app SELECT on table public.orders"})
+        self.assertEqual(lines(self.resource, expected=True), {"superuser postgres is a superuser", "login app may log in", "privilege app SELECT on table public.orders"})
         self.assertIn("0 found, and 3 expected", reported(self.resource)["summary"])
 
         self.sql(PLANTED)
@@ -150,8 +150,8 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.assertEqual(self.sql(CATALOGS), before, "nothing is taken away")
         self.assertRegex(said, r"orders: standing access: superuser: boss: is a superuser \(first seen 20.* UTC\)\n")
         self.assertIn(f"standing access: {len(FOUND)} found, and 3 expected", said)
-        eventually("the metric has them", lambda: 'lapse_agent_standing_findings{database="orders",kind="superuser",expected="no"} 3' in self.metrics())
-        self.assertIn('lapse_agent_standing_complete{database="orders"} 1', self.metrics())
+        eventually("the metric has them", lambda: 'lapse_standing_findings{database="orders",kind="superuser",expected="no"} 3' in self.metrics())
+        self.assertIn('lapse_standing_scan_complete{database="orders"} 1', self.metrics())
         assert_conventional(self, self.metrics())
 
         self.sql("DROP ROLE boss")
@@ -169,7 +169,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.sql("""CREATE ROLE eve; CREATE ROLE "PUBLIC"; CREATE ROLE "e\x1b[2J\u202e<b>" CREATEROLE; GRANT SELECT ON orders TO "PUBLIC";
                     GRANT pg_read_all_data TO eve GRANTED BY lapse_provisioner; GRANT lapse_provisioner TO dev1; GRANT DELETE ON orders TO lapse_provisioner;
                     ALTER ROLE orders_write LOGIN; ALTER ROLE app BYPASSRLS""")
-        self.lists({"membership eve is a member of pg_read_all_data", "right lapse_provisioner DELETE on table public.orders", "superuser app has BYPASSRLS",
+        self.lists({"membership eve is a member of pg_read_all_data", "privilege lapse_provisioner DELETE on table public.orders", "superuser app has BYPASSRLS",
                     'right "PUBLIC" SELECT on table public.orders', "superuser e<U+001B>[2J<U+202E><b> has CREATEROLE", "login dev1 may log in",
                     "login orders_write is a role of Lapse, and may log in with a password", "membership orders_write is a member of orders_read",
                     "membership dev1 is a member of lapse_provisioner",
@@ -189,14 +189,14 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
                     CREATE FUNCTION any_file(text) RETURNS text LANGUAGE internal AS 'pg_read_file_all'; CREATE TYPE span AS RANGE (subtype = int); CREATE EXTENSION citext""")
         wanted = {"login dev1 may log in", "owner orders_read owns SECURITY DEFINER routine public.peek(integer)", "superuser boss is a superuser",
                   "superuser app is a member of boss (a superuser)", "superuser app is a member of pg_execute_server_program",
-                  "right dev1 USAGE on foreign data wrapper files", "right PUBLIC EXECUTE on untrusted routine public.any_file(text)"}
+                  "privilege dev1 USAGE on foreign data wrapper files", "privilege PUBLIC EXECUTE on untrusted routine public.any_file(text)"}
         if int(self.sql("SHOW server_version_num")) >= 150000:
             self.sql("GRANT ALTER SYSTEM ON PARAMETER archive_command TO app; GRANT SET ON PARAMETER lo_compat_privileges TO dev1")
             wanted |= {"superuser app has ALTER SYSTEM on parameter archive_command", "superuser dev1 has SET on parameter lo_compat_privileges"}
         self.lists(wanted)
 
     def test_without_a_change_it_reports_before_its_hour_is_over(self):
-        self.provisioner("standing-every-ms = 3599900\n")  # so the next scan would be too late
+        self.provisioner("standing-interval-ms = 3599900\n")  # so the next scan would be too late
         self.lists([])
         first = scan_of(self.resource)
         def is_newer():
@@ -212,7 +212,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         for name in ("gone", "cleaned"):
             cluster.call("operator", "Locks", "Offboard", subject=f"user:{name}", reason="has left")
         cluster.call("operator", "Locks", "Lock", lock={"kind": 1, "target": "user:held", "reason": "laptop lost"})
-        left = {"left p_gone is the account of user:gone, who is offboarded", "left p_held is the account of user:held, who is locked"}
+        left = {"leaver p_gone is the account of user:gone, who is offboarded", "leaver p_held is the account of user:held, who is locked"}
         eventually("the next scan finds them by itself", lambda: lines(self.resource) == left)
         before, scan = findings_of(self.resource), scan_of(self.resource)
         self.point.stop()
@@ -244,7 +244,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
             try:
                 cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "enforced")
                 self.assertEqual(self.server.backends("dev1"), [])
-                self.assertIn('lapse_agent_standing_complete{database="orders"} 0', self.metrics())
+                self.assertIn('lapse_standing_scan_complete{database="orders"} 0', self.metrics())
                 self.assertEqual(self.point.stop(), 0, "nor the end of the process")
             finally:
                 with contextlib.suppress(ProcessLookupError):
@@ -261,7 +261,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.provisioner()
         self.has_problem("cut short")
         eventually("all that fits is there", lambda: scan_of(self.resource).findings == 2048 and not scan_of(self.resource).more)
-        self.assertLess({"superuser zz is a superuser", "right r1 CREATE on 46 schemas"}, lines(self.resource))
+        self.assertLess({"superuser zz is a superuser", "privilege r1 CREATE on 46 schemas"}, lines(self.resource))
         self.assertEqual(reported(self.resource)["state"], "INCOMPLETE")
         self.sql("DO $$ BEGIN FOR n IN 1..46 LOOP EXECUTE format('DROP SCHEMA s%s CASCADE', n); END LOOP; END $$")
         self.lists({"superuser zz is a superuser"})
@@ -271,7 +271,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
                     CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy; GRANT CONNECT ON DATABASE orders TO lapse_proxy""")
         certificate, key, authorities = cluster.pki.files("proxy1")
         file = cluster.dir / "proxy.conf"
-        file.write_text(f"""[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nauthorities = {authorities}
+        file.write_text(f"""[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {authorities}
 [point]\nid = proxy\n[metrics]\nlisten = 127.0.0.1:{self.metrics_port}\n[proxy]\nlisten = 127.0.0.1:{free_ports(1)[0]}
 [database orders]\nresource = {self.resource}\nserver = unix:{self.server.socket}\nrole.read = orders_read\n{documents.block("docs/lifecycle.md", "expected-superusers")}""")
         self.start(Process("proxy", cluster.dir, harness.LAPSE, "proxy", "--config", file))
@@ -279,8 +279,8 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.lists([])
         self.sql(PLANTED + "CREATE ROLE quit LOGIN")
         cluster.call("operator", "Locks", "Offboard", subject="user:quit", reason="has left")
-        self.lists(FOUND | {"left quit is the account of user:quit, who is offboarded"})
-        eventually("the metric has them", lambda: 'kind="left",expected="no"} 1' in self.metrics())
+        self.lists(FOUND | {"leaver quit is the account of user:quit, who is offboarded"})
+        eventually("the metric has them", lambda: 'kind="leaver",expected="no"} 1' in self.metrics())
         self.assertIn("standing access: left: quit: is the account of", harness.run(harness.LAPSE, "proxy", "--check", "--config", file, check=False).stdout)
 
 
@@ -304,7 +304,7 @@ class OnMariadb(WithAPoint):
         server.sql(documents.block("docs/man/lapse-provisioner.5", "CREATE VIEW lapse.accounts"))
         self.grant(lambda: server.sql("SELECT 1 FROM mysql.roles_mapping WHERE User = 'dev1'"))
         self.lists([])
-        self.assertLess({"right app SELECT on database orders (from host %)", "superuser root is a superuser (from host localhost)"}, lines(self.resource, expected=True))
+        self.assertLess({"privilege app SELECT on database orders (from host %)", "superuser root is a superuser (from host localhost)"}, lines(self.resource, expected=True))
 
         server.sql("""CREATE USER boss, files, analyst, by_hand@'10.%', fired, ''@'10.%', frozen ACCOUNT LOCK; ALTER USER boss, files, analyst, by_hand@'10.%', fired, ''@'10.%' ACCOUNT UNLOCK;
                       GRANT ALL ON *.* TO boss; GRANT FILE, SELECT ON *.* TO files; CREATE ROLE analysts; GRANT orders_read TO analysts; GRANT analysts TO analyst;
@@ -314,13 +314,13 @@ class OnMariadb(WithAPoint):
         cluster.call("operator", "Locks", "Offboard", subject="user:fired", reason="has left")
         catalogs = "CHECKSUM TABLE mysql.global_priv, mysql.db, mysql.tables_priv, mysql.columns_priv, mysql.procs_priv, mysql.roles_mapping, mysql.proxies_priv"
         before = server.sql(catalogs)
-        self.lists({"left fired is the account of user:fired, who is offboarded", "right PUBLIC INSERT on database orders", "membership analysts is a member of orders_read",
+        self.lists({"leaver fired is the account of user:fired, who is offboarded", "privilege PUBLIC INSERT on database orders", "membership analysts is a member of orders_read",
                     "login by_hand may log in (from host 10.%)", "membership by_hand is a member of orders_read (from host 10.%)", 'login "" may log in (from host 10.%)',
                     *(f"{line} (from host %)" for line in (
-                        "right no_account SELECT on database orders", "superuser boss is a superuser", "superuser files has FILE", "right files SELECT on all databases", "login files may log in", "login analyst may log in",
+                        "privilege no_account SELECT on database orders", "superuser boss is a superuser", "superuser files has FILE", "privilege files SELECT on all databases", "login files may log in", "login analyst may log in",
                         "membership analyst is a member of analysts", "membership analyst is a member of orders_read through analysts",
-                        "right frozen DELETE on table orders.orders", "right frozen UPDATE on column orders.orders.state", "right frozen EXECUTE on routine orders.pay",
-                        "membership frozen may log in as app@% by PROXY", "right lapse_provisioner SELECT on table orders.orders"))})
+                        "privilege frozen DELETE on table orders.orders", "privilege frozen UPDATE on column orders.orders.state", "privilege frozen EXECUTE on routine orders.pay",
+                        "membership frozen may log in as app@% by PROXY", "privilege lapse_provisioner SELECT on table orders.orders"))})
         self.assertEqual(server.sql(catalogs), before, "nothing is taken away")
 
         # `expected` doesn't cover these.

@@ -22,7 +22,7 @@ CONFIG = """
 endpoints = {endpoints}
 certificate = {certificate}
 key = {key}
-authorities = {authorities}
+ca-file = {authorities}
 [point]
 id = web1
 scope = *
@@ -153,14 +153,14 @@ class WithAgent(unittest.TestCase):
         self.assertTrue(self.cluster.grants("operator", "Check", subject=principal("dev1"), resource=first.resource, action="read").allowed, "it is back in the old state")
         eventually("the agent has found it out", lambda: self.agent_says(question) == (False, "FAILED"))
         self.assertRegex(fetch(self.port, "/readyz")[2], "FAILED.*put back to an earlier state")
-        self.assertIn("lapse_agent_history_refused 1\n", fetch(self.metrics, "/metrics")[2])
+        self.assertIn("lapse_guard_history_mismatch 1\n", fetch(self.metrics, "/metrics")[2])
         self.assertGreaterEqual(int(self.kept()["revision"]), revoked.revision)
         self.assertIn(bytes.fromhex(self.kept()["recoveryKey"]), base64.b64decode((self.cluster.pki.dir / "recovery.pub").read_text().split("-----")[2]))
         self.assertEqual(os.stat(self.state / "history.json").st_mode & 0o777, 0o600)
         self.agent.stop(signal.SIGKILL)
         self.start_agent()
         eventually("the next process finds it out, too", lambda: fetch(self.port, "/readyz")[0] == 503 and self.agent_says(question) == (False, "FAILED"))
-        self.assertTrue(any(node.metric("lapse_point_false_cursors_total") > 0 for node in self.cluster.nodes))
+        self.assertTrue(any(node.metric("lapse_point_invalid_cursors_total") > 0 for node in self.cluster.nodes))
         self.assertEqual(self.agent.stop(), 0)
         self.start_agent("--accept-new-history")
         self.wait_ready()

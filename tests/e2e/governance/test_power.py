@@ -43,7 +43,7 @@ class Power(unittest.TestCase):
         self.addCleanup(watch.cancel)
         next(watch)
         grant = self.become("operator")
-        eventually("the metric counts it", lambda: self.node.metric("lapse_role_grants") == 1)
+        eventually("the metric counts it", lambda: self.node.metric("lapse_admin_role_grants") == 1)
         self.assertIn("temporary operator", cluster.said("dev2", "cluster", "roles", "set", principal("dev2"), "operator", code=2))
         for method, fields in ("AddNode", {"node_id": 9, "address": "127.0.0.1:9"}), ("RemoveNode", {"node_id": 9}):
             with refused(self, DENIED, "temporary operator"):
@@ -117,10 +117,10 @@ class Power(unittest.TestCase):
         started = cluster.lapse("operator", "campaign", "start", "q1", "--due", "+14d", "--resource", "lapse/roles/approver")
         self.assertIn("cluster roles list --standing", started.stderr)
         self.assertRegex(cluster.said("auditor", "cluster", "roles", "list", "--standing"), r"user:oncall .* campaign q1 waits")
-        eventually("the metric warns", lambda: self.node.metric("lapse_role_terms_ending") == 1)
+        eventually("the metric warns", lambda: self.node.metric("lapse_admin_roles_expiring") == 1)
         cluster.said("operator", "cluster", "roles", "certify", "user:oncall", "--duration", "90d", "--owner", "user:dev1")
         self.assertNotIn("campaign q1", cluster.said("auditor", "cluster", "roles", "list", "--standing"))
-        eventually("the warning is over", lambda: self.node.metric("lapse_role_terms_ending") == 0)
+        eventually("the warning is over", lambda: self.node.metric("lapse_admin_roles_expiring") == 0)
         self.assertRegex(cluster.lapse("auditor", "report", code=None).stdout, r"user:oncall +approver +approver +user:dev1 +\d{4}")
         self.assertRegex(cluster.lapse("auditor", "report", "--format", "html", code=None).stdout, r"user:oncall</td>(<td[^>]*>approver</td>){2}<td[^>]*>user:dev1")
         terms = self.terms()

@@ -62,7 +62,7 @@ class Check(unittest.TestCase):
     def test_a_cluster_in_order(self):
         checked = self.check(self.plan)
         self.finds(checked, 0, "ok voters : 3 of 3 serve: 1 may fail", "ok issuer corp", "ok backup : took one .* restored it into memory",
-                   "ok backup : the newest that is kept", "ok certificate authorities", "ok version")
+                   "ok backup : the newest that is kept", "ok certificate CA", "ok version")
         for check in "node", "peers", "clock", "login", "metrics", "certificate node":
             self.assertEqual(checked[1].count(f"ok {check} "), 3, checked[1])
         table = self.cluster.said("operator", "cluster", "check")
@@ -116,7 +116,7 @@ class Check(unittest.TestCase):
                 cluster.signer(node, suffix).unlink()
             run(LAPSE, "pki", "login-signer", node.id, "--dir", cluster.pki.dir, "--days", days)
             node.process.send_signal(signal.SIGHUP)
-            eventually("the node has read it", lambda: days - 1 < node.metric("lapse_certificate_left_seconds") / 86400 <= days)
+            eventually("the node has read it", lambda: days - 1 < node.metric("lapse_certificate_remaining_seconds") / 86400 <= days)
         self.addCleanup(renew, 300)
         for days, code, result in (20, 0, "warning"), (2, 1, "failed"):
             renew(days)

@@ -35,7 +35,7 @@ class Company(LoginCluster):
     def __init__(self, **options):
         def of_node(name):
             return lambda node: self.machine(f"lapse{node.id}") / name
-        super().__init__(settings={"tls-certificate": of_node("node.pem"), "tls-key": of_node("node.key"), "tls-authorities": of_node("authorities.pem"),
+        super().__init__(settings={"tls-certificate": of_node("node.pem"), "tls-key": of_node("node.key"), "tls-ca-file": of_node("authorities.pem"),
                                    "login-signer": of_node("login-signer.pem"), "login-signer-key": of_node("login-signer.key")}, **options)
 
     def machine(self, name):
@@ -137,7 +137,7 @@ class Renewal(unittest.TestCase):
     @unittest.skipUnless(shutil.which("faketime"), "faketime is not installed")
     def test_a_signer_that_ends_soon_is_told_of_until_it_is_renewed(self):
         with LoginCluster() as cluster:
-            node, days_left = cluster.nodes[0], lambda: cluster.nodes[0].metric("lapse_certificate_nodes_left_seconds") / 86400
+            node, days_left = cluster.nodes[0], lambda: cluster.nodes[0].metric("lapse_node_certificates_remaining_seconds") / 86400
 
             def renew(*clock):
                 for suffix in "pem", "key":

@@ -33,13 +33,13 @@ class Gateway:
         certificate, key, ca = cluster.pki.files(f"mcp-{name}" if tls else "proxy1")
         url, self.command = (f"url = {to}\n", []) if isinstance(to, str) else ("", ["--", *to])
         self.file.write_text(f"[cluster]\nendpoints = {','.join(node.endpoint for node in cluster.nodes)}\ncertificate = {certificate}\nkey = {key}\n"
-                             f"authorities = {ca}\n[point]\nid = mcp-{name}\nlease-ms = {lease_ms}\n[metrics]\nlisten = 127.0.0.1:{self.metrics_port}\n"
+                             f"ca-file = {ca}\n[point]\nid = mcp-{name}\nlease-ms = {lease_ms}\n[metrics]\nlisten = 127.0.0.1:{self.metrics_port}\n"
                              f"[server]\nname = {name}\n{url}[agents]\nlisten = {self.url.removesuffix('/mcp')}\n{more}")
 
     def __enter__(self):
         with open(self.log_path, "a") as log:
             self.process = subprocess.Popen([LAPSE, "mcp", "--config", self.file, *self.command], stdin=subprocess.DEVNULL, stderr=log)
-        eventually("the gateway decides", lambda: self.process.poll() is not None or ("listening for agents" in self.log() and self.metric("lapse_agent_deciding")))
+        eventually("the gateway decides", lambda: self.process.poll() is not None or ("listening for agents" in self.log() and self.metric("lapse_guard_ready")))
         assert self.process.poll() is None, self.log()
         return self
 
@@ -78,7 +78,7 @@ class Gateway:
 
     def catch_up(self, grant, user="dev1"):
         revision = self.cluster.grants(user, "Get", grant_id=grant).grant.revision
-        eventually("the gateway has heard all", lambda: self.metric("lapse_agent_revision") >= revision)
+        eventually("the gateway has heard all", lambda: self.metric("lapse_guard_revision") >= revision)
 
 
 class Raw:

@@ -24,7 +24,7 @@ def setUpModule():
     global cluster, agents
     stack = contextlib.ExitStack()
     unittest.addModuleCleanup(stack.close)
-    cluster = stack.enter_context(Cluster(nodes=1, settings=LONG_LEASES | {"limits-ring-events": 200}))
+    cluster = stack.enter_context(Cluster(nodes=1, settings=LONG_LEASES | {"limits-event-buffer-size": 200}))
     agents = stack.enter_context(Agents())
 
 
@@ -66,7 +66,7 @@ class Command(unittest.TestCase):
         self.server, self.left = Server(cluster.dir, name), cluster.dir / f"{name}.left"
         certificate, key, ca = cluster.pki.files("proxy1")
         self.file = cluster.dir / f"{name}.conf"
-        self.file.write_text(f"[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nauthorities = {ca}\n"
+        self.file.write_text(f"[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
                              f"[point]\nid = {name}\nlease-ms = {lease_ms}\n{point}state-directory = {cluster.dir / name}\n[log]\nlevel = error\n"
                              f"[server]\nname = {name}\n[access]\nrequests = no\n")
         self.shell = ["sh", "-c", f"(trap '' TERM; setsid sleep 600 </dev/null >/dev/null & echo $! >>{self.left}); \"$@\"; exit", "-", *self.server.command(kind)]
@@ -143,7 +143,7 @@ class Command(unittest.TestCase):
 
     def start_kept_call(self, name, tool, point=""):
         """Returns a gateway that keeps its calls without a lease, and has one call in progress."""
-        self.prepare(name, lease_ms=2000, point=f"end-when-stale = no\n{point}")
+        self.prepare(name, lease_ms=2000, point=f"terminate-when-stale = no\n{point}")
         gateway, _ = self.start()
 
         def runs():  # A busy machine may cause the short lease to reject a call.
@@ -169,7 +169,7 @@ class Command(unittest.TestCase):
         self.start_kept_call("maximum", "stubborn", "max-stale-ms = 1000\n").send_signal(signal.SIGSTOP)
         eventually("the keeper has terminated the server at the maximum", lambda: not self.alive())
 
-        self.prepare("deadline", lease_ms=50000, point="end-when-stale = no\n")
+        self.prepare("deadline", lease_ms=50000, point="terminate-when-stale = no\n")
 
         def start_short_call():
             grant = cluster.request_active(resource="mcp/deadline/*", actions=("call",), duration_ms=5000).id

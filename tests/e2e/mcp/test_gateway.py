@@ -557,9 +557,9 @@ class OddServers(unittest.TestCase):
         eventually("one is given up", lambda: b"too many long ones" in b"".join(each.recv(4096) for each in select.select([connection.sock for connection, _ in calls], [], [], 0)[0]))
 
     def test_failures_of_the_server_end_a_call_with_an_answer_and_a_true_verdict(self):
-        for status, headers, said, outcome in ((401, "", "secret-file", "unsent"), (307, "Location: /else\r\n", "HTTP 307", "unsent"), (504, "", "HTTP 504", "asked_to_stop"),
-                                               (408, "", "may have had an effect", "asked_to_stop"), (303, "Location: /done\r\n", "may have had an effect", "asked_to_stop"),
-                                               (200, "Content-Type: text/event-stream\r\n", "may have had an effect", "asked_to_stop")):
+        for status, headers, said, outcome in ((401, "", "secret-file", "not_sent"), (307, "Location: /else\r\n", "HTTP 307", "not_sent"), (504, "", "HTTP 504", "cancel_requested"),
+                                               (408, "", "may have had an effect", "cancel_requested"), (303, "Location: /done\r\n", "may have had an effect", "cancel_requested"),
+                                               (200, "Content-Type: text/event-stream\r\n", "may have had an effect", "cancel_requested")):
             before = self.verdicts(outcome)
             connection, request = self.send(call_of(self.raw, "echo"))
             request.say(status, "the key first is wrong", headers)
@@ -630,7 +630,7 @@ class OddServers(unittest.TestCase):
 class ServersWithTls(unittest.TestCase):
     def test_the_certificate_of_the_server_is_verified_and_a_call_that_has_not_left_is_withheld(self):
         with socket.create_server(("127.0.0.1", 0)) as port, Gateway(cluster, "far", f"https://127.0.0.1:{port.getsockname()[1]}/",
-                                                                      more=f"{NO_REQUESTS}[server]\nauthorities = {cluster.pki.files('dev1')[2]}\n") as gateway:
+                                                                      more=f"{NO_REQUESTS}[server]\nca-file = {cluster.pki.files('dev1')[2]}\n") as gateway:
             port.settimeout(PATIENCE_S)
             grant, token = gateway.token()
             raw = Raw(gateway, token)

@@ -42,7 +42,7 @@ class Member:
         self.grant = request(user, "mcp/db/*", "connect")
         self.raw = Raw(gateway, cluster.said(user, "token", self.grant).strip())
         revision = cluster.grants(user, "Get", grant_id=self.grant).grant.revision
-        eventually("the gateway has heard all", lambda: gateway.metric("lapse_agent_revision") >= revision)
+        eventually("the gateway has heard all", lambda: gateway.metric("lapse_guard_revision") >= revision)
 
     def call(self, tool, tag):
         """What the model reads."""

@@ -301,7 +301,7 @@ class Access(Pages):
         app = {"kind": "login", "account": "app", "detail": "may log in", "expected": True}
         scanned("stock", changes=[app])
         scanned("orders", changes=[app, {"kind": "membership", "account": "<img src=x>", "detail": "is a member of pg_read_all_data through analysts"},
-                                   {"kind": "left", "account": "dev3", "detail": "is the account of user:dev3, who is offboarded"}])
+                                   {"kind": "leaver", "account": "dev3", "detail": "is the account of user:dev3, who is offboarded"}])
         auditor.sees("Nothing unexpected", "2 findings", "1 expected finding", "<img src=x>", "First seen")
         self.assertLess(auditor.text().index("dev3"), auditor.text().index("<img src=x>"))
         self.nothing_serious(auditor, "standing")

@@ -26,7 +26,7 @@ AGENT = """
 endpoints = {endpoints}
 certificate = {certificate}
 key = {key}
-authorities = {authorities}
+ca-file = {authorities}
 [point]
 id = {id}
 scope = {id}/*

@@ -104,7 +104,7 @@ class Scim(unittest.TestCase):
     def test_a_disabled_persons_account_at_the_database_is_listed_as_standing_access(self):
         def left():
             self.proxy.send(signal.SIGHUP)
-            return [(each.account, each.detail) for each in self.cluster.call("auditor", "Standing", "ListFindings").findings if each.kind == "left"]
+            return [(each.account, each.detail) for each in self.cluster.call("auditor", "Standing", "ListFindings").findings if each.kind == "leaver"]
 
         self.start_proxy()
         person = self.log_in("retired")
@@ -253,7 +253,7 @@ class Scim(unittest.TestCase):
         user = sender.create("operator")
         self.assertEqual(sender.receipts(sender.set_active(user, False))["state"], "last operator")
         self.assertIn("LAST OPERATOR", self.operator("scim", "leavers"))
-        eventually("log and metric say so", lambda: node.metric("lapse_scim_last_operator") == 1 and "disabled the last operator" in node.log())
+        eventually("log and metric say so", lambda: node.metric("lapse_scim_last_operator_accounts") == 1 and "disabled the last operator" in node.log())
         sender.set_active(user, True)
         self.assertNotIn("sub-operator", self.leavers())
 
@@ -303,7 +303,7 @@ class Scim(unittest.TestCase):
             return connection
         self.assertEqual(announce(one.at(token="guessed")).getresponse().status, 401)
         self.assertEqual(announce(one, 1 << 30).getresponse().status, 413)
-        self.assertGreater(node.metric("lapse_scim_strangers_total"), 0)
+        self.assertGreater(node.metric("lapse_scim_unauthenticated_requests_total"), 0)
 
         def is_full():
             announce(one)

@@ -89,7 +89,7 @@ static bool decide(struct lapse_guard *guard, const struct lapse_guard_query *qu
     struct fake_grant *grant = find(guard, query);
     const char *verdict = verdict_of(guard, grant, query);
     if (strcmp(verdict, "ALLOWS") == 0 && grant->counts && (!use || grant->uses == 0))
-        verdict = use ? "USED_UP" : "USES";
+        verdict = use ? "USED_UP" : "USE_REQUIRED";
     bool permit = strcmp(verdict, "ALLOWS") == 0;
     if (permit && grant->counts)
         grant->uses--;
@@ -147,7 +147,7 @@ lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct l
 {
     (void)error;
     *session = NULL;
-    if (!decide(guard, &options->query, false, decision) && strcmp(decision->verdict, "USES") != 0)
+    if (!decide(guard, &options->query, false, decision) && strcmp(decision->verdict, "USE_REQUIRED") != 0)
         return lapse_ok();
     CHECK(guard->n_sessions < FAKE_GUARD_SESSIONS);
     *session = &guard->sessions[guard->n_sessions++];

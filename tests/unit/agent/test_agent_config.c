@@ -185,7 +185,7 @@ Test(agent_config, only_an_agent_for_programs_terminates_sessions_without_a_leas
     struct lapse_error error;
     expect(lapse_is_ok(load(HEAD, &error)) && config.point.end_when_stale == END_WHEN_STALE_NO);
     expect(lapse_is_ok(load(PROGRAMS, &error)) && config.point.end_when_stale == END_WHEN_STALE_YES);
-    expect(lapse_is_ok(load(PROGRAMS "end-when-stale = no\nmax-stale-ms = 9000\n", &error)), "%s", error.message);
+    expect(lapse_is_ok(load(PROGRAMS "terminate-when-stale = no\nmax-stale-ms = 9000\n", &error)), "%s", error.message);
     expect(config.point.end_when_stale == END_WHEN_STALE_NO && config.point.max_stale_ms == 9000);
     expect_not(lapse_is_ok(load(PROGRAMS "max-stale-ms = 9000\n", &error)));
     expect_not_null(strstr(error.message, "point.max-stale-ms has no effect"));

@@ -182,7 +182,7 @@ Test(agent_http, what_the_proxy_says_twice_is_refused)
 {
     fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
     assert_says(auth(ASKED "x-original-uri: /reports/q4\r\n"), "X-Lapse-Reason: BAD_REQUEST\r\n");
-    assert_says(auth(ASKED "X-Forwarded-User: oncall\r\n"), "X-Lapse-Reason: UNCLEAR_VALUE\r\n");
+    assert_says(auth(ASKED "X-Forwarded-User: oncall\r\n"), "X-Lapse-Reason: AMBIGUOUS_VALUE\r\n");
     assert_says(auth("X-Original-Method: GET\r\nX-Forwarded-User: dev1\r\n"), "X-Lapse-Reason: BAD_REQUEST\r\n");
 }
 
@@ -206,7 +206,7 @@ Test(agent_http, a_grant_that_counts_its_uses_is_used)
     guard.use_fails = true;
     const char *answer = auth(ASKED);
     assert_says(answer, "HTTP/1.1 403 ");
-    assert_says(answer, "X-Lapse-Reason: NOT_KNOWN\r\n");
+    assert_says(answer, "X-Lapse-Reason: CLUSTER_TIMEOUT\r\n");
 }
 
 Test(agent_http, a_use_that_waits_holds_up_nobody_else)
@@ -471,7 +471,7 @@ Test(agent_http, a_token_that_is_none_or_that_nobody_knows_is_401)
     assert_says(answer, "invalid_token");
     expect_null(strstr(answer, "lps_short"), "it is repeated to nobody");
     answer = auth(ASKED_BY_TOKEN "Bearer " TOKEN "\r\nAuthorization: Bearer " TOKEN "\r\n");
-    assert_says(answer, "X-Lapse-Reason: UNCLEAR_VALUE\r\n");
+    assert_says(answer, "X-Lapse-Reason: AMBIGUOUS_VALUE\r\n");
     answer = auth("X-Original-URI: /reports/q3\r\nX-Original-Method: GET\r\n");
     assert_says(answer, "X-Lapse-Reason: NO_SUBJECT\r\n");
     assert_says(answer, "WWW-Authenticate: Bearer realm=\"lapse\"\r\n");
@@ -613,10 +613,10 @@ Test(agent_http, metrics_count_decisions_by_reason)
     (void)auth(ASKED);
     (void)auth("X-Original-URI: /reports/q4\r\nX-Original-Method: GET\r\nX-Forwarded-User: dev1\r\n");
     const char *answer = ask_at(point.metrics.port, "GET /metrics HTTP/1.1\r\n" END);
-    assert_says(answer, "lapse_agent_decisions_total{reason=\"ALLOWS\"} 2\n");
-    assert_says(answer, "lapse_agent_decisions_total{reason=\"NO_GRANT\"} 1\n");
-    assert_says(answer, "lapse_agent_decision_seconds_count 3\n");
-    assert_says(answer, "lapse_agent_deciding 1\n");
+    assert_says(answer, "lapse_guard_decisions_total{reason=\"ALLOWS\"} 2\n");
+    assert_says(answer, "lapse_guard_decisions_total{reason=\"NO_GRANT\"} 1\n");
+    assert_says(answer, "lapse_guard_decision_seconds_count 3\n");
+    assert_says(answer, "lapse_guard_ready 1\n");
     assert_says(answer, "process_open_fds ");
     assert_says(ask_at(point.metrics.port, "GET /auth HTTP/1.1\r\n" END), "HTTP/1.1 404 ");
     assert_says(ask_at(agent_http_port(http), "GET /metrics HTTP/1.1\r\n" END), "HTTP/1.1 404 ");

@@ -343,7 +343,7 @@ Test(agent_map, parameters_that_some_applications_take_for_another_are_refused_b
     char target[64];
     for (size_t i = 0; i < ARRAY_LEN(alike); i++) {
         (void)snprintf(target, sizeof target, "/a?a_b=x&%s=y", alike[i]);
-        expect_eq(ask_resource("q/${query:a_b}", target), AGENT_UNCLEAR_VALUE, "%s", target);
+        expect_eq(ask_resource("q/${query:a_b}", target), AGENT_AMBIGUOUS_VALUE, "%s", target);
     }
     for (size_t i = 0; i < ARRAY_LEN(others); i++) {
         (void)snprintf(target, sizeof target, "/a?%s=y&a_b=x", others[i]);
@@ -353,21 +353,21 @@ Test(agent_map, parameters_that_some_applications_take_for_another_are_refused_b
 
 Test(agent_map, values_that_stand_there_twice_are_refused)
 {
-    expect_eq(ask_resource("q/${query:name}", "/a?name=x&name=y"), AGENT_UNCLEAR_VALUE);
-    expect_eq(ask_resource("q/${query:name}", "/a?name=x&n%61me=y"), AGENT_UNCLEAR_VALUE);
-    expect_eq(ask_resource("q/${query:name}", "/a?z=1;name=y&name=x"), AGENT_UNCLEAR_VALUE);
+    expect_eq(ask_resource("q/${query:name}", "/a?name=x&name=y"), AGENT_AMBIGUOUS_VALUE);
+    expect_eq(ask_resource("q/${query:name}", "/a?name=x&n%61me=y"), AGENT_AMBIGUOUS_VALUE);
+    expect_eq(ask_resource("q/${query:name}", "/a?z=1;name=y&name=x"), AGENT_AMBIGUOUS_VALUE);
     expect_eq(ask_resource("q/x", "/a"), AGENT_ASKS);
     agent_request_add(&request, slice_str("X-Forwarded-User"), slice_str("oncall"));
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_UNCLEAR_VALUE);
+    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_AMBIGUOUS_VALUE);
 }
 
 Test(agent_map, a_value_among_others_is_one_segment)
 {
-    expect_eq(ask_resource("q/${query:name}/x", "/a?name=b%2Fc"), AGENT_UNCLEAR_VALUE);
+    expect_eq(ask_resource("q/${query:name}/x", "/a?name=b%2Fc"), AGENT_AMBIGUOUS_VALUE);
     expect_eq(ask_resource("q/${query:name}", "/a?name=.."), AGENT_BAD_VALUE);
     expect_eq(ask_resource("${query:name}", "/a?name=b/c"), AGENT_ASKS);
     expect_str_eq(question.resource, "b/c");
-    expect_eq(ask_resource("${query:name}", "/a?name=b%00c"), AGENT_UNCLEAR_VALUE);
+    expect_eq(ask_resource("${query:name}", "/a?name=b%00c"), AGENT_AMBIGUOUS_VALUE);
     expect_eq(ask_resource("${query:name}", "/a?name=*"), AGENT_ASKS);
     expect_str_eq(question.resource, "%2A", "never a pattern");
     expect_eq(ask_resource("q/${query:name}", "/a?name=a+b%25"), AGENT_ASKS);

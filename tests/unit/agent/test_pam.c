@@ -37,16 +37,16 @@ Test(pam, arguments_have_defaults_that_are_safe)
     expect(lapse_is_ok(pam_arguments_parse(2, arguments, &out, &error)));
     expect_str_eq(out.socket, "/run/lapse/local.sock");
     expect_str_eq(out.resource, "host/%h");
-    expect(out.end_sessions && !out.silent && !out.debug);
+    expect(out.terminate_sessions && !out.silent && !out.debug);
     expect_gt(out.timeout_ms, LIMIT_AGENT_WAIT_MS);
 }
 
 Test(pam, arguments_that_are_wrong_are_refused)
 {
-    static const char *const wrong[] = {"end_session=no", "end_sessions=maybe", "timeout_ms=", "timeout_ms=-1",
+    static const char *const wrong[] = {"terminate_session=no", "terminate_sessions=maybe", "timeout_ms=", "timeout_ms=-1",
                                         "timeout_ms=99",  "timeout_ms=60001",   "socket=x",    "debug=1"};
     struct lapse_error error;
-    expect(parse(NULL, &error) && parse("end_sessions=no", &error) && parse("timeout_ms=100", &error));
+    expect(parse(NULL, &error) && parse("terminate_sessions=no", &error) && parse("timeout_ms=100", &error));
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)
         expect_not(parse(wrong[i], &error), "%s was taken", wrong[i]);
 }

@@ -5,7 +5,7 @@ static struct probe_config config;
 
 TestSuite(probe_config, .init = make_file, .fini = remove_file);
 
-#define DOOR "[door web1]\nresource = host/web1\naction = ssh\n"
+#define DOOR "[target web1]\nresource = host/web1\naction = ssh\n"
 
 static lapse_result load(const char *text, struct lapse_error *error)
 {
@@ -33,17 +33,17 @@ Test(probe_config, a_grant_is_bound_only_where_lapse_sees_a_certificate)
 
 Test(probe_config, what_is_missing_is_named_with_its_door)
 {
-    assert_refused(CLUSTER, "no section [door NAME]");
-    assert_refused(CLUSTER DOOR "kind = ssh\n", "door web1: server must be set");
-    assert_refused(CLUSTER "[door web1]\nkind = sudo\n", "resource and action must be set");
+    assert_refused(CLUSTER, "no section [target NAME]");
+    assert_refused(CLUSTER DOOR "kind = ssh\n", "target web1: server must be set");
+    assert_refused(CLUSTER "[target web1]\nkind = sudo\n", "resource and action must be set");
     assert_refused(CLUSTER DOOR "kind = http\nurl = http://web1/\nheader = Authorization\n", "NAME: VALUE");
 }
 
 Test(probe_config, the_manual_page_names_every_setting)
 {
     static const char *const settings[] = {"interval-s", "kind",     "resource",   "action",  "url",    "server",
-                                           "command",    "never.",   "refused",    "bound",   "header", "authorities",
-                                           "access-ms",  "pause-ms", "timeout-ms", "late-ms", "status", "query"};
+                                           "command",    "bypass.",   "refused",    "bound",   "header", "ca-file",
+                                           "access-ms",  "pause-ms", "timeout-ms", "max-delay-ms", "status", "query"};
     static char text[64 * 1024];
     char path[512], entry[64];
     (void)snprintf(path, sizeof path, "%s/docs/man/lapse-probe.5", getenv("SOURCE_ROOT"));

@@ -39,7 +39,7 @@ Test(provisioner_config, sessions_cannot_be_kept_without_a_lease)
 {
     struct lapse_error error;
     expect(lapse_is_ok(load(HEAD ORDERS, &error)) && config.point.end_when_stale == END_WHEN_STALE_YES);
-    expect_not(lapse_is_ok(load(HEAD "end-when-stale = no\n" ORDERS, &error)));
+    expect_not(lapse_is_ok(load(HEAD "terminate-when-stale = no\n" ORDERS, &error)));
     expect_not_null(strstr(error.message, "the provisioner cannot keep sessions"));
 }
 
@@ -117,7 +117,7 @@ Test(provisioner_config, a_server_that_is_too_long_is_refused_without_telling_it
 Test(provisioner_config, the_manual_page_names_every_setting)
 {
     static const char *const settings[] = {"kind", "resource", "server", "command", "role.",
-                                           "user", "account.", "login",  "people",  "server."};
+                                           "user", "account.", "login",  "people-role",  "server."};
     static char text[64 * 1024];
     char path[512], entry[64];
     (void)snprintf(path, sizeof path, "%s/docs/man/lapse-provisioner.5", getenv("SOURCE_ROOT"));

@@ -80,7 +80,7 @@ Test(cli, takes_what_no_flag_says_from_the_environment_and_then_the_default)
     setenv("LAPSE_ENDPOINTS", "e:1", 1);
     setenv("LAPSE_CERTIFICATE", "c", 1);
     setenv("LAPSE_KEY", "k", 1);
-    setenv("LAPSE_AUTHORITIES", "a", 1);
+    setenv("LAPSE_CA_FILE", "a", 1);
     setenv("LAPSE_TIMEOUT", "2s", 1);
     expect(lapse_is_ok(parse(&cli, "lapse get X --key mine", &error)), "%s", error.message);
     expect_str_eq(cli_text(&cli, "endpoints"), "e:1");

@@ -132,7 +132,7 @@ Test(words, a_value_is_one_word_of_a_shell_or_stays_a_placeholder)
     }
     for (size_t len = 1; len < sizeof quotes; len++) { /* whatever fits, the end of the command is there */
         const char *value = quotes + sizeof quotes - 1 - len;
-        (void)reason_explain("USES", &(struct reason_case){value, value, value, value}, text);
+        (void)reason_explain("USE_REQUIRED", &(struct reason_case){value, value, value, value}, text);
         expect_not_null(strstr(text, "--reason WHY"));
     }
 }

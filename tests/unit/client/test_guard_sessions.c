@@ -115,7 +115,7 @@ Test(guard_sessions, a_session_begins_only_under_a_grant_that_allows_its_questio
     struct fake_grant counted = {.number = 2, .state = GRANT_ACTIVE, .action = "write", .max_uses = 2};
     wait_revision(&f, fake_edge_put(f.edge, &counted));
     expect_null(begin_session(&f, "db/prod/orders", "write", &decision));
-    expect_str_eq(decision.verdict, "USES");
+    expect_str_eq(decision.verdict, "USE_REQUIRED");
     struct lapse_guard_session_options options = {
         .query = {.subject = "user:dev1@example.com", .resource = "db/prod/orders", .action = "write"},
         .grant = fake_edge_id(2),
@@ -379,7 +379,7 @@ Test(guard_sessions, each_use_of_a_counted_grant_is_spent_at_the_cluster)
     grant_uses(&f, 2);
     struct lapse_guard_query query = {.subject = "user:dev1@example.com", .resource = "db/prod/once", .action = "read"};
     expect_not(lapse_guard_check(f.guard, &query, &decision));
-    expect_str_eq(decision.verdict, "USES");
+    expect_str_eq(decision.verdict, "USE_REQUIRED");
     expect(lapse_is_ok(use(&f, 0, &decision)) && decision.permit);
     expect(lapse_is_ok(use(&f, 0, &decision)) && decision.permit, "the last one, too: %s", decision.verdict);
     expect(lapse_is_ok(use(&f, 0, &decision)) && !decision.permit);

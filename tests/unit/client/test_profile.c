@@ -184,7 +184,7 @@ Test(profile, one_that_is_named_on_the_command_line_wins_over_variables)
 Test(profile, who_says_everything_does_not_need_the_file)
 {
     struct cli cli;
-    static const char *const names[] = {"LAPSE_ENDPOINTS", "LAPSE_CERTIFICATE", "LAPSE_KEY", "LAPSE_AUTHORITIES",
+    static const char *const names[] = {"LAPSE_ENDPOINTS", "LAPSE_CERTIFICATE", "LAPSE_KEY", "LAPSE_CA_FILE",
                                         "LAPSE_PROFILE"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
         setenv(names[i], "variable", 1);

@@ -489,7 +489,7 @@ Test(config, files_that_are_missing_or_open_to_others_are_refused)
     assert_check_fails(&config, "tls.key is not set");
     config = good;
     (void)snprintf(config.authorities, sizeof config.authorities, "%s/none", directory);
-    assert_check_fails(&config, "tls.authorities");
+    assert_check_fails(&config, "tls.ca-file");
     config = good;
     (void)snprintf(config.certificate, sizeof config.certificate, "%s", directory);
     assert_check_fails(&config, "is not a file");

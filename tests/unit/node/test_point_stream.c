@@ -301,11 +301,11 @@ Test(point_stream, a_cursor_from_before_the_registration_gets_a_snapshot)
 
 Test(point_stream, a_revision_that_no_quorum_knows_of_is_refused_counted_and_not_registered)
 {
-    int64_t lies = metric_get(METRIC_POINT_FALSE_CURSORS);
+    int64_t lies = metric_get(METRIC_POINT_INVALID_CURSORS);
     f.quorum_revision = 100;
     resume(EPOCH, 101);
     assert_ended(LAPSE_DATA_LOSS, "put back to an earlier state");
-    expect_eq(metric_get(METRIC_POINT_FALSE_CURSORS), lies + 1);
+    expect_eq(metric_get(METRIC_POINT_INVALID_CURSORS), lies + 1);
     expect_eq(f.n_written, 0);
 }
 
@@ -751,13 +751,13 @@ Test(point_stream, watermarks_go_to_the_leases_once_and_never_back)
 
 Test(point_stream, G5_an_ack_of_what_was_never_sent_ends_the_stream)
 {
-    int64_t lies = metric_get(METRIC_POINT_FALSE_ACKS);
+    int64_t lies = metric_get(METRIC_POINT_INVALID_ACKS);
     be_served();
     (void)append_event(STORE_EVENT_REQUESTED, GRANT_PENDING, "db/prod/a"); /* passes by */
     send_ack(101, 0);
     assert_ended(LAPSE_INVALID_ARGUMENT, "101");
     expect_eq(f.n_told, 0);
-    expect_eq(metric_get(METRIC_POINT_FALSE_ACKS), lies + 1);
+    expect_eq(metric_get(METRIC_POINT_INVALID_ACKS), lies + 1);
 }
 
 Test(point_stream, G5_enforced_above_received_ends_the_stream)

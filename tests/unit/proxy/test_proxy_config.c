@@ -30,7 +30,7 @@ Test(proxy_config, what_is_missing_or_unknown_is_named)
     assert_refused(HEAD, "there is no section [database NAME]");
     assert_refused(HEAD DATABASE "role.read = orders_read\n", "server must be set");
     assert_refused(HEAD DATABASE "server = unix:/run/postgresql\n", "PostgreSQL's socket is called .s.PGSQL.PORT");
-    assert_refused(HEAD DATABASE "server = db1:5432\n", "authorities must be set");
+    assert_refused(HEAD DATABASE "server = db1:5432\n", "ca-file must be set");
     assert_refused(HEAD DATABASE "server = unix:/run/.s.PGSQL.5432\n", "role.ACTION must be set");
     assert_refused(HEAD "address = db1:6432\n" ORDERS, "accepted: postgresql://HOST:PORT");
     assert_refused(HEAD "connections-max = 0\n" ORDERS, "accepted: a number from 1 to 20000");

@@ -43,7 +43,7 @@ if [ -n "$backup" ]; then
   parts+=(backup) host[backup]=$backup package[backup]=lapse-server role[backup]=operator
   add_certificate backup backup backup workload/backup
 fi
-export LAPSE_ENDPOINTS=${endpoints#,} LAPSE_AUTHORITIES=$PWD/pki/ca.pem LAPSE_CERTIFICATE=$PWD/pki/operator.pem LAPSE_KEY=$PWD/pki/operator.key
+export LAPSE_ENDPOINTS=${endpoints#,} LAPSE_CA_FILE=$PWD/pki/ca.pem LAPSE_CERTIFICATE=$PWD/pki/operator.pem LAPSE_KEY=$PWD/pki/operator.key
 
 say() { echo "== $*"; }
 die() { echo "run.sh: $*" >&2 && exit 1; }

@@ -97,7 +97,7 @@ static lapse_result set_ports(const struct setting *setting, const char *value, 
 
 /* ---- All of them */
 
-static const char *const ends[] = {"nothing", "sessions", NULL};
+static const char *const ends[] = {"none", "sessions", NULL};
 
 /* Those that only have a name here are every point's (client/enforce/common/config.c). */
 static const struct setting rows[] = {
@@ -111,19 +111,19 @@ static const struct setting rows[] = {
     {"cluster", "discover-endpoints"},
     {"cluster", "certificate"},
     {"cluster", "key"},
-    {"cluster", "authorities"},
+    {"cluster", "ca-file"},
     {"point", "id"},
     {"point", "scope", add_scope, MEMBER(scope), .repeats = true, .example = "web/*",
      .help = "a resource that it guards, or a subtree; up to 8 such lines"},
     {"point", "lease-ms"},
-    {"point", "pause-ms"},
+    {"point", "max-pause-ms"},
     {"point", "max-work-ms"},
-    {"point", "end-when-stale"},
+    {"point", "terminate-when-stale"},
     {"point", "max-stale-ms"},
-    {"point", "ends", setting_word, MEMBER(ends), .fallback = "nothing", .words = ends,
+    {"point", "termination", setting_word, MEMBER(ends), .fallback = "none", .words = ends,
      .help = "of what it lets in, when access ends: nothing, or all sessions, when nobody gets in without one"},
     {"point", "grants-max"},
-    {"point", "use-share", setting_number, MEMBER(use_share), .fallback = "1", .min = 1, .max = 1000000,
+    {"point", "use-batch-size", setting_number, MEMBER(use_share), .fallback = "1", .min = 1, .max = 1000000,
      .help = "uses of a grant that counts them, taken at a time"},
     {"point", "state-directory"},
     {"http", "listen", LOCAL(http), .example = "unix:/run/lapse-agent/http.sock",
@@ -191,19 +191,19 @@ static lapse_result check_ends(const char *file, const struct agent_config *conf
     if (config->ext_authz[0] != '\0' || config->ports.n > 0)
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
-            "%s: point.ends = sessions is for PAM and for programs that end their connections: run another "
+            "%s: point.termination = sessions is for PAM and for programs that end their connections: run another "
             "agent for ext_authz.listen or connections.ports, with its own id",
             file);
     if (config->http[0] != '\0' && config->local[0] != '\0')
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
-            "%s: with point.ends = sessions http.listen and local.listen are for different agents, each with "
+            "%s: with point.termination = sessions http.listen and local.listen are for different agents, each with "
             "its own id (metrics.listen has /readyz, too)",
             file);
     if (config->http[0] != '\0' && config->point.state_directory[0] == '\0')
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
-            "%s: with point.ends = sessions and http.listen set point.state-directory: the next agent has "
+            "%s: with point.termination = sessions and http.listen set point.state-directory: the next agent has "
             "to know which programs hold connections",
             file);
     return lapse_ok();

@@ -119,7 +119,7 @@ static void begin(struct agent_answer *answer)
 
 static const char *refusal_name(enum agent_refusal refusal)
 {
-    static const char *const names[] = {"",          "BAD_REQUEST", "NO_MAP", "NO_SUBJECT", "NO_VALUE", "UNCLEAR_VALUE",
+    static const char *const names[] = {"",          "BAD_REQUEST", "NO_MAP", "NO_SUBJECT", "NO_VALUE", "AMBIGUOUS_VALUE",
                                         "BAD_VALUE", "NO_ACTION",   "PUBLIC", "BAD_TOKEN"};
     CHECK(refusal != AGENT_ASKS && (size_t)refusal < ARRAY_LEN(names));
     return names[refusal];
@@ -171,7 +171,7 @@ static void check(struct agent_decider *decider, const struct agent_question *qu
         query.only_asks = false;
         permit = lapse_guard_check(decider->guard, &query, &answer->decision);
     }
-    bool uses = !permit && strcmp(answer->decision.verdict, "USES") == 0;
+    bool uses = !permit && strcmp(answer->decision.verdict, "USE_REQUIRED") == 0;
     answer->waits = behind || uses;
     if (strcmp(answer->decision.verdict, "OUT_OF_SCOPE") == 0)
         (void)snprintf(answer->detail, sizeof answer->detail,
@@ -224,7 +224,7 @@ static lapse_result use(struct agent_decider *decider, const struct agent_questi
     struct lapse_guard_query ahead = query;
     ahead.only_asks = true;
     if (decider->connections != NULL && !lapse_guard_check(decider->guard, &ahead, decision) &&
-        strcmp(decision->verdict, "USES") == 0) {
+        strcmp(decision->verdict, "USE_REQUIRED") == 0) {
         memcpy(tied, decision->grant, sizeof tied);
         if (!let_in(decider, question, &query, true, answer))
             return lapse_ok();
@@ -247,7 +247,7 @@ void agent_decide_waiting(struct agent_decider *decider, const struct agent_ques
     if (lapse_is_ok(use(decider, question, answer, &error)))
         settle(decider, question, answer, answer->decision.permit, answer->decision.verdict);
     else
-        deny(decider, question, answer, "NOT_KNOWN", &error);
+        deny(decider, question, answer, "CLUSTER_TIMEOUT", &error);
 }
 
 void agent_decide_busy(struct agent_decider *decider, const struct agent_question *question,

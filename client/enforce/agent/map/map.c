@@ -79,7 +79,7 @@ static enum agent_refusal draw(const char *part, const struct agent_template *te
     case AGENT_MISSING:
         return refuse(AGENT_NO_VALUE, detail, part, what, "is missing");
     case AGENT_UNCLEAR:
-        return refuse(AGENT_UNCLEAR_VALUE, detail, part, what, "stands there twice, or could be read in two ways");
+        return refuse(AGENT_AMBIGUOUS_VALUE, detail, part, what, "stands there twice, or could be read in two ways");
     default:
         return refuse(AGENT_BAD_VALUE, detail, part, what, "is too long");
     }
@@ -124,7 +124,7 @@ static enum agent_refusal draw_token(const struct agent_map *map, const struct r
     question->takes_token = true;
     enum agent_drawn drawn = agent_template_draw(&map->token, attributes, text, sizeof text, &what);
     if (drawn == AGENT_UNCLEAR)
-        return refuse(AGENT_UNCLEAR_VALUE, detail, "token", what, "is given twice, or is not valid text");
+        return refuse(AGENT_AMBIGUOUS_VALUE, detail, "token", what, "is given twice, or is not valid text");
     enum agent_refusal refusal = AGENT_ASKS;
     if (drawn == AGENT_DRAWN)
         refusal = take_token(map, text, question, detail);

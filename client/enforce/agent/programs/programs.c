@@ -394,7 +394,7 @@ bool programs_let_in(struct programs *programs, const struct agent_question *que
                      const struct lapse_guard_query *query, struct lapse_guard_decision *decision,
                      char detail[AGENT_DETAIL_SIZE])
 {
-    const char *why = "this agent has no programs: they need point.ends = sessions in its settings";
+    const char *why = "this agent has no programs: they need point.termination = sessions in its settings";
     struct connection *connection = NULL;
     if (programs != NULL) {
         pthread_mutex_lock(&programs->lock);

@@ -224,7 +224,7 @@ static void serve(struct local_client *client, struct slice datagram)
         /* The account check has counted the use of this grant already. Whether the grant still holds is told by the
          * session's beginning. */
         if (answer.waits && request.op == LOCAL_SESSION_BEGIN && request.question.revision == 0 &&
-            request.grant[0] != '\0' && strcmp(answer.decision.verdict, "USES") == 0 &&
+            request.grant[0] != '\0' && strcmp(answer.decision.verdict, "USE_REQUIRED") == 0 &&
             strcmp(answer.decision.grant, request.grant) == 0)
             begin_session(client, &request, &answer);
         else if (answer.waits)

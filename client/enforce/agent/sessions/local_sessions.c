@@ -105,7 +105,7 @@ static lapse_result check_client(const struct local_sessions *sessions, const st
     TAILQ_FOREACH (session, &sessions->all, entry)
         if (session->phase != LOCAL_OVER && !session->record.expected && is_of(session, client))
             return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                              "process %d has a session already: end_sessions=yes is for programs with a process for "
+                              "process %d has a session already: terminate_sessions=yes is for programs with a process for "
                               "each session",
                               (int)client->pid);
     return lapse_ok();
@@ -356,7 +356,7 @@ static void begin_ending(struct local_session *session, int64_t now_us)
     if (session->record.left) {
         local_session_leave_running(session);
     } else if (!session->record.end_processes) {
-        local_session_leave(session, "left to run: the PAM service says end_sessions=no");
+        local_session_leave(session, "left to run: the PAM service says terminate_sessions=no");
     } else {
         place(session);
         session->phase = LOCAL_ENDING;

@@ -55,7 +55,7 @@ static const struct setting of_database[] = {
     {NULL, "server", setting_text, MEMBER(server)},
     {NULL, "command", setting_text, MEMBER(server)},
     {NULL, "user", setting_text, MEMBER(user), .fallback = DATABASES_NAME},
-    {NULL, "people", setting_text, MEMBER(people)},
+    {NULL, "people-role", setting_text, MEMBER(people)},
     {NULL, "login", setting_switch, MEMBER(login)},
     {NULL, "server.", NULL, MEMBER(servers), .add = add_server},
     {NULL, "role.", NULL, MEMBER(roles), .add = add_role},
@@ -130,7 +130,7 @@ lapse_result provisioner_config_load(const char *file, struct provisioner_config
         result = lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
             "%s: the provisioner cannot keep sessions after its lease has expired, because a role also admits new "
-            "logins. Remove point.end-when-stale and point.max-stale-ms, or use \"lapse proxy\"",
+            "logins. Remove point.terminate-when-stale and point.max-stale-ms, or use \"lapse proxy\"",
             file);
     made->point.end_when_stale = END_WHEN_STALE_YES;
     if (lapse_is_ok(result))
@@ -234,7 +234,7 @@ const char provisioner_config_example[] = "# lapse provisioner --config FILE; se
                                           "endpoints = 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420\n"
                                           "certificate = /etc/lapse/provisioner.pem\n"
                                           "key = /etc/lapse/provisioner.key\n"
-                                          "authorities = /etc/lapse/ca.pem\n"
+                                          "ca-file = /etc/lapse/ca.pem\n"
                                           "\n"
                                           "[point]\n"
                                           "id = orders-db\n"

@@ -218,7 +218,7 @@ static bool give_all(struct database *database)
 /* Grants with terms that a role at a server can't keep. */
 static const char *why_not(const char *verdict)
 {
-    if (strcmp(verdict, "USES") == 0)
+    if (strcmp(verdict, "USE_REQUIRED") == 0)
         return "the grant counts its uses, and a database can't";
     if (strcmp(verdict, "BINDING_MISSING") == 0)
         return "the grant is bound to a certificate or an address, and a role is not";

@@ -69,7 +69,7 @@ static const struct setting of_database[] = {
     {NULL, "control-role", setting_text, MEMBER(control), .fallback = "lapse_proxy"},
     {NULL, "certificate", setting_text, MEMBER(certificate), .live = true},
     {NULL, "key", setting_text, MEMBER(key), .live = true},
-    {NULL, "authorities", setting_text, MEMBER(authorities), .live = true},
+    {NULL, "ca-file", setting_text, MEMBER(authorities), .live = true},
     {NULL, "password-file", setting_text, MEMBER(passwords), .live = true},
     {NULL, "statements", setting_text, MEMBER(statements)},
     {NULL, "statement-values", setting_switch, MEMBER(keeps_values), .live = true},
@@ -123,7 +123,7 @@ static const char *missing_in(const struct proxy_database *database)
     if (!proxy_database_is_beside(database) && strchr(database->server, ':') == NULL)
         return "server: a port is missing: HOST:PORT";
     if (!proxy_database_is_beside(database) && *database->authorities == '\0')
-        return "authorities must be set: which authority has signed the server's certificate?";
+        return "ca-file must be set: which authority has signed the server's certificate?";
     return database->n_roles == 0 ? "role.ACTION must be set: which role does an action stand for?" : NULL;
 }
 
@@ -211,7 +211,7 @@ const char proxy_config_example[] = "# lapse proxy --config FILE; see lapse-prox
                                     "endpoints = 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420\n"
                                     "certificate = /etc/lapse/proxy.pem\n"
                                     "key = /etc/lapse/proxy.key\n"
-                                    "authorities = /etc/lapse/ca.pem\n"
+                                    "ca-file = /etc/lapse/ca.pem\n"
                                     "\n"
                                     "[point]\n"
                                     "id = orders-db\n"

@@ -91,7 +91,7 @@ static void run_login(struct worker_job *job)
     lapse_result result = begin_access(session);
     session->deciding_us += clock_boot_us() - began_us;
     if (!lapse_is_ok(result) || session->access != NULL)
-        (void)counters_count(&session->host->point->counters, lapse_is_ok(result) ? "ALLOWS" : "NOT_KNOWN",
+        (void)counters_count(&session->host->point->counters, lapse_is_ok(result) ? "ALLOWS" : "CLUSTER_TIMEOUT",
                              session->deciding_us, clock_boot_us());
     if (lapse_is_ok(result) && session->access != NULL)
         result = log_in(session);
@@ -159,7 +159,7 @@ static bool check(struct session *session, const struct database_role *role)
     write_query(session, role->action, &query);
     query.only_asks = true; /* the session that follows is the use */
     (void)lapse_guard_check(session->host->point->guard, &query, &session->decision);
-    return session->decision.permit || strcmp(session->decision.verdict, "USES") == 0;
+    return session->decision.permit || strcmp(session->decision.verdict, "USE_REQUIRED") == 0;
 }
 
 /* The action that the client names as its user; else the first, so the smallest, that the person has. */

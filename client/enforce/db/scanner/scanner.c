@@ -174,16 +174,16 @@ void scanners_stop(struct scanner *const *scanners, uint32_t n)
 void scanners_write_metrics(struct scanner *const *scanners, uint32_t n, struct exposition *page)
 {
     char labels[sizeof scanners[0]->label + 64];
-    exposition_metric(page, "lapse_agent_standing_complete", "gauge",
+    exposition_metric(page, "lapse_standing_scan_complete", "gauge",
                       "1: the last scan for standing access saw everything, and the cluster has its result");
     for (uint32_t i = 0; i < n; i++) {
         if (scanners[i] == NULL)
             continue;
         pthread_mutex_lock(&scanners[i]->lock);
-        exposition_sample(page, "lapse_agent_standing_complete", scanners[i]->label, scanners[i]->is_complete);
+        exposition_sample(page, "lapse_standing_scan_complete", scanners[i]->label, scanners[i]->is_complete);
         pthread_mutex_unlock(&scanners[i]->lock);
     }
-    exposition_metric(page, "lapse_agent_standing_findings", "gauge",
+    exposition_metric(page, "lapse_standing_findings", "gauge",
                       "What accounts have at a database without Lapse, at the last scan that could look");
     for (uint32_t i = 0; i < n; i++) {
         if (scanners[i] == NULL)
@@ -192,7 +192,7 @@ void scanners_write_metrics(struct scanner *const *scanners, uint32_t n, struct 
         for (int row = 0; row < 2 * FINDING_KINDS && scanners[i]->has_counts; row++) {
             (void)snprintf(labels, sizeof labels, "%s,kind=\"%s\",expected=\"%s\"", scanners[i]->label,
                            finding_kinds[row / 2], row % 2 == 1 ? "yes" : "no");
-            exposition_sample(page, "lapse_agent_standing_findings", labels, scanners[i]->counts[row / 2][row % 2]);
+            exposition_sample(page, "lapse_standing_findings", labels, scanners[i]->counts[row / 2][row % 2]);
         }
         pthread_mutex_unlock(&scanners[i]->lock);
     }

@@ -30,7 +30,7 @@ SETTINGS = """[cluster]
 endpoints = {endpoint}
 certificate = {certificate}
 key = {key}
-authorities = {authorities}
+ca-file = {authorities}
 [point]
 id = orders
 [proxy]
