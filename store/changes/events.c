@@ -20,9 +20,9 @@ void events_emit_at_revision(struct apply *apply, struct store_event *event)
     event->time_ms = apply->now_ms;
     event->actor = apply->command->principal;
     name_barrier(apply, event);
-    const struct role_binding roles = {event->member, event->roles, event->scope,
-                                       event->member.len > 0 ? roles_certificate_expires_ms(&store->roles, event->member)
-                                                             : 0};
+    const struct role_binding roles = {
+        event->member, event->roles, event->scope,
+        event->member.len > 0 ? roles_certificate_expires_ms(&store->roles, event->member) : 0};
     const struct event_message told = {
         .revision = event->revision,
         .time_ms = event->time_ms,

@@ -31,7 +31,7 @@ static struct slice key_of(const struct leaver *leaver, char room[LIMIT_OBJECT_N
     if (leaver->person.len == 0)
         return (struct slice){0};
     if (leaver->state == LEAVER_HELD)
-        return leavers_key_at_revision('?', leaver->sender, leaver->revision, room);
+        return leavers_key_at_revision('?', leaver->scim_client, leaver->revision, room);
     sha256_of(&leaver->name, 1, hash);
     slice_to_hex(slice_of(hash, sizeof hash / 2), hex);
     return leavers_key_name(leavers_is_shut_out(leaver) ? '=' : '!', leaver->person, hex, room);

@@ -101,8 +101,9 @@ static lapse_result check_target(struct apply *apply, const struct lock *lock)
         return lapse_fail(
             apply_error(apply), LAPSE_FAILED_PRECONDITION,
             "it was offboarded, which has no end; lift that first if it should be locked for a time only");
-    lapse_result result =
-        lock->kind == LOCK_SUBJECT ? role_expiries_permit_lock(apply, accounts_person(store, lock->target)) : lapse_ok();
+    lapse_result result = lock->kind == LOCK_SUBJECT
+                              ? role_expiries_permit_lock(apply, accounts_person(store, lock->target))
+                              : lapse_ok();
     return was != NULL || !lapse_is_ok(result)
                ? result
                : check_room(apply, lock->offboarded ? LIMIT_LOCKS : LIMIT_LOCKS - LIMIT_LOCKS_KEPT);

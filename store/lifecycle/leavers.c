@@ -105,10 +105,10 @@ static void leave_hold(struct apply *apply, const struct leaver *leaver)
     while ((account = accounts_index_next(apply->store, leaver->person, account)) != NULL) {
         const struct object *other = store_object(apply->store, OBJECT_LEAVER, account->name);
         if (other != NULL && !slice_equal(other->name, leaver->name) && leavers_read(other).state == LEAVER_HELD &&
-            slice_equal(leavers_read(other).sender, leaver->sender))
+            slice_equal(leavers_read(other).scim_client, leaver->scim_client))
             return;
     }
-    holds_remove_person(apply, hold_of(leaver->sender, room), leaver->person);
+    holds_remove_person(apply, hold_of(leaver->scim_client, room), leaver->person);
     holds_update(apply, HOLD_LEAVERS, slice_str(room), (struct slice){0});
 }
 
@@ -217,14 +217,14 @@ static void hold(struct apply *apply, struct leaver *leaver)
     char name[LIMIT_HOLD_NAME + 1], reason[LIMIT_REASON];
     leaver->state = LEAVER_HELD;
     leavers_put(apply, STORE_EVENT_NOT_DISABLED, leaver);
-    if (!holds_have_room(apply->store, hold_of(leaver->sender, name)))
+    if (!holds_have_room(apply->store, hold_of(leaver->scim_client, name)))
         return;
     holds_put_person(apply, slice_str(name),
                      &(struct held_person){
                          .person = leaver->person, .reason = leavers_reason(leaver, reason), .since_ms = apply->now_ms},
                      0);
     (void)snprintf(reason, sizeof reason, "SCIM sender %.*s wants more than %u people disabled within an hour",
-                   SHOWN(leaver->sender), store_lifecycle(apply->store).leavers_max);
+                   SHOWN(leaver->scim_client), store_lifecycle(apply->store).leavers_max);
     holds_update(apply, HOLD_LEAVERS, slice_str(name), slice_str(reason));
 }
 
@@ -239,8 +239,8 @@ void leavers_disable(struct apply *apply, const struct scim_client *sender, stru
     struct leaver leaver = {.name = account_name(sender->issuer, id, name),
                             .issuer = sender->issuer,
                             .id = id,
-                            .sender = sender->name,
-                            .called = called,
+                            .scim_client = sender->name,
+                            .external_name = called,
                             .since_ms = apply->now_ms};
     leaver.person = was != NULL ? leavers_read(was).person : person_of(store, leaver.name);
     bool counts = was == NULL && leaver.person.len > 0;
@@ -403,7 +403,8 @@ static void release(struct apply *apply, const struct object *work)
     if (confirmed) {
         const struct bulk_revocation all = {.id = revision_of(work), .by = work->value, .hold = hold_of(sender, hold)};
         barrier_announce(apply, all.id, slice_str("*"));
-        events_emit(apply, &(struct store_event){.type = STORE_EVENT_BULK_REVOCATION_COMPLETED, .bulk_revocation = &all});
+        events_emit(apply,
+                    &(struct store_event){.type = STORE_EVENT_BULK_REVOCATION_COMPLETED, .bulk_revocation = &all});
         barrier_finish(apply, all.id, 0);
     }
     objects_discard(store, OBJECT_SCIM_KEY, work->name);
@@ -447,9 +448,9 @@ static const char *check_leaver(const struct store *store, const struct object *
     char name[ACCOUNT_NAME_SIZE];
     bool good = leaver_read(object->value, &leaver) && leaver.state != 0 && leaver.id.len > 0 &&
                 lapse_is_ok(object_name_validate(leaver.issuer, "issuer", NULL)) &&
-                lapse_is_ok(object_name_validate(leaver.sender, "sender", NULL)) &&
+                lapse_is_ok(object_name_validate(leaver.scim_client, "sender", NULL)) &&
                 slice_equal(object->name, account_name(leaver.issuer, leaver.id, name)) &&
-                slice_equal(object->name, leaver.name) && leaver.called.len <= LIMIT_SCIM_NAME &&
+                slice_equal(object->name, leaver.name) && leaver.external_name.len <= LIMIT_SCIM_NAME &&
                 leaver.reason.len == 0 && leaver.revision <= store->revision;
     if (good && leaver.person.len == 0)
         good = leaver.state == LEAVER_DISABLED && object->due_ms == 0;

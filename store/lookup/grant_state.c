@@ -31,7 +31,7 @@ lapse_result transitions_wrong_state(const struct store *store, int command, uin
                           command_name(command), id, grant_state_name(seen),
                           (unsigned long long)u48_get(record->revision), advice(command, seen));
     const char *why = seen == GRANT_EXPIRED                ? "is past its deadline"
-                      : seen == GRANT_TIMED_OUT               ? "was not decided in time"
+                      : seen == GRANT_TIMED_OUT            ? "was not decided in time"
                       : bulk_revocations_take(store, slot) ? "was revoked with others"
                                                            : "has lost its parent";
     return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "can't %s: grant %s %s (%s); %s", command_name(command), id,

@@ -85,7 +85,7 @@ lapse_result leavers_refuse(const struct object *object, enum lapse_code code, s
     return lapse_fail(error, code,
                       "%.*s is disabled (by SCIM sender %.*s): ask those who keep your company's accounts, or an "
                       "operator (lapse scim leavers)",
-                      SHOWN(who), SHOWN(leaver.sender));
+                      SHOWN(who), SHOWN(leaver.scim_client));
 }
 
 lapse_result store_is_enabled(const struct store *store, struct slice principal, struct lapse_error *error)
@@ -108,7 +108,7 @@ bool leavers_hold_covers(const struct store *store, uint64_t barrier, struct sli
 
 struct slice leavers_reason(const struct leaver *leaver, char room[LIMIT_REASON])
 {
-    (void)snprintf(room, LIMIT_REASON, "disabled by SCIM sender %.*s", SHOWN(leaver->sender));
+    (void)snprintf(room, LIMIT_REASON, "disabled by SCIM sender %.*s", SHOWN(leaver->scim_client));
     return slice_str(room);
 }
 

@@ -92,7 +92,7 @@ const struct object *locks_of_login(const struct store *store, struct slice key,
 
 bool locks_deny(const struct store *store, const struct grant_query *query, int64_t now_ms)
 {
-    return store_is_closed(store) || store->cluster_time.in_doubt ||
+    return store_is_closed(store) || store->cluster_time.unverified ||
            locks_of_principal(store, query->subject, now_ms) != NULL ||
            locks_of_principal(store, query->spiffe_id, now_ms) != NULL ||
            locks_of_principal(store, query->requester, now_ms) != NULL ||
@@ -115,7 +115,7 @@ lapse_result locks_refuse(const struct object *object, enum lapse_code code, str
 
 lapse_result locks_permit(struct apply *apply, struct slice principal, struct slice resource)
 {
-    if (apply->store->cluster_time.in_doubt)
+    if (apply->store->cluster_time.unverified)
         return lapse_fail(&apply->outcome->error, LAPSE_FAILED_PRECONDITION, TIME_IN_DOUBT);
     const struct object *object = locks_of_principal(apply->store, principal, apply->now_ms);
     if (object == NULL)

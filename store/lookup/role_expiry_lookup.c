@@ -39,7 +39,7 @@ bool role_expiries_is_lasting_operator(const struct store *store, struct slice m
 {
     const struct object *object = role_expiries_find(store, member);
     return (roles_bound(&store->roles, member) & ROLE_OPERATOR) != 0 &&
-           (object == NULL || !role_expiries_read(object).brief);
+           (object == NULL || !role_expiries_read(object).short_lived);
 }
 
 static bool is_way_in(const struct store *store, struct slice member, int64_t now_ms)
@@ -68,7 +68,8 @@ static bool can_take_over(const struct store *store, struct slice name, struct s
     return true;
 }
 
-bool role_expiries_has_operator(const struct store *store, struct slice member, enum other_operator other, int64_t now_ms)
+bool role_expiries_has_operator(const struct store *store, struct slice member, enum other_operator other,
+                                int64_t now_ms)
 {
     for (uint32_t i = 0; i < store->roles.n; i++) {
         const struct slice name = role_member(&store->roles.entries[i]);
@@ -86,7 +87,7 @@ bool role_expiries_is_kept(const struct store *store, struct slice member, int64
 {
     return role_expiries_is_lasting_operator(store, member) &&
            !role_expiries_has_operator(store, member, is_way_in(store, member, now_ms) ? OTHER_NOT_OVER : OTHER_BINDING,
-                                    now_ms);
+                                       now_ms);
 }
 
 bool role_expiries_leave_way_in(const struct store *store, struct slice person, int64_t now_ms)
@@ -97,5 +98,6 @@ bool role_expiries_leave_way_in(const struct store *store, struct slice person, 
 bool role_expiries_hold(const struct store *store, struct slice member, int64_t now_ms)
 {
     const struct object *object = role_expiries_find(store, member);
-    return object == NULL || !role_expiries_is_due(store, object, now_ms) || role_expiries_is_kept(store, member, now_ms);
+    return object == NULL || !role_expiries_is_due(store, object, now_ms) ||
+           role_expiries_is_kept(store, member, now_ms);
 }

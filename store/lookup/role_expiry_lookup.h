@@ -26,7 +26,8 @@ bool role_expiries_is_due(const struct store *store, const struct object *object
 /* Returns true if the member has a binding of the operator role that is not temporary. */
 bool role_expiries_is_lasting_operator(const struct store *store, struct slice member);
 /* Returns true if there is a dependable operator other than `member`, which may be empty. */
-bool role_expiries_has_operator(const struct store *store, struct slice member, enum other_operator other, int64_t now_ms);
+bool role_expiries_has_operator(const struct store *store, struct slice member, enum other_operator other,
+                                int64_t now_ms);
 /* Returns true if the member's binding must outlive its expiry because no other operator can replace it. This
  * includes a group or prefix while no operator is bound by name. */
 bool role_expiries_is_kept(const struct store *store, struct slice member, int64_t now_ms);

@@ -243,7 +243,7 @@ static void presenters_hold(const struct apply *apply, struct grant *terms)
     if (apply->stopped_slot == 0 || !terms->automatic)
         return;
     terms->automatic = terms->self_approval = false;
-    terms->held = true;
+    terms->needs_manual_approval = true;
     terms->manual_approval_reason = slice_str("somebody has denied or revoked the same before");
 }
 

@@ -106,7 +106,7 @@ static bool is_presented(const struct grant *grant, const struct grant *terms, c
 {
     const struct grant_binding *has = &grant->binding, *asked = &terms->binding;
     if (shown == NULL)
-        return grant->through.len > 0 && slice_equal(has->certificate_sha256, asked->certificate_sha256) &&
+        return grant->requested_via.len > 0 && slice_equal(has->certificate_sha256, asked->certificate_sha256) &&
                has->n_networks == asked->n_networks &&
                (has->n_networks == 0 || slice_equal(has->networks[0], asked->networks[0]));
     struct grant_query query = *shown;
@@ -200,7 +200,7 @@ static lapse_result request_as_presenter(struct apply *apply)
 lapse_result presenters_request(struct apply *apply)
 {
     const struct command *doors = apply->command;
-    if (doors->terms.through.len == 0)
+    if (doors->terms.requested_via.len == 0)
         return apply_request(apply);
     struct command as = *doors;
     lapse_result result = take_presenter(apply, &as);
@@ -242,8 +242,9 @@ static lapse_result preview_request(struct apply *apply, struct access_preview *
         return result;
     }
     const struct policy_rule *rule = apply->rule;
-    access_preview->availability = grant_approvals_needed(&terms) > 0 ? AVAILABILITY_NEEDS_APPROVAL : AVAILABILITY_AUTOMATIC;
-    access_preview->held = terms.held;
+    access_preview->availability =
+        grant_approvals_needed(&terms) > 0 ? AVAILABILITY_NEEDS_APPROVAL : AVAILABILITY_AUTOMATIC;
+    access_preview->needs_manual_approval = terms.needs_manual_approval;
     tell_steps(&terms, access_preview);
     if (rule == NULL)
         return result;
@@ -277,17 +278,18 @@ static uint32_t preview(struct apply *apply, const struct grant_query *shown, st
     *access_preview = (struct access_preview){.availability = AVAILABILITY_REFUSED};
     if (own != 0 && !is_locked) {
         slot_read(apply->store, own, &grant);
-        *access_preview = (struct access_preview){.availability = own == found.has ? AVAILABILITY_GRANTED : AVAILABILITY_PENDING,
-                                      .grant_id = grant.id,
-                                      .resource = grant.resource,
-                                      .max_uses = grant.max_uses};
+        *access_preview =
+            (struct access_preview){.availability = own == found.has ? AVAILABILITY_GRANTED : AVAILABILITY_PENDING,
+                                    .grant_id = grant.id,
+                                    .resource = grant.resource,
+                                    .max_uses = grant.max_uses};
         if (own != found.has)
             tell_steps(&grant, access_preview);
         return looked;
     }
     if (found.stopped != 0)
         access_preview->grant_id = store_record(apply->store, found.stopped)->id;
-    apply->stopped_slot = command->terms.through.len > 0 ? found.stopped : 0;
+    apply->stopped_slot = command->terms.requested_via.len > 0 ? found.stopped : 0;
     if (lapse_is_ok(preview_request(apply, access_preview)))
         return looked;
     if (is_locked || found.part != 0)
@@ -306,7 +308,7 @@ lapse_result store_preview(const struct store *store, const struct store_preview
                               .shown_login = who->presenter.key,
                               .shown_token = who->presenter.token_sha256,
                               .terms = {.subject = is_door ? who->presenter.subject : who->caller,
-                                        .through = is_door ? who->caller : (struct slice){0},
+                                        .requested_via = is_door ? who->caller : (struct slice){0},
                                         .resource = resource,
                                         .actions = {action},
                                         .n_actions = 1,

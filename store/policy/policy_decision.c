@@ -79,8 +79,8 @@ static void fill(struct apply *apply, const struct policy_decision *decision, co
     terms->policy_version = decision->policy->version;
     terms->rule = rule->name;
     policy_fill_responsible(rule, request, terms);
-    terms->held = decision->held;
-    terms->automatic = rule->automatic && !decision->held;
+    terms->needs_manual_approval = decision->needs_manual_approval;
+    terms->automatic = rule->automatic && !decision->needs_manual_approval;
     terms->self_approval = rule->self_approval;
     terms->delegation_depth = rule->delegation_depth;
     terms->token_rule = rule->token;

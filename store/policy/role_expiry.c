@@ -112,7 +112,7 @@ lapse_result role_expiries_check(struct apply *apply, uint32_t roles)
 static void set_end(const struct apply *apply, struct role_expiry *term, int64_t expires_ms)
 {
     term->expires_ms = expires_ms;
-    term->brief = is_brief(apply, expires_ms);
+    term->short_lived = is_brief(apply, expires_ms);
     term->set_by = apply->command->principal;
     term->set_ms = apply->now_ms;
     term->revision = apply->store->revision + 1;
@@ -205,7 +205,7 @@ static void bind(struct apply *apply, enum store_event_type type, struct slice n
 }
 
 void role_expiries_bind(struct apply *apply, enum store_event_type type, struct slice member, uint32_t roles,
-                     struct slice scope)
+                        struct slice scope)
 {
     bind(apply, type, member, roles, scope, apply->command->type == COMMAND_OFFBOARD ? "OFFBOARDED" : "REMOVED");
 }
@@ -261,7 +261,7 @@ void store_power_counts(const struct store *store, int64_t now_ms, struct store_
         const struct role_expiry term = role_expiries_read(object);
         if (term.kept_until_ms != 0)
             counts->kept++;
-        else if (!term.brief && role_expiries_is_due(store, object, now_ms + LIMIT_ROLE_EXPIRY_WARN_MS))
+        else if (!term.short_lived && role_expiries_is_due(store, object, now_ms + LIMIT_ROLE_EXPIRY_WARN_MS))
             counts->ending++;
     }
     for (uint32_t i = 0; i < store->role_grants.n; i++)

@@ -13,7 +13,7 @@ lapse_result role_expiries_check(struct apply *apply, uint32_t roles) LAPSE_MUST
 /* Binds exactly these roles to the member, updates the expiry, and emits one event of the given type. An empty set
  * of roles removes the binding. */
 void role_expiries_bind(struct apply *apply, enum store_event_type type, struct slice member, uint32_t roles,
-                     struct slice scope);
+                        struct slice scope);
 /* Gives a binding of an admin role the default lifetime, starting now. */
 void role_expiries_renew(struct apply *apply, struct slice member);
 /* Gives an expiry to each binding of an admin role that has none, other than that of `except`. Only the first

@@ -126,8 +126,8 @@ static void write_metrics(void *point, struct exposition *page)
     programs_get_status(agent->programs, &programs);
     exposition_number(page, "lapse_agent_programs", "gauge", "Programs that end their connections, with an open stream",
                       programs.connected);
-    exposition_number(page, "lapse_agent_programs_disconnected", "gauge", "Those without one: what they hold counts as open",
-                      programs.silent);
+    exposition_number(page, "lapse_agent_programs_disconnected", "gauge",
+                      "Those without one: what they hold counts as open", programs.silent);
     exposition_number(page, "lapse_agent_connections_unconfirmed", "gauge",
                       "Connections that programs have to end, and have not said that they did", programs.unconfirmed);
 }

@@ -104,8 +104,8 @@ const struct setting point_settings[] = {
     {"point", "terminate-when-stale", setting_word, MEMBER(end_when_stale), .fallback = "default", .words = stale_words,
      .help = "whether existing sessions are terminated when the lease expires: yes, no or default"},
     {"point", "max-stale-ms", setting_number, MEMBER(max_stale_ms), .fallback = "0", .max = LIMIT_MAX_STALE_MS,
-     .help =
-         "with terminate-when-stale = no, how long sessions continue after the lease has expired; 0: until their deadlines"},
+     .help = "with terminate-when-stale = no, how long sessions continue after the lease has expired; 0: until their "
+             "deadlines"},
     {"point", "grants-max", setting_number, MEMBER(grants_max), .fallback = "1000000", .min = 1, .max = 4000000,
      .help = "grants in memory"},
     {"point", "state-directory", setting_text, MEMBER(state_directory), .fallback = "",

@@ -56,7 +56,8 @@ static void refuse_as_cluster(struct mcp_ask *ask, const struct lapse_error *err
     const enum lapse_code code = error->code;
     if (code == LAPSE_UNAVAILABLE || code == LAPSE_DEADLINE_EXCEEDED || code == LAPSE_UNKNOWN ||
         code == LAPSE_CANCELLED)
-        mcp_ask_refuse(ask, "CLUSTER_TIMEOUT", "The gateway could not ask for access in time. Call again in a few seconds.");
+        mcp_ask_refuse(ask, "CLUSTER_TIMEOUT",
+                       "The gateway could not ask for access in time. Call again in a few seconds.");
     else
         mcp_ask_refuse(ask, "REFUSED", "Access to %.256s is refused: %s. " NO_DETOUR, ask->target.resource,
                        error->message);

@@ -54,8 +54,10 @@ static lapse_result set(const char *argument, struct pam_arguments *out, struct 
 
 lapse_result pam_arguments_parse(int argc, const char **argv, struct pam_arguments *out, struct lapse_error *error)
 {
-    struct pam_arguments made = {
-        .socket = SOCKET_DEFAULT, .resource = RESOURCE_DEFAULT, .terminate_sessions = true, .timeout_ms = TIMEOUT_MS_DEFAULT};
+    struct pam_arguments made = {.socket = SOCKET_DEFAULT,
+                                 .resource = RESOURCE_DEFAULT,
+                                 .terminate_sessions = true,
+                                 .timeout_ms = TIMEOUT_MS_DEFAULT};
     for (int i = 0; i < argc; i++) {
         lapse_result result = set(argv[i], &made, error);
         if (!lapse_is_ok(result))

@@ -120,7 +120,8 @@ static const char *missing_in(const struct probe_door *door)
 static lapse_result complete(const char *file, const struct probe_config *config, struct lapse_error *error)
 {
     if (config->n_doors == 0)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: there is no section [target NAME]: nothing to do", file);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: there is no section [target NAME]: nothing to do",
+                          file);
     for (uint32_t i = 0; i < config->n_doors; i++) {
         const char *missing = missing_in(&config->doors[i]);
         if (missing != NULL)

@@ -34,7 +34,8 @@ static void write_times(const struct probe_config *config, const struct door_cou
 {
     static const char *const ends[] = {",cause=\"revocation\"", ",cause=\"deadline\""}; /* enum round_end */
     char labels[128];
-    exposition_metric(page, "lapse_probe_activation_seconds", "histogram", "From a grant to when its door let somebody in");
+    exposition_metric(page, "lapse_probe_activation_seconds", "histogram",
+                      "From a grant to when its door let somebody in");
     for (uint32_t i = 0; i < config->n_doors; i++)
         exposition_histogram(page, "lapse_probe_activation_seconds", label(config, i, "", labels), &counters[i].opened,
                              100);
@@ -55,7 +56,8 @@ void door_counters_write(const struct probe_config *config, const struct door_co
     } rows[] = {
 #define COUNTER(member) offsetof(struct door_counters, member)
         {"lapse_probe_rounds_total", "counter", "Rounds at a door", COUNTER(rounds)},
-        {"lapse_probe_inconclusive_total", "counter", "Rounds that couldn't find out what they had to", COUNTER(unknown)},
+        {"lapse_probe_inconclusive_total", "counter", "Rounds that couldn't find out what they had to",
+         COUNTER(unknown)},
         {"lapse_probe_violations_total", "counter", "Knocks that began after access was over, and were let in",
          COUNTER(broken)},
         {"lapse_probe_bypasses_total", "counter", "Rounds in which something opened without a grant",

@@ -43,8 +43,9 @@ Test(pam, arguments_have_defaults_that_are_safe)
 
 Test(pam, arguments_that_are_wrong_are_refused)
 {
-    static const char *const wrong[] = {"terminate_session=no", "terminate_sessions=maybe", "timeout_ms=", "timeout_ms=-1",
-                                        "timeout_ms=99",  "timeout_ms=60001",   "socket=x",    "debug=1"};
+    static const char *const wrong[] = {
+        "terminate_session=no", "terminate_sessions=maybe", "timeout_ms=", "timeout_ms=-1",
+        "timeout_ms=99",        "timeout_ms=60001",         "socket=x",    "debug=1"};
     struct lapse_error error;
     expect(parse(NULL, &error) && parse("terminate_sessions=no", &error) && parse("timeout_ms=100", &error));
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)

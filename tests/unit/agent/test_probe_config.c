@@ -41,8 +41,8 @@ Test(probe_config, what_is_missing_is_named_with_its_door)
 
 Test(probe_config, the_manual_page_names_every_setting)
 {
-    static const char *const settings[] = {"interval-s", "kind",     "resource",   "action",  "url",    "server",
-                                           "command",    "bypass.",   "refused",    "bound",   "header", "ca-file",
+    static const char *const settings[] = {"interval-s", "kind",     "resource",   "action",       "url",    "server",
+                                           "command",    "bypass.",  "refused",    "bound",        "header", "ca-file",
                                            "access-ms",  "pause-ms", "timeout-ms", "max-delay-ms", "status", "query"};
     static char text[64 * 1024];
     char path[512], entry[64];

@@ -116,8 +116,8 @@ Test(provisioner_config, a_server_that_is_too_long_is_refused_without_telling_it
 
 Test(provisioner_config, the_manual_page_names_every_setting)
 {
-    static const char *const settings[] = {"kind", "resource", "server", "command", "role.",
-                                           "user", "account.", "login",  "people-role",  "server."};
+    static const char *const settings[] = {"kind", "resource", "server", "command",     "role.",
+                                           "user", "account.", "login",  "people-role", "server."};
     static char text[64 * 1024];
     char path[512], entry[64];
     (void)snprintf(path, sizeof path, "%s/docs/man/lapse-provisioner.5", getenv("SOURCE_ROOT"));

@@ -157,6 +157,7 @@ Test(mcp_mapping, a_template_that_is_not_understood_is_refused)
     expect(lapse_is_ok(part.get(&made, "query", 1, &item, &error)));
     expect_not(lapse_is_ok(part.get(&made, "Query", 1, &other, &error)));
     for (size_t i = 0; i < ARRAY_LEN(wrong); i++)
-        expect_not(lapse_is_ok(settings_set(part.table, NULL, "resource-suffix", wrong[i], item, &error)), "%s", wrong[i]);
+        expect_not(lapse_is_ok(settings_set(part.table, NULL, "resource-suffix", wrong[i], item, &error)), "%s",
+                   wrong[i]);
     expect(lapse_is_ok(settings_set(part.table, NULL, "resource-suffix", "${a}/b/${c:path}", item, &error)));
 }

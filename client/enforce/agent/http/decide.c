@@ -119,8 +119,9 @@ static void begin(struct agent_answer *answer)
 
 static const char *refusal_name(enum agent_refusal refusal)
 {
-    static const char *const names[] = {"",          "BAD_REQUEST", "NO_MAP", "NO_SUBJECT", "NO_VALUE", "AMBIGUOUS_VALUE",
-                                        "BAD_VALUE", "NO_ACTION",   "PUBLIC", "BAD_TOKEN"};
+    static const char *const names[] = {"",         "BAD_REQUEST",     "NO_MAP",    "NO_SUBJECT",
+                                        "NO_VALUE", "AMBIGUOUS_VALUE", "BAD_VALUE", "NO_ACTION",
+                                        "PUBLIC",   "BAD_TOKEN"};
     CHECK(refusal != AGENT_ASKS && (size_t)refusal < ARRAY_LEN(names));
     return names[refusal];
 }

@@ -6,7 +6,8 @@
 #include "client/enforce/agent/http/http_answer.h"
 
 #define NO_PROGRAMS                                                                                                    \
-    "this agent waits for no programs: set point.termination = sessions in its settings, so that revocations count on them"
+    "this agent waits for no programs: set point.termination = sessions in its settings, so that revocations count "   \
+    "on them"
 
 struct events {
     struct program_stream stream;

@@ -91,10 +91,10 @@ enum agent_refusal {
     AGENT_NO_SUBJECT, /* nobody was presented: 401 */
     AGENT_NO_VALUE,
     AGENT_AMBIGUOUS_VALUE, /* stands there twice, or could be read in two ways */
-    AGENT_BAD_VALUE,     /* no subject, resource or action can look like this */
-    AGENT_NO_ACTION,     /* the map's table has none for this method */
-    AGENT_PUBLIC,        /* not a refusal: the map lets everybody in, without a grant */
-    AGENT_BAD_TOKEN      /* it is malformed, and begins like a token or is all that was presented: 401 */
+    AGENT_BAD_VALUE,       /* no subject, resource or action can look like this */
+    AGENT_NO_ACTION,       /* the map's table has none for this method */
+    AGENT_PUBLIC,          /* not a refusal: the map lets everybody in, without a grant */
+    AGENT_BAD_TOKEN        /* it is malformed, and begins like a token or is all that was presented: 401 */
 };
 
 #define AGENT_DETAIL_SIZE 160

@@ -104,10 +104,11 @@ static lapse_result check_client(const struct local_sessions *sessions, const st
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "process %d can't have a session", (int)client->pid);
     TAILQ_FOREACH (session, &sessions->all, entry)
         if (session->phase != LOCAL_OVER && !session->record.expected && is_of(session, client))
-            return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                              "process %d has a session already: terminate_sessions=yes is for programs with a process for "
-                              "each session",
-                              (int)client->pid);
+            return lapse_fail(
+                error, LAPSE_FAILED_PRECONDITION,
+                "process %d has a session already: terminate_sessions=yes is for programs with a process for "
+                "each session",
+                (int)client->pid);
     return lapse_ok();
 }
 

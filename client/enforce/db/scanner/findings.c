@@ -9,8 +9,8 @@
 #define EVERYBODY "PUBLIC"
 #define HASH_DIGITS 16
 
-const char *const finding_kinds[FINDING_KINDS] = {"leaver",  "superuser", "login", "membership",
-                                                  "owner", "default",   "privilege"};
+const char *const finding_kinds[FINDING_KINDS] = {"leaver", "superuser", "login",    "membership",
+                                                  "owner",  "default",   "privilege"};
 
 char *findings_show(const char *text, size_t max)
 {

@@ -43,7 +43,7 @@ struct standing_settings {
 /* The rows of a table of settings, for a struct with a member `standing`. */
 #define STANDING_SETTINGS(type)                                                                                        \
     {NULL,                                                                                                             \
-     "standing-interval-ms",                                                                                              \
+     "standing-interval-ms",                                                                                           \
      setting_number,                                                                                                   \
      SETTING_MEMBER(type, standing.every_ms),                                                                          \
      .fallback = "600000",                                                                                             \
