@@ -1,20 +1,20 @@
 # Alerts for Prometheus 2.42 or later over the metrics of nodes and enforcement points; prometheus.yml has their jobs.
 #
-# critical: somebody may have access who shouldn't, nobody gets any, or the evidence is in question. Look at once.
-# warning: the cluster works, and will work less well, or not at all, if this stays so. Look today.
+# critical: unauthorized access is possible, all access is denied, or the audit log is unreliable. Respond immediately.
+# warning: the cluster works, but will degrade or fail if the condition persists. Respond the same day.
 #
-# `runbook` names the section that says what to do. The tests are in lapse-alerts.test.yml.
+# `runbook` names the section with the remedy. The tests are in lapse-alerts.test.yml.
 groups:
-  # Whether the cluster answers, and how well
+  # Availability and performance
   - name: lapse-cluster
     rules:
-      # Nodes that don't answer have no lapse_ready.
+      # Nodes that cannot be scraped have no lapse_ready.
       - alert: LapseClusterDown
         expr: (sum by (cluster) (lapse_ready) or 0 * sum by (cluster) (up{job="lapse-nodes"})) < 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No node has a quorum: nobody gets access, and checks fail"
+          summary: No node has a quorum. Grants cannot be issued, and checks fail.
           runbook: docs/OPERATIONS.md#lapseclusterdown
 
       - alert: LapseNodeDown
@@ -22,7 +22,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: A node doesn't answer
+          summary: Prometheus cannot scrape this node.
           runbook: docs/OPERATIONS.md#lapsenodedown
 
       - alert: LapseNodeNotReady
@@ -30,7 +30,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: No quorum answers this node
+          summary: This node cannot reach a quorum.
           runbook: docs/OPERATIONS.md#lapsenodenotready
 
       - alert: LapseNodeLeaseLost
@@ -38,7 +38,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Enforcement points at this node deny everybody
+          summary: This node cannot renew leases, so its enforcement points deny all access.
           runbook: docs/OPERATIONS.md#lapsenodeleaselost
 
       # Of three nodes that are up, each has two peers.
@@ -47,62 +47,62 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: This node has no connection to a node that is up
+          summary: This node has no connection to another node that is up.
           runbook: docs/OPERATIONS.md#lapsepeerunreachable
 
       - alert: LapseFrequentElections
         expr: max by (cluster) (increase(lapse_raft_elections_total[1h])) >= 5
         labels: {severity: warning}
         annotations:
-          summary: The cluster changes its leader again and again
+          summary: The cluster has held at least 5 elections in the last hour.
           runbook: docs/OPERATIONS.md#lapsefrequentelections
 
       - alert: LapsePeerConnectionsDropped
         expr: increase(lapse_raft_false_leader_suspicions_total[1h]) >= 1
         labels: {severity: warning}
         annotations:
-          summary: Something closes connections between living nodes
+          summary: This node suspected a leader that was still running. Peer connections may have been dropped.
           runbook: docs/OPERATIONS.md#lapsepeerconnectionsdropped
 
       - alert: LapseCoreSlow
         expr: increase(lapse_core_loop_seconds_count[10m]) - ignoring (le) increase(lapse_core_loop_seconds_bucket{le="0.01"}[10m]) >= 50
         labels: {severity: warning}
         annotations:
-          summary: Something holds this node up
+          summary: The core loop of this node often takes longer than 10 ms.
           runbook: docs/OPERATIONS.md#lapsecoreslow
 
       - alert: LapseConnectionsRefused
         expr: increase(lapse_connections_refused_total[10m]) >= 10
         labels: {severity: warning}
         annotations:
-          summary: This node refuses clients
+          summary: This node is rejecting client connections.
           runbook: docs/OPERATIONS.md#lapseconnectionsrefused
 
       - alert: LapseWatchersLagging
         expr: increase(lapse_watch_resyncs_total[1h]) >= 10
         labels: {severity: warning}
         annotations:
-          summary: Watchers are too slow, and begin again
+          summary: Watchers repeatedly fall behind and must resynchronize.
           runbook: docs/OPERATIONS.md#lapsewatcherslagging
 
       - alert: LapseWebhookEventsDropped
         expr: increase(lapse_webhook_dropped_total[1h]) >= 1
         labels: {severity: warning}
         annotations:
-          summary: A webhook was not told of an event
+          summary: A webhook event was dropped after all retries failed.
           runbook: docs/OPERATIONS.md#lapsewebhookeventsdropped
 
-  # Whether access that has ended is closed everywhere
+  # Enforcement of revocations
   - name: lapse-revocations
     rules:
-      # Twice the default of limits.lease-ms-max: by then the leader has waited out who is silent.
-      # A node without a quorum doesn't hear of confirmations, so it doesn't count.
+      # Twice the default of limits.lease-ms-max: by then the lease of an unresponsive enforcement point has expired.
+      # A node without a quorum receives no confirmations, so it is excluded.
       - alert: LapseRevocationOpen
         expr: max by (cluster) (lapse_barrier_oldest_seconds * lapse_ready) > 30
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: A revocation isn't confirmed everywhere
+          summary: An enforcement point has not confirmed a revocation for more than 30 seconds.
           runbook: docs/OPERATIONS.md#lapserevocationopen
 
       # The delay lets a point restart and resolve its own exposure. A node without a quorum has a stale count.
@@ -111,14 +111,14 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Access may still be usable although no grant allows it
+          summary: Access may still be usable although no grant allows it.
           runbook: docs/OPERATIONS.md#lapseexposureopen
 
       - alert: LapsePointLeaseExpired
         expr: sum by (cluster) (increase(lapse_receipts_lease_expired_total[15m])) >= 1
         labels: {severity: warning}
         annotations:
-          summary: An enforcement point didn't confirm a revocation, and was waited out
+          summary: The lease of an enforcement point expired before the point confirmed a revocation.
           runbook: docs/OPERATIONS.md#lapsepointleaseexpired
 
       - alert: LapsePointDown
@@ -126,7 +126,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: An enforcement point doesn't answer
+          summary: Prometheus cannot scrape this enforcement point.
           runbook: docs/OPERATIONS.md#lapsepointdown
 
       - alert: LapsePointDenyingAll
@@ -134,71 +134,71 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: An enforcement point denies everything
+          summary: This enforcement point denies all access.
           runbook: docs/OPERATIONS.md#lapsepointdenyingall
 
       - alert: LapsePointHistoryMismatch
         expr: lapse_guard_history_mismatch >= 1
         labels: {severity: critical}
         annotations:
-          summary: An enforcement point knows another history than the cluster, and denies everything
+          summary: This enforcement point denies all access because the cluster's history differs from the history that the point stored.
           runbook: docs/OPERATIONS.md#lapsepointhistorymismatch
 
-  # What agents do at gateways of MCP
+  # MCP gateways
   - name: lapse-mcp
     rules:
       - alert: LapseToolCallsRefused
         expr: increase(lapse_mcp_calls_total{outcome="refused"}[10m]) >= 100
         labels: {severity: warning}
         annotations:
-          summary: Agents keep calling tools that they have no grant for
+          summary: AI agents repeatedly call tools without a grant.
           runbook: docs/OPERATIONS.md#lapsetoolcallsrefused
 
       - alert: LapseGatewayMessagesRefused
         expr: increase(lapse_mcp_messages_refused_total[10m]) >= 100
         labels: {severity: warning}
         annotations:
-          summary: An MCP gateway refuses messages that it does not know, or that are past a limit
+          summary: This MCP gateway is rejecting messages that are unknown or exceed a limit.
           runbook: docs/OPERATIONS.md#lapsegatewaymessagesrefused
 
-      # Four fifths of what a gateway takes of each.
+      # The threshold is 80% of either limit.
       - alert: LapseGatewayFull
         expr: max by (cluster, instance) ({__name__=~"lapse_mcp_(sessions|calls)"}) > 13000
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: An MCP gateway will soon have no room for sessions or calls
+          summary: This MCP gateway is close to its limit of sessions or tool calls.
           runbook: docs/OPERATIONS.md#lapsegatewayfull
 
-  # What `lapse probe` finds from outside
+  # Results of `lapse probe`
   - name: lapse-probes
     rules:
       - alert: LapseAccessAfterRevocation
         expr: increase(lapse_probe_violations_total[1h]) >= 1
         labels: {severity: critical}
         annotations:
-          summary: People still get in at this door after their access has ended
+          summary: This probe target allowed access after the grant was revoked or had expired.
           runbook: docs/OPERATIONS.md#lapseaccessafterrevocation
 
       - alert: LapseAccessWithoutGrant
         expr: increase(lapse_probe_bypasses_total[1h]) >= 1
         labels: {severity: critical}
         annotations:
-          summary: This door opens without a grant
+          summary: This probe target allows access without a grant.
           runbook: docs/OPERATIONS.md#lapseaccesswithoutgrant
 
       - alert: LapseStatementNotTerminated
         expr: increase(lapse_probe_leftovers_total[1h]) >= 1
         labels: {severity: critical}
         annotations:
-          summary: A statement still ran at this database after its access had ended
+          summary: A statement was still running at this database after its grant was revoked or had expired.
           runbook: docs/OPERATIONS.md#lapsestatementnotterminated
 
       - alert: LapseProbeInconclusive
         expr: increase(lapse_probe_inconclusive_total[1h]) >= 10
         labels: {severity: warning}
         annotations:
-          summary: Nobody knows whether access ends at this door
+          summary: The probe repeatedly failed to determine whether this target enforces revocations.
           runbook: docs/OPERATIONS.md#lapseprobeinconclusive
 
       # The second part fires when Prometheus can't scrape the prober.
@@ -207,10 +207,10 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: This door has not been tested for 15 minutes
+          summary: No probe of this target has completed for 15 minutes.
           runbook: docs/OPERATIONS.md#lapseprobestale
 
-  # Standing access beside Lapse
+  # Standing access outside Lapse
   - name: lapse-standing
     rules:
       - alert: LapseLeaverHasAccount
@@ -218,7 +218,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: Somebody who is shut out of Lapse still has an account at this database
+          summary: A user who is offboarded, locked or disabled in Lapse still has an account at this database.
           runbook: docs/OPERATIONS.md#lapseleaverhasaccount
 
       - alert: LapseStandingScanIncomplete
@@ -226,7 +226,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: Nobody knows who has access to this database without Lapse
+          summary: The scan for standing access at this database is incomplete or was not reported.
           runbook: docs/OPERATIONS.md#lapsestandingscanincomplete
 
   # Disk, memory and clocks
@@ -236,35 +236,35 @@ groups:
         expr: lapse_disk_stalled >= 1
         labels: {severity: warning}
         annotations:
-          summary: This node's disk hangs
+          summary: Log writes to this node's disk are not completing.
           runbook: docs/OPERATIONS.md#lapsediskstalled
 
       - alert: LapseDiskSlow
         expr: increase(lapse_log_sync_seconds_count[10m]) - ignoring (le) increase(lapse_log_sync_seconds_bucket{le="0.1"}[10m]) >= 50
         labels: {severity: warning}
         annotations:
-          summary: This node's disk is slow, and each change waits for a majority of disks
+          summary: This node's disk is slow. Each write waits for the disks of a majority of nodes.
           runbook: docs/OPERATIONS.md#lapsediskslow
 
       - alert: LapseDiskLow
         expr: lapse_disk_low >= 1
         labels: {severity: warning}
         annotations:
-          summary: "This node's disk is nearly full: when most are, the cluster refuses new grants"
+          summary: This node's disk is nearly full. If most nodes are affected, the cluster rejects new grants.
           runbook: docs/OPERATIONS.md#lapsedisklow
 
       - alert: LapseDisksFull
         expr: max by (cluster) (lapse_disks_full) >= 1
         labels: {severity: critical}
         annotations:
-          summary: "Most nodes' disks are nearly full: the cluster refuses new grants"
+          summary: The disks of most nodes are nearly full, so the cluster rejects new grants.
           runbook: docs/OPERATIONS.md#lapsedisksfull
 
       - alert: LapseMemoryPressure
         expr: lapse_memory_pressure >= 1
         labels: {severity: critical}
         annotations:
-          summary: "This node's memory runs short: the cluster refuses new grants"
+          summary: This node is low on memory, so the cluster rejects some or all new grants.
           runbook: docs/OPERATIONS.md#lapsememorypressure
 
       - alert: LapseTimeUnverified
@@ -272,7 +272,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Nobody is let in until the machines' clocks are right
+          summary: Cluster time is unverified. All access is denied until the clocks are corrected.
           runbook: docs/OPERATIONS.md#lapsetimeunverified
 
       - alert: LapseClusterTimeOffset
@@ -280,24 +280,24 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Cluster time and this machine's clock differ
+          summary: Cluster time differs from this machine's clock by more than 5 seconds.
           runbook: docs/OPERATIONS.md#lapseclustertimeoffset
 
       - alert: LapseClockSkew
         expr: increase(lapse_clock_faults_total[1h]) >= 1
         labels: {severity: warning}
         annotations:
-          summary: The nodes' clocks disagree
+          summary: The wall clocks of the nodes differ by more than the limit.
           runbook: docs/OPERATIONS.md#lapseclockskew
 
       - alert: LapseMachinePaused
         expr: increase({__name__=~"lapse(_agent)?_machine_paused_seconds_total"}[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: A hypervisor pauses this machine
+          summary: A hypervisor paused this machine.
           runbook: docs/OPERATIONS.md#lapsemachinepaused
 
-  # What has to be renewed in time
+  # Certificates, backups and pending operator actions
   - name: lapse-upkeep
     rules:
       - alert: LapseCertificateExpiring
@@ -305,7 +305,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A node's certificate ends in less than 30 days
+          summary: A node certificate expires in less than 30 days.
           runbook: docs/OPERATIONS.md#lapsecertificateexpiring
 
       - alert: LapsePointCertificateExpiring
@@ -313,7 +313,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: An enforcement point's certificate ends in less than 30 days
+          summary: This enforcement point's certificate expires in less than 30 days.
           runbook: docs/OPERATIONS.md#lapsepointcertificateexpiring
 
       - alert: LapseLastOperatorDisabled
@@ -321,7 +321,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The identity provider has disabled the last operator, who still gets in
+          summary: The identity provider has disabled the last operator, who still has access.
           runbook: docs/OPERATIONS.md#lapselastoperatordisabled
 
       - alert: LapseCACertificateExpiring
@@ -329,7 +329,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: An authority's certificate ends in less than 30 days, and with it all that it has signed
+          summary: A CA certificate expires in less than 30 days. All certificates that it signed then become invalid.
           runbook: docs/OPERATIONS.md#lapsecacertificateexpiring
 
       - alert: LapseChangeHeld
@@ -337,7 +337,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: A change would end many people's access, and waits for an operator; they keep it meanwhile
+          summary: A change that would revoke the access of many users awaits an operator's confirmation. The users still have access.
           runbook: docs/OPERATIONS.md#lapsechangeheld
 
       - alert: LapseBackupOld
@@ -345,18 +345,18 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The newest backup is older than 25 hours, or there is none
+          summary: There is no confirmed backup from the last 25 hours.
           runbook: docs/OPERATIONS.md#lapsebackupold
 
-  # Who has power over Lapse itself
-  - name: lapse-power
+  # Policies and admin roles
+  - name: lapse-admin-roles
     rules:
       - alert: LapseNoPolicy
         expr: max by (cluster) (lapse_no_policy) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: No policy is in force, so any one approver can give anything for 30 days
+          summary: No policy is in force, so a single approver can grant any access for up to 30 days.
           runbook: docs/OPERATIONS.md#lapsenopolicy
 
       - alert: LapseRolesExpiring
@@ -364,7 +364,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Approvers, operators or auditors lose their roles within three weeks unless they are certified
+          summary: Approver, operator or auditor roles expire within 21 days unless they are certified.
           runbook: docs/OPERATIONS.md#lapserolesexpiring
 
       - alert: LapseLastOperatorExpired
@@ -372,10 +372,10 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: An operator is past their end, and keeps the role only as the last way in
+          summary: An operator's role has expired, and is retained only to prevent a lockout.
           runbook: docs/OPERATIONS.md#lapselastoperatorexpired
 
-  # Whether the evidence is complete, and true
+  # Completeness and integrity of the audit log
   - name: lapse-audit
     rules:
       - alert: LapseAuditLagging
@@ -383,35 +383,35 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: This node's audit database doesn't keep up
+          summary: This node's audit database is more than 5000 revisions behind.
           runbook: docs/OPERATIONS.md#lapseauditlagging
 
       - alert: LapseAuditFull
         expr: lapse_audit_full >= 1
         labels: {severity: critical}
         annotations:
-          summary: "The disk is full for the audit: when most nodes' are, the cluster refuses new grants"
+          summary: The disk of this node's audit database is full. If most nodes are affected, the cluster rejects new grants.
           runbook: docs/OPERATIONS.md#lapseauditfull
 
-      # These three fire until the node is restarted: the database may be looked at before the first scrape,
-      # and increase() doesn't see that.
+      # These three fire until the node is restarted: the database may be verified before the first scrape,
+      # and increase() would miss that change.
       - alert: LapseAuditCorrupt
         expr: lapse_audit_corrupt_total > 0
         labels: {severity: critical}
         annotations:
-          summary: This node's audit database was changed or damaged
+          summary: This node's audit database was modified or damaged.
           runbook: docs/OPERATIONS.md#lapseauditcorrupt
 
       - alert: LapseAuditDisputed
         expr: lapse_audit_disputes_total > 0
         labels: {severity: critical}
         annotations:
-          summary: "Two nodes have signed different records: one of them was changed from outside"
+          summary: Two nodes have signed different audit records. One of the databases was modified.
           runbook: docs/OPERATIONS.md#lapseauditdisputed
 
       - alert: LapseHistoryLost
         expr: lapse_audit_rollbacks_total > 0
         labels: {severity: critical}
         annotations:
-          summary: The cluster was put back to an older state
+          summary: The cluster was rolled back to an older state.
           runbook: docs/OPERATIONS.md#lapsehistorylost
