@@ -291,7 +291,7 @@ groups:
           runbook: docs/OPERATIONS.md#lapseclockskew
 
       - alert: LapseMachinePaused
-        expr: increase({__name__=~"lapse(_agent)?_machine_paused_seconds_total"}[1h]) > 0
+        expr: increase({__name__=~"lapse(_guard)?_machine_paused_seconds_total"}[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: A hypervisor paused this machine.
