@@ -41,7 +41,7 @@ static void add_request(struct layout *layout, const json_t *grant)
                                          {"Requester", "requester"},
                                          {"Responsible", "responsible", format_responsible},
                                          {"Login claims", "claims", field_list},
-                                         {"Manual approval", "held_reason"},
+                                         {"Manual approval", "manual_approval_reason"},
                                          {"Through", "through"},
                                          {"Bound to", "binding.spiffe_id"},
                                          {"Networks", "binding.networks", field_list},
@@ -100,7 +100,7 @@ static void add_sessions(struct layout *layout, const json_t *sessions)
 {
     static const struct field columns[] = {{"Enforcement point", "point"},
                                            {"Session", "description"},
-                                           {"Started", "began_ms", field_time},
+                                           {"Started", "started_ms", field_time},
                                            {"Ended", "ended_ms", format_session_end},
                                            {"After the grant", "after_end_ms", format_overrun},
                                            {"Result", "verdict"},
@@ -145,12 +145,12 @@ static char *format_call_duration(const json_t *session, const char *path)
 {
     char duration[AUDIT_CLOCK_SIZE];
     const int64_t ended_ms = audit_number(session, path);
-    return mem_strdup(ended_ms == 0 ? "" : audit_duration(ended_ms - audit_number(session, "began_ms"), duration));
+    return mem_strdup(ended_ms == 0 ? "" : audit_duration(ended_ms - audit_number(session, "started_ms"), duration));
 }
 
 static char *format_call_result(const json_t *session, const char *path)
 {
-    const char *verdict = call_verdict(session);
+    const char *verdict = tool_call_outcome(session);
     return mem_strdup(audit_number(session, path) == 0 ? "no end recorded" : *verdict != '\0' ? verdict : "ended");
 }
 
@@ -169,7 +169,7 @@ static void add_task(struct layout *layout, const json_t *document)
                                          {"Policy", "policy"},
                                          {"Rule", "rule"},
                                          {"Budget", "budget", format_budget},
-                                         {"Started", "began_ms", field_time},
+                                         {"Started", "started_ms", field_time},
                                          {"Ended", "ended_ms", field_time},
                                          {"Ended by", "ended_by", format_ended_by},
                                          {"End reason", "reason"},
@@ -184,7 +184,7 @@ static void add_task(struct layout *layout, const json_t *document)
     static const struct field refusals[] = {
         {"Time", "time_ms", field_time},    {"Subject", "subject"}, {"Resource", "resource"},
         {"Result", "what", format_refusal}, {"Reason", "reason"},   {0}};
-    static const struct field calls[] = {{"Started", "began_ms", field_time},
+    static const struct field calls[] = {{"Started", "started_ms", field_time},
                                          {"Subject", "subject"},
                                          {"Call or session", "description"},
                                          {"Enforcement point", "point"},
@@ -233,7 +233,7 @@ static void add_spans(struct layout *layout, const json_t *document)
     json_array_foreach (audit_member(document, "sessions"), i, session) {
         const int64_t end_ms = audit_number(session, "ended_ms");
         if (i < SESSION_SPANS_MAX)
-            add_span(layout, i == 0 ? "sessions" : "", audit_number(session, "began_ms"),
+            add_span(layout, i == 0 ? "sessions" : "", audit_number(session, "started_ms"),
                      end_ms != 0 ? end_ms : last_ms, "use");
     }
     add_span(layout, "until enforced", ended_ms, audit_number(document, "enforcement.done_ms"), "end");
@@ -288,7 +288,7 @@ const char *evidence_explain_receipt(const json_t *receipt)
         {"RECEIPT_ENFORCED", "the point denies access and has terminated its sessions"},
         {"RECEIPT_RECEIVED", "the point denies new access"},
         {"RECEIPT_FAILED", "the point denies new access, but it could not terminate a session"},
-        {"RECEIPT_LAPSED", "the point did not respond, and it denies access because its lease expired"},
+        {"RECEIPT_LEASE_EXPIRED", "the point did not respond, and it denies access because its lease expired"},
         {"RECEIPT_LEFT", "the point has deregistered"}};
     for (size_t i = 0; i < ARRAY_LEN(levels); i++)
         if (strcmp(levels[i][0], audit_text(receipt, "level")) == 0)

@@ -156,7 +156,7 @@ static void add_active_grants(struct layout *layout, const json_t *active)
     static const struct field columns[] = {{"Grant", "grant"},
                                            {"Subject", "subject"},
                                            {"Resource", "resource"},
-                                           {"From", "began_ms", field_time},
+                                           {"From", "started_ms", field_time},
                                            {"To", "ended_ms", format_end},
                                            {0}};
     const int64_t count = audit_number(active, "count");
@@ -243,7 +243,7 @@ static void add_standing_access(struct layout *layout, const json_t *document)
                                          {"Roles", "roles", field_list},
                                          {"Expiring roles", "term.roles", field_list},
                                          {"Owner", "term.owner"},
-                                         {"Expires", "term.ends_ms", field_time},
+                                         {"Expires", "term.expires_ms", field_time},
                                          {"Note", "", format_role_note},
                                          {0}};
     static const struct field eligibility[] = {{"Name", "name"},
@@ -302,7 +302,7 @@ static void add_databases(struct layout *layout, const json_t *databases)
     static const struct field removed[] = {{"Kind", "kind"},
                                            {"Account", "account"},
                                            {"First seen", "first_seen_ms", field_time},
-                                           {"Removed", "gone_ms", field_time},
+                                           {"Removed", "absent_since_ms", field_time},
                                            {"Privileges", "detail"},
                                            {0}};
     size_t i;

@@ -39,7 +39,7 @@ void report_take_standing(struct report *report, const json_t *event)
             continue;
         }
         json_object_del(findings, key);
-        json_object_set_new(finding, "gone_ms", json_integer(time_ms));
+        json_object_set_new(finding, "absent_since_ms", json_integer(time_ms));
         /* From a list that is cut short a finding may go only to make room. */
         if (report_in_period(report, time_ms) && *audit_text(scan, "problem") == '\0') {
             report_count_in(entry, "n_gone");

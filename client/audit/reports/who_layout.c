@@ -27,7 +27,7 @@ static void add_period(struct layout *layout, const json_t *access)
     const json_t *grant = audit_member(access, "grant");
     const char *by = audit_text(grant, "ended_by");
     char clock[AUDIT_CLOCK_SIZE];
-    layout_fact(layout, "Activated", "%s", audit_clock(audit_number(access, "began_ms"), clock));
+    layout_fact(layout, "Activated", "%s", audit_clock(audit_number(access, "started_ms"), clock));
     audit_clock(audit_number(access, "ended_ms"), clock);
     if (json_is_true(audit_member(access, "live")))
         layout_fact(layout, "Expires", "%s; the grant is still active", clock);
@@ -47,7 +47,7 @@ static void add_sessions(struct layout *layout, const json_t *sessions)
     json_array_foreach (sessions, i, session) {
         const int64_t ended_ms = audit_number(session, "ended_ms");
         const char *record = audit_text(session, "record");
-        layout_fact(layout, "Session", "%s %s%s at %s%s%s%s%s", audit_clock(audit_number(session, "began_ms"), began),
+        layout_fact(layout, "Session", "%s %s%s at %s%s%s%s%s", audit_clock(audit_number(session, "started_ms"), began),
                     ended_ms == 0 ? "(no end recorded)" : "to ", ended_ms == 0 ? "" : audit_clock(ended_ms, ended),
                     audit_text(session, "point"), SUFFIX(audit_text(session, "description")),
                     *record == '\0' ? "" : "; ", record);
