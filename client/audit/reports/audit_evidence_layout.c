@@ -42,7 +42,7 @@ static void add_request(struct layout *layout, const json_t *grant)
                                          {"Responsible", "responsible", format_responsible},
                                          {"Login claims", "claims", field_list},
                                          {"Manual approval", "manual_approval_reason"},
-                                         {"Through", "through"},
+                                         {"Through", "requested_via"},
                                          {"Bound to", "binding.spiffe_id"},
                                          {"Networks", "binding.networks", field_list},
                                          {"Derived from", "parent"},

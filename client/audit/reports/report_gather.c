@@ -291,7 +291,7 @@ static void take_receipts(struct report *report, const json_t *event)
             json_object_set(report->not_ended, audit_text(receipt, "point"), audit_member(receipt, "point"));
         count(report, event,
               strcmp(audit_text(receipt, "level"), "RECEIPT_FAILED") == 0          ? "receipts_failed"
-              : strcmp(audit_text(receipt, "level"), "RECEIPT_LEASE_EXPIRED") == 0 ? "receipts_lapsed"
+              : strcmp(audit_text(receipt, "level"), "RECEIPT_LEASE_EXPIRED") == 0 ? "receipts_lease_expired"
                                                                                    : "receipts");
     }
 }

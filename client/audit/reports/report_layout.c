@@ -36,7 +36,7 @@ static void add_figures(struct layout *layout, const json_t *document)
 
 static void add_probes(struct layout *layout, const json_t *document)
 {
-    static const struct field columns[] = {{"Target", "door"},
+    static const struct field columns[] = {{"Target", "target"},
                                            {"Resource", "resource"},
                                            {"Prober", "prober"},
                                            {"Result", "summary"},
@@ -126,7 +126,7 @@ static void add_grants(struct layout *layout, const json_t *document)
                                           {"Approved automatically", "automatic", field_number},
                                           {"Sent to manual approval", "held", field_number},
                                           {"Denied", "denied", field_number},
-                                          {"Timed out without a decision", "lapsed", field_number},
+                                          {"Timed out without a decision", "timed_out", field_number},
                                           {"Cancelled", "cancelled", field_number},
                                           {"Activated", "activated", field_number},
                                           {"Expired", "expired", field_number},
@@ -170,7 +170,7 @@ static void add_active_grants(struct layout *layout, const json_t *active)
 static void add_revocations(struct layout *layout, const json_t *document)
 {
     static const struct field counts[] = {{"Receipts with a failed termination", "receipts_failed", field_number},
-                                          {"Receipts for an expired lease", "receipts_lapsed", field_number},
+                                          {"Receipts for an expired lease", "receipts_lease_expired", field_number},
                                           {0}};
     layout_add(layout, BLOCK_SECTION, "Revocation latency");
     layout_add(

@@ -88,7 +88,7 @@ static json_t *sorted(json_t *findings)
 static const char *judge(const json_t *scan, size_t n_known, int64_t end_ms, char *why, size_t size)
 {
     char clock[AUDIT_CLOCK_SIZE];
-    if (end_ms - audit_number(scan, "reported_ms") > 2 * audit_number(scan, "every_ms")) {
+    if (end_ms - audit_number(scan, "reported_ms") > 2 * audit_number(scan, "interval_ms")) {
         snprintf(why, size, "nothing has been reported since %s",
                  audit_clock(audit_number(scan, "reported_ms"), clock));
         return "SILENT";

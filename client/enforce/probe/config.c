@@ -14,7 +14,7 @@
 static lapse_result add_way(void *config, const char *name, const char *value, struct lapse_error *error)
 {
     struct probe_door *door = config;
-    struct probe_way *way = &door->never[target->n_never];
+    struct probe_way *way = &door->never[door->n_never];
     if (door->n_never == LIMIT_PROBE_WAYS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u ways", LIMIT_PROBE_WAYS);
     lapse_result result = setting_take_text(name, way->name, sizeof way->name, error);
@@ -33,7 +33,7 @@ static lapse_result add_header(const struct setting *setting, const char *value,
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u headers", LIMIT_PROBE_HEADERS);
     if (strchr(value, ':') == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "accepted: NAME: VALUE");
-    return setting_take_text(value, door->headers[target->n_headers++], sizeof door->headers[0], error);
+    return setting_take_text(value, door->headers[door->n_headers++], sizeof door->headers[0], error);
 }
 
 static lapse_result set_action(const struct setting *setting, const char *value, void *config,
@@ -114,7 +114,7 @@ static const char *missing_in(const struct probe_door *door)
 #endif
     if (*door->resource == '\0' || *door->action == '\0')
         return "resource and action must be set: which grant opens it?";
-    return door->kind < ARRAY_LEN(targets) && *door->target == '\0' ? targets[target->kind] : NULL;
+    return door->kind < ARRAY_LEN(targets) && *door->target == '\0' ? targets[door->kind] : NULL;
 }
 
 static lapse_result complete(const char *file, const struct probe_config *config, struct lapse_error *error)

@@ -137,7 +137,7 @@ static lapse_result tell(struct watcher *watcher, struct lapse_error *error)
     const struct door_hour *hour = &watcher->hour;
     const struct lapse_client_options options = point_client_options(&watcher->prober->config->cluster);
     const struct lapse_report_probe_args args = {.report = {.target = door->name,
-                                                            .kind = probe_kinds[target->kind],
+                                                            .kind = probe_kinds[door->kind],
                                                             .resource = door->resource,
                                                             .rounds = hour->rounds,
                                                             .unknown = hour->unknown,

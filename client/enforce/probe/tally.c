@@ -25,7 +25,7 @@ void door_counters_add(struct door_counters *counters, enum round_end end, const
 /* Names of doors have no character that would have to be escaped. */
 static const char *label(const struct probe_config *config, uint32_t door, const char *more, char out[128])
 {
-    (void)snprintf(out, 128, "target=\"%s\"%s", config->doors[target].name, more);
+    (void)snprintf(out, 128, "target=\"%s\"%s", config->doors[door].name, more);
     return out;
 }
 
