@@ -109,7 +109,7 @@ class ProbeTest(unittest.TestCase):
         eventually("the second round waits for the deadline", lambda: prober.metric("lapse_probe_rounds_total", "stopped"))
         self.assertEqual(prober.stop(), 0)
         records = self.cluster.said("auditor", "audit", "query", "--output", "json", "--type", "PROBE_RESULT").splitlines()
-        told, = [target for door in (json.loads(record)["record"]["readable"]["probe"] for record in records) if door["target"] == "stopped"]
+        told, = [door for door in (json.loads(record)["record"]["readable"]["probe"] for record in records) if door["target"] == "stopped"]
         self.assertGreater(told["rounds"], 0)
         self.assertNotIn("unknown", told)
 
