@@ -173,15 +173,14 @@ static lapse_result write_settings(const struct dev *dev, struct lapse_error *er
 {
     struct buf text;
     buf_init(&text, LIMIT_CONFIG_FILE);
-    lapse_result result =
-        buf_printf(&text,
-                   "# Made by lapsed --dev at each start.\n"
-                   "[node]\nid = 1\ndata-dir = %s\n\n"
-                   "[listen]\nclient = 127.0.0.1:%u\npeer = 127.0.0.1:%u\nhttp = 127.0.0.1:%u\n\n"
-                   "[tls]\ncertificate = %s/node1.pem\nkey = %s/node1.key\nauthorities = %s/ca.pem\n\n"
-                   "[raft]\ndisk-reserve-bytes = 0\n",
-                   dev->data, port_or_any(DEV_PORT), port_or_any(DEV_PORT + 1), port_or_any(DEV_PORT + 2), dev->pki,
-                   dev->pki, dev->pki);
+    lapse_result result = buf_printf(&text,
+                                     "# Made by lapsed --dev at each start.\n"
+                                     "[node]\nid = 1\ndata-dir = %s\n\n"
+                                     "[listen]\nclient = 127.0.0.1:%u\npeer = 127.0.0.1:%u\nhttp = 127.0.0.1:%u\n\n"
+                                     "[tls]\ncertificate = %s/node1.pem\nkey = %s/node1.key\nca-file = %s/ca.pem\n\n"
+                                     "[raft]\ndisk-reserve-bytes = 0\n",
+                                     dev->data, port_or_any(DEV_PORT), port_or_any(DEV_PORT + 1),
+                                     port_or_any(DEV_PORT + 2), dev->pki, dev->pki, dev->pki);
     CHECK(lapse_is_ok(result));
     result = write_file(dev->conf, &text, error);
     buf_free(&text);

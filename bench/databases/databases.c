@@ -69,7 +69,7 @@ static lapse_result proxy_start(struct databases *databases, struct lapse_error 
     cluster_user(databases->system, "proxy1", 0, &as);
     buf_init(&text, CONFIG_MAX);
     CHECK(lapse_is_ok(buf_printf(&text,
-                                 "[cluster]\nendpoints = %s\ncertificate = %s\nkey = %s\nauthorities = %s\n"
+                                 "[cluster]\nendpoints = %s\ncertificate = %s\nkey = %s\nca-file = %s\n"
                                  "[point]\nid = bench-database\n[log]\nlevel = warn\n[proxy]\n"
                                  "listen = 127.0.0.1:%u\nconnections-max = %u\nperson-connections-max = %u\n",
                                  as.endpoints, as.certificate, as.key, as.authorities, databases->ports[DATABASE_PROXY],

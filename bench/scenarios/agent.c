@@ -62,7 +62,7 @@ static lapse_result agent_config(const struct web *web, struct lapse_error *erro
     cluster_item_resource(0, resource);
     lapse_result result =
         buf_printf(&text,
-                   "[cluster]\nendpoints = %s\ncertificate = %s\nkey = %s\nauthorities = %s\n"
+                   "[cluster]\nendpoints = %s\ncertificate = %s\nkey = %s\nca-file = %s\n"
                    "[point]\nid = bench-agent\nscope = " CLUSTER_RESOURCES
                    "*\n[http]\nlisten = 127.0.0.1:%u\n[log]\nlevel = warn\n"
                    "[connections]\nports = %u\n" DOWNLOADS_MAP "[map all]\nsubject = %s\nresource = %s\naction = %s\n",

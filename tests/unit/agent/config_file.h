@@ -10,7 +10,7 @@
 #include "base/result.h"
 #include "tests/unit/unit.h"
 
-#define CLUSTER "[cluster]\nendpoints = 127.0.0.1:7400\ncertificate = a.pem\nkey = a.key\nauthorities = ca.pem\n"
+#define CLUSTER "[cluster]\nendpoints = 127.0.0.1:7400\ncertificate = a.pem\nkey = a.key\nca-file = ca.pem\n"
 
 static char file[] = "/tmp/lapse-test-conf-XXXXXX";
 

@@ -70,7 +70,7 @@ Test(agent_config, machines_that_share_a_file_have_ids_of_their_own)
     char host[256] = "", expected[512];
     expect_eq(gethostname(host, sizeof host - 1), 0);
     (void)snprintf(expected, sizeof expected, "a-%s.b", host);
-    expect(lapse_is_ok(load("[cluster]\nendpoints = 127.0.0.1:7400\ncertificate = a.pem\nkey = a.key\nauthorities = "
+    expect(lapse_is_ok(load("[cluster]\nendpoints = 127.0.0.1:7400\ncertificate = a.pem\nkey = a.key\nca-file = "
                             "ca.pem\n[point]\nid = a-${hostname}.b\nscope = web/*\n[http]\nlisten = 127.0.0.1:0\n",
                             &error)),
            "%s", error.message);
@@ -195,7 +195,7 @@ Test(agent_config, what_must_be_set_is_named)
 {
     assert_refused("[point]\nid = x\n", "cluster.endpoints must be set");
     assert_refused(
-        "[cluster]\nendpoints = a:1\ncertificate = a\nkey = b\nauthorities = c\n[point]\nid = web1\nscope = web/*\n",
+        "[cluster]\nendpoints = a:1\ncertificate = a\nkey = b\nca-file = c\n[point]\nid = web1\nscope = web/*\n",
         "nobody could ask");
 }
 
