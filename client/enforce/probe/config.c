@@ -125,7 +125,7 @@ static lapse_result complete(const char *file, const struct probe_config *config
     for (uint32_t i = 0; i < config->n_doors; i++) {
         const char *missing = missing_in(&config->doors[i]);
         if (missing != NULL)
-            return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s:%u: door %s: %s", file, config->doors[i].line,
+            return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s:%u: target %s: %s", file, config->doors[i].line,
                               config->doors[i].name, missing);
     }
     return lapse_ok();

@@ -135,7 +135,7 @@ class BehindAPooler(Finds, unittest.TestCase):
         certificate, key, authorities = self.cluster.pki.files("proxy1")
         config = self.cluster.dir / "agent.conf"
         config.write_text(f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {authorities}\n"
-                          f"[point]\nid = gate\nscope = db/pool/*\nends = sessions\nstate-directory = {self.cluster.dir}/agent\n[http]\nlisten = 127.0.0.1:{self.agent_port}\n")
+                          f"[point]\nid = gate\nscope = db/pool/*\ntermination = sessions\nstate-directory = {self.cluster.dir}/agent\n[http]\nlisten = 127.0.0.1:{self.agent_port}\n")
         agent = Process("agent", self.cluster.dir, LAPSE, "agent", "--config", config).start()
         self.addCleanup(agent.stop)
         eventually("the agent decides", lambda: fetch(self.agent_port, "/readyz")[0] == 200)

@@ -45,7 +45,7 @@ class Movers(unittest.TestCase):
         certificate, key, ca = cluster.pki.files("proxy1")
         (cluster.dir / "agent.conf").write_text(
             f"[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
-            f"[point]\nid = orders\nscope = db/*\nlease-ms = 60000\nends = sessions\nstate-directory = {cluster.dir}/agent\n"
+            f"[point]\nid = orders\nscope = db/*\nlease-ms = 60000\ntermination = sessions\nstate-directory = {cluster.dir}/agent\n"
             f"[http]\nlisten = 127.0.0.1:{agent_port}\n")
         self.addCleanup(Process("agent", cluster.dir, LAPSE, "agent", "--config", cluster.dir / "agent.conf").start().stop)
         proxy = Process("proxy", cluster.dir, "env", f"LAPSE_AGENT=http://127.0.0.1:{agent_port}", sys.executable, ROOT / "docs/examples/tcp_proxy.py",

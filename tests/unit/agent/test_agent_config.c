@@ -166,7 +166,7 @@ Test(agent_config, faults_are_reported_with_file_and_line)
 Test(agent_config, an_agent_that_ends_sessions_lets_nobody_in_beside_them)
 {
     struct lapse_error error;
-    const char ends[] = HEAD "[point]\nends = sessions\n", remembers[] = "state-directory = /var/lib/x\n";
+    const char ends[] = HEAD "[point]\ntermination = sessions\n", remembers[] = "state-directory = /var/lib/x\n";
     char text[1024];
     assert_refused(ends, "set point.state-directory");
     (void)snprintf(text, sizeof text, "%s%s", ends, remembers);
@@ -181,7 +181,7 @@ Test(agent_config, an_agent_that_ends_sessions_lets_nobody_in_beside_them)
 
 Test(agent_config, only_an_agent_for_programs_terminates_sessions_without_a_lease_by_default)
 {
-#define PROGRAMS HEAD "[point]\nends = sessions\nstate-directory = /var/lib/lapse-agent\n"
+#define PROGRAMS HEAD "[point]\ntermination = sessions\nstate-directory = /var/lib/lapse-agent\n"
     struct lapse_error error;
     expect(lapse_is_ok(load(HEAD, &error)) && config.point.end_when_stale == END_WHEN_STALE_NO);
     expect(lapse_is_ok(load(PROGRAMS, &error)) && config.point.end_when_stale == END_WHEN_STALE_YES);

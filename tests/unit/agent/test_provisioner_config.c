@@ -87,7 +87,7 @@ Test(provisioner_config, other_servers_are_named_and_none_says_that_nobody_can_l
     expect_str_eq(config.databases[0].servers[0].name, "10.0.0.7");
     expect_str_eq(config.databases[0].servers[0].address, "host=db2");
     expect_str_eq(config.databases[0].servers[1].address, "");
-    assert_refused(HEAD ORDERS "kind = exec\npeople = staff\n", "are for PostgreSQL and MariaDB");
+    assert_refused(HEAD ORDERS "kind = exec\npeople-role = staff\n", "are for PostgreSQL and MariaDB");
 }
 
 Test(provisioner_config, what_is_missing_or_unknown_is_named)
@@ -164,7 +164,7 @@ static bool has_same_digest(const char *first, const char *second)
 Test(provisioner_config, the_digest_of_the_accounts_changes_only_if_a_subject_gets_another_account)
 {
 #define ACCOUNTS(lines) HEAD ORDERS lines
-    expect(has_same_digest(ACCOUNTS(""), ACCOUNTS("account.dev1 = user:dev1\npeople = staff\n")));
+    expect(has_same_digest(ACCOUNTS(""), ACCOUNTS("account.dev1 = user:dev1\npeople-role = staff\n")));
     expect(has_same_digest(ACCOUNTS("account.a = user:dev1\naccount.b = user:dev2\n"),
                            ACCOUNTS("account.b = user:dev2\naccount.a = user:dev1\n")));
     expect(!has_same_digest(ACCOUNTS(""), ACCOUNTS("user = staff_${name}\n")));
