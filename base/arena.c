@@ -16,14 +16,14 @@ void *arena_alloc(struct arena *arena, size_t size)
     struct arena_block *block = arena->blocks;
     size = (size + alignof(max_align_t) - 1) & ~(alignof(max_align_t) - 1);
     if (block == NULL || block->size - block->used < size) {
-        size_t room = size > BLOCK_BYTES ? size : BLOCK_BYTES;
-        block = mem_calloc(1, sizeof *block + room);
-        *block = (struct arena_block){.next = arena->blocks, .size = room};
+        size_t capacity = size > BLOCK_BYTES ? size : BLOCK_BYTES;
+        block = mem_calloc(1, sizeof *block + capacity);
+        *block = (struct arena_block){.next = arena->blocks, .size = capacity};
         arena->blocks = block;
     }
-    void *place = block->bytes + block->used;
+    void *memory = block->bytes + block->used;
     block->used += size;
-    return place;
+    return memory;
 }
 
 struct slice arena_copy(struct arena *arena, struct slice bytes)

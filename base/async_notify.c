@@ -16,7 +16,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     CHECK(status == 0);
     ssize_t n = read(notify->fd, &count, sizeof count);
     CHECK(n == (ssize_t)sizeof count || errno == EAGAIN);
-    /* This comes before `woken` looks, so that whatever is sent from now on causes another wake-up. */
+    /* Clear the flag before calling `woken`, so that any later send causes another wake-up. */
     atomic_store(&notify->pending, 0);
     notify->woken(notify);
 }
@@ -35,7 +35,7 @@ bool async_notify_init(struct async_notify *notify, uv_loop_t *loop, void (*woke
     return true;
 }
 
-/* After `senders` is given back, nothing may be touched: the loop may already be closing the handle. */
+/* This function must not access `notify` after it decrements `senders`, because the loop may then close the handle. */
 void async_notify_send(struct async_notify *notify)
 {
     static const uint64_t one = 1;
@@ -54,7 +54,7 @@ static void on_closed(uv_handle_t *handle)
 
 void async_notify_close(struct async_notify *notify, void (*closed)(struct async_notify *notify))
 {
-    atomic_store(&notify->pending, 1); /* later senders see a message pending and send nothing */
+    atomic_store(&notify->pending, 1); /* Later senders see a pending wake-up and do not write to the eventfd. */
     while (atomic_load(&notify->senders) > 0)
         (void)sched_yield();
     notify->closed = closed;

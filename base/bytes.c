@@ -126,7 +126,7 @@ lapse_result buf_printf(struct buf *buf, const char *format, ...)
     int n = vsnprintf(NULL, 0, format, args);
     va_end(args);
     CHECK(n >= 0);
-    /* One more for the NUL that vsnprintf writes; it is not counted in len. */
+    /* Reserve one extra byte for the NUL that vsnprintf writes. It is not counted in `len`. */
     lapse_result result = buf_reserve(buf, (size_t)n + 1);
     if (!lapse_is_ok(result))
         return result;
@@ -168,7 +168,7 @@ void blob_unref(struct blob *blob)
         free(blob);
 }
 
-static void *or_die(void *pointer)
+static void *abort_if_null(void *pointer)
 {
     if (pointer == NULL) {
         fputs("lapse: out of memory\n", stderr);
@@ -179,20 +179,20 @@ static void *or_die(void *pointer)
 
 void *mem_alloc(size_t size)
 {
-    return or_die(malloc(size == 0 ? 1 : size));
+    return abort_if_null(malloc(size == 0 ? 1 : size));
 }
 
 void *mem_calloc(size_t count, size_t size)
 {
-    return or_die(calloc(count == 0 ? 1 : count, size == 0 ? 1 : size));
+    return abort_if_null(calloc(count == 0 ? 1 : count, size == 0 ? 1 : size));
 }
 
 void *mem_realloc(void *pointer, size_t size)
 {
-    return or_die(realloc(pointer, size == 0 ? 1 : size));
+    return abort_if_null(realloc(pointer, size == 0 ? 1 : size));
 }
 
 char *mem_strdup(const char *text)
 {
-    return or_die(strdup(text));
+    return abort_if_null(strdup(text));
 }

@@ -13,8 +13,8 @@
 #include <x86intrin.h>
 #endif
 
-#define READINGS 4 /* of which the one counts that took least */
-#define NEWS_US 10000
+#define READINGS 4 /* Number of readings, of which the fastest is used. */
+#define REPORT_THRESHOLD_US 10000
 #define MARK_WORDS (sizeof(struct pause_mark) / sizeof(uint64_t))
 _Static_assert(sizeof(struct pause_mark) % sizeof(uint64_t) == 0, "a mark is whole words");
 
@@ -25,7 +25,7 @@ static int64_t read_us(clockid_t clock)
     return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
 }
 
-/* --- the processor's counter -------------------------------------------------------------------------------------- */
+/* --- CPU counter -------------------------------------------------------------------------------------------------- */
 
 #ifdef __x86_64__
 static uint64_t read_counter(void)
@@ -33,8 +33,9 @@ static uint64_t read_counter(void)
     return __rdtsc();
 }
 
-/* Whether the counter's speed is independent of the processor's. Hypervisors often hide that it is, since they may move
- * the machine. A sandbox may forbid reading the counter. */
+/* Returns true if the time stamp counter is usable. Its rate must be independent of the CPU frequency. Hypervisors
+ * often hide that flag because they may migrate the guest, so a guest's counter is assumed to qualify. A sandbox may
+ * forbid reading the counter. */
 static bool counter_exists(void)
 {
     unsigned a, b, c, d;
@@ -44,7 +45,7 @@ static bool counter_exists(void)
     return (is_guest || is_steady) && prctl(PR_GET_TSC, &allowed) == 0 && allowed == PR_TSC_ENABLE;
 }
 #else
-/* Arm's counter stops while QEMU has paused the machine, like its clocks. */
+/* Arm's counter cannot reveal a pause, because it stops together with the clocks when QEMU pauses the machine. */
 static uint64_t read_counter(void)
 {
     return 0;
@@ -56,14 +57,14 @@ static bool counter_exists(void)
 }
 #endif
 
-/* --- the mark that all threads compare with ----------------------------------------------------------------------- */
+/* --- The mark that all threads share ------------------------------------------------------------------------------ */
 
-/* marks[turn % 2] is current. The next one is written beside it, so readers never wait. */
+/* The current mark is marks[generation % 2]. The next mark is written to the other slot, so readers never wait. */
 static _Atomic(uint64_t) marks[2][MARK_WORDS];
-static _Atomic(uint32_t) turn;
+static _Atomic(uint32_t) generation;
 static _Atomic(bool) has_counter;
-static pthread_mutex_t marking = PTHREAD_MUTEX_INITIALIZER;
-static pthread_once_t begun = PTHREAD_ONCE_INIT;
+static pthread_mutex_t mark_lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_once_t init_once = PTHREAD_ONCE_INIT;
 
 static struct pause_mark load_mark(void)
 {
@@ -71,40 +72,40 @@ static struct pause_mark load_mark(void)
     struct pause_mark mark;
     uint32_t seen;
     do {
-        seen = atomic_load_explicit(&turn, memory_order_acquire);
+        seen = atomic_load_explicit(&generation, memory_order_acquire);
         for (size_t i = 0; i < MARK_WORDS; i++)
             words[i] = atomic_load_explicit(&marks[seen % 2][i], memory_order_acquire);
-    } while (atomic_load_explicit(&turn, memory_order_relaxed) != seen);
+    } while (atomic_load_explicit(&generation, memory_order_relaxed) != seen);
     memcpy(&mark, words, sizeof mark);
     return mark;
 }
 
-/* The caller holds `marking`. */
+/* Publishes a new mark. The caller holds `mark_lock`. */
 static void store_mark(const struct pause_mark *mark)
 {
     uint64_t words[MARK_WORDS];
-    uint32_t next = atomic_load_explicit(&turn, memory_order_relaxed) + 1;
+    uint32_t next = atomic_load_explicit(&generation, memory_order_relaxed) + 1;
     memcpy(words, mark, sizeof words);
     for (size_t i = 0; i < MARK_WORDS; i++)
         atomic_store_explicit(&marks[next % 2][i], words[i], memory_order_release);
-    atomic_store_explicit(&turn, next, memory_order_release);
+    atomic_store_explicit(&generation, next, memory_order_release);
 }
 
-static struct pause_reading read_both(void)
+static struct pause_reading read_both_clocks(void)
 {
     struct pause_reading now = {.count = read_counter()};
     now.boot_us = read_us(CLOCK_BOOTTIME);
     return now;
 }
 
-/* Reads both clocks several times and returns the quickest reading, so that an interruption between the two doesn't
- * look like a pause later. */
-static struct pause_reading read_closely(void)
+/* Reads both clocks several times and returns the fastest reading, so that preemption between the two reads is not
+ * later mistaken for a pause. */
+static struct pause_reading read_precisely(void)
 {
     struct pause_reading best = {0};
     uint64_t least = UINT64_MAX;
     for (int i = 0; i < READINGS; i++) {
-        struct pause_reading now = read_both();
+        struct pause_reading now = read_both_clocks();
         uint64_t took = read_counter() - now.count;
         if (took < least) {
             least = took;
@@ -114,31 +115,31 @@ static struct pause_reading read_closely(void)
     return best;
 }
 
-static void lock_marking(void)
+static void lock_mark(void)
 {
-    CHECK(pthread_mutex_lock(&marking) == 0);
+    CHECK(pthread_mutex_lock(&mark_lock) == 0);
 }
 
-static void unlock_marking(void)
+static void unlock_mark(void)
 {
-    CHECK(pthread_mutex_unlock(&marking) == 0);
+    CHECK(pthread_mutex_unlock(&mark_lock) == 0);
 }
 
-/* A forked child must find the lock free. */
-static void begin(void)
+/* Sets the first mark. The fork handlers ensure that a child process finds the lock unlocked. */
+static void init_mark(void)
 {
     if (!counter_exists())
         return;
-    CHECK(pthread_atfork(lock_marking, unlock_marking, unlock_marking) == 0);
-    store_mark(&(struct pause_mark){.at = read_closely()});
+    CHECK(pthread_atfork(lock_mark, unlock_mark, unlock_mark) == 0);
+    store_mark(&(struct pause_mark){.at = read_precisely()});
     atomic_store(&has_counter, true);
 }
 
-/* The caller holds `marking`. Another thread may have been first. */
+/* Sets a new mark unless another thread has just done so. The caller holds `mark_lock`. */
 static void move_mark(void)
 {
     struct pause_mark mark = load_mark();
-    struct pause_reading now = read_closely();
+    struct pause_reading now = read_precisely();
     if (pause_counter_went_back(&mark, now)) {
         atomic_store(&has_counter, false);
     } else if (pause_mark_is_old(&mark, now)) {
@@ -147,27 +148,28 @@ static void move_mark(void)
     }
 }
 
-/* Nobody waits for a new mark, unless time was missed: then all do. */
-static void look_closely(bool was_paused)
+/* Updates the mark. A thread waits for the lock only if it has detected a pause, because it must then include the
+ * missed time in its result. */
+static void refresh_mark(bool was_paused)
 {
     if (was_paused)
-        lock_marking();
-    else if (pthread_mutex_trylock(&marking) != 0)
+        lock_mark();
+    else if (pthread_mutex_trylock(&mark_lock) != 0)
         return;
     move_mark();
-    unlock_marking();
+    unlock_mark();
 }
 
 int64_t clock_boot_us(void)
 {
-    CHECK(pthread_once(&begun, begin) == 0);
+    CHECK(pthread_once(&init_once, init_mark) == 0);
     struct pause_mark mark = load_mark();
     if (!atomic_load_explicit(&has_counter, memory_order_relaxed))
         return read_us(CLOCK_BOOTTIME) + mark.missed_us;
-    struct pause_reading now = read_both();
+    struct pause_reading now = read_both_clocks();
     if (!pause_mark_is_old(&mark, now))
         return now.boot_us + mark.missed_us;
-    look_closely(pause_since_us(&mark, now) > 0);
+    refresh_mark(pause_since_us(&mark, now) > 0);
     return now.boot_us + load_mark().missed_us;
 }
 
@@ -178,11 +180,11 @@ int64_t clock_paused_us(void)
 
 int64_t clock_paused_news_ms(void)
 {
-    static _Atomic(int64_t) told_us;
+    static _Atomic(int64_t) reported_us;
     int64_t paused_us = clock_paused_us();
-    if (paused_us - atomic_load(&told_us) < NEWS_US)
+    if (paused_us - atomic_load(&reported_us) < REPORT_THRESHOLD_US)
         return 0;
-    return (paused_us - atomic_exchange(&told_us, paused_us)) / 1000;
+    return (paused_us - atomic_exchange(&reported_us, paused_us)) / 1000;
 }
 
 int64_t clock_boot_ms(void)
@@ -233,5 +235,5 @@ void clock_boot_id(char id[CLOCK_BOOT_ID_SIZE])
         return;
     if (fscanf(file, "%39s", id) != 1)
         id[0] = '\0';
-    (void)fclose(file); /* closing a file that was only read can't lose anything */
+    (void)fclose(file); /* The file was only read, so a failure loses nothing. */
 }

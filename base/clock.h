@@ -1,4 +1,4 @@
-/* The only place that reads the machine's clocks. Modules that decide something take the time as an argument. */
+/* Access to the system clocks. Modules that make decisions receive the time as an argument instead of reading it. */
 #ifndef LAPSE_BASE_CLOCK_H
 #define LAPSE_BASE_CLOCK_H
 
@@ -6,28 +6,31 @@
 #include <stdint.h>
 #include <time.h>
 
-/* CLOCK_BOOTTIME plus what it missed while a hypervisor had paused the machine, as far as the processor's counter shows
- * (base/pause.h). It is monotonic, counts suspend and is never stepped. Only differences have a meaning. */
+/* Returns CLOCK_BOOTTIME plus the time that it missed while a hypervisor had paused the machine, as far as the CPU
+ * counter reveals it (base/pause.h). The result is monotonic, includes suspend and is never stepped. Only differences
+ * are meaningful. */
 int64_t clock_boot_ms(void);
 int64_t clock_boot_us(void);
-/* How much the boot clock has missed since this process began, and how much of that should be logged now, in
- * milliseconds. Each pause is reported once, and small ones are added up until they are worth a line. */
+/* Returns the total time that the boot clock has missed since this process started. */
 int64_t clock_paused_us(void);
+/* Returns the missed time that has not been reported yet, for logging. Short pauses accumulate, and the result is 0
+ * until they total 10 ms. */
 int64_t clock_paused_news_ms(void);
 #define CLOCK_BOOT_ID_SIZE 40
-/* Identifies this boot of the machine, so that a file can tell whether processes of its time may still live; "" when
- * the kernel doesn't say. */
+/* Writes the kernel's identifier of the current boot, or "" if it is unavailable. A file that stores the identifier
+ * shows whether the process that wrote it can still be running. */
 void clock_boot_id(char id[CLOCK_BOOT_ID_SIZE]);
-/* CLOCK_REALTIME in milliseconds since the Unix epoch. */
+/* Returns CLOCK_REALTIME in milliseconds since the Unix epoch. */
 int64_t clock_wall_ms(void);
 #define CLOCK_TEXT_SIZE 32
-/* Formats seconds since the Unix epoch as "2026-01-31T12:00:00Z" (RFC 3339); "" for a year that C can't express.
+/* Formats seconds since the Unix epoch as "2026-01-31T12:00:00Z" (RFC 3339), or as "" if the year is out of range.
  * Returns `text`. */
 const char *clock_utc_text(int64_t time_s, char text[CLOCK_TEXT_SIZE]);
 
-/* For pthread_cond_timedwait that ignores steps of the wall clock: a condition on CLOCK_MONOTONIC, and the moment `ms`
- * from now on that clock. */
+/* Initializes a condition variable that uses CLOCK_MONOTONIC, so that steps of the wall clock do not affect timed
+ * waits. */
 void clock_condition_init(pthread_cond_t *condition);
+/* Returns the CLOCK_MONOTONIC time `ms` from now, for pthread_cond_timedwait on such a condition variable. */
 struct timespec clock_moment_after(uint32_t ms);
 
 #endif

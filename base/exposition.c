@@ -64,9 +64,9 @@ void exposition_histogram(struct exposition *page, const char *name, const char 
     WRITE(page, "%s_count%s%s%s %" PRIu64 "\n", name, open, labels, close, count);
 }
 
-/* --- the process -------------------------------------------------------------------------------------------------- */
+/* --- Process metrics ---------------------------------------------------------------------------------------------- */
 
-/* When the machine started, in seconds since the Unix epoch; 0 when the kernel does not tell. */
+/* Returns the machine's boot time in seconds since the Unix epoch, or 0 if it is unavailable. */
 static int64_t boot_time_s(void)
 {
     char line[256];
@@ -80,7 +80,7 @@ static int64_t boot_time_s(void)
     return boot_s;
 }
 
-/* Reads from /proc/self/stat when the process started, in clock ticks since the machine's start, and its memory. */
+/* Fields of /proc/self/stat: the process's start time in clock ticks since boot, and its memory usage. */
 struct process_stat {
     uint64_t start_ticks, virtual_bytes, resident_pages;
 };
@@ -93,7 +93,7 @@ static bool read_stat(struct process_stat *out)
         return false;
     text[fread(text, 1, sizeof text - 1, stat)] = '\0';
     (void)fclose(stat);
-    /* The second field is a name in parentheses, which may contain anything. So counting starts behind it. */
+    /* The second field is a name in parentheses that may contain any character, so count the fields after it. */
     const char *field = strrchr(text, ')');
     for (int i = 2; field != NULL && i < 22; i++)
         field = strchr(field + 1, ' ');
@@ -118,14 +118,15 @@ static void write_stat(struct exposition *page)
                       (double)stat.resident_pages * (double)sysconf(_SC_PAGESIZE));
 }
 
-/* Negative: not known. Linux 6.2 and later tell the number as the directory's size; to read 10,000 entries takes 10 ms. */
+/* Returns the number of open file descriptors, or a negative value if it is unknown. Linux 6.2 and later report the
+ * number as the directory's size, which avoids reading the directory (10 ms for 10,000 entries). */
 static long count_descriptors(void)
 {
     struct stat status;
     if (stat("/proc/self/fd", &status) == 0 && status.st_size > 0)
         return status.st_size;
     DIR *directory = opendir("/proc/self/fd");
-    long open = -3; /* doesn't count ".", ".." and this directory itself */
+    long open = -3; /* Excludes ".", ".." and the descriptor of this directory. */
     if (directory == NULL)
         return -1;
     while (readdir(directory) != NULL)

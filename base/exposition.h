@@ -1,7 +1,8 @@
-/* Writes metrics in Prometheus' text format 0.0.4, for nodes and enforcement points.
+/* Writes metrics in the Prometheus text format 0.0.4, for nodes and enforcement points.
  *
- * Units are seconds and bytes, and counters end in _total, as `promtool check metrics` wants. The first failure (the
- * buffer's limit) stops the writing; exposition_end() reports it and restores the buffer. */
+ * Units are seconds and bytes, and the names of counters end in _total, as `promtool check metrics` requires. If the
+ * buffer reaches its limit, further output is discarded. exposition_end then returns the error and restores the
+ * buffer's original length. */
 #ifndef LAPSE_BASE_EXPOSITION_H
 #define LAPSE_BASE_EXPOSITION_H
 
@@ -19,18 +20,18 @@ struct exposition {
 struct exposition exposition_begin(struct buf *out);
 lapse_result exposition_end(struct exposition *page) LAPSE_MUST_USE;
 
-/* Begins a metric, whose samples follow. `type`: "counter", "gauge" or "histogram". */
+/* Writes the HELP and TYPE lines that precede a metric's samples. `type` is "counter", "gauge" or "histogram". */
 void exposition_metric(struct exposition *page, const char *name, const char *type, const char *help);
-/* `labels`: "reason=\"BUSY\"", or "". */
+/* Writes one sample. `labels` is a list such as "reason=\"BUSY\"", or "" for no labels. */
 void exposition_sample(struct exposition *page, const char *name, const char *labels, double value);
-/* Writes one histogram of the metric. Leaves out bounds below `from_us`. */
+/* Writes one histogram of the current metric. Buckets whose bound is below `from_us` are omitted. */
 void exposition_histogram(struct exposition *page, const char *name, const char *labels,
                           const struct histogram *histogram, uint32_t from_us);
 /* Writes a metric with one sample. */
 void exposition_number(struct exposition *page, const char *name, const char *type, const char *help, double value);
 
-/* Writes the metrics that all programs have: lapse_build_info, and process_* under the names of Prometheus' own
- * libraries. */
+/* Writes the metrics that all programs export: lapse_build_info, and process_* with the names that the Prometheus
+ * client libraries use. */
 void exposition_process(struct exposition *page, const char *version);
 
 #endif

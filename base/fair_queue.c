@@ -12,21 +12,21 @@ void fair_queue_init(struct fair_queue *queue)
         LIST_INIT(&queue->buckets[i]);
 }
 
-/* Hashes with a random seed, so that a client cannot choose a name with the hash of another name. */
-static uint64_t salt(void)
+/* Returns the process's random hash seed, which prevents a client from choosing a name that collides with another. */
+static uint64_t get_seed(void)
 {
-    static _Atomic(uint64_t) made;
+    static _Atomic(uint64_t) seed;
     uint64_t none = 0, fresh = 0;
-    if (atomic_load_explicit(&made, memory_order_relaxed) == 0) {
+    if (atomic_load_explicit(&seed, memory_order_relaxed) == 0) {
         random_bytes(&fresh, sizeof fresh);
-        (void)atomic_compare_exchange_strong(&made, &none, fresh | 1);
+        (void)atomic_compare_exchange_strong(&seed, &none, fresh | 1);
     }
-    return atomic_load_explicit(&made, memory_order_relaxed);
+    return atomic_load_explicit(&seed, memory_order_relaxed);
 }
 
 uint32_t fair_queue_owner(struct slice name)
 {
-    uint64_t hash = salt();
+    uint64_t hash = get_seed();
     for (size_t i = 0; i < name.len; i++) {
         hash = (hash ^ name.data[i]) * 0x9E3779B97F4A7C15u;
         hash ^= hash >> 32;
@@ -53,7 +53,7 @@ void fair_queue_put(struct fair_queue *queue, uint32_t owner, struct fair_entry 
     }
 }
 
-static struct fair_entry *take_first(struct fair_queue *queue, struct fair_entry *first)
+static struct fair_entry *dequeue_first(struct fair_queue *queue, struct fair_entry *first)
 {
     TAILQ_REMOVE(&queue->turns, first, turn);
     TAILQ_INSERT_TAIL(&queue->turns, first, turn);
@@ -63,7 +63,7 @@ static struct fair_entry *take_first(struct fair_queue *queue, struct fair_entry
 
 struct fair_entry *fair_queue_take(struct fair_queue *queue)
 {
-    return take_first(queue, TAILQ_FIRST(&queue->turns));
+    return dequeue_first(queue, TAILQ_FIRST(&queue->turns));
 }
 
 struct fair_entry *fair_queue_take_if(struct fair_queue *queue, bool (*may)(void *arg, const struct fair_entry *first),
@@ -72,7 +72,7 @@ struct fair_entry *fair_queue_take_if(struct fair_queue *queue, bool (*may)(void
     struct fair_entry *first = TAILQ_FIRST(&queue->turns);
     while (first != NULL && !may(arg, first))
         first = TAILQ_NEXT(first, turn);
-    return first == NULL ? NULL : take_first(queue, first);
+    return first == NULL ? NULL : dequeue_first(queue, first);
 }
 
 void fair_queue_remove(struct fair_queue *queue, struct fair_entry *entry)

@@ -1,9 +1,9 @@
-/* A queue that serves its owners in turn, however many entries each of them has.
+/* A queue that serves its owners round-robin, regardless of how many entries each owner has.
  *
- *   a: 1 2 3 4 5 ...      b: 1      c: 1 2       are taken as a1 b1 c1 a2 c2 a3 a4 ...
+ *   a: 1 2 3 4 5 ...      b: 1      c: 1 2       are dequeued as a1 b1 c1 a2 c2 a3 a4 ...
  *
- * An owner is a 32-bit number. The queue allocates no memory: an owner's first entry represents the owner in the order
- * of turns and in a hash table. */
+ * An owner is a 32-bit number. The queue allocates no memory, because an owner's first entry represents the owner in
+ * the round-robin order and in a hash table. */
 #ifndef LAPSE_BASE_FAIR_QUEUE_H
 #define LAPSE_BASE_FAIR_QUEUE_H
 
@@ -35,15 +35,15 @@ static inline bool fair_queue_is_empty(const struct fair_queue *queue)
 }
 /* Returns the owner number of a name: a hash whose seed is random in each process. */
 uint32_t fair_queue_owner(struct slice name);
-/* Adds an entry behind the others of its owner. */
+/* Appends an entry, which must not be queued, after the other entries of its owner. */
 void fair_queue_put(struct fair_queue *queue, uint32_t owner, struct fair_entry *entry);
-/* Takes the next entry out of a queue that isn't empty. */
+/* Removes and returns the next entry. The queue must not be empty. */
 struct fair_entry *fair_queue_take(struct fair_queue *queue);
-/* Takes the next entry whose owner may have a turn now; `may` decides by the owner's first entry. NULL: there is
- * none. */
+/* Removes and returns the next entry for which `may` returns true, or returns NULL. `may` is called only with the first
+ * entry of each owner. */
 struct fair_entry *fair_queue_take_if(struct fair_queue *queue, bool (*may)(void *arg, const struct fair_entry *first),
                                       void *arg);
-/* Does nothing when the entry is in no queue. */
+/* Removes the entry from the queue. Does nothing if the entry is not queued. */
 void fair_queue_remove(struct fair_queue *queue, struct fair_entry *entry);
 
 #endif

@@ -1,9 +1,9 @@
-/* See ini.h.
+/* Implements ini.h.
  *
- *   file --> lines (ours) --> ini_parse_stream --> section, key, value --> the caller
+ *   file --> next_line --> ini_parse_stream --> section, key, value --> the caller's callback
  *
- * inih tells its handler neither line numbers nor what it silently dropped, so the lines are fed to it one by one from
- * here. */
+ * inih reports neither line numbers nor discarded input to its handler, so this file splits and validates the lines
+ * itself. */
 #include "base/ini.h"
 
 #include <errno.h>
@@ -15,7 +15,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 
-/* inih silently cuts the name of a longer section. */
+/* inih silently truncates a longer section name. */
 #define SECTION_LINE_MAX 48
 
 struct reader {
@@ -23,8 +23,8 @@ struct reader {
     ini_setting_cb setting;
     void *arg;
     struct lapse_error *error;
-    uint32_t fault;    /* the line of the first fault, which is reported; 0: none */
-    struct slice rest; /* of the text */
+    uint32_t error_line; /* Line of the first error, which is the one that is reported, or 0. */
+    struct slice rest;   /* The unread part of the file. */
     uint32_t line;
 };
 
@@ -44,19 +44,19 @@ static lapse_result read_text(const char *file, struct buf *text, struct lapse_e
     return result;
 }
 
-/* Keeps the fault that comes first in the file. */
+/* Records an error, unless one is already recorded for the same or an earlier line. */
 static void fail_at(struct reader *reader, uint32_t line, const char *what)
 {
-    if (reader->fault != 0 && reader->fault <= line)
+    if (reader->error_line != 0 && reader->error_line <= line)
         return;
     (void)lapse_fail(reader->error, LAPSE_FAILED_PRECONDITION, "%s:%u: %s", reader->file, line, what);
-    reader->fault = line;
+    reader->error_line = line;
 }
 
-static const char *fault_of(struct slice line, size_t room)
+static const char *validate_line(struct slice line, size_t capacity)
 {
     bool comment = line.len > 0 && (line.data[0] == '#' || line.data[0] == ';');
-    if (line.len + 3 > room || (line.len > SECTION_LINE_MAX && line.data[0] == '['))
+    if (line.len + 3 > capacity || (line.len > SECTION_LINE_MAX && line.data[0] == '['))
         return "the line is too long";
     if (!slice_is_text(line, true))
         return "there is a control character, or the text is not UTF-8";
@@ -66,7 +66,7 @@ static const char *fault_of(struct slice line, size_t room)
     return NULL;
 }
 
-static struct slice take_line(struct reader *reader)
+static struct slice read_line(struct reader *reader)
 {
     const uint8_t *end = memchr(reader->rest.data, '\n', reader->rest.len);
     struct slice line = slice_of(reader->rest.data, end == NULL ? reader->rest.len : (size_t)(end - reader->rest.data));
@@ -80,16 +80,16 @@ static struct slice take_line(struct reader *reader)
     return line;
 }
 
-/* Serves as inih's fgets. A faulty line is passed on empty, since the fault is already recorded. */
-static char *next_line(char *out, int room, void *stream)
+/* Implements fgets for inih. An invalid line is recorded as an error and passed to inih as an empty line. */
+static char *next_line(char *out, int capacity, void *stream)
 {
     struct reader *reader = stream;
-    if (reader->rest.len == 0 || reader->fault != 0)
+    if (reader->rest.len == 0 || reader->error_line != 0)
         return NULL;
-    struct slice line = take_line(reader);
-    const char *fault = fault_of(line, (size_t)room);
-    if (fault != NULL) {
-        fail_at(reader, reader->line, fault);
+    struct slice line = read_line(reader);
+    const char *problem = validate_line(line, (size_t)capacity);
+    if (problem != NULL) {
+        fail_at(reader, reader->line, problem);
         line.len = 0;
     }
     if (line.len > 0)
@@ -98,14 +98,15 @@ static char *next_line(char *out, int room, void *stream)
     return out;
 }
 
-/* Serves as inih's handler. Only callers that use inih's line numbers need its result. */
+/* The handler that inih calls for each setting. Returns 0 after an error. */
 static int on_value(void *arg, const char *section, const char *key, const char *value)
 {
     struct reader *reader = arg;
     struct lapse_error inner;
-    if (reader->fault == 0 && !lapse_is_ok(reader->setting(reader->arg, section, key, value, reader->line, &inner)))
+    if (reader->error_line == 0 &&
+        !lapse_is_ok(reader->setting(reader->arg, section, key, value, reader->line, &inner)))
         fail_at(reader, reader->line, inner.message);
-    return reader->fault == 0;
+    return reader->error_line == 0;
 }
 
 lapse_result ini_read(const char *file, ini_setting_cb setting, void *arg, struct lapse_error *error)
@@ -120,13 +121,13 @@ lapse_result ini_read(const char *file, ini_setting_cb setting, void *arg, struc
 #ifdef LAPSE_INIH_TUNABLE
         ini_max_line = LIMIT_CONFIG_LINE;
 #endif
-        /* Both of inih's pointers, the one for reading lines and the one for its handler, are the reader.
-         * ini_parse_stream returns the first line that it did not understand or whose value the handler refused. */
+        /* The reader is the argument of both callbacks. ini_parse_stream returns the number of the first line that it
+         * could not parse or that the handler rejected. */
         int bad_line = ini_parse_stream(next_line, &reader, on_value, &reader);
         if (bad_line > 0)
             fail_at(&reader, (uint32_t)bad_line, "is neither [section] nor key = value");
         CHECK(bad_line >= 0);
-        if (reader.fault != 0)
+        if (reader.error_line != 0)
             result = lapse_failed(LAPSE_FAILED_PRECONDITION);
     }
     buf_free(&text);

@@ -11,8 +11,8 @@
 #define LIMIT_SUBJECT 256
 /* Maximum length of a grant's resource. */
 #define LIMIT_RESOURCE 256
-/* Domains whose people are the cluster's own. A longer list is probably wrong: its domains don't name the same
- * people. */
+/* Maximum number of local domains. A longer list is probably a mistake, because the same user name must denote the same
+ * person in all of them. */
 #define LIMIT_OWN_DOMAINS 8
 /* Maximum length of a domain name. */
 #define LIMIT_DOMAIN 253
@@ -48,8 +48,8 @@
 #define LIMIT_STEP_PATTERNS 512
 /* Maximum length of a caller's idempotency key. */
 #define LIMIT_REQUEST_ID 64
-/* Log lines of calls that wait for the thread that writes them: a second's worth at 4,000 calls a second. More are left
- * out. */
+/* Size of the queue for per-call log lines, which holds one second of lines at 4,000 calls per second. Lines that do
+ * not fit are dropped. */
 #define LIMIT_LOG_QUEUE_BYTES (1024u * 1024)
 /* Maximum duration of a grant. */
 #define LIMIT_DURATION_MS_MAX (30LL * 24 * 3600 * 1000)
@@ -61,20 +61,22 @@
 #define LIMIT_ROLE_BINDINGS 4096u
 /* Default lifetime of a standing binding of the role approver, operator or auditor. */
 #define LIMIT_ROLE_EXPIRY_MS_DEFAULT (365LL * 24 * 3600 * 1000)
-/* How many due timers one ADVANCE command handles, or grants of a bulk revocation it ends, so that a million of them
- * never hold the loop. It takes 2 ms in the store, and 10 ms with everything that the events cause (ring, audit) where
- * three nodes share two cores. Twice as many delay others' writes twice as long and finish no sooner.
- * raft/time/throttle.h chooses the actual number. */
+/* Maximum number of due timers, or grants of a bulk revocation, that one ADVANCE command processes, so that a million
+ * of them cannot block the event loop. A full batch takes 2 ms in the store, and 10 ms including event delivery and
+ * auditing when three nodes share two cores. A batch of twice the size delays other writes twice as long and finishes
+ * no sooner. raft/time/throttle.h chooses the actual size. */
 #define LIMIT_ADVANCE_BATCH 1000u
 /* Maximum length of a cluster's name, including its unique id. */
 #define LIMIT_CLUSTER 128
-/* Times past this (the year 4199) are refused or clamped, so that six bytes hold every time and revision of a grant. */
+/* Latest supported time (the year 4199). Later times are rejected or clamped, so that every time and revision of a
+ * grant fits in six bytes. */
 #define LIMIT_TIME_MS_MAX ((1LL << 46) - 1)
 /* Maximum depth of derived grants. Each check of a derived grant examines its ancestors. */
 #define LIMIT_GRANT_DEPTH 8u
-/* How many descendants end in the same command as their ancestor; the others follow with the next ADVANCE. */
+/* Maximum number of descendants that end in the same command as their ancestor. The next ADVANCE command continues with
+ * the remaining ones. */
 #define LIMIT_CASCADE 256u
-/* One record of a snapshot; the largest is a grant with every field full, about 12 KiB. */
+/* Maximum size of one snapshot record. The largest record is a grant with every field full, about 12 KiB. */
 #define LIMIT_SNAPSHOT_RECORD (32u * 1024)
 /* Maximum number of registered enforcement points. Disconnected instances stay registered for a while, so this exceeds
  * the number of connected instances. */
@@ -110,9 +112,11 @@
 #define LIMIT_RECEIPTS_OPEN (32 * LIMIT_POINTS)
 /* Maximum length of the reason in a receipt. */
 #define LIMIT_RECEIPT_REASON 256
-/* Receipts in one command or event. In a command, each may stand for as many points as the command's bytes allow. */
+/* Maximum number of receipts in one command or event. In a command, one receipt may cover as many enforcement points as
+ * fit in the command. */
 #define LIMIT_RECEIPTS_PER_COMMAND 256u
-/* A signed head of the audit log: a cluster's name, a hash, a key, a signature and numbers, with some room. */
+/* Maximum size of a signed head of the audit log, which contains the cluster's name, a hash, a key, a signature and a
+ * few numbers. */
 #define LIMIT_SIGNED_HEAD 512
 /* Maximum number of open sessions of one enforcement point. */
 #define LIMIT_SESSIONS_PER_POINT 65536u
@@ -124,11 +128,11 @@
 #define LIMIT_ADVISORY 128
 /* Maximum number of grants in one batch of use records: about 7 KiB (docs/decisions/0062-use.md). */
 #define LIMIT_USE_BATCH 128u
-/* Grants whose use one point or node holds for its next batches: about 100 bytes each. */
+/* Maximum number of grants for which an enforcement point or node buffers use records. Each takes about 100 bytes. */
 #define LIMIT_USE_LEDGER 1048576u
 /* Time within which the first use of a grant is reported. The interval doubles with each further record. */
 #define LIMIT_USE_PAUSE_MS_MIN 1000
-/* How long a guard that closes, or a node that stops, waits for its last uses to be recorded. */
+/* Maximum time that a guard or node waits during shutdown for its last use records to be stored. */
 #define LIMIT_USE_CLOSE_MS 3000
 /* Maximum duration of one call. It bounds `--timeout`, liblapse and nodes. A revocation may wait this long for
  * enforcement points. */
@@ -147,8 +151,8 @@
 /* Maximum number of a subject's grants that are examined for a policy's limits. A subject with more grants in the
  * window exceeds every limit. */
 #define LIMIT_POLICY_LOOKS 10000u
-/* Items of one Preview. Each is judged as a request is, so a call gets no further one once it has looked at
- * LIMIT_POLICY_LOOKS grants. */
+/* Maximum number of items in one Preview call. Each is evaluated like a request, and no further item is evaluated once
+ * the call has examined LIMIT_POLICY_LOOKS grants. */
 #define LIMIT_PREVIEW_ITEMS 24u
 /* Maximum number of locks on subjects, resources and enforcement points. Locks on logins count against LIMIT_LOGINS. */
 #define LIMIT_LOCKS 4096u
@@ -175,7 +179,7 @@
 #define LIMIT_SCIM_NAME 256
 /* Maximum size of a SCIM user's other attributes, in JSON. */
 #define LIMIT_SCIM_ATTRIBUTES 4096u
-/* Members that join or leave a group in one command. */
+/* Maximum number of members that one command adds to or removes from a group. */
 #define LIMIT_SCIM_MEMBERS_PER_COMMAND 128u
 /* Maximum number of member patterns of a campaign, and of resource patterns of a campaign or an eligibility. */
 #define LIMIT_ELIGIBILITY_PATTERNS 8u
@@ -240,9 +244,9 @@
 #define LIMIT_STREAM_SEND (8u * 1024 * 1024)
 /* Queue size below which a blocked stream calls on_drain. */
 #define LIMIT_STREAM_LOW_WATER (64u * 1024)
-/* How long one loop iteration spends on work that may come in any amount (a client's messages, mail between loops); the
- * rest waits for the next ones. It is a small part of the shortest election timeout, since the leader's heartbeats may
- * come from the same loop. */
+/* Time budget of one loop iteration for unbounded work, such as a client's messages or messages between loops. The
+ * remaining work is deferred to later iterations. The budget is a small fraction of the shortest election timeout,
+ * because the same loop may send the leader's heartbeats. */
 #define LIMIT_TURN_NS (1000ull * 1000)
 /* Maximum size of a gRPC request message. */
 #define LIMIT_MESSAGE_IN (64u * 1024)

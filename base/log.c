@@ -22,16 +22,16 @@ const char *const log_level_names[] = {"debug", "info", "warn", "error", NULL};
 const char *const log_format_names[] = {"text", "json", NULL};
 static const char *const level_labels[] = {"DEBUG", "INFO ", "WARN ", "ERROR"};
 
-/* The priorities of syslog(3), which the journal reads. */
+/* The syslog(3) priority prefixes that the journal parses. */
 static const char *const priorities[] = {"<7>", "<6>", "<4>", "<3>"};
 
 struct line {
-    char *text; /* LOG_LINE_MAX */
+    char *text; /* Buffer of LOG_LINE_MAX bytes. */
     size_t len;
 };
 
-/* systemd names device and inode of the stream that it made, so that a program can tell whether it still writes to that
- * one (systemd.exec(5)). */
+/* Returns true if `fd` is connected to the journal. systemd passes the device and inode of the journal stream in
+ * JOURNAL_STREAM (systemd.exec(5)). */
 static bool is_journal(int fd)
 {
     const char *stream = getenv("JOURNAL_STREAM");
@@ -59,7 +59,8 @@ bool log_enabled(enum log_level level)
     return level >= config.level;
 }
 
-/* Leaves room for the closing quote, brace and newline, so that a cut line still parses. */
+/* Appends a character if it fits. Space is reserved for the closing quote, brace and newline, so that a truncated line
+ * can still be parsed. */
 static void put_char(struct line *line, char c)
 {
     if (line->len < LOG_LINE_MAX - 8)
@@ -72,7 +73,7 @@ static void put_text(struct line *line, const char *text)
         put_char(line, *text);
 }
 
-/* A fast path for the text that is nearly everything that is logged. */
+/* Returns true if the character needs no escaping, which is the fast path. */
 static bool is_plain(uint8_t c)
 {
     return c >= ' ' && c <= '~' && c != '"' && c != '\\';
@@ -98,7 +99,7 @@ static void put_quoted(struct line *line, struct slice value)
 {
     put_char(line, '"');
     put_escaped(line, value);
-    /* Always fits, since put_char leaves room. */
+    /* This always fits, because put_char reserves space for it. */
     line->text[line->len++] = '"';
 }
 
@@ -152,7 +153,7 @@ static void format_json(struct line *line, enum log_level level, const char *mes
     put_text(line, "\",\"message\":");
     put_quoted(line, slice_str(message));
     for (; fields->key != NULL; fields++) {
-        /* A field that doesn't fit completely is left out. */
+        /* Omit the remaining fields if this field's key does not fit. */
         if (line->len + strlen(fields->key) + 32 > LOG_LINE_MAX - 8)
             break;
         put_text(line, ",\"");
@@ -196,7 +197,7 @@ size_t log_format_line(enum log_level level, const char *message, const struct l
 void log_write_lines(const char *lines, size_t len)
 {
     ssize_t written = 1;
-    /* Nobody can be told that the log can't be written. */
+    /* Write errors are ignored, because there is nowhere to report them. */
     for (; len > 0 && written > 0; lines += written, len -= (size_t)written)
         written = write(config.fd, lines, len);
 }

@@ -1,15 +1,15 @@
-/* Leveled, structured logging: one line an event, in text for people or in JSON for programs.
+/* Leveled, structured logging with one line per event, as text or JSON.
  *
  *   log_info("peer connected", LOG_U64("peer", id), LOG_STR("address", address));
  *
  *   2026-01-01T12:00:00.123Z INFO  peer connected peer=2 address=127.0.0.1:7402
  *   {"time":"2026-01-01T12:00:00.123Z","level":"info","message":"peer connected","peer":2,"address":"127.0.0.1:7402"}
  *
- * In the journal a line begins with its priority ("<4>", sd-daemon(3)) in place of the time, which the journal has:
- * `journalctl -p warning` shows warnings.
+ * In the journal, a line begins with its priority ("<4>", sd-daemon(3)), so that `journalctl -p warning` works. Text
+ * lines omit the time there, because the journal records it.
  *
- * Values from outside are escaped, so that nobody can forge a line. Any thread may log; a line is written with one
- * write(2). Libraries (base, proto, store, raft, client) never log: they return errors; the programs do. */
+ * Values are escaped, so that external input cannot forge a line. Any thread may log, and each line is written with one
+ * write(2). Only programs log. Libraries return errors instead. */
 #ifndef LAPSE_BASE_LOG_H
 #define LAPSE_BASE_LOG_H
 
@@ -18,11 +18,11 @@
 enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARN, LOG_ERROR };
 enum log_format { LOG_TEXT, LOG_JSON };
 
-/* Longer lines are cut, so that logging can't fill the memory. */
+/* Maximum size of a log line. Longer lines are truncated. */
 #define LOG_LINE_MAX 8192
 
 struct log_field {
-    const char *key; /* NULL ends the list */
+    const char *key; /* A NULL key terminates the list. */
     enum { LOG_FIELD_STR, LOG_FIELD_U64, LOG_FIELD_I64 } kind;
     struct slice text;
     uint64_t number;
@@ -54,14 +54,15 @@ struct log_field {
         NULL, LOG_FIELD_STR, {NULL, 0}, 0                                                                              \
     }
 
-/* Applies to the whole process. `fd` is not owned; this detects whether it leads to the journal. Any thread may call
- * it, also while others log: a line is then in the old or in the new format. */
+/* Configures logging for the whole process and detects whether `fd` is connected to the journal. The caller keeps
+ * ownership of `fd`. Any thread may call this function, even while other threads log. */
 void log_setup(enum log_level level, enum log_format format, int fd);
-/* The prefix for lines on standard error that log_write doesn't write: "<3>", or "" outside of the journal. */
+/* Returns the priority prefix, such as "<3>", for a line that the caller writes to standard error itself. Returns "" if
+ * standard error is not connected to the journal. */
 const char *log_priority(enum log_level level);
 bool log_enabled(enum log_level level);
 void log_write(enum log_level level, const char *message, const struct log_field *fields);
-/* Formats the line that log_write would write, with its newline. Returns its length. */
+/* Formats the line that log_write would write, including the newline, and returns its length. */
 size_t log_format_line(enum log_level level, const char *message, const struct log_field *fields,
                        char out[LOG_LINE_MAX]);
 void log_write_lines(const char *lines, size_t len);
@@ -73,7 +74,7 @@ void log_write_lines(const char *lines, size_t len);
 #define log_warn(message, ...) LOG_LINE(LOG_WARN, message, __VA_ARGS__ __VA_OPT__(, ) LOG_END)
 #define log_error(message, ...) LOG_LINE(LOG_ERROR, message, __VA_ARGS__ __VA_OPT__(, ) LOG_END)
 
-/* The words of the configuration in their enum's order: "debug" ... "error", "text", "json"; NULL ends them. */
+/* NULL-terminated lists of the level and format names that the configuration uses, indexed by their enums. */
 extern const char *const log_level_names[], *const log_format_names[];
 
 #endif

@@ -1,20 +1,21 @@
-/* Writes large numbers of log lines, one for each call, for loops that must never wait for a disk or the journal.
+/* Asynchronous logging for per-call lines, from event loops that must never block on a disk or the journal.
  *
- *   log_queue_write --> [ LIMIT_LOG_QUEUE_BYTES ] --a thread, many lines at once--> write(2)
- *                            '--full--> left out, and counted in a line of its own
+ *   log_queue_write --> [ LIMIT_LOG_QUEUE_BYTES ] --writer thread, in batches--> write(2)
+ *                            '--full--> dropped; a warning reports the count
  *
- * Lines of log_write may overtake these by some milliseconds. */
+ * Lines from log_write may appear before queued lines that were logged slightly earlier. */
 #ifndef LAPSE_BASE_LOG_QUEUE_H
 #define LAPSE_BASE_LOG_QUEUE_H
 
 #include "base/log.h"
 
-/* Call it once, after log_setup, and not before a fork whose child logs. */
+/* Starts the writer thread. Call it once, after log_setup, and not before a fork whose child logs. */
 void log_queue_start(void);
-/* Returns when all lines are written. exit(3) calls it, too. */
+/* Writes all queued lines and stops the writer thread. It also runs automatically on exit(3). */
 void log_queue_end(void);
 
-/* Any thread may call it. Works like log_write when no queue was started, or when it has ended. */
+/* Queues a line. If the queue is not running, writes the line directly like log_write. Any thread may call this
+ * function. */
 void log_queue_write(enum log_level level, const char *message, const struct log_field *fields);
 
 #define log_queue_info(message, ...)                                                                                   \

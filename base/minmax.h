@@ -1,4 +1,4 @@
-/* The smaller and the larger of two numbers: times and durations are int64_t everywhere. */
+/* Minimum and maximum of two int64_t values, the type of all times and durations. */
 #ifndef LAPSE_BASE_MINMAX_H
 #define LAPSE_BASE_MINMAX_H
 

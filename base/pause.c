@@ -1,7 +1,9 @@
 #include "base/pause.h"
 
-#define STRETCH_US 100000
-#define FIRST_STRETCHES_US 4000 /* until the counter's speed is known: before a first promise can have come */
+#define INTERVAL_US 100000
+/* Interval until the counter's rate is known. It is short so that calibration finishes before the first lease can
+ * arrive. */
+#define CALIBRATION_INTERVAL_US 4000
 
 int64_t pause_since_us(const struct pause_mark *mark, struct pause_reading now)
 {
@@ -14,19 +16,19 @@ int64_t pause_since_us(const struct pause_mark *mark, struct pause_reading now)
 
 bool pause_mark_is_old(const struct pause_mark *mark, struct pause_reading now)
 {
-    int64_t stretch_us = mark->us_per_count > 0 ? STRETCH_US : FIRST_STRETCHES_US;
-    return now.boot_us - mark->at.boot_us >= stretch_us || pause_since_us(mark, now) > 0;
+    int64_t interval_us = mark->us_per_count > 0 ? INTERVAL_US : CALIBRATION_INTERVAL_US;
+    return now.boot_us - mark->at.boot_us >= interval_us || pause_since_us(mark, now) > 0;
 }
 
-static double measure(const struct pause_mark *mark, struct pause_reading now)
+static double measure_rate(const struct pause_mark *mark, struct pause_reading now)
 {
     if (now.count <= mark->at.count)
         return 0;
     return (double)(now.boot_us - mark->at.boot_us) / (double)(now.count - mark->at.count);
 }
 
-/* To 0.2 %: two stretches of some milliseconds can't be compared more precisely. */
-static bool agree(double a, double b)
+/* Returns true if two rates agree within 0.2 %, the precision that intervals of a few milliseconds allow. */
+static bool rates_agree(double a, double b)
 {
     double apart = a < b ? b - a : a - b;
     return a > 0 && apart <= a / 512;
@@ -34,10 +36,10 @@ static bool agree(double a, double b)
 
 struct pause_mark pause_mark_next(const struct pause_mark *mark, struct pause_reading now)
 {
-    double measured = measure(mark, now);
+    double measured = measure_rate(mark, now);
     return (struct pause_mark){.at = now,
                                .missed_us = mark->missed_us + pause_since_us(mark, now),
-                               .us_per_count = agree(measured, mark->measured) ? measured : mark->us_per_count,
+                               .us_per_count = rates_agree(measured, mark->measured) ? measured : mark->us_per_count,
                                .measured = measured};
 }
 

@@ -1,19 +1,22 @@
-/* Time that the boot clock has missed, since the whole machine was paused.
+/* Detects time that the boot clock has missed because the whole machine was paused.
  *
- * A hypervisor that pauses a virtual machine stops the machine's clocks, CLOCK_BOOTTIME too: it wakes up and believes
- * that no time has passed. The processor's counter runs on meanwhile. So both are read, and compared since a *mark*, a
- * moment at which they were read together:
+ * A hypervisor that pauses a virtual machine stops its clocks, including CLOCK_BOOTTIME, so no time appears to have
+ * passed when the machine resumes. The CPU's time stamp counter keeps running. This module compares the progress of
+ * both since a *mark*, a moment at which they were read together:
  *
  *    counter     ===|==========================>
- *    boot clock  ===|=====     paused     =====>   the counter is further: so much was missed, and is added from now on
+ *    boot clock  ===|=====     paused     =====>   the difference was missed and is added to later readings
  *                  mark
  *
- * Marks follow one another, ten in a second, so nothing adds up: neither the counter's speed, which is measured between
- * marks, nor the boot clock's small corrections by NTP. Speed that changes for good (a machine that was moved to another
- * processor) is taken over after two stretches that agree. What can't be seen: less than PAUSE_UNSEEN_US and 1/256 of a
- * stretch, so less than 1 % of any time; and pauses in which the counter stood, too.
+ * A new mark is set ten times per second, so that errors in the counter's measured rate and small NTP corrections of
+ * the boot clock do not accumulate. A permanent change of the rate, as after migration to another host, is adopted once
+ * two consecutive intervals agree.
  *
- * Pure: clock.c reads the machine's clocks. */
+ * Two kinds of pause are not detected:
+ * - a pause shorter than PAUSE_UNSEEN_US plus 1/256 of an interval, which amounts to less than 1 % of any period
+ * - a pause during which the counter also stopped
+ *
+ * The functions are pure. clock.c reads the clocks. */
 #ifndef LAPSE_BASE_PAUSE_H
 #define LAPSE_BASE_PAUSE_H
 
@@ -22,7 +25,8 @@
 
 #define PAUSE_UNSEEN_US 200
 
-/* `count` is always read first, so that a thread that is interrupted in between sees no pause. */
+/* A reading of both clocks. `count` is always read first, so that preemption between the reads does not appear as a
+ * pause. */
 struct pause_reading {
     uint64_t count;
     int64_t boot_us;
@@ -30,17 +34,18 @@ struct pause_reading {
 
 struct pause_mark {
     struct pause_reading at;
-    int64_t missed_us;   /* what the boot clock had missed by then; never less than in an earlier mark */
-    double us_per_count; /* 0: not known yet */
-    double measured;     /* the same from the stretch before this mark alone; 0: unknown */
+    int64_t missed_us;   /* Total time missed up to this mark. It never decreases. */
+    double us_per_count; /* Calibrated rate of the counter, or 0 if it is not known yet. */
+    double measured;     /* Rate measured in the last interval alone, or 0 if it is unknown. */
 };
 
-/* How much the boot clock has missed since the mark; 0: nothing measurable. */
+/* Returns the time that the boot clock has missed since the mark, or 0 if it is too small to measure. */
 int64_t pause_since_us(const struct pause_mark *mark, struct pause_reading now);
-/* Whether it is time for the next mark. */
+/* Returns true if the next mark is due, because the interval has elapsed or a pause was detected. */
 bool pause_mark_is_old(const struct pause_mark *mark, struct pause_reading now);
 struct pause_mark pause_mark_next(const struct pause_mark *mark, struct pause_reading now);
-/* Whether the counter went back: it was reset, or each processor has its own. Then it can't be trusted any more. */
+/* Returns true if the counter has decreased, because it was reset or differs between CPUs. The counter must then no
+ * longer be used. */
 bool pause_counter_went_back(const struct pause_mark *mark, struct pause_reading now);
 
 #endif

@@ -1,5 +1,5 @@
-/* Each thread has a buffer in a page of its own. The kernel clears that page in a child process, and a cleared buffer
- * counts as empty, so a child never repeats its parent's bytes. */
+/* Each thread has a buffer in a separate page. The kernel zeroes that page in a child process, and a zeroed buffer is
+ * empty, so a child never reuses its parent's bytes. */
 #include "base/random.h"
 
 #include <openssl/rand.h>
@@ -11,30 +11,30 @@
 #include "base/check.h"
 
 struct random_bytes {
-    size_t left; /* at the end of `bytes`; a fork sets it to 0 */
+    size_t left; /* Number of unused bytes at the start of `bytes`. It is 0 after a fork. */
     uint8_t bytes[1024];
 };
 
 static _Thread_local struct random_bytes *buffer;
-static pthread_key_t key; /* its destructor unmaps the page when the thread ends */
-static pthread_once_t keyed = PTHREAD_ONCE_INIT;
+static pthread_key_t key; /* Its destructor unmaps the page when the thread exits. */
+static pthread_once_t key_once = PTHREAD_ONCE_INIT;
 
-static void buffer_free(void *ended)
+static void free_buffer(void *thread_buffer)
 {
-    OPENSSL_cleanse(ended, sizeof(struct random_bytes));
-    CHECK(munmap(ended, sizeof(struct random_bytes)) == 0);
+    OPENSSL_cleanse(thread_buffer, sizeof(struct random_bytes));
+    CHECK(munmap(thread_buffer, sizeof(struct random_bytes)) == 0);
 }
 
-static void key_make(void)
+static void create_key(void)
 {
-    CHECK(pthread_key_create(&key, buffer_free) == 0);
+    CHECK(pthread_key_create(&key, free_buffer) == 0);
 }
 
-static void buffer_make(void)
+static void create_buffer(void)
 {
     void *page = mmap(NULL, sizeof(struct random_bytes), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     CHECK(page != MAP_FAILED && madvise(page, sizeof(struct random_bytes), MADV_WIPEONFORK) == 0);
-    CHECK(pthread_once(&keyed, key_make) == 0 && pthread_setspecific(key, page) == 0);
+    CHECK(pthread_once(&key_once, create_key) == 0 && pthread_setspecific(key, page) == 0);
     buffer = page;
 }
 
@@ -42,7 +42,7 @@ void random_bytes(void *out, size_t len)
 {
     CHECK(len <= RANDOM_BYTES_MAX);
     if (buffer == NULL)
-        buffer_make();
+        create_buffer();
     if (buffer->left < len) {
         CHECK(RAND_bytes(buffer->bytes, sizeof buffer->bytes) == 1);
         buffer->left = sizeof buffer->bytes;

@@ -1,12 +1,12 @@
-/* Random bytes in small pieces. They come from OpenSSL in large draws, since each draw costs as much as hundreds of
- * bytes. Every byte is given out once and then erased. Threads don't share their bytes, nor does a child after fork.
- * Don't use them for long-lived keys, which are drawn where they are made. */
+/* Small amounts of random bytes. They are fetched from OpenSSL in large batches, because each call costs as much as
+ * generating hundreds of bytes. Every byte is returned once and then erased. Bytes are not shared between threads or
+ * with a forked child. Long-lived keys must be generated directly with OpenSSL instead. */
 #ifndef LAPSE_BASE_RANDOM_H
 #define LAPSE_BASE_RANDOM_H
 
 #include <stddef.h>
 
-/* len <= RANDOM_BYTES_MAX. Ends the process when there is no randomness. */
+/* random_bytes fills at most this many bytes per call. It aborts the process if no randomness is available. */
 #define RANDOM_BYTES_MAX 64
 void random_bytes(void *out, size_t len);
 

@@ -35,16 +35,16 @@ static bool sync_directory_of(char *path)
 
 lapse_result replace_file(const char *path, struct slice text, struct lapse_error *error)
 {
-    char fresh[PATH_SIZE];
-    int len = snprintf(fresh, sizeof fresh, "%s.new", path);
-    if (len < 0 || (size_t)len >= sizeof fresh)
+    char temporary[PATH_SIZE];
+    int len = snprintf(temporary, sizeof temporary, "%s.new", path);
+    if (len < 0 || (size_t)len >= sizeof temporary)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.100s...: the path is too long", path);
-    int fd = open(fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
+    int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
     bool done = fd >= 0 && write_all(fd, text);
     int cause = errno;
     if (fd >= 0)
         (void)close(fd);
-    if (done && rename(fresh, path) == 0 && sync_directory_of(fresh))
+    if (done && rename(temporary, path) == 0 && sync_directory_of(temporary))
         return lapse_ok();
     return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: can't be written: %s", path, strerror(done ? errno : cause));
 }

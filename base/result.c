@@ -15,7 +15,7 @@ const char *lapse_code_name(enum lapse_code code)
     return (unsigned)code < sizeof names / sizeof names[0] ? names[code] : "UNKNOWN";
 }
 
-/* Removes an unfinished UTF-8 sequence from the end of a message that was cut. */
+/* Removes an incomplete UTF-8 sequence from the end of a truncated message. */
 static void cut_at_character(char *message, size_t len)
 {
     size_t start = len;

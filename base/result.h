@@ -1,12 +1,11 @@
 /* The result type of all modules.
  *
- * A function that can fail returns `lapse_result` and is marked LAPSE_MUST_USE. The code says what kind of failure
- * it was, in the vocabulary of gRPC (https://grpc.io/docs/guides/status-codes/), so that an error keeps its meaning
- * from the disk to the wire without being translated twice. `struct lapse_error` carries the message for people
- * beside it.
+ * A function that can fail returns `lapse_result` and is marked LAPSE_MUST_USE. The code classifies the failure with
+ * gRPC's status codes (https://grpc.io/docs/guides/status-codes/), so an error keeps its meaning from the disk to the
+ * client without further translation. `struct lapse_error` adds a human-readable message.
  *
- * It is a struct so that an int, an errno or a library's own code can't pass as a result: those are translated at the
- * one place where they enter. */
+ * The result is a struct, so that an int, an errno value or another library's code cannot be mistaken for it. Such
+ * codes are translated where they enter the program. */
 #ifndef LAPSE_BASE_RESULT_H
 #define LAPSE_BASE_RESULT_H
 
@@ -29,7 +28,7 @@ extern "C" {
 enum lapse_code {
     LAPSE_OK = 0,
     LAPSE_CANCELLED = 1,
-    LAPSE_UNKNOWN = 2, /* the outcome is not known: ask again with the same request_id */
+    LAPSE_UNKNOWN = 2, /* The outcome is unknown. Retry with the same request_id. */
     LAPSE_INVALID_ARGUMENT = 3,
     LAPSE_DEADLINE_EXCEEDED = 4,
     LAPSE_NOT_FOUND = 5,
@@ -50,7 +49,7 @@ typedef struct lapse_result {
     enum lapse_code code;
 } lapse_result;
 
-/* The size of a message for people, with its NUL. Longer ones are cut between characters. */
+/* Size of an error message, including its NUL. Longer messages are truncated at a character boundary. */
 #define LAPSE_ERROR_MESSAGE_SIZE 320
 
 struct lapse_error {
@@ -73,11 +72,12 @@ static inline bool lapse_is_ok(lapse_result result)
     return result.code == LAPSE_OK;
 }
 
-/* The code's name: "OK", "INVALID_ARGUMENT", ...; "UNKNOWN" for an unknown number. Never NULL. */
+/* Returns the code's name, such as "INVALID_ARGUMENT", or "UNKNOWN" for an invalid code. The string is static. */
 const char *lapse_code_name(enum lapse_code code);
 
-/* Records a failure in `error` (may be NULL) and returns it, so that a function can end with
- * `return lapse_fail(error, LAPSE_NOT_FOUND, "no grant %s", id);`. The message says what to do about it. */
+/* Stores the code and the formatted message in `error`, which may be NULL, and returns the code as a result: `return
+ * lapse_fail(error, LAPSE_NOT_FOUND, "no grant %s", id);`. The message should state what failed, why, and the next
+ * step. */
 lapse_result lapse_fail(struct lapse_error *error, enum lapse_code code, const char *format, ...) LAPSE_PRINTF(3, 4);
 
 #ifdef __cplusplus

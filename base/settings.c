@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/suggest.h"
 
-/* ---- Values */
+/* --- Parsing values ----------------------------------------------------------------------------------------------- */
 
 bool setting_take_number(const char *text, uint64_t min, uint64_t max, uint64_t *out)
 {
@@ -37,7 +37,7 @@ lapse_result setting_number(const struct setting *setting, const char *value, vo
     return lapse_ok();
 }
 
-static const char *const units[] = {"", "KiB", "MiB", "GiB"}; /* each is 1024 times the previous one */
+static const char *const units[] = {"", "KiB", "MiB", "GiB"}; /* Each unit is 1024 times the previous one. */
 
 lapse_result setting_bytes(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
@@ -61,11 +61,11 @@ lapse_result setting_take_text(const char *text, char *out, size_t size, struct 
     if (len == 0 || len >= size || !slice_is_text(slice_of(text, len), false))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "accepted: 1 to %zu bytes of text", size - 1);
     memcpy(out, text, len);
-    memset(out + len, 0, size - len); /* equal texts must have equal bytes: settings_take_live */
+    memset(out + len, 0, size - len); /* settings_take_live compares all bytes of a member. */
     return lapse_ok();
 }
 
-/* Doesn't repeat the refused text, since a server's address may contain a password. */
+/* The error message omits the rejected value, because a server address may contain a password. */
 lapse_result setting_text(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
     char *member = setting_member(setting, config);
@@ -99,12 +99,12 @@ lapse_result setting_switch(const struct setting *setting, const char *value, vo
     return lapse_ok();
 }
 
-/* ---- What is accepted */
+/* --- Describing accepted values ----------------------------------------------------------------------------------- */
 
-static void append(char *text, size_t size, const char *between, const char *word)
+static void append_word(char *text, size_t size, const char *separator, const char *word)
 {
     size_t len = strlen(text);
-    (void)snprintf(text + len, size - len, "%s%s", len == 0 ? "" : between, word);
+    (void)snprintf(text + len, size - len, "%s%s", len == 0 ? "" : separator, word);
 }
 
 void setting_format_bytes(uint64_t bytes, char text[SETTING_BYTES_SIZE])
@@ -120,7 +120,7 @@ void setting_accepted(const struct setting *setting, char text[SETTING_ACCEPTED_
     char min[SETTING_BYTES_SIZE], max[SETTING_BYTES_SIZE];
     text[0] = '\0';
     if (setting->accepted != NULL || setting->parse == setting_switch)
-        append(text, SETTING_ACCEPTED_SIZE, "", setting->accepted != NULL ? setting->accepted : "yes or no");
+        append_word(text, SETTING_ACCEPTED_SIZE, "", setting->accepted != NULL ? setting->accepted : "yes or no");
     else if (setting->parse == setting_text)
         (void)snprintf(text, SETTING_ACCEPTED_SIZE, "1 to %zu bytes of text", setting->size - 1);
     else if (setting->parse == setting_number)
@@ -132,7 +132,7 @@ void setting_accepted(const struct setting *setting, char text[SETTING_ACCEPTED_
         (void)snprintf(text, SETTING_ACCEPTED_SIZE, "a size from %s to %s, in bytes or with KiB, MiB or GiB", min, max);
     }
     for (const char *const *word = setting->words; word != NULL && *word != NULL; word++)
-        append(text, SETTING_ACCEPTED_SIZE, word[1] == NULL ? " or " : ", ", *word);
+        append_word(text, SETTING_ACCEPTED_SIZE, word[1] == NULL ? " or " : ", ", *word);
 }
 
 lapse_result setting_refuse(const struct setting *setting, const char *value, struct lapse_error *error)
@@ -142,7 +142,7 @@ lapse_result setting_refuse(const struct setting *setting, const char *value, st
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%.80s\" is not accepted; accepted: %s", value, accepted);
 }
 
-/* ---- Tables */
+/* --- Tables ------------------------------------------------------------------------------------------------------- */
 
 const struct setting *settings_find(const struct setting *table, const char *section, const char *key)
 {
@@ -155,15 +155,15 @@ const struct setting *settings_find(const struct setting *table, const char *sec
     return NULL;
 }
 
-static lapse_result unknown(const struct setting *table, const char *section, const char *key,
-                            struct lapse_error *error)
+static lapse_result reject_unknown_key(const struct setting *table, const char *section, const char *key,
+                                       struct lapse_error *error)
 {
     char accepted[LAPSE_ERROR_MESSAGE_SIZE / 2] = "", hint[SUGGEST_TEXT_SIZE];
     struct suggestion nearest = {.typed = key};
     for (; table->key != NULL; table++)
         if (section == NULL || strcmp(table->section, section) == 0) {
             suggest_offer(&nearest, table->key);
-            append(accepted, sizeof accepted, ", ", table->key);
+            append_word(accepted, sizeof accepted, ", ", table->key);
         }
     if (suggest_name(&nearest) != NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there is no such setting%s", suggest_text(&nearest, hint));
@@ -175,7 +175,7 @@ lapse_result settings_set(const struct setting *table, const char *section, cons
 {
     const struct setting *setting = settings_find(table, section, key);
     if (setting == NULL)
-        return unknown(table, section, key, error);
+        return reject_unknown_key(table, section, key, error);
     return setting->add != NULL ? setting->add(config, key + strlen(setting->key), value, error)
                                 : setting->parse(setting, value, config, error);
 }
@@ -188,17 +188,17 @@ void settings_set_defaults(const struct setting *table, void *config)
             CHECK(lapse_is_ok(table->parse(table, table->fallback, config, &error)));
 }
 
-/* ---- Reloads */
+/* --- Reloading ---------------------------------------------------------------------------------------------------- */
 
 void settings_append_name(struct buf *names, const char *section, const char *key)
 {
-    int len = (int)strcspn(key, "."); /* the length of "role." */
+    int len = (int)strcspn(key, "."); /* Omit the dot of a prefix key such as "role.". */
     if (names != NULL)
         CHECK(lapse_is_ok(buf_printf(names, "%s%s.%.*s", names->len == 0 ? "" : ", ", section, len, key)));
 }
 
 void settings_take_live(const struct setting *table, const char *section, void *config, const void *fresh,
-                        struct buf *changed, struct buf *held)
+                        struct buf *changed, struct buf *needs_restart)
 {
     size_t named = SIZE_MAX;
     for (; table->key != NULL; table++) {
@@ -208,7 +208,8 @@ void settings_take_live(const struct setting *table, const char *section, void *
         if (table->offset == named || memcmp(member, other, table->size) == 0)
             continue;
         named = table->offset;
-        settings_append_name(table->live ? changed : held, section == NULL ? table->section : section, table->key);
+        settings_append_name(table->live ? changed : needs_restart, section == NULL ? table->section : section,
+                             table->key);
         if (table->live)
             memcpy(member, other, table->size);
     }

@@ -1,10 +1,12 @@
-/* Settings are rows of a table: a name, the member that holds the value, and the function that reads it. The module
- * that knows a value provides its function; those for numbers, texts, words and switches are here.
+/* Table-driven settings. Each row gives a setting's name, the struct member that stores its value, and the function
+ * that parses it. This module provides parsers for numbers, sizes, strings, keywords and booleans. Other modules
+ * provide the parsers for their own types.
  *
- *   [log]                  {"log", "level", setting_word, MEMBER(struct config, log_level), .words = log_levels,
- *   level = debug           .fallback = "info", .help = "the least that is logged"},
+ *   [log]                  {"log", "level", setting_word, SETTING_MEMBER(struct config, log_level),
+ *   level = debug           .words = log_level_names, .fallback = "info", .help = "minimum level to log"},
  *
- *   file --> base/ini.h --> section and key --> the table's row --> its function --> the member */
+ *   file --> base/ini.h --> section and key --> table row --> parser --> member
+ */
 #ifndef LAPSE_BASE_SETTINGS_H
 #define LAPSE_BASE_SETTINGS_H
 
@@ -13,28 +15,30 @@
 #include "base/bytes.h"
 #include "base/result.h"
 
-/* A row without a key ends the table. */
+/* One row of a table. A row whose key is NULL terminates the table. */
 struct setting {
-    const char *section; /* NULL: every section that the table is for */
-    const char *key;     /* "role.": all keys with this beginning, such as role.read */
-    /* Reads the value into `config`, the struct that the table is for. INVALID_ARGUMENT says what is wrong and what is
-     * accepted, but not in which line. */
+    const char *section; /* NULL if the row applies to every section that uses the table. */
+    const char *key;     /* With `add`, this is a prefix: "role." matches role.read. */
+    /* Parses `value` into `config`, the struct that the table describes. Returns INVALID_ARGUMENT with a message that
+     * lists the accepted values. The caller adds the file and the line. */
     lapse_result (*parse)(const struct setting *setting, const char *value, void *config, struct lapse_error *error);
-    size_t offset, size; /* of its member */
-    /* Used instead of `parse` for keys such as "role."; `name` is what follows the dot. */
+    size_t offset, size; /* Location of the member in `config`. */
+    /* Replaces `parse` for prefix keys such as "role.". `name` is the part of the key after the dot. */
     lapse_result (*add)(void *config, const char *name, const char *value, struct lapse_error *error);
-    const char *fallback;     /* the default, as the file would have it; "": none; NULL: it must be set */
-    uint64_t min, max;        /* of a number */
-    const char *const *words; /* for setting_word: the value is the word's index; ends with NULL */
-    const char *accepted;     /* what is accepted, for messages, when the function or the fields above don't say it */
+    /* Default value in the file's syntax. It is "" if there is no default, and NULL if the setting is required. */
+    const char *fallback;
+    uint64_t min, max;        /* Inclusive range of a number or size. */
+    const char *const *words; /* NULL-terminated keywords for setting_word, which stores the keyword's index. */
+    /* Description of the accepted values for error messages, if it cannot be derived from the other members. */
+    const char *accepted;
     const char *help;
-    const char *example; /* for an example of the file; begins with '#' when few need it */
-    bool live;           /* a reload changes it; all others need a restart */
-    bool repeats;        /* each line adds another one */
+    const char *example; /* Value for a sample file. It begins with '#' if the setting is rarely needed. */
+    bool live;           /* A reload applies the setting. Other settings require a restart. */
+    bool repeats;        /* The key may occur repeatedly, and each occurrence adds an item. */
 };
 
 #define SETTING_MEMBER(type, member) offsetof(type, member), sizeof(((type *)NULL)->member)
-/* A member with the number of items, and the items that follow it. */
+/* Like SETTING_MEMBER, for a count `n` and the array `items` that follows it. */
 #define SETTING_MEMBERS(type, n, items)                                                                                \
     offsetof(type, n), offsetof(type, items) + sizeof(((type *)NULL)->items) - offsetof(type, n)
 #define SETTING_ACCEPTED_SIZE 160
@@ -45,61 +49,65 @@ static inline void *setting_member(const struct setting *setting, void *config)
     return (char *)config + setting->offset;
 }
 
-/* Reads a number from `min` to `max` into a uint32_t or uint64_t. */
+/* Parses a number from `min` to `max` into a uint32_t or uint64_t member. */
 lapse_result setting_number(const struct setting *setting, const char *value, void *config,
                             struct lapse_error *error) LAPSE_MUST_USE;
-/* The same for a number of bytes, KiB, MiB or GiB. */
+/* Parses a size from `min` to `max` bytes, with an optional suffix KiB, MiB or GiB, into a uint64_t member. */
 lapse_result setting_bytes(const struct setting *setting, const char *value, void *config,
                            struct lapse_error *error) LAPSE_MUST_USE;
-/* Reads into a char array. The text may be empty if its fallback is. */
+/* Copies a string into a char array member. The string may be empty only if `fallback` is "". */
 lapse_result setting_text(const struct setting *setting, const char *value, void *config,
                           struct lapse_error *error) LAPSE_MUST_USE;
-/* Reads one of `words` into an enum. */
+/* Parses one of `words` into an enum member. */
 lapse_result setting_word(const struct setting *setting, const char *value, void *config,
                           struct lapse_error *error) LAPSE_MUST_USE;
-/* Reads "yes" or "no" into a bool; accepts "on" and "off", too. */
+/* Parses "yes", "on", "no" or "off" into a bool member. */
 lapse_result setting_switch(const struct setting *setting, const char *value, void *config,
                             struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Parts of functions that read values. On failure (false, or INVALID_ARGUMENT) `out` is unchanged. */
+/* Helpers for custom parsers. On failure they return false or INVALID_ARGUMENT and leave `out` unchanged. */
 bool setting_take_number(const char *text, uint64_t min, uint64_t max, uint64_t *out);
 lapse_result setting_take_text(const char *text, char *out, size_t size, struct lapse_error *error) LAPSE_MUST_USE;
-/* Writes the largest unit that needs no fraction: "64MiB". */
+/* Formats a size with the largest unit that needs no fraction, such as "64MiB". */
 void setting_format_bytes(uint64_t bytes, char text[SETTING_BYTES_SIZE]);
-/* Describes what the setting accepts: "a number from 1 to 60000". */
+/* Describes the values that the setting accepts, such as "a number from 1 to 60000". */
 void setting_accepted(const struct setting *setting, char text[SETTING_ACCEPTED_SIZE]);
-/* INVALID_ARGUMENT: says that "VALUE" is not accepted, and what is. */
+/* Returns INVALID_ARGUMENT with a message that quotes `value` and lists the accepted values. */
 lapse_result setting_refuse(const struct setting *setting, const char *value, struct lapse_error *error);
 
-/* Finds a key's row, or NULL. `section`: NULL if the table has no names of sections. */
+/* Returns the row of a key, or NULL. Pass NULL as `section` if the table's rows have no section names. */
 const struct setting *settings_find(const struct setting *table, const char *section, const char *key);
-/* Reads one value. The message of INVALID_ARGUMENT doesn't name the key, unless the key is unknown: then it suggests
- * the one that was meant. */
+/* Parses one value into `config`. Returns INVALID_ARGUMENT with a message that does not name the key. For an unknown
+ * key, the message suggests a similar key or lists the valid ones. */
 lapse_result settings_set(const struct setting *table, const char *section, const char *key, const char *value,
                           void *config, struct lapse_error *error) LAPSE_MUST_USE;
 void settings_set_defaults(const struct setting *table, void *config);
 
-/* Takes over from `fresh` the settings that a reload can change; the others stay. Appends the names of what differed,
- * with commas between: to `changed` what has changed, to `held` what needs a restart. `section`: NULL, or the section's
- * name if the table has none. Compares members with all their bytes, so both structs must have begun zeroed. */
+/* Copies the reloadable settings from `fresh` to `config`. The names of settings that differ are appended, separated by
+ * commas, to `changed` if they were applied and to `held` if they require a restart. `section` is the section's name if
+ * the rows have none, and otherwise NULL. Members are compared byte by byte, so both structs must have been zeroed
+ * initially. */
 void settings_take_live(const struct setting *table, const char *section, void *config, const void *fresh,
                         struct buf *changed, struct buf *held);
-/* Appends one name to such a list. */
+/* Appends "section.key" to a comma-separated list of names. Does nothing if `names` is NULL. */
 void settings_append_name(struct buf *names, const char *section, const char *key);
 
-/* The sections of a file that one table is for: those that the table names, or all that begin with `prefix`. */
+/* Associates a table with sections of a file: either the sections that its rows name, or all sections that begin with
+ * `prefix`. */
 struct settings_part {
     const struct setting *table;
     void *config;
-    const char *prefix; /* "database " for [database NAME]; "" for [NAME]; NULL: the table names its sections */
-    /* Finds the item of `config` with that name, or adds it with its defaults. `line` is where the name first
-     * occurs. */
+    /* "database " matches [database NAME], and "" matches [NAME]. NULL if the rows name their sections. */
+    const char *prefix;
+    /* Finds the item of `config` with this name, or adds one with default values. `line` is the current line of the
+     * file. */
     lapse_result (*get)(void *config, const char *name, uint32_t line, void **item, struct lapse_error *error);
-    bool last_counts; /* a setting may occur twice; the last one counts */
+    bool last_counts; /* A setting may occur more than once, and the last value is used. */
 };
 
-/* Reads a file with `n` such parts, after setting the defaults. FAILED_PRECONDITION with "FILE:LINE: ..." for the first
- * setting that is unknown, not accepted or set twice; or with "FILE: ..." for one that is missing. */
+/* Reads a file that consists of `n` parts. The caller sets the defaults beforehand. Returns FAILED_PRECONDITION with
+ * "FILE:LINE: ..." for the first unknown, invalid or duplicate setting, or with "FILE: ..." if a required setting is
+ * missing. */
 lapse_result settings_read(const char *file, const struct settings_part *parts, size_t n,
                            struct lapse_error *error) LAPSE_MUST_USE;
 

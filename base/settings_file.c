@@ -1,4 +1,4 @@
-/* Reads a whole file of settings: finds the part that a section belongs to, and what is set twice or missing. */
+/* Reads a settings file: maps each section to its part, and detects duplicate and missing settings. */
 #include <stdio.h>
 #include <string.h>
 
@@ -10,7 +10,7 @@
 struct reading {
     const struct settings_part *parts;
     size_t n;
-    struct buf given; /* a struct given for each line */
+    struct buf given; /* Array with one struct given per setting that was read. */
 };
 
 struct given {
@@ -19,8 +19,8 @@ struct given {
     uint32_t line;
 };
 
-/* The line that set it; 0: none. */
-static uint32_t line_of(const struct reading *reading, const struct setting *setting, const void *config)
+/* Returns the line that set the setting, or 0 if it has not been set. */
+static uint32_t find_line(const struct reading *reading, const struct setting *setting, const void *config)
 {
     const struct given *given = (const void *)reading->given.data;
     for (size_t i = 0; i < reading->given.len / sizeof *given; i++)
@@ -29,8 +29,8 @@ static uint32_t line_of(const struct reading *reading, const struct setting *set
     return 0;
 }
 
-static const struct settings_part *part_of(const struct reading *reading, const char *section,
-                                           struct lapse_error *error)
+static const struct settings_part *find_part(const struct reading *reading, const char *section,
+                                             struct lapse_error *error)
 {
     char known[LAPSE_ERROR_MESSAGE_SIZE / 2] = "", *end = known;
     const char *last = "";
@@ -57,7 +57,7 @@ static lapse_result on_setting(void *arg, const char *section, const char *key, 
 {
     struct reading *reading = arg;
     struct lapse_error inner;
-    const struct settings_part *part = part_of(reading, section, error);
+    const struct settings_part *part = find_part(reading, section, error);
     if (part == NULL)
         return lapse_failed(LAPSE_INVALID_ARGUMENT);
     const bool named = part->prefix != NULL;
@@ -69,7 +69,7 @@ static lapse_result on_setting(void *arg, const char *section, const char *key, 
     struct given given = {settings_find(part->table, named ? NULL : section, key), config, line};
     uint32_t before = given.setting == NULL || given.setting->repeats || given.setting->add != NULL || part->last_counts
                           ? 0
-                          : line_of(reading, given.setting, config);
+                          : find_line(reading, given.setting, config);
     CHECK(lapse_is_ok(buf_append(&reading->given, &given, sizeof given)));
     if (before != 0)
         result = lapse_fail(&inner, LAPSE_INVALID_ARGUMENT, "is set a second time, the first was in line %u", before);
@@ -77,8 +77,8 @@ static lapse_result on_setting(void *arg, const char *section, const char *key, 
         result = settings_set(part->table, named ? NULL : section, key, value, config, &inner);
     if (lapse_is_ok(result))
         return result;
-    const char *between = named ? ": " : *section == '\0' ? "" : ".";
-    return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s%s%s: %s", section, between, key, inner.message);
+    const char *separator = named ? ": " : *section == '\0' ? "" : ".";
+    return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s%s%s: %s", section, separator, key, inner.message);
 }
 
 lapse_result settings_read(const char *file, const struct settings_part *parts, size_t n, struct lapse_error *error)
@@ -88,7 +88,7 @@ lapse_result settings_read(const char *file, const struct settings_part *parts, 
     lapse_result result = ini_read(file, on_setting, &reading, error);
     for (const struct settings_part *part = parts; part < parts + n; part++)
         for (const struct setting *setting = part->table; part->prefix == NULL && setting->key != NULL; setting++)
-            if (lapse_is_ok(result) && setting->fallback == NULL && line_of(&reading, setting, part->config) == 0)
+            if (lapse_is_ok(result) && setting->fallback == NULL && find_line(&reading, setting, part->config) == 0)
                 result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: %s.%s must be set: %s", file,
                                     setting->section, setting->key, setting->help);
     buf_free(&reading.given);

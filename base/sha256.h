@@ -1,5 +1,4 @@
-/* SHA-256 of a few pieces as if they were one text. OpenSSL computes it; each thread keeps its context, since making
- * one costs as much as hashing an event. */
+/* SHA-256 by OpenSSL. Each thread reuses one context, because creating a context costs as much as hashing an event. */
 #ifndef LAPSE_BASE_SHA256_H
 #define LAPSE_BASE_SHA256_H
 
@@ -7,7 +6,7 @@
 
 #define SHA256_BYTES 32
 
-/* `out` may be one of the pieces. */
+/* Hashes the concatenation of `n` pieces. `out` may overlap one of the pieces. */
 void sha256_of(const struct slice *pieces, size_t n, uint8_t out[SHA256_BYTES]);
 
 #endif

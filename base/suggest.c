@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Longer names are not compared: people type none here. */
+/* Longer names are not compared, because users do not type them. */
 #define NAME_MAX_LEN 63
 
 static size_t min3(size_t a, size_t b, size_t c)
@@ -13,7 +13,7 @@ static size_t min3(size_t a, size_t b, size_t c)
     return ab < c ? ab : c;
 }
 
-/* Computes Levenshtein's distance, one row of the table at a time. Both names have at most NAME_MAX_LEN characters. */
+/* Returns the Levenshtein distance, computed one row at a time. Both names have at most NAME_MAX_LEN characters. */
 static size_t edit_distance(const char *a, const char *b)
 {
     size_t len_b = strlen(b), row[NAME_MAX_LEN + 1];
@@ -44,7 +44,7 @@ void suggest_offer(struct suggestion *suggestion, const char *name)
 
 const char *suggest_name(const struct suggestion *suggestion)
 {
-    /* A typing error changes at most a third of a name; more is another word. */
+    /* Assume that a typing error changes at most a third of a name. */
     bool near = suggestion->name[0] != '\0' && suggestion->distance * 3 <= strlen(suggestion->name);
     return near ? suggestion->name : NULL;
 }

@@ -8,7 +8,7 @@ struct range {
     uint32_t first, last;
 };
 
-static bool is_in(const struct range *ranges, size_t n, uint32_t code)
+static bool is_in_ranges(const struct range *ranges, size_t n, uint32_t code)
 {
     for (size_t i = 0; i < n && ranges[i].first <= code; i++)
         if (code <= ranges[i].last)
@@ -16,8 +16,8 @@ static bool is_in(const struct range *ranges, size_t n, uint32_t code)
     return false;
 }
 
-/* Unicode's Cc, Bidi_Control and Default_Ignorable_Code_Point, line separators and tags. Excludes the two variation
- * selectors that only choose between an emoji and a plain sign. */
+/* Covers Unicode's Cc, Bidi_Control and Default_Ignorable_Code_Point, line separators and tags. The two variation
+ * selectors that only choose between emoji and text presentation are excluded. */
 bool text_is_hidden(uint32_t code)
 {
     static const struct range hidden[] = {
@@ -26,21 +26,22 @@ bool text_is_hidden(uint32_t code)
         {0x2060, 0x206F}, {0x3164, 0x3164},   {0xFE00, 0xFE0D},   {0xFEFF, 0xFEFF},   {0xFFA0, 0xFFA0},
         {0xFFF0, 0xFFFB}, {0x1BCA0, 0x1BCA3}, {0x1D173, 0x1D17A}, {0xE0000, 0xE0FFF},
     };
-    return is_in(hidden, ARRAY_LEN(hidden), code);
+    return is_in_ranges(hidden, ARRAY_LEN(hidden), code);
 }
 
 bool text_is_space(uint32_t code)
 {
     static const struct range spaces[] = {
         {0x0009, 0x000D}, {0x0020, 0x0020}, {0x0085, 0x0085}, {0x00A0, 0x00A0}, {0x1680, 0x1680}, {0x2000, 0x200A},
-        {0x2028, 0x2029}, {0x202F, 0x202F}, {0x205F, 0x205F}, {0x2800, 0x2800}, /* the empty Braille pattern */
+        {0x2028, 0x2029}, {0x202F, 0x202F}, {0x205F, 0x205F}, {0x2800, 0x2800}, /* The blank Braille pattern. */
         {0x3000, 0x3000},
     };
-    return is_in(spaces, ARRAY_LEN(spaces), code);
+    return is_in_ranges(spaces, ARRAY_LEN(spaces), code);
 }
 
-/* Takes the first character off the text; returns UINT32_MAX for a byte that is not UTF-8. */
-static uint32_t take(struct slice *text)
+/* Consumes the first character of `text` and returns its code point, or UINT32_MAX for a byte that is not valid
+ * UTF-8. */
+static uint32_t consume_character(struct slice *text)
 {
     uint32_t code = 0;
     size_t len = utf8_decode(text->data, text->data + text->len, &code);
@@ -48,10 +49,10 @@ static uint32_t take(struct slice *text)
     return len == 0 ? UINT32_MAX : code;
 }
 
-static bool has(struct slice text, bool (*is)(uint32_t code))
+static bool contains_any(struct slice text, bool (*matches)(uint32_t code))
 {
     while (text.len > 0)
-        if (is(take(&text)))
+        if (matches(consume_character(&text)))
             return true;
     return false;
 }
@@ -71,14 +72,14 @@ bool text_has_hidden(struct slice text)
         if (plain == text.len)
             return false;
         text = slice_of(text.data + plain, text.len - plain);
-        if (text_is_hidden(take(&text)))
+        if (text_is_hidden(consume_character(&text)))
             return true;
     }
 }
 
 bool text_has_space(struct slice text)
 {
-    return has(text, text_is_space);
+    return contains_any(text, text_is_space);
 }
 
 static bool is_latin(uint32_t code)
@@ -86,45 +87,46 @@ static bool is_latin(uint32_t code)
     return (code >= 'a' && code <= 'z') || (code >= 'A' && code <= 'Z');
 }
 
-/* Phonetic letters, Greek, Cyrillic, Armenian, Cherokee, Lisu. */
+/* Returns true for scripts with letters that resemble Latin ones: phonetic letters, Greek, Cyrillic, Armenian, Cherokee
+ * and Lisu. */
 static bool is_like_latin(uint32_t code)
 {
     static const struct range like[] = {{0x0250, 0x02AF}, {0x0370, 0x058F}, {0x13A0, 0x13FF},
                                         {0x1C80, 0x1D7F}, {0x1F00, 0x1FFF}, {0x2DE0, 0x2DFF},
                                         {0xA4D0, 0xA4FF}, {0xA640, 0xA69F}, {0xAB30, 0xABBF}};
-    return is_in(like, ARRAY_LEN(like), code);
+    return is_in_ranges(like, ARRAY_LEN(like), code);
 }
 
-/* Selectors, and letters in another shape: ｄ. */
-static bool is_disguise(uint32_t code)
+/* Returns true for variation selectors and for stylized letters such as the full-width ｄ. */
+static bool is_stylized(uint32_t code)
 {
     static const struct range shapes[] = {
         {0x2100, 0x218F}, {0x24B6, 0x24E9}, {0xFE0E, 0xFE0F}, {0xFF00, 0xFF5E}, {0x1D400, 0x1D7FF}};
-    return is_in(shapes, ARRAY_LEN(shapes), code);
+    return is_in_ranges(shapes, ARRAY_LEN(shapes), code);
 }
 
 bool text_imitates(struct slice text)
 {
     bool latin = false, other = false;
     while (text.len > 0) {
-        uint32_t code = take(&text);
+        uint32_t code = consume_character(&text);
         bool inside = code >= 0x80 || is_latin(code) || (code >= '0' && code <= '9');
         latin = inside && (latin || is_latin(code));
         other = inside && (other || is_like_latin(code));
-        if (is_disguise(code) || (latin && other))
+        if (is_stylized(code) || (latin && other))
             return true;
     }
     return false;
 }
 
-static bool is_seen(uint32_t code)
+static bool is_visible(uint32_t code)
 {
     return !text_is_space(code) && !text_is_hidden(code) && code != 0xFE0E && code != 0xFE0F;
 }
 
 bool text_is_blank(struct slice text)
 {
-    return !has(text, is_seen);
+    return !contains_any(text, is_visible);
 }
 
 uint32_t text_length(struct slice text)
@@ -132,8 +134,8 @@ uint32_t text_length(struct slice text)
     uint32_t n = 0;
     bool space = false;
     while (text.len > 0) {
-        uint32_t code = take(&text);
-        if (is_seen(code)) {
+        uint32_t code = consume_character(&text);
+        if (is_visible(code)) {
             n += 1 + (space && n > 0);
             space = false;
         } else if (text_is_space(code)) {
@@ -146,7 +148,7 @@ uint32_t text_length(struct slice text)
 uint32_t text_show(struct slice *text, char shown[TEXT_SHOWN_SIZE])
 {
     const uint8_t *at = text->data;
-    uint32_t code = take(text);
+    uint32_t code = consume_character(text);
     if (code == UINT32_MAX)
         (void)snprintf(shown, TEXT_SHOWN_SIZE, "<0x%02X>", *at);
     else if (text_is_hidden(code))

@@ -1,38 +1,39 @@
-/* Characters that could deceive the reader of somebody else's text.
+/* Detects and escapes characters that could mislead the reader of untrusted text.
  *
- * A control character moves the cursor, a bidirectional one reverses a sentence, and an invisible one makes two
- * different words look alike. So wherever text reaches a terminal, a page or a log, all such characters are shown by
- * their number, <U+202E>. They don't count where something must be written, and names, which are compared, can't
- * contain them (proto/grant/identifiers.h says what is refused where). */
+ * A control character moves the cursor, a bidirectional character reverses a sentence, and an invisible character makes
+ * two different words appear identical. Such *hidden* characters are therefore displayed as code points (<U+202E>) in
+ * terminals, web pages and logs. They do not count toward the length of a required field, and names cannot contain
+ * them. proto/grant/identifiers.h defines the rules for each field. */
 #ifndef LAPSE_BASE_TEXT_H
 #define LAPSE_BASE_TEXT_H
 
 #include "base/bytes.h"
 
-/* Whether it is a control, bidirectional or invisible character. */
+/* Returns true for a control, bidirectional or invisible character. */
 bool text_is_hidden(uint32_t code);
-/* Whether it is white space in Unicode, newlines included. */
+/* Returns true for Unicode white space, including newlines. */
 bool text_is_space(uint32_t code);
 
-/* How many bytes at the beginning are printable ASCII. Nearly always it is all of them. */
+/* Returns the number of leading bytes that are printable ASCII. */
 size_t text_plain_length(struct slice text);
 
 bool text_has_hidden(struct slice text);
 bool text_has_space(struct slice text);
-/* Whether the text could be read as another name: a word mixes Latin letters with similar ones of other alphabets, or
- * has letters in another shape. Two words of different alphabets are fine. */
+/* Returns true if `text` could be mistaken for another name, because a word mixes Latin letters with similar letters of
+ * another script or contains stylized letters. Separate words may use different scripts. */
 bool text_imitates(struct slice text);
-/* Whether there is nothing but spaces and hidden characters; true for an empty text. */
+/* Returns true if `text` is empty or contains only white space and hidden characters. */
 bool text_is_blank(struct slice text);
-/* How many characters a reader sees, from the first visible one to the last. Spaces between two words count as one. */
+/* Returns the number of visible characters. Each run of white space between two words counts as one character. */
 uint32_t text_length(struct slice text);
 
-/* Decodes each %XX (RFC 3986); other percent signs stay. `out` needs room for as much as `text` is long. */
+/* Decodes each %XX (RFC 3986) into `out` and copies all other bytes. `out` must hold text.len bytes. */
 struct slice text_unescape(struct slice text, uint8_t *out);
 
 #define TEXT_SHOWN_SIZE 12
-/* Takes the first character off `text`, which is not empty, and writes how to show it: itself, <U+202E>, or <0xFF> for
- * a byte that is not UTF-8. Returns its code; UINT32_MAX for such a byte. */
+/* Consumes the first character of `text`, which must not be empty, and writes its display form: the character itself,
+ * <U+202E> for a hidden character, or <0xFF> for a byte that is not valid UTF-8. Returns the code point, or UINT32_MAX
+ * for such a byte. */
 uint32_t text_show(struct slice *text, char shown[TEXT_SHOWN_SIZE]);
 
 #endif

@@ -10,20 +10,20 @@
 
 #include "base/check.h"
 
-/* The length that the kernel keeps, with its NUL. */
+/* Maximum size of a thread name in the kernel, including its NUL. */
 #define NAME_SIZE 16
-/* The shortest turn that the kernel accepts. */
-#define TURN_NS (100ull * 1000)
-#define GIVE_WAY_NICE 10
+/* The shortest time slice that the kernel accepts. */
+#define TIME_SLICE_NS (100ull * 1000)
+#define BACKGROUND_NICE 10
 
-/* The kernel's struct sched_attr in its first published form, since not all C libraries have it. */
+/* The first published version of the kernel's struct sched_attr, which some C libraries do not define. */
 struct attributes {
     uint32_t size;
     uint32_t policy;
     uint64_t flags;
     int32_t nice;
     uint32_t priority;
-    uint64_t runtime_ns; /* the length of a turn, for threads that are not real-time */
+    uint64_t runtime_ns; /* For threads that are not real-time, the length of a time slice. */
     uint64_t deadline_ns, period_ns;
 };
 
@@ -38,25 +38,25 @@ int thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg)
 
 void thread_set_name(const char *name)
 {
-    char kept[NAME_SIZE];
-    (void)snprintf(kept, sizeof kept, "%s", name);
-    (void)pthread_setname_np(pthread_self(), kept); /* a missing name does no harm */
+    char truncated[NAME_SIZE];
+    (void)snprintf(truncated, sizeof truncated, "%s", name);
+    (void)pthread_setname_np(pthread_self(), truncated); /* The name is only a debugging aid. */
 }
 
 void thread_take_short_turns(void)
 {
 #if defined SYS_sched_getattr && defined SYS_sched_setattr
-    struct attributes mine = {.size = sizeof mine};
-    if (syscall(SYS_sched_getattr, 0, &mine, sizeof mine, 0) != 0 || mine.policy != SCHED_OTHER)
-        return; /* unknown, or somebody has decided otherwise */
-    mine.runtime_ns = TURN_NS;
-    (void)syscall(SYS_sched_setattr, 0, &mine, 0);
+    struct attributes current = {.size = sizeof current};
+    if (syscall(SYS_sched_getattr, 0, &current, sizeof current, 0) != 0 || current.policy != SCHED_OTHER)
+        return; /* The policy is unknown or was chosen explicitly. */
+    current.runtime_ns = TIME_SLICE_NS;
+    (void)syscall(SYS_sched_setattr, 0, &current, 0);
 #endif
 }
 
 void thread_give_way(void)
 {
-    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), GIVE_WAY_NICE);
+    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), BACKGROUND_NICE);
 }
 
 void thread_let_others(void)

@@ -1,30 +1,30 @@
-/* Starts threads and tells the kernel how to schedule them. */
+/* Thread creation and scheduling hints. */
 #ifndef LAPSE_BASE_THREAD_H
 #define LAPSE_BASE_THREAD_H
 
 #include <pthread.h>
 
-/* Works like pthread_create, but the new thread takes no signals: they belong to the main thread or the application. */
+/* Works like pthread_create, but blocks all signals in the new thread, so that the main thread or the application
+ * handles them. */
 int thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg);
 
-/* Names the calling thread for top -H, perf and debuggers; the first 15 bytes count. Don't use it on the main thread,
- * whose name is the process's. */
+/* Names the calling thread for top -H, perf and debuggers. The name is truncated to 15 bytes. Do not call it on the
+ * main thread, whose name is also the name of the process. */
 void thread_set_name(const char *name);
 
-/* Tells the kernel that the calling thread works in short bursts that others wait for. The thread's share of a
- * processor stays the same, but it comes in many short turns, so that the thread runs soon after it wakes even when all
- * processors are busy. Giving its turn away (thread_let_others) then costs little.
+/* Requests short time slices for the calling thread, which does latency-critical work in short bursts. Its CPU share is
+ * unchanged, but it runs soon after waking even when all CPUs are busy, and yielding (thread_let_others) costs little.
  *
- * Needs Linux 6.12 or later, and permission. Without them everything works, with more waiting on a full machine. Any
- * thread may call it; threads that it starts inherit it. */
+ * This requires Linux 6.12 or later and permission to call sched_setattr. Otherwise it has no effect, and latency on a
+ * busy machine is higher. Threads that the calling thread starts inherit the setting. */
 void thread_take_short_turns(void);
 
-/* Tells the kernel that nobody waits for the calling thread. When processors are short, others come first, and the
- * thread keeps about a tenth of an equal share. It can't be undone. The thread must not take locks that others need,
- * since it may be interrupted while it holds them. */
+/* Permanently lowers the calling thread's priority, for background work. Under CPU contention the thread gets about a
+ * tenth of a normal share. It must not take locks that other threads need, because it may be preempted while holding
+ * them. */
 void thread_give_way(void);
 
-/* For long work: lets whoever waits for this processor run first. It is cheap when nobody does. */
+/* Yields the CPU to other runnable threads during long work. The call is cheap if there are none. */
 void thread_let_others(void);
 
 #endif

@@ -15,7 +15,7 @@ static inline size_t varint_encode(uint64_t value, uint8_t out[VARINT_BYTES_MAX]
     return n;
 }
 
-static inline void put(struct wire_writer *writer, const void *data, size_t len)
+static inline void append_bytes(struct wire_writer *writer, const void *data, size_t len)
 {
     if (!writer->failed && !lapse_is_ok(buf_append(writer->out, data, len)))
         writer->failed = true;
@@ -37,10 +37,10 @@ __attribute__((noinline)) static void put_head_growing(struct wire_writer *write
                                                        uint64_t value)
 {
     uint8_t bytes[2 * VARINT_BYTES_MAX];
-    put(writer, bytes, head_encode(field, type, value, bytes));
+    append_bytes(writer, bytes, head_encode(field, type, value, bytes));
 }
 
-/* Writes a tag and a varint in one piece, straight into the buffer when there is room for the longest. */
+/* Writes a tag and a varint. They are encoded directly into the buffer if it has capacity for the longest encoding. */
 static inline void put_head(struct wire_writer *writer, uint32_t field, enum wire_type type, uint64_t value)
 {
     struct buf *out = writer->out;
@@ -69,7 +69,7 @@ void wire_put_fixed64(struct wire_writer *writer, uint32_t field, uint64_t value
     size_t n = tag_encode(field, WIRE_FIXED64, bytes);
     for (int i = 0; i < 8; i++)
         bytes[n++] = (uint8_t)(value >> (8 * i));
-    put(writer, bytes, n);
+    append_bytes(writer, bytes, n);
 }
 
 void wire_put_bytes(struct wire_writer *writer, uint32_t field, struct slice value)
@@ -77,13 +77,13 @@ void wire_put_bytes(struct wire_writer *writer, uint32_t field, struct slice val
     if (value.len == 0)
         return;
     put_head(writer, field, WIRE_BYTES, value.len);
-    put(writer, value.data, value.len);
+    append_bytes(writer, value.data, value.len);
 }
 
 size_t wire_begin(struct wire_writer *writer, uint32_t field)
 {
     uint8_t tag[VARINT_BYTES_MAX];
-    put(writer, tag, tag_encode(field, WIRE_BYTES, tag));
+    append_bytes(writer, tag, tag_encode(field, WIRE_BYTES, tag));
     return writer->out->len;
 }
 
@@ -91,12 +91,12 @@ void wire_end(struct wire_writer *writer, size_t mark)
 {
     if (writer->failed)
         return;
-    /* Only now is the length known. So this opens a gap of its exact size before the body, which keeps the bytes
+    /* The length is known only now. Move the body to insert the length in its shortest form, which keeps the encoding
      * canonical. */
     uint8_t length[VARINT_BYTES_MAX];
     size_t body = writer->out->len - mark;
     size_t n = varint_encode(body, length);
-    put(writer, length, n);
+    append_bytes(writer, length, n);
     if (writer->failed)
         return;
     memmove(writer->out->data + mark + n, writer->out->data + mark, body);
@@ -106,7 +106,7 @@ void wire_end(struct wire_writer *writer, size_t mark)
 void wire_put_element(struct wire_writer *writer, uint64_t value)
 {
     uint8_t bytes[VARINT_BYTES_MAX];
-    put(writer, bytes, varint_encode(value, bytes));
+    append_bytes(writer, bytes, varint_encode(value, bytes));
 }
 
 static inline bool read_long_varint(struct wire_reader *reader, uint64_t *value)
@@ -127,7 +127,7 @@ static inline bool read_long_varint(struct wire_reader *reader, uint64_t *value)
     return false;
 }
 
-/* A fast path: tags, lengths and small numbers have one byte. */
+/* Has a fast path for one-byte values, which most tags, lengths and numbers are. */
 static inline bool read_varint(struct wire_reader *reader, uint64_t *value)
 {
     if (reader->at == reader->end || *reader->at >= 0x80)

@@ -1,10 +1,10 @@
-/* Reads and writes protobuf's wire format without generated structs, for what is decoded a million times a second
- * (commands, snapshots, log entries, peer messages). Strings stay slices of the input; nothing is copied or allocated.
- * The schemas are in proto/lapse/disk/v1 and proto/lapse/peer/v1; a test reads our bytes with a generated codec and
- * back.
+/* Reads and writes the protobuf wire format (https://protobuf.dev/programming-guides/encoding/) without generated
+ * structs. It is used for data that is decoded a million times per second: commands, snapshots, log entries and peer
+ * messages. Decoded strings are slices of the input, so nothing is copied or allocated. The schemas are in
+ * proto/lapse/disk/v1 and proto/lapse/peer/v1, and a test checks round trips through a generated codec.
  *
- * Source: https://protobuf.dev/programming-guides/encoding/. Writers append to a `struct buf` and can only fail at its
- * bound. They record that, so that a message is checked once at its end. */
+ * A writer appends to a `struct buf` and fails only when the buffer reaches its limit. The failure is recorded in the
+ * writer, so the caller checks once at the end of a message. */
 #ifndef LAPSE_BASE_WIRE_H
 #define LAPSE_BASE_WIRE_H
 
@@ -14,7 +14,7 @@ enum wire_type { WIRE_VARINT = 0, WIRE_FIXED64 = 1, WIRE_BYTES = 2, WIRE_FIXED32
 
 struct wire_writer {
     struct buf *out;
-    bool failed; /* sticky: the buffer's bound was met */
+    bool failed; /* Set permanently when the buffer reaches its limit. */
 };
 
 static inline struct wire_writer wire_writer(struct buf *out)
@@ -22,29 +22,29 @@ static inline struct wire_writer wire_writer(struct buf *out)
     return (struct wire_writer){out, false};
 }
 
-/* As in proto3, a field with the value 0 (or no bytes) is left out, so that one value has one encoding. */
+/* Writes a varint field. As in proto3, a field that is 0 or empty is omitted, so that each value has one encoding. */
 void wire_put_uint(struct wire_writer *writer, uint32_t field, uint64_t value);
-/* For a member of a oneof, where 0 differs from a missing member. */
+/* Writes a varint field even if it is 0. Use it for a member of a oneof, where 0 differs from an absent member. */
 void wire_put_present_uint(struct wire_writer *writer, uint32_t field, uint64_t value);
 void wire_put_fixed64(struct wire_writer *writer, uint32_t field, uint64_t value);
 void wire_put_bytes(struct wire_writer *writer, uint32_t field, struct slice value);
-/* Opens a nested message; `wire_end` with the returned mark closes it. It is written even when it is empty. */
+/* Begins a nested message, which is written even if it is empty. Pass the returned mark to wire_end to finish it. */
 size_t wire_begin(struct wire_writer *writer, uint32_t field);
 void wire_end(struct wire_writer *writer, size_t mark);
-/* Writes an element of a repeated number, between wire_begin and wire_end: proto3 packs them. */
+/* Writes one element of a packed repeated field, between wire_begin and wire_end. */
 void wire_put_element(struct wire_writer *writer, uint64_t value);
 
 struct wire_reader {
     const uint8_t *at;
     const uint8_t *end;
-    bool failed; /* sticky: truncated, overlong, or an unknown wire type */
+    bool failed; /* Set permanently on truncated input, an overlong varint or an unknown wire type. */
 };
 
 struct wire_field {
     uint32_t number;
     enum wire_type type;
-    uint64_t value;     /* VARINT, FIXED64, FIXED32 */
-    struct slice bytes; /* BYTES: borrowed from the input */
+    uint64_t value;     /* The value of a VARINT, FIXED64 or FIXED32 field. */
+    struct slice bytes; /* The value of a BYTES field, borrowed from the input. */
 };
 
 static inline struct wire_reader wire_reader(struct slice bytes)
@@ -53,14 +53,14 @@ static inline struct wire_reader wire_reader(struct slice bytes)
     return (struct wire_reader){bytes.data, bytes.len == 0 ? bytes.data : bytes.data + bytes.len, false};
 }
 
-/* Reads the next field; false at the end or on malformed input (then reader->failed). The caller decides about unknown
- * fields. Disk and peer formats refuse them, since they mean a newer writer. */
+/* Reads the next field. Returns false at the end of the input, or on malformed input, which also sets reader->failed.
+ * The caller handles unknown fields. The disk and peer formats reject them, because they indicate a newer writer. */
 bool wire_next(struct wire_reader *reader, struct wire_field *field);
-/* Takes the first field off a list that was verified; false at the end. */
+/* Consumes the first field of a list that has already been validated. Returns false at the end of the list. */
 bool wire_take(struct slice *list, struct wire_field *field);
-/* Reads the next element of a packed field, for a reader made of its bytes; false as above. */
+/* Reads the next element of a packed field from a reader over the field's bytes. Returns false like wire_next. */
 bool wire_next_element(struct wire_reader *reader, uint64_t *value);
-/* Counts how many fields with this number follow one another from here. */
+/* Returns the number of consecutive fields with this number at the reader's position, without consuming them. */
 size_t wire_count(const struct wire_reader *reader, uint32_t number);
 
 #endif
