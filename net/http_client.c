@@ -16,7 +16,7 @@
 
 #define SET(client, option, value) CHECK(curl_easy_setopt((client)->curl, option, value) == CURLE_OK)
 
-static size_t count(struct http_client *client, size_t size)
+static size_t count_received(struct http_client *client, size_t size)
 {
     client->answered += size;
     return client->answered > client->answer_max ? 0 : size;
@@ -25,13 +25,13 @@ static size_t count(struct http_client *client, size_t size)
 static size_t on_header(char *data, size_t size, size_t n, void *arg)
 {
     (void)data;
-    return count(arg, size * n);
+    return count_received(arg, size * n);
 }
 
 static size_t on_body(char *data, size_t size, size_t n, void *arg)
 {
     struct http_client *client = arg;
-    bool fits = count(client, size * n) == size * n;
+    bool fits = count_received(client, size * n) == size * n;
     if (fits && client->answer != NULL)
         fits = lapse_is_ok(buf_append(client->answer, data, size * n));
     return fits ? size * n : 0;
@@ -44,9 +44,9 @@ static int on_progress(void *arg, curl_off_t down_total, curl_off_t down, curl_o
     return atomic_load(&client->break_off);
 }
 
-/* ---- Proxies */
+/* --- Proxies ------------------------------------------------------------------------------------------------------ */
 
-static bool is_this_machine(const char *host)
+static bool is_loopback_host(const char *host)
 {
     size_t len = strlen(host), name_len = strlen("localhost");
     return strncmp(host, "127.", 4) == 0 || strcmp(host, "[::1]") == 0 ||
@@ -54,8 +54,9 @@ static bool is_this_machine(const char *host)
             (len == name_len || host[len - name_len - 1] == '.'));
 }
 
-/* A proxy would read what isn't encrypted, and "this machine" is another one there. */
-static bool may_go_by_proxy(const char *url)
+/* Returns true if the URL may be requested through a proxy. A proxy could read plain HTTP, and it would resolve a
+ * loopback address to its own host. */
+static bool may_use_proxy(const char *url)
 {
     char *scheme = NULL, *host = NULL;
     CURLU *parts = curl_url();
@@ -63,7 +64,7 @@ static bool may_go_by_proxy(const char *url)
     bool may = curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
                curl_url_get(parts, CURLUPART_SCHEME, &scheme, 0) == CURLUE_OK &&
                curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK && strcmp(scheme, "https") == 0 &&
-               !is_this_machine(host);
+               !is_loopback_host(host);
     curl_free(scheme);
     curl_free(host);
     curl_url_cleanup(parts);
@@ -92,7 +93,7 @@ const char *http_client_fault(struct http_client *client, CURLcode code)
     return client->fault;
 }
 
-/* ---- Names */
+/* --- Name resolution ---------------------------------------------------------------------------------------------- */
 
 /* The prefix "+" makes the entry expire from libcurl's cache, as the result of its own lookup would. */
 static struct curl_slist *format_addresses(const char *host, const char *port, const struct resolver_addresses *found)
@@ -121,7 +122,7 @@ CURLcode http_resolve_url(const char *url, uint32_t timeout_ms, struct curl_slis
         curl_url_get(parts, CURLUPART_SCHEME, &scheme, 0) == CURLUE_OK &&
         curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
         curl_url_get(parts, CURLUPART_PORT, &port, CURLU_DEFAULT_PORT) == CURLUE_OK && host[0] != '[' &&
-        !resolver_parse_address(host, 0, &numeric) && !is_this_machine(host))
+        !resolver_parse_address(host, 0, &numeric) && !is_loopback_host(host))
         result = resolver_resolve(host, strcmp(scheme, "https") == 0 ? RESOLVER_VERIFIED : RESOLVER_UNVERIFIED,
                                   timeout_ms, &found, NULL);
     *addresses = lapse_is_ok(result) ? format_addresses(host, port, &found) : NULL;
@@ -152,7 +153,7 @@ static CURLcode resolve_request(struct http_client *client, const char *url, uin
     }
 }
 
-/* ---- */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
 void http_client_open(struct http_client *client, const char *ca_file, size_t answer_max, bool by_proxy)
 {
@@ -162,7 +163,7 @@ void http_client_open(struct http_client *client, const char *ca_file, size_t an
     CHECK(client->curl != NULL);
     SET(client, CURLOPT_PROTOCOLS_STR, "http,https");
     SET(client, CURLOPT_NOSIGNAL, 1L);
-    /* A name server that is silent holds libcurl's own thread for names, not this one. */
+    /* Do not wait for libcurl's resolver thread, which an unresponsive DNS server may block. */
     SET(client, CURLOPT_QUICK_EXIT, 1L);
     SET(client, CURLOPT_FOLLOWLOCATION, 0L);
     SET(client, CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L);
@@ -187,8 +188,8 @@ void http_client_prepare(struct http_client *client, const struct http_request *
     client->answered = 0;
     client->answer = request->answer;
     SET(client, CURLOPT_URL, request->url);
-    /* NULL: libcurl looks at the environment. */
-    SET(client, CURLOPT_PROXY, client->by_proxy && may_go_by_proxy(request->url) ? NULL : "");
+    /* With NULL, libcurl takes the proxy from the environment. */
+    SET(client, CURLOPT_PROXY, client->by_proxy && may_use_proxy(request->url) ? NULL : "");
     SET(client, CURLOPT_HTTPHEADER, request->headers);
     SET(client, CURLOPT_TIMEOUT_MS, (long)request->timeout_ms);
     SET(client, CURLOPT_CONNECTTIMEOUT_MS, (long)request->timeout_ms);
@@ -209,7 +210,7 @@ CURLcode http_client_ask(struct http_client *client, const struct http_request *
     struct curl_slist *addresses = NULL;
     CURLcode code = CURLE_OK;
     /* A proxy resolves the name itself, and this machine may be unable to. */
-    if (!client->by_proxy || !has_proxy() || !may_go_by_proxy(request->url))
+    if (!client->by_proxy || !has_proxy() || !may_use_proxy(request->url))
         code = resolve_request(client, request->url, &remaining.timeout_ms, &addresses);
     if (code != CURLE_OK)
         return code;
@@ -226,7 +227,7 @@ int64_t http_client_retry_after_ms(const struct http_client *client)
 {
     curl_off_t seconds = 0;
     (void)curl_easy_getinfo(client->curl, CURLINFO_RETRY_AFTER, &seconds);
-    /* A date that is over gives a negative number. */
+    /* A date in the past yields a negative number. */
     return seconds < 0 ? 0 : 1000 * (seconds > INT32_MAX ? INT32_MAX : seconds);
 }
 

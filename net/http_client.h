@@ -1,8 +1,8 @@
-/* One HTTP request at a time, by libcurl, on a thread that may wait: for webhooks, OpenID providers and `lapse login`.
+/* A blocking libcurl client that sends one request at a time, for webhooks, OpenID providers and `lapse login`.
  *
- * Requests go only to the address that an operator configured: redirects are not followed. A proxy is used only if the
- * client was opened with `by_proxy`, and then only for HTTPS (which the proxy can't read) and never for this machine.
- * TLS 1.2 at least. */
+ * Redirects are not followed, so requests go only to the address that an operator configured. A proxy is used only if
+ * the client was opened with `by_proxy`, only for HTTPS, and never for loopback addresses. The minimum TLS version is
+ * 1.2. */
 #ifndef LAPSE_NET_HTTP_CLIENT_H
 #define LAPSE_NET_HTTP_CLIENT_H
 
@@ -23,26 +23,27 @@ struct http_client {
 struct http_request {
     const char *url;
     struct curl_slist *headers;
-    bool posts; /* POST `body`; otherwise GET */
+    bool posts; /* If true, the request is a POST of `body`. Otherwise it is a GET. */
     struct slice body;
     uint32_t timeout_ms;
-    struct buf *answer; /* gets the answer's body; NULL: it is thrown away */
+    struct buf *answer; /* Receives the response body. If it is NULL, the body is discarded. */
 };
 
-/* `ca_file`: authorities to trust; empty: the system's. An answer of more than `answer_max` bytes, headers included, is
- * aborted. `by_proxy`: use the proxy in HTTPS_PROXY, except for the hosts in NO_PROXY, as curl(1) reads them. Call it
- * on the thread that makes the requests. */
+/* Initializes the client. Call it on the thread that sends the requests. `ca_file` contains the trusted CA
+ * certificates, and "" selects those of the system. A response of more than `answer_max` bytes, including headers, is
+ * aborted. With `by_proxy`, HTTPS_PROXY and NO_PROXY apply as in curl(1). */
 void http_client_open(struct http_client *client, const char *ca_file, size_t answer_max, bool by_proxy);
 /* Configures client->curl for the request without sending it, for callers that run it in a libcurl multi handle. */
 void http_client_prepare(struct http_client *client, const struct http_request *request);
-/* Returns CURLE_OK if the answer is complete. `*status` gets the HTTP status, also of an incomplete answer; 0: there
- * was none. */
+/* Sends the request and returns CURLE_OK if the response is complete. `*status` receives the HTTP status, even of an
+ * incomplete response, or 0 if there was none. */
 CURLcode http_client_ask(struct http_client *client, const struct http_request *request, long *status);
-/* Returns a text that says why the last request got no complete answer. Valid until the next request. */
+/* Returns a description of why the last request failed. The string is valid until the next request. */
 const char *http_client_fault(struct http_client *client, CURLcode code);
-/* Returns how long the last answer asks us to wait (Retry-After, in seconds or as a date); 0: it doesn't ask. */
+/* Returns the delay from the Retry-After header of the last response, or 0 if there was none. */
 int64_t http_client_retry_after_ms(const struct http_client *client);
-/* Any thread, also before http_client_open: aborts the current request, and all later ones, within about a second. */
+/* Aborts the current request within about a second, and makes all later requests fail. Any thread may call this
+ * function, even before http_client_open. */
 void http_client_break_off(struct http_client *client);
 void http_client_close(struct http_client *client);
 

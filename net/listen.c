@@ -14,7 +14,7 @@
 #include "base/check.h"
 
 #define UNIX_PREFIX "unix:"
-/* A client that finds the backlog full tries again after a second. */
+/* The backlog is large because a client that finds it full retries only after a second. */
 #define BACKLOG 1024
 
 static const char *path_of(const char *address)
@@ -22,16 +22,16 @@ static const char *path_of(const char *address)
     return strncmp(address, UNIX_PREFIX, strlen(UNIX_PREFIX)) == 0 ? address + strlen(UNIX_PREFIX) : NULL;
 }
 
-/* -1 with errno. */
+/* Returns a listening socket, or -1 with errno set. */
 static int open_socket(const struct sockaddr *address, socklen_t len, bool only_v6)
 {
     int on = 1;
     int fd = socket(address->sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd >= 0 && address->sa_family != AF_UNIX) {
-        /* After a restart the port is there at once. */
+        /* Allow binding the port immediately after a restart. */
         (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-        /* Connections have it from here. Else each of TLS's many short messages could wait 40 ms for the last one's
-         * receipt. */
+        /* Accepted connections inherit this option. Without it, each short TLS message could wait 40 ms for a delayed
+         * ACK. */
         (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     }
     if (fd >= 0 && address->sa_family == AF_INET6 && only_v6)
@@ -50,18 +50,18 @@ static lapse_result open_host(const char *setting, const char *host, const char 
     const struct addrinfo hints = {.ai_flags = AI_PASSIVE | AI_NUMERICSERV | (is_name ? 0 : AI_NUMERICHOST),
                                    .ai_socktype = SOCK_STREAM};
     struct addrinfo *addresses = NULL;
-    int status = getaddrinfo(host, port, &hints, &addresses), made = -1;
+    int status = getaddrinfo(host, port, &hints, &addresses), socket_fd = -1;
     if (status != 0 && !is_name)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s:%s is not a valid address to listen on", host, port);
     if (status != 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: %s: %s", setting, host, gai_strerror(status));
-    for (const struct addrinfo *at = addresses; at != NULL && made < 0; at = at->ai_next)
-        made = open_socket(at->ai_addr, at->ai_addrlen, is_name);
+    for (const struct addrinfo *at = addresses; at != NULL && socket_fd < 0; at = at->ai_next)
+        socket_fd = open_socket(at->ai_addr, at->ai_addrlen, is_name);
     int cause = errno;
     freeaddrinfo(addresses);
-    if (made < 0)
+    if (socket_fd < 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: %s port %s: %s", setting, host, port, strerror(cause));
-    *fd = made;
+    *fd = socket_fd;
     return lapse_ok();
 }
 
@@ -74,21 +74,21 @@ lapse_result listen_open_host(const char *setting, const char *host, uint16_t po
 
 lapse_result listen_clear(const char *address, struct lapse_error *error)
 {
-    struct sockaddr_un there = {.sun_family = AF_UNIX};
+    struct sockaddr_un unix_address = {.sun_family = AF_UNIX};
     struct stat file;
     const char *path = path_of(address);
-    if (path != NULL && !slice_to_cstr(slice_str(path), there.sun_path, sizeof there.sun_path))
+    if (path != NULL && !slice_to_cstr(slice_str(path), unix_address.sun_path, sizeof unix_address.sun_path))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is not a valid address to listen on", address);
     if (path == NULL || lstat(path, &file) != 0)
         return lapse_ok();
     if (!S_ISSOCK(file.st_mode))
         return lapse_fail(error, LAPSE_UNAVAILABLE, "%s exists and is not a socket: move it away", address);
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    bool answered =
-        fd >= 0 && (connect(fd, (const struct sockaddr *)&there, sizeof there) == 0 || errno != ECONNREFUSED);
+    bool is_in_use = fd >= 0 && (connect(fd, (const struct sockaddr *)&unix_address, sizeof unix_address) == 0 ||
+                                 errno != ECONNREFUSED);
     if (fd >= 0)
         (void)close(fd);
-    if (answered)
+    if (is_in_use)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: another process listens there", address);
     if (unlink(path) != 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: the old socket can't be removed: %s", address,
@@ -99,7 +99,7 @@ lapse_result listen_clear(const char *address, struct lapse_error *error)
 lapse_result listen_open(const char *address, int *fd, struct lapse_error *error)
 {
     char host[256];
-    struct sockaddr_un there = {.sun_family = AF_UNIX};
+    struct sockaddr_un unix_address = {.sun_family = AF_UNIX};
     const char *path = path_of(address), *colon = strrchr(address, ':');
     bool bracketed = *address == '[' && colon > address && colon[-1] == ']';
     if (path == NULL) {
@@ -111,11 +111,11 @@ lapse_result listen_open(const char *address, int *fd, struct lapse_error *error
     lapse_result result = listen_clear(address, error);
     if (!lapse_is_ok(result))
         return result;
-    CHECK(slice_to_cstr(slice_str(path), there.sun_path, sizeof there.sun_path));
-    int made = open_socket((const struct sockaddr *)&there, sizeof there, false);
-    if (made < 0)
+    CHECK(slice_to_cstr(slice_str(path), unix_address.sun_path, sizeof unix_address.sun_path));
+    int socket_fd = open_socket((const struct sockaddr *)&unix_address, sizeof unix_address, false);
+    if (socket_fd < 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "can't listen on %s: %s", address, strerror(errno));
-    *fd = made;
+    *fd = socket_fd;
     return lapse_ok();
 }
 

@@ -1,4 +1,4 @@
-# Streams, mutual TLS, HTTP/2 and gRPC framing. It knows nothing of grants.
+# Streams, mutual TLS, HTTP/2 and gRPC framing. This library does not depend on grants.
 net_deps = [base_dep, uv_dep, ssl_dep, nghttp2_dep]
 net_lib = static_library('lapse-net',
   files(
@@ -16,13 +16,13 @@ net_lib = static_library('lapse-net',
   'grpc/grpc_server.c', 'grpc/grpc_trace.c', 'grpc/grpc_wire.c'),
   implicit_include_directories: false, dependencies: net_deps)
 net_dep = declare_dependency(link_with: net_lib, dependencies: net_deps)
-# Its users need libcurl; liblapse does not.
+# A separate library, so that liblapse does not depend on libcurl.
 http_client_lib = static_library('lapse-http-client', 'http_client.c',
   c_args: ['-DLAPSE_VERSION="@0@"'.format(meson.project_version())], implicit_include_directories: false, dependencies: [net_dep, curl_dep])
 http_client_dep = declare_dependency(link_with: http_client_lib, dependencies: [net_dep, curl_dep])
-# Servers of HTTP/1.1 need libmicrohttpd; liblapse does not.
+# A separate library, so that liblapse does not depend on libmicrohttpd.
 http1_lib = static_library('lapse-http1', 'http1/http1_server.c', implicit_include_directories: false, dependencies: [net_dep, mhd_dep])
 http1_dep = declare_dependency(link_with: http1_lib, dependencies: [net_dep, mhd_dep])
-# With TLS they need GnuTLS, too.
+# A separate library, because only HTTPS servers need GnuTLS.
 https_lib = static_library('lapse-https', 'http1/https_server.c', implicit_include_directories: false, dependencies: [http1_dep, gnutls_dep])
 https_dep = declare_dependency(link_with: https_lib, dependencies: [http1_dep, gnutls_dep])

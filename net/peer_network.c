@@ -4,7 +4,7 @@
 
 #include "base/fair_queue.h"
 
-#define SITE_BYTES 6 /* the first 48 bits */
+#define SITE_BYTES 6 /* Length of a /48 prefix. */
 
 uint32_t peer_network(const struct sockaddr *address)
 {

@@ -1,4 +1,4 @@
-/* Groups clients by network: when there isn't room for all, each network gets a share, not each connection. */
+/* Groups clients by source network, so that scarce capacity is shared fairly among networks instead of connections. */
 #ifndef LAPSE_NET_PEER_NETWORK_H
 #define LAPSE_NET_PEER_NETWORK_H
 
@@ -8,9 +8,9 @@
 /* The number of slots in tables that are indexed by a network's number % PEER_NETWORKS. */
 #define PEER_NETWORKS 4096u
 
-/* Returns a number for an IPv4 address, or for the /48 of an IPv6 address: anybody can get a /48, with 65,536 networks
- * in it. The numbers differ in each process, so nobody can search for an address that shares a slot with somebody
- * else's. Never 0. */
+/* Returns a nonzero hash of an IPv4 address, or of the /48 prefix of an IPv6 address, because one attacker can easily
+ * obtain a whole /48. The hash is seeded per process, so an attacker cannot search for an address that collides with
+ * another client's. */
 uint32_t peer_network(const struct sockaddr *address);
 
 #endif

@@ -1,6 +1,6 @@
 #include "net/round_trip.h"
 
-#include <linux/tcp.h> /* libc's tcp_info ends before tcpi_min_rtt */
+#include <linux/tcp.h> /* libc's struct tcp_info lacks tcpi_min_rtt. */
 #include <netinet/in.h>
 #include <sys/socket.h>
 

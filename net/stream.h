@@ -1,11 +1,12 @@
-/* A connected, ordered byte stream on a libuv loop, whatever carries it: TLS over TCP (net/tls/tls.h), or a pair in
- * memory for tests and fuzzers (net/stream_pair.h). What sits on top (HTTP/2, the peer protocol) knows only this
- * header.
+/* A connected, ordered byte stream on a libuv loop. Implementations include TLS over TCP (net/tls/tls.h) and an
+ * in-memory pair for tests and fuzzers (net/stream_pair.h). Protocols such as HTTP/2 and the peer protocol depend only
+ * on this header.
  *
  *   opening --> open --> closing --> closed
  *       \________________/
  *
- * All calls and callbacks happen on the loop's thread. Callbacks never run on the stack of a call into the stream. */
+ * All calls and callbacks run on the loop's thread. A call into the stream never runs a callback on the caller's
+ * stack. */
 #ifndef LAPSE_NET_STREAM_H
 #define LAPSE_NET_STREAM_H
 
@@ -17,34 +18,37 @@ struct validity {
     int64_t from_s, until_s;
 };
 
-/* Who is at the other end, from its verified certificate. */
+/* The peer's identity, from its verified certificate. */
 struct stream_peer {
-    char principal[LIMIT_PRINCIPAL + 1]; /* the certificate's one URI SAN */
-    char address[64];                    /* "127.0.0.1:34567", for logs */
+    char principal[LIMIT_PRINCIPAL + 1]; /* The certificate's only URI SAN. */
+    char address[64];                    /* For logs, such as "127.0.0.1:34567". */
     uint8_t certificate_sha256[32];
-    uint8_t key_sha256[32]; /* of its public key: SubjectPublicKeyInfo, DER */
-    /* Whether it is a login's certificate (net/pki/login_certificate.h). If so, `validity` ends with the login. The
-     * certificate's own expiry applies only to new connections and new calls: open ones continue. */
+    uint8_t key_sha256[32]; /* Hash of the public key's SubjectPublicKeyInfo in DER. */
+    /* Set for a login certificate (net/pki/login_certificate.h). `validity` then ends when the login expires. The
+     * certificate's own expiry applies only to new connections and new calls. */
     bool login;
-    int64_t login_certificate_end_s; /* Unix seconds; 0: not a login's certificate */
-    uint64_t login_signer; /* ID of the node whose signer has issued a login's certificate; 0 for other certificates. */
+    int64_t login_certificate_end_s; /* Expiry of a login certificate in Unix seconds, or 0 for other certificates. */
+    uint64_t login_signer; /* ID of the node whose signer issued a login certificate, or 0 for other certificates. */
     struct validity validity;
 };
 
 struct stream;
 
-/* The owner's side. Set with stream_set_handler; NULL members are not called. */
+/* The owner's callbacks, set with stream_set_handler. NULL members are skipped. */
 struct stream_handler {
-    /* The stream is open (handshake done, peer verified). Called once, before anything else but on_close. */
+    /* The handshake is complete and the peer is verified. It is called at most once, before any other callback. */
     void (*on_open)(struct stream *stream, const struct stream_peer *peer);
-    /* Bytes arrived; borrowed for the call. */
+    /* Receives bytes, which are valid only during the callback. */
     void (*on_data)(struct stream *stream, struct slice bytes);
-    /* The bytes waiting to be sent fell below LIMIT_STREAM_LOW_WATER after having been at or above it. */
+    /* The send queue has dropped below LIMIT_STREAM_LOW_WATER after having reached it. */
     void (*on_drain)(struct stream *stream);
-    /* The last callback, exactly once, also after stream_close: `why` says what happened (OK: this side closed it;
-     * UNAVAILABLE: the other side or the network; UNAUTHENTICATED: the handshake; DEADLINE_EXCEEDED: a stalled peer;
-     * CANCELLED: a client connected, sent nothing, and left).
-     * The stream is freed when this returns. */
+    /* The last callback, which runs exactly once, even after stream_close. The stream is freed when it returns. `why`
+     * gives the cause:
+     * - OK: this side closed the stream.
+     * - UNAVAILABLE: the peer closed it, or the network failed.
+     * - UNAUTHENTICATED: the handshake failed, or the peer's certificate expired.
+     * - DEADLINE_EXCEEDED: the peer stalled.
+     * - CANCELLED: a client disconnected without sending anything. */
     void (*on_close)(struct stream *stream, const struct lapse_error *why);
 };
 
@@ -53,13 +57,13 @@ struct stream_ops {
     size_t (*pending)(const struct stream *stream);
     void (*pause_reading)(struct stream *stream, bool paused);
     void (*close)(struct stream *stream, const struct lapse_error *why);
-    lapse_result (*send)(struct stream *stream, struct slice bytes); /* NULL: as write */
+    lapse_result (*send)(struct stream *stream, struct slice bytes); /* If it is NULL, `write` is used. */
 };
 
 struct stream {
     const struct stream_ops *ops;
     struct stream_handler handler;
-    void *owner; /* the handler's */
+    void *owner; /* For use by the handler. */
 };
 
 static inline void stream_set_handler(struct stream *stream, struct stream_handler handler, void *owner)
@@ -68,32 +72,32 @@ static inline void stream_set_handler(struct stream *stream, struct stream_handl
     stream->owner = owner;
 }
 
-/* Queues bytes (copied). Writes of one loop iteration leave as few records and system calls as possible.
- * RESOURCE_EXHAUSTED when the stream's send limit would be passed (nothing is queued), FAILED_PRECONDITION when it is
- * not open. */
+/* Queues a copy of `bytes`. The writes of one loop iteration are coalesced into as few records and system calls as
+ * possible. Returns RESOURCE_EXHAUSTED, and queues nothing, if the send limit would be exceeded. Returns
+ * FAILED_PRECONDITION if the stream is not open. */
 static inline LAPSE_MUST_USE lapse_result stream_write(struct stream *stream, struct slice bytes)
 {
     return stream->ops->write(stream, bytes);
 }
-/* The same, but sends the bytes before it returns, without a copy, unless others are queued before them. For a caller
- * that has already gathered its output. */
+/* Like stream_write, but sends the bytes immediately and without a copy if the queue is empty. Use it when the caller
+ * has already coalesced its output. */
 static inline LAPSE_MUST_USE lapse_result stream_send(struct stream *stream, struct slice bytes)
 {
     return (stream->ops->send != NULL ? stream->ops->send : stream->ops->write)(stream, bytes);
 }
-/* Bytes queued and not yet taken by the kernel. */
+/* Returns the number of queued bytes that the kernel has not accepted yet. */
 static inline size_t stream_pending(const struct stream *stream)
 {
     return stream->ops->pending(stream);
 }
-/* Backpressure: while paused no on_data comes and the peer's window fills; the other side's end is noticed only after
- * resuming. */
+/* Pauses or resumes reading. While the stream is paused, on_data is not called and the receive window fills. A close by
+ * the peer is detected only after resuming. */
 static inline void stream_pause_reading(struct stream *stream, bool paused)
 {
     stream->ops->pause_reading(stream, paused);
 }
-/* Starts closing; on_close is the only callback that still comes; what is queued is sent first unless `why` (may be
- * NULL for an orderly end) is an error. on_close follows from the loop. Idempotent. */
+/* Starts closing the stream. Queued bytes are sent first unless `why`, which may be NULL, is an error. The only
+ * remaining callback is on_close, which the loop calls later. Repeated calls have no effect. */
 static inline void stream_close(struct stream *stream, const struct lapse_error *why)
 {
     stream->ops->close(stream, why);

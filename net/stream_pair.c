@@ -1,10 +1,9 @@
-/* Two stream ends joined in memory.
+/* Two stream ends that are connected in memory.
  *
- *   a: stream_write --> b's inbox --(idle handle, one chunk a turn)--> b's on_data
+ *   a: stream_write --> b's inbox --(idle handle, one chunk per iteration)--> b's on_data
  *
- * Everything runs from one idle handle, which is active only while there is something to do: so uv_run returns when
- * both ends are at rest, and each byte is delivered in a heap block of its exact size, where a sanitizer sees a read
- * past its end. */
+ * One idle handle drives both ends. It is active only while there is work, so uv_run returns when both ends are idle.
+ * Each chunk is delivered in a heap block of its exact size, so that a sanitizer detects reads past its end. */
 #include "net/stream_pair.h"
 
 #include <stdlib.h>
@@ -14,15 +13,15 @@
 enum end_state { END_OPENING, END_OPEN, END_CLOSING };
 
 struct end {
-    struct stream stream; /* first: a struct stream * is a struct end * */
+    struct stream stream; /* Must be the first member, because pointers are cast between the two types. */
     struct pair *pair;
-    struct end *other; /* NULL once it is gone */
+    struct end *other; /* NULL after the other end has been freed. */
     enum end_state state;
     struct stream_peer peer;
-    struct buf inbox;   /* what the other end wrote */
-    size_t inbox_start; /* delivered already */
+    struct buf inbox;   /* Bytes that the other end has written. */
+    size_t inbox_start; /* Number of bytes of `inbox` that have been delivered. */
     bool paused;
-    bool above_mark; /* owes its owner an on_drain */
+    bool above_mark; /* The queue has reached the low-water mark, so on_drain must follow. */
     struct lapse_error why;
 };
 
@@ -34,7 +33,7 @@ struct pair {
 
 static void on_idle(uv_idle_t *idle);
 
-static void wake(struct pair *pair)
+static void schedule_pair(struct pair *pair)
 {
     CHECK(uv_idle_start(&pair->idle, on_idle) == 0);
 }
@@ -55,7 +54,7 @@ static lapse_result end_write(struct stream *stream, struct slice bytes)
     struct end *end = (struct end *)stream;
     if (end->state != END_OPEN)
         return lapse_failed(LAPSE_FAILED_PRECONDITION);
-    /* As with a socket: what is written after the other side left is lost. */
+    /* As with a socket, bytes that are written after the peer has closed are discarded. */
     if (end->other == NULL || end->other->state == END_CLOSING)
         return lapse_ok();
     if (bytes.len > LIMIT_STREAM_SEND - end_pending(stream))
@@ -66,7 +65,7 @@ static lapse_result end_write(struct stream *stream, struct slice bytes)
     lapse_result result = buf_append(&other->inbox, bytes.data, bytes.len);
     CHECK(lapse_is_ok(result));
     end->above_mark = end->above_mark || end_pending(stream) >= LIMIT_STREAM_LOW_WATER;
-    wake(end->pair);
+    schedule_pair(end->pair);
     return lapse_ok();
 }
 
@@ -75,7 +74,7 @@ static void end_pause_reading(struct stream *stream, bool paused)
     struct end *end = (struct end *)stream;
     end->paused = paused;
     if (!paused)
-        wake(end->pair);
+        schedule_pair(end->pair);
 }
 
 static void end_close(struct stream *stream, const struct lapse_error *why)
@@ -88,7 +87,7 @@ static void end_close(struct stream *stream, const struct lapse_error *why)
         end->why = *why;
     if (end->why.code != LAPSE_OK && end->other != NULL)
         end->other->inbox_start = end->other->inbox.len;
-    wake(end->pair);
+    schedule_pair(end->pair);
 }
 
 static const struct stream_ops end_ops = {end_write, end_pending, end_pause_reading, end_close};
@@ -105,7 +104,7 @@ static void end_finish(struct end *end)
     free(end);
 }
 
-static void deliver(struct end *end)
+static void deliver_chunk(struct end *end)
 {
     size_t len = inbox_len(end);
     if (end->pair->chunk > 0 && len > end->pair->chunk)
@@ -125,7 +124,7 @@ static void deliver(struct end *end)
         other->stream.handler.on_drain(&other->stream);
 }
 
-/* Whether nothing more will ever come from the other side. */
+/* Returns true if the other end has closed and all of its bytes have been delivered. */
 static bool at_end_of_file(const struct end *end)
 {
     return inbox_len(end) == 0 && !end->paused && end->other == NULL;
@@ -140,7 +139,7 @@ static void end_step(struct end *end)
     } else if (end->state == END_CLOSING) {
         end_finish(end);
     } else if (inbox_len(end) > 0 && !end->paused) {
-        deliver(end);
+        deliver_chunk(end);
     } else if (at_end_of_file(end)) {
         (void)lapse_fail(&end->why, LAPSE_UNAVAILABLE, "the other side closed the stream");
         end->state = END_CLOSING;
@@ -190,7 +189,7 @@ void stream_pair(uv_loop_t *loop, const struct stream_peer *peer_a, const struct
     pair->ends[1] = end_new(pair, peer_a);
     pair->ends[0]->other = pair->ends[1];
     pair->ends[1]->other = pair->ends[0];
-    wake(pair);
+    schedule_pair(pair);
     *a = &pair->ends[0]->stream;
     *b = &pair->ends[1]->stream;
 }

@@ -1,4 +1,5 @@
-/* Two streams joined in memory, for tests and fuzzers: what one writes the other reads, from the loop. */
+/* Two streams that are connected in memory, for tests and fuzzers. The loop delivers the writes of each to the
+ * other. */
 #ifndef LAPSE_NET_STREAM_PAIR_H
 #define LAPSE_NET_STREAM_PAIR_H
 
@@ -6,9 +7,9 @@
 
 #include "net/stream.h"
 
-/* Both are opened from the loop with the given peers (what `a` sees of `b` is `peer_b`). `chunk` > 0 delivers at most
- * that many bytes at a time. A pair at rest doesn't keep the loop alive: uv_run returns when nothing is left to
- * deliver. Never fails. */
+/* Creates both streams, which the loop then opens. `a` receives `peer_b` in on_open, and `b` receives `peer_a`. If
+ * `chunk` is not 0, at most that many bytes are delivered at a time. An idle pair does not keep the loop alive. The
+ * function cannot fail. */
 void stream_pair(uv_loop_t *loop, const struct stream_peer *peer_a, const struct stream_peer *peer_b, size_t chunk,
                  struct stream **a, struct stream **b);
 

@@ -1,9 +1,10 @@
-/* Writes of one loop iteration are gathered in `out` and leave from an idle handle with one uv_try_write; what the
- * kernel doesn't take goes with uv_write from `flying` while `out` gathers the next.
+/* The writes of one loop iteration are collected in `out`, and an idle handle sends them with one uv_try_write. Bytes
+ * that the kernel does not accept move to `in_flight` and are sent with uv_write, while `out` collects further writes.
  *
- *   stream_write --> out --(turn)--> kernel
- *                       \--(kernel full)--> flying --(uv_write)--> kernel
- *   stream_send ---(nothing waits)---> kernel */
+ *   stream_write --> out --(idle handle)--> kernel
+ *                       \--(socket buffer full)--> in_flight --(uv_write)--> kernel
+ *   stream_send ---(empty queue)---> kernel
+ */
 #include "net/tcp_stream.h"
 
 #include <stdio.h>
@@ -26,7 +27,7 @@ union socket_handle {
 };
 
 struct tcp_stream {
-    struct stream stream; /* first */
+    struct stream stream; /* Must be the first member. */
     union socket_handle io;
     uv_idle_t turn;
     uv_timer_t stall;
@@ -36,7 +37,7 @@ struct tcp_stream {
     bool connecting, reading, paused, above_mark;
     uint8_t handles;
     uint32_t stall_timeout_ms;
-    struct buf out, flying;
+    struct buf out, in_flight;
     struct lapse_error why;
 };
 
@@ -54,12 +55,12 @@ static struct tcp_stream *of_stream(const struct stream *stream)
     return (struct tcp_stream *)stream;
 }
 
-static void wake(struct tcp_stream *tcp)
+static void schedule_turn(struct tcp_stream *tcp)
 {
     CHECK(uv_idle_start(&tcp->turn, on_turn) == 0);
 }
 
-/* --- closing ------------------------------------------------------------------------------------------------------ */
+/* --- Closing ------------------------------------------------------------------------------------------------------ */
 
 static void on_handle_closed(uv_handle_t *handle)
 {
@@ -70,7 +71,7 @@ static void on_handle_closed(uv_handle_t *handle)
     if (tcp->stream.handler.on_close != NULL)
         tcp->stream.handler.on_close(&tcp->stream, &tcp->why);
     buf_free(&tcp->out);
-    buf_free(&tcp->flying);
+    buf_free(&tcp->in_flight);
     free(tcp);
 }
 
@@ -84,7 +85,7 @@ static void close_handles(struct tcp_stream *tcp)
     uv_close((uv_handle_t *)&tcp->stall, on_handle_closed);
 }
 
-static void fail(struct tcp_stream *tcp, enum lapse_code code, const char *what, int uv_error)
+static void fail_stream(struct tcp_stream *tcp, enum lapse_code code, const char *what, int uv_error)
 {
     if (tcp->state == STATE_CLOSED)
         return;
@@ -94,17 +95,17 @@ static void fail(struct tcp_stream *tcp, enum lapse_code code, const char *what,
     close_handles(tcp);
 }
 
-/* --- writing ------------------------------------------------------------------------------------------------------ */
+/* --- Writing ------------------------------------------------------------------------------------------------------ */
 
 static size_t tcp_pending(const struct stream *stream)
 {
     const struct tcp_stream *tcp = of_stream(stream);
-    return tcp->out.len + tcp->flying.len;
+    return tcp->out.len + tcp->in_flight.len;
 }
 
 static void on_stall(uv_timer_t *timer)
 {
-    fail(timer->data, LAPSE_DEADLINE_EXCEEDED, "the other side doesn't read", UV_ETIMEDOUT);
+    fail_stream(timer->data, LAPSE_DEADLINE_EXCEEDED, "the other side doesn't read", UV_ETIMEDOUT);
 }
 
 static void on_written(uv_write_t *write, int status)
@@ -113,36 +114,36 @@ static void on_written(uv_write_t *write, int status)
     if (tcp->state == STATE_CLOSED)
         return;
     if (status != 0) {
-        fail(tcp, LAPSE_UNAVAILABLE, "writing failed", status);
+        fail_stream(tcp, LAPSE_UNAVAILABLE, "writing failed", status);
         return;
     }
-    buf_free(&tcp->flying);
+    buf_free(&tcp->in_flight);
     CHECK(uv_timer_stop(&tcp->stall) == 0);
-    wake(tcp);
+    schedule_turn(tcp);
 }
 
-static void flush(struct tcp_stream *tcp)
+static void flush_output(struct tcp_stream *tcp)
 {
-    if (tcp->flying.len > 0 || tcp->out.len == 0)
+    if (tcp->in_flight.len > 0 || tcp->out.len == 0)
         return;
     uv_buf_t bytes = uv_buf_init((char *)tcp->out.data, (unsigned)tcp->out.len);
-    int taken = uv_try_write(&tcp->io.stream, &bytes, 1);
-    if (taken < 0 && taken != UV_EAGAIN) {
-        fail(tcp, LAPSE_UNAVAILABLE, "writing failed", taken);
+    int written = uv_try_write(&tcp->io.stream, &bytes, 1);
+    if (written < 0 && written != UV_EAGAIN) {
+        fail_stream(tcp, LAPSE_UNAVAILABLE, "writing failed", written);
         return;
     }
-    if (taken > 0)
-        buf_consume(&tcp->out, (size_t)taken);
+    if (written > 0)
+        buf_consume(&tcp->out, (size_t)written);
     if (tcp->out.len == 0) {
-        buf_free(&tcp->out); /* an idle stream holds no buffer */
+        buf_free(&tcp->out); /* An idle stream holds no buffer. */
     } else {
         size_t max = tcp->out.max;
-        tcp->flying = tcp->out;
+        tcp->in_flight = tcp->out;
         buf_init(&tcp->out, max);
-        bytes = uv_buf_init((char *)tcp->flying.data, (unsigned)tcp->flying.len);
+        bytes = uv_buf_init((char *)tcp->in_flight.data, (unsigned)tcp->in_flight.len);
         int result = uv_write(&tcp->write, &tcp->io.stream, &bytes, 1, on_written);
         if (result != 0)
-            fail(tcp, LAPSE_UNAVAILABLE, "writing failed", result);
+            fail_stream(tcp, LAPSE_UNAVAILABLE, "writing failed", result);
         else
             CHECK(uv_timer_start(&tcp->stall, on_stall, tcp->stall_timeout_ms, 0) == 0);
     }
@@ -158,27 +159,28 @@ static lapse_result tcp_write(struct stream *stream, struct slice bytes)
     lapse_result result = buf_append(&tcp->out, bytes.data, bytes.len);
     CHECK(lapse_is_ok(result));
     tcp->above_mark = tcp->above_mark || tcp_pending(stream) >= LIMIT_STREAM_LOW_WATER;
-    wake(tcp);
+    schedule_turn(tcp);
     return lapse_ok();
 }
 
-/* Nothing waits: straight to the kernel. An error comes back in the loop's turn, which tries again: on_close tells. */
+/* Writes directly to the socket if the queue is empty. After an error the bytes are queued, so the loop retries and
+ * reports the error through on_close. */
 static lapse_result tcp_send(struct stream *stream, struct slice bytes)
 {
     struct tcp_stream *tcp = of_stream(stream);
     if (tcp->state != STATE_OPEN || tcp_pending(stream) > 0 || bytes.len == 0 || bytes.len > tcp->out.max)
         return tcp_write(stream, bytes);
     uv_buf_t all = uv_buf_init((char *)(uintptr_t)bytes.data, (unsigned)bytes.len);
-    int taken = uv_try_write(&tcp->io.stream, &all, 1);
-    size_t gone = taken > 0 ? (size_t)taken : 0;
-    return gone == bytes.len ? lapse_ok() : tcp_write(stream, slice_of(bytes.data + gone, bytes.len - gone));
+    int written = uv_try_write(&tcp->io.stream, &all, 1);
+    size_t sent = written > 0 ? (size_t)written : 0;
+    return sent == bytes.len ? lapse_ok() : tcp_write(stream, slice_of(bytes.data + sent, bytes.len - sent));
 }
 
-/* --- reading ------------------------------------------------------------------------------------------------------ */
+/* --- Reading ------------------------------------------------------------------------------------------------------ */
 
 static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *bytes)
 {
-    /* libuv reads into it and calls on_read before anything else happens on this thread. */
+    /* One buffer per thread is enough, because libuv calls on_read immediately after filling it. */
     static _Thread_local char input[INPUT_SIZE];
     (void)handle, (void)suggested;
     *bytes = uv_buf_init(input, sizeof input);
@@ -188,7 +190,7 @@ static void on_read(uv_stream_t *io, ssize_t n, const uv_buf_t *bytes)
 {
     struct tcp_stream *tcp = io->data;
     if (n < 0)
-        fail(tcp, LAPSE_UNAVAILABLE, "reading ended", (int)n);
+        fail_stream(tcp, LAPSE_UNAVAILABLE, "reading ended", (int)n);
     else if (n > 0 && tcp->state == STATE_OPEN && tcp->stream.handler.on_data != NULL)
         tcp->stream.handler.on_data(&tcp->stream, slice_of(bytes->base, (size_t)n));
 }
@@ -224,14 +226,14 @@ static void tcp_close(struct stream *stream, const struct lapse_error *why)
     tcp->state = STATE_CLOSING;
     set_reading(tcp);
     if (orderly)
-        wake(tcp); /* what is queued goes first */
+        schedule_turn(tcp); /* Send the queued bytes first. */
     else
         close_handles(tcp);
 }
 
 static const struct stream_ops tcp_ops = {tcp_write, tcp_pending, tcp_pause_reading, tcp_close, tcp_send};
 
-/* --- opening ------------------------------------------------------------------------------------------------------ */
+/* --- Opening ------------------------------------------------------------------------------------------------------ */
 
 static void describe_peer(struct tcp_stream *tcp, struct stream_peer *peer)
 {
@@ -243,7 +245,8 @@ static void describe_peer(struct tcp_stream *tcp, struct stream_peer *peer)
         (void)snprintf(peer->address, sizeof peer->address, "unix");
     } else if (uv_tcp_getpeername(&tcp->io.tcp, (struct sockaddr *)&address, &size) == 0 &&
                uv_ip_name((struct sockaddr *)&address, host, sizeof host) == 0) {
-        uint16_t port = ntohs(((struct sockaddr_in *)&address)->sin_port); /* at the same place in both families */
+        /* The port has the same offset in both families. */
+        uint16_t port = ntohs(((struct sockaddr_in *)&address)->sin_port);
         (void)snprintf(peer->address, sizeof peer->address, address.ss_family == AF_INET6 ? "[%s]:%u" : "%s:%u", host,
                        port);
     }
@@ -268,7 +271,7 @@ static void on_turn(uv_idle_t *idle)
     if (tcp->state == STATE_OPENING && !tcp->connecting)
         open_stream(tcp);
     if (tcp->state == STATE_OPEN || tcp->state == STATE_CLOSING)
-        flush(tcp);
+        flush_output(tcp);
     if (tcp->state == STATE_CLOSING && tcp_pending(&tcp->stream) == 0) {
         close_handles(tcp);
     } else if (tcp->above_mark && tcp_pending(&tcp->stream) < LIMIT_STREAM_LOW_WATER) {
@@ -305,7 +308,7 @@ int tcp_stream_socket(const struct stream *stream)
     return fd;
 }
 
-/* --- addresses ---------------------------------------------------------------------------------------------------- */
+/* --- Addresses ---------------------------------------------------------------------------------------------------- */
 
 #define UNIX_PREFIX "unix:"
 
@@ -334,7 +337,7 @@ static lapse_result parse_address(const char *address, struct sockaddr_storage *
     return lapse_ok();
 }
 
-/* --- connecting --------------------------------------------------------------------------------------------------- */
+/* --- Connecting --------------------------------------------------------------------------------------------------- */
 
 static void on_connected(uv_connect_t *connect, int status)
 {
@@ -343,7 +346,7 @@ static void on_connected(uv_connect_t *connect, int status)
     if (tcp->state != STATE_OPENING)
         return;
     if (status != 0)
-        fail(tcp, LAPSE_UNAVAILABLE, "connecting failed", status);
+        fail_stream(tcp, LAPSE_UNAVAILABLE, "connecting failed", status);
     else
         open_stream(tcp);
 }
@@ -366,9 +369,9 @@ lapse_result tcp_connect(uv_loop_t *loop, const char *address, const struct tcp_
         uv_pipe_connect(&tcp->connect, &tcp->io.pipe, path, on_connected);
     else
         result = uv_tcp_connect(&tcp->connect, &tcp->io.tcp, (struct sockaddr *)&socket_address, on_connected);
-    /* One way to fail for all reasons: on_close. */
+    /* Report immediate failures through on_close, like all others. */
     if (result != 0)
-        fail(tcp, LAPSE_UNAVAILABLE, "connecting failed", result);
+        fail_stream(tcp, LAPSE_UNAVAILABLE, "connecting failed", result);
     *stream = &tcp->stream;
     return lapse_ok();
 }
@@ -381,7 +384,7 @@ lapse_result tcp_adopt(uv_loop_t *loop, int fd, const struct tcp_options *option
     int result = unix_socket ? uv_pipe_open(&tcp->io.pipe, fd) : uv_tcp_open(&tcp->io.tcp, fd);
     if (result != 0) {
         (void)close(fd);
-        close_handles(tcp); /* no handler yet: nobody is told */
+        close_handles(tcp); /* No handler is set yet, so no callback runs. */
         return lapse_fail(error, LAPSE_UNAVAILABLE, "the socket can't be used: %s", uv_strerror(result));
     }
     stream_set_handler(&tcp->stream, handler, owner);
@@ -391,7 +394,7 @@ lapse_result tcp_adopt(uv_loop_t *loop, int fd, const struct tcp_options *option
     return lapse_ok();
 }
 
-/* --- listening ---------------------------------------------------------------------------------------------------- */
+/* --- Listening ---------------------------------------------------------------------------------------------------- */
 
 static void on_connection(uv_stream_t *server, int status)
 {
@@ -401,12 +404,13 @@ static void on_connection(uv_stream_t *server, int status)
     struct tcp_stream *tcp = stream_new(server->loop, server->type != UV_TCP, &listener->options);
     int result = uv_accept(server, &tcp->io.stream);
     if (result != 0) {
-        fail(tcp, LAPSE_UNAVAILABLE, "accepting failed", result); /* no handler yet: nobody is told */
+        fail_stream(tcp, LAPSE_UNAVAILABLE, "accepting failed",
+                    result); /* No handler is set yet, so no callback runs. */
     } else if (!listener->accept(listener->arg, &tcp->stream)) {
         tcp->stream.handler = (struct stream_handler){0};
         close_handles(tcp);
     } else {
-        wake(tcp);
+        schedule_turn(tcp);
     }
 }
 
@@ -425,22 +429,22 @@ lapse_result tcp_listen(uv_loop_t *loop, const char *address, const struct tcp_o
         if (!lapse_is_ok(parsed))
             return parsed;
     }
-    struct tcp_listener *made = mem_calloc(1, sizeof *made);
-    made->accept = accept;
-    made->arg = arg;
+    struct tcp_listener *created = mem_calloc(1, sizeof *created);
+    created->accept = accept;
+    created->arg = arg;
     if (options != NULL)
-        made->options = *options;
-    init_socket(loop, &made->io, path != NULL);
-    made->io.handle.data = made;
-    int result = path != NULL ? uv_pipe_bind(&made->io.pipe, path)
-                              : uv_tcp_bind(&made->io.tcp, (const struct sockaddr *)&socket_address, 0);
+        created->options = *options;
+    init_socket(loop, &created->io, path != NULL);
+    created->io.handle.data = created;
+    int result = path != NULL ? uv_pipe_bind(&created->io.pipe, path)
+                              : uv_tcp_bind(&created->io.tcp, (const struct sockaddr *)&socket_address, 0);
     if (result == 0)
-        result = uv_listen(&made->io.stream, BACKLOG, on_connection);
+        result = uv_listen(&created->io.stream, BACKLOG, on_connection);
     if (result != 0) {
-        tcp_listener_close(made);
+        tcp_listener_close(created);
         return lapse_fail(error, LAPSE_UNAVAILABLE, "can't listen on %s: %s", address, uv_strerror(result));
     }
-    *listener = made;
+    *listener = created;
     return lapse_ok();
 }
 
@@ -451,7 +455,7 @@ uint16_t tcp_listener_port(const struct tcp_listener *listener)
     if (listener->io.handle.type != UV_TCP ||
         uv_tcp_getsockname(&listener->io.tcp, (struct sockaddr *)&address, &size) != 0)
         return 0;
-    return ntohs(((struct sockaddr_in *)&address)->sin_port); /* at the same place in both families */
+    return ntohs(((struct sockaddr_in *)&address)->sin_port); /* The port has the same offset in both families. */
 }
 
 void tcp_listener_close(struct tcp_listener *listener)

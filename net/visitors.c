@@ -9,84 +9,84 @@
 struct visitor {
     int socket;
     uint32_t network;
-    struct visitor_crowd *crowd; /* NULL: it was evicted */
+    struct visitor_pool *pool; /* NULL after the connection has been evicted. */
     TAILQ_ENTRY(visitor) entry;
 };
 
-static void crowd_init(struct visitor_crowd *crowd, uint32_t max)
+static void init_pool(struct visitor_pool *pool, uint32_t max)
 {
-    *crowd = (struct visitor_crowd){.max = max};
-    TAILQ_INIT(&crowd->all);
+    *pool = (struct visitor_pool){.max = max};
+    TAILQ_INIT(&pool->all);
 }
 
 void visitors_init(struct visitors *visitors, uint32_t max, uint32_t max_working)
 {
-    crowd_init(&visitors->waiting, max);
-    crowd_init(&visitors->working, max_working);
+    init_pool(&visitors->waiting, max);
+    init_pool(&visitors->working, max_working);
 }
 
-static void take_out(struct visitor *visitor)
+static void remove_visitor(struct visitor *visitor)
 {
-    struct visitor_crowd *crowd = visitor->crowd;
-    visitor->crowd = NULL;
-    if (crowd == NULL)
+    struct visitor_pool *pool = visitor->pool;
+    visitor->pool = NULL;
+    if (pool == NULL)
         return;
-    TAILQ_REMOVE(&crowd->all, visitor, entry);
-    crowd->by_network[visitor->network % PEER_NETWORKS]--;
-    crowd->n--;
+    TAILQ_REMOVE(&pool->all, visitor, entry);
+    pool->by_network[visitor->network % PEER_NETWORKS]--;
+    pool->n--;
 }
 
-static void put_last(struct visitor_crowd *crowd, struct visitor *visitor)
+static void append_visitor(struct visitor_pool *pool, struct visitor *visitor)
 {
-    visitor->crowd = crowd;
-    TAILQ_INSERT_TAIL(&crowd->all, visitor, entry);
-    crowd->by_network[visitor->network % PEER_NETWORKS]++;
-    crowd->n++;
+    visitor->pool = pool;
+    TAILQ_INSERT_TAIL(&pool->all, visitor, entry);
+    pool->by_network[visitor->network % PEER_NETWORKS]++;
+    pool->n++;
 }
 
-static void make_place(struct visitor_crowd *crowd)
+static void evict_visitor(struct visitor_pool *pool)
 {
-    struct visitor *visitor, *first = TAILQ_FIRST(&crowd->all);
-    TAILQ_FOREACH (visitor, &crowd->all, entry)
-        if (crowd->by_network[visitor->network % PEER_NETWORKS] > crowd->by_network[first->network % PEER_NETWORKS])
+    struct visitor *visitor, *first = TAILQ_FIRST(&pool->all);
+    TAILQ_FOREACH (visitor, &pool->all, entry)
+        if (pool->by_network[visitor->network % PEER_NETWORKS] > pool->by_network[first->network % PEER_NETWORKS])
             first = visitor;
     (void)shutdown(first->socket, SHUT_RDWR);
-    take_out(first);
+    remove_visitor(first);
 }
 
 struct visitor *visitors_enter(struct visitors *visitors, int socket)
 {
     struct visitor *visitor = mem_calloc(1, sizeof *visitor);
     visitor->socket = socket;
-    /* Of a local socket all are one network. */
+    /* All clients of a Unix socket count as one network. */
     struct sockaddr_storage address = {.ss_family = AF_UNSPEC};
     socklen_t len = sizeof address;
     (void)getpeername(socket, (struct sockaddr *)&address, &len);
     visitor->network = peer_network((const struct sockaddr *)&address);
     if (visitors->waiting.n >= visitors->waiting.max)
-        make_place(&visitors->waiting);
-    put_last(&visitors->waiting, visitor);
+        evict_visitor(&visitors->waiting);
+    append_visitor(&visitors->waiting, visitor);
     return visitor;
 }
 
 void visitors_heard(struct visitors *visitors, struct visitor *visitor)
 {
-    if (visitor->crowd == NULL)
+    if (visitor->pool == NULL)
         return;
-    take_out(visitor);
+    remove_visitor(visitor);
     if (visitors->waiting.n >= visitors->waiting.max)
-        make_place(&visitors->waiting);
-    put_last(&visitors->waiting, visitor);
+        evict_visitor(&visitors->waiting);
+    append_visitor(&visitors->waiting, visitor);
 }
 
 bool visitors_work(struct visitors *visitors, struct visitor *visitor)
 {
-    struct visitor_crowd *working = &visitors->working;
-    /* However greedy a network is, it leaves as many places free as it has. */
-    if (visitor->crowd == NULL || working->by_network[visitor->network % PEER_NETWORKS] >= working->max - working->n)
+    struct visitor_pool *working = &visitors->working;
+    /* A network may take another slot only while it holds fewer than are free, so it can never take all of them. */
+    if (visitor->pool == NULL || working->by_network[visitor->network % PEER_NETWORKS] >= working->max - working->n)
         return false;
-    take_out(visitor);
-    put_last(working, visitor);
+    remove_visitor(visitor);
+    append_visitor(working, visitor);
     return true;
 }
 
@@ -104,6 +104,6 @@ bool visitor_is_there(const struct visitor *visitor)
 void visitors_leave(struct visitors *visitors, struct visitor *visitor)
 {
     (void)visitors;
-    take_out(visitor);
+    remove_visitor(visitor);
     free(visitor);
 }

@@ -1,10 +1,12 @@
-/* Connections of a server that isn't ours (libmicrohttpd). A new connection is never refused. When there are too many,
- * a connection of the network that has the most is evicted, so a client that opens thousands only evicts its own. Among
- * those, the one that has been silent longest is evicted: silent connections keep nobody out.
+/* Connection limits for a libmicrohttpd server. A *visitor* is one client connection. A new connection is never
+ * refused. At the limit, it evicts a connection of the network that has the most, so a client that opens thousands of
+ * connections evicts only its own. Within that network, the connection that has been idle longest is evicted, so idle
+ * connections cannot lock out other clients.
  *
- *   entered, silent --heard--> last in line again --works--> an answer is being made: it is never evicted
+ *   visitors_enter --> waiting (evictable) --visitors_work--> working (never evicted)
+ *                         ^-------------visitors_heard------------'
  *
- * All on the server's one thread. */
+ * All functions run on the server's thread. */
 #ifndef LAPSE_NET_VISITORS_H
 #define LAPSE_NET_VISITORS_H
 
@@ -15,37 +17,38 @@
 #include "base/result.h"
 #include "net/peer_network.h"
 
-/* How many connections the server must allow beyond `max`: an evicted one is gone only when the server next looks at
- * it. */
+/* Number of connections that the server must allow beyond `max`, because an evicted connection is closed only when the
+ * server next polls it. */
 #define VISITORS_LEAVING 64u
 
 struct visitor;
 TAILQ_HEAD(visitor_queue, visitor);
 
-/* Either the connections that may be evicted, or those that are being answered. */
-struct visitor_crowd {
-    struct visitor_queue all; /* the longest silent first */
+/* A set of connections: either the evictable ones or those with a response in progress. */
+struct visitor_pool {
+    struct visitor_queue all; /* Ordered by idle time, longest first. */
     uint32_t n, max;
     uint32_t by_network[PEER_NETWORKS];
 };
 
 struct visitors {
-    struct visitor_crowd waiting, working;
+    struct visitor_pool waiting, working;
 };
 
-/* `max_working` is in addition to `max`; 0 if answers are made at once. */
+/* Sets the limits. `max_working` is in addition to `max`, and is 0 if the server always responds immediately. */
 void visitors_init(struct visitors *visitors, uint32_t max, uint32_t max_working);
-/* The server still owns the socket. An evicted connection's socket is shut down, which the server sees as the client
- * closing it. */
+/* Registers a new connection. The server keeps ownership of the socket. Eviction shuts the socket down, which appears
+ * to the server as a close by the client. */
 struct visitor *visitors_enter(struct visitors *visitors, int socket);
-/* The client has sent a request. */
+/* Records activity on the connection, which moves it to the end of the eviction order. */
 void visitors_heard(struct visitors *visitors, struct visitor *visitor);
-/* Protects a connection from eviction while a slow answer is being made for it, until visitors_heard() or until it
- * leaves. Returns false if too many are being answered, in all or for its network, or if it is already evicted. */
+/* Protects a connection from eviction while a slow response is being prepared, until visitors_heard or visitors_leave.
+ * Returns false if the connection has been evicted, or if too many responses are in progress in total or for its
+ * network. */
 bool visitors_work(struct visitors *visitors, struct visitor *visitor) LAPSE_MUST_USE;
-/* Returns the client's network. */
+/* Returns the number of the client's network (net/peer_network.h). */
 uint32_t visitor_network(const struct visitor *visitor);
-/* Whether the client is still connected. */
+/* Returns true if the client is still connected. */
 bool visitor_is_there(const struct visitor *visitor);
 void visitors_leave(struct visitors *visitors, struct visitor *visitor);
 

@@ -1,6 +1,6 @@
-/* One call of a server. The request side turns HTTP/2 into messages and refuses what gRPC or a limit forbids; the
- * answer side queues messages and one status. Everything is submitted to nghttp2 and leaves in the connection's next
- * turn. */
+/* One call on the server. The request side turns HTTP/2 frames into messages and rejects requests that violate gRPC or
+ * a limit. The response side queues messages and one status. Output is submitted to nghttp2 and sent in the
+ * connection's next turn. */
 #include "net/grpc/grpc_call.h"
 
 #include <inttypes.h>
@@ -16,12 +16,12 @@
 
 struct grpc_server_counters grpc_server_counters;
 
-static void count(_Atomic uint64_t *counter)
+static void increment_counter(_Atomic uint64_t *counter)
 {
     atomic_fetch_add_explicit(counter, 1, memory_order_relaxed);
 }
 
-/* --- life --------------------------------------------------------------------------------------------------------- */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 struct grpc_call *grpc_call_new(struct grpc_connection *connection, int32_t stream_id)
 {
@@ -38,16 +38,16 @@ struct grpc_call *grpc_call_new(struct grpc_connection *connection, int32_t stre
         call->next->link = &call->next;
     connection->calls = call;
     connection->n_calls++;
-    count(&grpc_server_counters.calls);
+    increment_counter(&grpc_server_counters.calls);
     return call;
 }
 
-/* The application's part is over. */
-static void tell_closed(struct grpc_call *call)
+/* Calls the application's on_close, at most once. */
+static void notify_closed(struct grpc_call *call)
 {
-    if (!call->app_knows)
+    if (!call->needs_on_close)
         return;
-    call->app_knows = false;
+    call->needs_on_close = false;
     if (call->method->on_close != NULL)
         call->method->on_close(call);
 }
@@ -59,14 +59,14 @@ void grpc_call_clear(struct grpc_call *call)
     grpc_outbox_clear(&call->outbox);
 }
 
-void grpc_call_gone(struct grpc_call *call)
+void grpc_call_free(struct grpc_call *call)
 {
     struct grpc_connection *connection = call->connection;
     if (call->admitted_us != 0 && connection->handler.on_end != NULL)
         connection->handler.on_end(connection, call->method, call->finished ? call->status : LAPSE_CANCELLED,
                                    clock_boot_us() - call->admitted_us);
-    call->finished = true; /* on_close may try to answer: too late */
-    tell_closed(call);
+    call->finished = true; /* Ignore any response that on_close tries to send. */
+    notify_closed(call);
     if (call->in_writable) {
         struct grpc_call **link = &call->connection->writable;
         while (*link != call)
@@ -76,7 +76,7 @@ void grpc_call_gone(struct grpc_call *call)
     }
     grpc_call_clear(call);
     grpc_inbox_free(&call->inbox);
-    grpc_http_forget(call);
+    grpc_http_free(call);
     *call->link = call->next;
     if (call->next != NULL)
         call->next->link = call->link;
@@ -85,9 +85,9 @@ void grpc_call_gone(struct grpc_call *call)
     free(call);
 }
 
-/* --- the answer --------------------------------------------------------------------------------------------------- */
+/* --- Response ----------------------------------------------------------------------------------------------------- */
 
-/* A field of constants; nghttp2 copies neither. The casts are its interface's. */
+/* A header field of constant strings, which nghttp2 does not copy. Its interface requires the casts. */
 #define CONSTANT_FIELD(name, value)                                                                                    \
     (nghttp2_nv)                                                                                                       \
     {                                                                                                                  \
@@ -98,7 +98,7 @@ void grpc_call_gone(struct grpc_call *call)
 static const char *const status_digits[] = {"0", "1",  "2",  "3",  "4",  "5",  "6",  "7", "8",
                                             "9", "10", "11", "12", "13", "14", "15", "16"};
 
-/* grpc-status and grpc-message; returns how many fields. */
+/* Fills in grpc-status and, if there is a message, grpc-message. Returns the number of fields. */
 static size_t status_fields(const struct grpc_call *call, nghttp2_nv fields[2])
 {
     fields[0] = CONSTANT_FIELD("grpc-status", status_digits[call->status]);
@@ -109,7 +109,7 @@ static size_t status_fields(const struct grpc_call *call, nghttp2_nv fields[2])
     return 2;
 }
 
-static void submitted(struct grpc_call *call, int result)
+static void check_submission(struct grpc_call *call, int result)
 {
     if (result != 0)
         h2_end(&call->connection->h2, NGHTTP2_INTERNAL_ERROR, LAPSE_INTERNAL, "an answer could not be submitted: %s",
@@ -117,7 +117,7 @@ static void submitted(struct grpc_call *call, int result)
     h2_wake(&call->connection->h2);
 }
 
-/* The status behind messages. It is HEADERS, which no flow control holds back. */
+/* Submits the status as trailers after the messages. HEADERS frames are not subject to flow control. */
 static int submit_status(struct grpc_call *call)
 {
     nghttp2_nv fields[2];
@@ -144,10 +144,11 @@ static ssize_t on_read(nghttp2_session *session, int32_t stream_id, uint8_t *out
     return (ssize_t)n;
 }
 
-/* Three bytes for each that isn't printable. */
+/* Percent-encoding expands a byte to at most three. */
 #define ID_TEXT_SIZE (3 * LIMIT_REQUEST_ID + 1)
 
-/* Each call has another one: it must not push others out of the table by which HTTP/2 compresses. */
+/* Returns the request ID header. It is unique per call, so it is not indexed and cannot evict other fields from the
+ * HPACK table. */
 static nghttp2_nv id_field(struct grpc_call *call, char text[ID_TEXT_SIZE])
 {
     size_t len = grpc_message_encode(grpc_call_id(call), text, ID_TEXT_SIZE);
@@ -155,10 +156,10 @@ static nghttp2_nv id_field(struct grpc_call *call, char text[ID_TEXT_SIZE])
                         NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_INDEX};
 }
 
-void grpc_call_begin_answer(struct grpc_call *call, nghttp2_nv fields[GRPC_ANSWER_FIELDS], size_t n)
+void grpc_call_begin_response(struct grpc_call *call, nghttp2_nv fields[GRPC_RESPONSE_FIELDS], size_t n)
 {
     char id[ID_TEXT_SIZE], waited[24];
-    CHECK(n + 2 <= GRPC_ANSWER_FIELDS);
+    CHECK(n + 2 <= GRPC_RESPONSE_FIELDS);
     fields[n++] = id_field(call, id);
     if (call->waited_ms > 0) {
         size_t len = (size_t)snprintf(waited, sizeof waited, "%" PRId64, call->waited_ms);
@@ -166,12 +167,13 @@ void grpc_call_begin_answer(struct grpc_call *call, nghttp2_nv fields[GRPC_ANSWE
                                    NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_INDEX};
     }
     nghttp2_data_provider provider = {.source.ptr = call, .read_callback = on_read};
-    call->answering = true;
-    submitted(call, nghttp2_submit_response(call->connection->h2.session, call->stream_id, fields, n, &provider));
+    call->is_responding = true;
+    check_submission(call,
+                     nghttp2_submit_response(call->connection->h2.session, call->stream_id, fields, n, &provider));
 }
 
-/* The whole answer in one HEADERS frame. */
-static void answer_status_only(struct grpc_call *call)
+/* Sends a response without messages as a single HEADERS frame. */
+static void send_status_only(struct grpc_call *call)
 {
     char id[ID_TEXT_SIZE];
     nghttp2_nv fields[6] = {CONSTANT_FIELD(":status", "200"), CONSTANT_FIELD("content-type", "application/grpc"),
@@ -179,31 +181,31 @@ static void answer_status_only(struct grpc_call *call)
     size_t n = 3 + status_fields(call, fields + 3);
     if (call->bad_encoding)
         fields[n++] = CONSTANT_FIELD("grpc-accept-encoding", "identity");
-    call->answering = true;
-    submitted(call, nghttp2_submit_response(call->connection->h2.session, call->stream_id, fields, n, NULL));
+    call->is_responding = true;
+    check_submission(call, nghttp2_submit_response(call->connection->h2.session, call->stream_id, fields, n, NULL));
 }
 
-/* Makes nghttp2 ask for messages (on_read). */
+/* Resumes a deferred stream, so that nghttp2 calls on_read again. */
 void grpc_call_continue(struct grpc_call *call)
 {
     if (!call->deferred)
         return;
     call->deferred = false;
-    submitted(call, nghttp2_session_resume_data(call->connection->h2.session, call->stream_id));
+    check_submission(call, nghttp2_session_resume_data(call->connection->h2.session, call->stream_id));
 }
 
-static void continue_answer(struct grpc_call *call)
+static void continue_response(struct grpc_call *call)
 {
-    if (call->answering) {
+    if (call->is_responding) {
         grpc_call_continue(call);
     } else {
-        nghttp2_nv fields[GRPC_ANSWER_FIELDS] = {CONSTANT_FIELD(":status", "200"),
-                                                 CONSTANT_FIELD("content-type", "application/grpc")};
-        grpc_call_begin_answer(call, fields, 2);
+        nghttp2_nv fields[GRPC_RESPONSE_FIELDS] = {CONSTANT_FIELD(":status", "200"),
+                                                   CONSTANT_FIELD("content-type", "application/grpc")};
+        grpc_call_begin_response(call, fields, 2);
     }
 }
 
-/* Long enough for LAPSE_ERROR_MESSAGE_SIZE bytes that are all encoded. */
+/* Large enough for an error message in which every byte is percent-encoded. */
 #define STATUS_TEXT_SIZE (3 * LAPSE_ERROR_MESSAGE_SIZE)
 
 static void set_status(struct grpc_call *call, enum lapse_code code, const char *message)
@@ -235,11 +237,11 @@ void grpc_call_finish(struct grpc_call *call, enum lapse_code code, const char *
     if (call->http != NULL)
         grpc_http_finish(call, message);
     else if (call->outbox.count > 0)
-        continue_answer(call);
-    else if (call->answering)
-        submitted(call, submit_status(call));
+        continue_response(call);
+    else if (call->is_responding)
+        check_submission(call, submit_status(call));
     else
-        answer_status_only(call);
+        send_status_only(call);
 }
 
 bool grpc_call_queue(struct grpc_call *call, struct blob *message)
@@ -247,7 +249,7 @@ bool grpc_call_queue(struct grpc_call *call, struct blob *message)
     size_t before = call->outbox.bytes;
     grpc_outbox_push(&call->outbox, message);
     call->connection->queued_bytes += call->outbox.bytes - before;
-    count(&grpc_server_counters.messages_out);
+    increment_counter(&grpc_server_counters.messages_out);
     bool more = call->outbox.bytes < call->connection->limits.call_queue_max;
     call->wants_writable = !more;
     return more;
@@ -260,7 +262,7 @@ bool grpc_call_send(struct grpc_call *call, struct blob *message)
     if (call->http != NULL)
         return grpc_http_send(call, blob_slice(message));
     bool more = grpc_call_queue(call, blob_ref(message));
-    continue_answer(call);
+    continue_response(call);
     return more;
 }
 
@@ -294,9 +296,9 @@ void grpc_call_on_data_sent(struct grpc_call *call, size_t len)
     h2_wake(&connection->h2);
 }
 
-/* --- the request -------------------------------------------------------------------------------------------------- */
+/* --- Request ------------------------------------------------------------------------------------------------------ */
 
-static bool is(struct slice text, const char *other)
+static bool equals_string(struct slice text, const char *other)
 {
     return slice_equal(text, slice_str(other));
 }
@@ -304,62 +306,62 @@ static bool is(struct slice text, const char *other)
 const struct grpc_method *grpc_call_find_method(const struct grpc_connection *connection, struct slice path)
 {
     for (size_t i = 0; i < connection->n_methods; i++)
-        if (is(path, connection->methods[i].path))
+        if (equals_string(path, connection->methods[i].path))
             return &connection->methods[i];
     return NULL;
 }
 
 void grpc_call_on_header(struct grpc_call *call, struct slice name, struct slice value)
 {
-    if (is(name, ":method")) {
-        call->is_post = is(value, "POST");
-        call->is_get = !call->is_post && is(value, "GET");
-    } else if (is(name, ":path")) {
+    if (equals_string(name, ":method")) {
+        call->is_post = equals_string(value, "POST");
+        call->is_get = !call->is_post && equals_string(value, "GET");
+    } else if (equals_string(name, ":path")) {
         call->method = grpc_call_find_method(call->connection, value);
         if (call->method == NULL)
             grpc_http_on_path(call, value);
-    } else if (is(name, "content-type")) {
+    } else if (equals_string(name, "content-type")) {
         call->is_grpc = grpc_content_type_is_ours(value);
         if (!call->is_grpc)
             grpc_http_on_header(call, name, value);
-    } else if (is(name, "te")) {
-        call->has_te = is(value, "trailers");
-    } else if (is(name, "grpc-timeout")) {
+    } else if (equals_string(name, "te")) {
+        call->has_te = equals_string(value, "trailers");
+    } else if (equals_string(name, "grpc-timeout")) {
         int64_t timeout_ms = 0;
         call->bad_timeout = call->deadline_ms != INT64_MAX || !grpc_timeout_parse(value, &timeout_ms);
         if (!call->bad_timeout)
             call->deadline_ms = call->begun_ms + timeout_ms;
-    } else if (is(name, "grpc-encoding")) {
-        call->bad_encoding = !is(value, "identity");
-    } else if (is(name, GRPC_TRACE_KEY)) {
+    } else if (equals_string(name, "grpc-encoding")) {
+        call->bad_encoding = !equals_string(value, "identity");
+    } else if (equals_string(name, GRPC_TRACE_KEY)) {
         (void)grpc_trace_parse(value, call->id);
-    } else if (call->method != NULL && call->method->flag != NULL && is(name, call->method->flag)) {
+    } else if (call->method != NULL && call->method->flag != NULL && equals_string(name, call->method->flag)) {
         call->flagged = true;
     } else if (!call->is_grpc && name.data[0] != ':') {
         grpc_http_on_header(call, name, value);
     }
 }
 
-/* An HTTP answer for those who don't speak gRPC. */
-static void answer_http(struct grpc_call *call, const char *status)
+/* Sends a plain HTTP error status to a client that does not use gRPC. */
+static void send_http_error(struct grpc_call *call, const char *status)
 {
     const nghttp2_nv fields[] = {CONSTANT_FIELD(":status", status)};
-    count(&grpc_server_counters.protocol_errors);
+    increment_counter(&grpc_server_counters.protocol_errors);
     set_status(call, LAPSE_INTERNAL, NULL);
-    call->answering = true;
-    submitted(call,
-              nghttp2_submit_response(call->connection->h2.session, call->stream_id, fields, ARRAY_LEN(fields), NULL));
+    call->is_responding = true;
+    check_submission(
+        call, nghttp2_submit_response(call->connection->h2.session, call->stream_id, fields, ARRAY_LEN(fields), NULL));
 }
 
-/* What gRPC itself asks of a request; true when it was answered. */
-static bool refuse_by_protocol(struct grpc_call *call)
+/* Validates the request headers against the gRPC protocol. Returns true if the request was rejected. */
+static bool reject_if_invalid(struct grpc_call *call)
 {
     if (!call->is_post)
-        answer_http(call, "405");
+        send_http_error(call, "405");
     else if (!call->is_grpc)
-        answer_http(call, "415");
+        send_http_error(call, "415");
     else if (!call->has_te)
-        answer_http(call, "400");
+        send_http_error(call, "400");
     else if (call->method == NULL)
         grpc_call_finish(call, LAPSE_UNIMPLEMENTED,
                          "this server doesn't know the method: compare the versions of both sides");
@@ -371,7 +373,7 @@ static bool refuse_by_protocol(struct grpc_call *call)
     return call->finished;
 }
 
-static bool refuse_by_load(struct grpc_call *call)
+static bool reject_if_not_admitted(struct grpc_call *call)
 {
     struct grpc_connection *connection = call->connection;
     struct lapse_error error = {0};
@@ -391,25 +393,25 @@ void grpc_call_on_headers_done(struct grpc_call *call)
     bool is_http = !call->is_grpc && call->connection->handler.transcoder != NULL;
     call->headers_done = true;
     if (!is_http)
-        grpc_http_forget(call);
-    if (is_http ? !grpc_http_begin(call) : refuse_by_protocol(call))
+        grpc_http_free(call);
+    if (is_http ? !grpc_http_begin(call) : reject_if_invalid(call))
         return;
-    if (!refuse_by_load(call))
+    if (!reject_if_not_admitted(call))
         h2_timer_at(&call->connection->h2, grpc_call_due_ms(call));
 }
 
-/* The request is wrong, or too much; what else comes of it is of no interest. */
+/* Rejects an invalid or oversized request. The rest of the request is discarded. */
 void grpc_call_refuse_message(struct grpc_call *call, enum lapse_code code, const char *message)
 {
-    count(&grpc_server_counters.refused_messages);
+    increment_counter(&grpc_server_counters.refused_messages);
     call->reset_after = !call->request_done;
     grpc_call_finish(call, code, message);
 }
 
-static void deliver(struct grpc_call *call)
+static void deliver_message(struct grpc_call *call)
 {
-    count(&grpc_server_counters.messages_in);
-    call->app_knows = true;
+    increment_counter(&grpc_server_counters.messages_in);
+    call->needs_on_close = true;
     if (call->method->on_message != NULL)
         call->method->on_message(call, grpc_inbox_message(&call->inbox));
     grpc_inbox_next(&call->inbox);
@@ -426,7 +428,7 @@ void grpc_call_on_data(struct grpc_call *call, struct slice bytes)
             grpc_call_refuse_message(call, LAPSE_INVALID_ARGUMENT, "the call takes one message, more were sent");
             return;
         }
-        if (!grpc_inbox_is_torn(&call->inbox))
+        if (!grpc_inbox_is_partial(&call->inbox))
             call->message_ms = h2_now(&call->connection->h2);
         switch (grpc_inbox_feed(&call->inbox, &bytes)) {
         case GRPC_INBOX_MORE:
@@ -434,9 +436,9 @@ void grpc_call_on_data(struct grpc_call *call, struct slice bytes)
             return;
         case GRPC_INBOX_MESSAGE:
             if (call->method->client_streams)
-                deliver(call);
+                deliver_message(call);
             else
-                call->has_message = true; /* delivered when the client half-closes: there must be no second one */
+                call->has_message = true; /* Deliver it on half-close, when no second message can follow. */
             break;
         case GRPC_INBOX_COMPRESSED:
             grpc_call_refuse_message(call, LAPSE_UNIMPLEMENTED,
@@ -454,18 +456,18 @@ void grpc_call_on_half_close(struct grpc_call *call)
     call->request_done = true;
     if (call->finished || (call->http != NULL && !grpc_http_read(call)))
         return;
-    if (call->method->client_streams && !grpc_inbox_is_torn(&call->inbox)) {
-        call->app_knows = true;
+    if (call->method->client_streams && !grpc_inbox_is_partial(&call->inbox)) {
+        call->needs_on_close = true;
         if (call->method->on_half_close != NULL)
             call->method->on_half_close(call);
     } else if (call->has_message) {
-        deliver(call);
+        deliver_message(call);
     } else {
         grpc_call_refuse_message(call, LAPSE_INVALID_ARGUMENT, "the request ended before its message was complete");
     }
 }
 
-/* --- time --------------------------------------------------------------------------------------------------------- */
+/* --- Timeouts ----------------------------------------------------------------------------------------------------- */
 
 static int64_t request_due_ms(const struct grpc_call *call)
 {
@@ -473,14 +475,14 @@ static int64_t request_due_ms(const struct grpc_call *call)
     bool may_stream = call->http == NULL && call->method != NULL && call->method->client_streams;
     if (!call->headers_done || (!call->request_done && !may_stream))
         return call->begun_ms + timeout_ms;
-    /* A streaming client may take its time between messages, but not before the first one, when nobody counts the call yet,
-     * nor in the midst of one. */
-    if (!call->request_done && !call->finished && (!call->app_knows || grpc_inbox_is_torn(&call->inbox)))
-        return (call->app_knows ? call->message_ms : call->begun_ms) + timeout_ms;
+    /* A streaming client may be idle between messages. The timeout applies within a message, and before the first one,
+     * when the application does not count the call yet. */
+    if (!call->request_done && !call->finished && (!call->needs_on_close || grpc_inbox_is_partial(&call->inbox)))
+        return (call->needs_on_close ? call->message_ms : call->begun_ms) + timeout_ms;
     return INT64_MAX;
 }
 
-static int64_t answer_due_ms(const struct grpc_call *call)
+static int64_t response_due_ms(const struct grpc_call *call)
 {
     return call->finished && call->outbox.bytes > 0 ? call->progress_ms + LIMIT_ANSWER_STALL_MS : INT64_MAX;
 }
@@ -493,31 +495,32 @@ static int64_t deadline_due_ms(const struct grpc_call *call)
 int64_t grpc_call_due_ms(const struct grpc_call *call)
 {
     int64_t due_ms = request_due_ms(call);
-    if (answer_due_ms(call) < due_ms)
-        due_ms = answer_due_ms(call);
+    if (response_due_ms(call) < due_ms)
+        due_ms = response_due_ms(call);
     if (call->http != NULL && grpc_http_due_ms(call) < due_ms)
         due_ms = grpc_http_due_ms(call);
     return deadline_due_ms(call) < due_ms ? deadline_due_ms(call) : due_ms;
 }
 
-bool grpc_call_act(struct grpc_call *call, int64_t now_ms)
+bool grpc_call_handle_timeouts(struct grpc_call *call, int64_t now_ms)
 {
     if (deadline_due_ms(call) <= now_ms) {
-        if (call->http == NULL) /* else its status stands behind them, and an event that was cut would swallow it */
+        /* Keep queued output for plain HTTP: the status follows in the body, and a truncated event would corrupt it. */
+        if (call->http == NULL)
             grpc_call_clear(call);
         grpc_call_finish(call, LAPSE_DEADLINE_EXCEEDED, "the call's deadline passed before it was answered");
-        tell_closed(call);
+        notify_closed(call);
     }
     if (request_due_ms(call) <= now_ms)
         return h2_refuse(&call->connection->h2, H2_REFUSED_FLOOD, "a request that stays incomplete"), false;
-    if (answer_due_ms(call) <= now_ms)
+    if (response_due_ms(call) <= now_ms)
         return h2_refuse(&call->connection->h2, H2_REFUSED_FLOOD, "requests whose answers it doesn't read"), false;
     if (call->http != NULL)
-        grpc_http_act(call, now_ms);
+        grpc_http_send_keepalive(call, now_ms);
     return true;
 }
 
-/* --- for the application ------------------------------------------------------------------------------------------ */
+/* --- Accessors for the application -------------------------------------------------------------------------------- */
 
 const struct grpc_method *grpc_call_method(const struct grpc_call *call)
 {

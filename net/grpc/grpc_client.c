@@ -1,6 +1,6 @@
-/* The client's connection. Requests live in grpc_request.c; here are HTTP/2's callbacks, the deadlines of all requests
- * under one timer, and keepalive: with calls open, a silent server is sent a PING, and an unanswered PING ends the
- * connection. */
+/* The client's connection: HTTP/2 callbacks, one timer for the deadlines of all requests, and keepalive. grpc_request.c
+ * implements the requests. While calls are open, an idle server is sent a PING, and the connection is closed if the
+ * PING times out. */
 #include "net/grpc/grpc_client.h"
 
 #include <stdlib.h>
@@ -9,11 +9,11 @@
 #include "net/grpc/grpc_request.h"
 #include "net/grpc/limits.h"
 
-/* What the server may send before it must wait: snapshots and pages come in megabytes. Nothing is allocated for it
- * before it arrives. */
+/* Flow control windows. They are large because snapshots and pages have megabytes. No memory is allocated before data
+ * arrives. */
 #define CLIENT_STREAM_WINDOW (4u * 1024 * 1024)
 #define CLIENT_CONNECTION_WINDOW (16u * 1024 * 1024)
-/* A message and what its envelope adds. */
+/* The largest message plus its envelope. */
 #define CLIENT_MESSAGE_IN (LIMIT_MESSAGE_OUT + 1024u)
 #define CLIENT_KEEPALIVE_MS 2000u
 
@@ -27,7 +27,7 @@ static struct grpc_request *request_of(nghttp2_session *session, int32_t stream_
     return nghttp2_session_get_stream_user_data(session, stream_id);
 }
 
-/* --- HTTP/2's callbacks ------------------------------------------------------------------------------------------- */
+/* --- HTTP/2 callbacks --------------------------------------------------------------------------------------------- */
 
 static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name, size_t name_len,
                      const uint8_t *value, size_t value_len, uint8_t flags, void *user_data)
@@ -55,7 +55,7 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
     struct grpc_channel *channel = user_data;
     (void)session;
     if (frame->hd.type == NGHTTP2_GOAWAY) {
-        channel->goaway = true; /* told in the turn: nghttp2 closes the refused streams first */
+        channel->goaway = true; /* Report it in the next turn, after nghttp2 has closed the refused streams. */
         h2_wake(&channel->h2);
     }
     return 0;
@@ -66,7 +66,7 @@ static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t stream
 {
     struct grpc_request *request = request_of(session, stream_id);
     (void)flags, (void)user_data;
-    /* One paused reader must not stop the others. */
+    /* Always reopen the connection's window, so that one paused reader does not block the others. */
     int result = nghttp2_session_consume_connection(session, len);
     if (request != NULL)
         grpc_request_on_data(request, slice_of(data, len));
@@ -88,7 +88,7 @@ static int on_send_data(nghttp2_session *session, nghttp2_frame *frame, const ui
     struct grpc_channel *channel = user_data;
     struct grpc_request *request = request_of(session, frame->hd.stream_id);
     (void)source;
-    CHECK(request != NULL); /* on_read gave bytes just before, on the same stack */
+    CHECK(request != NULL); /* on_read has just returned data for this request. */
     h2_put(&channel->h2, slice_of(header, 9));
     for (size_t left = len; left > 0;) {
         uint8_t prefix[GRPC_PREFIX_SIZE];
@@ -111,7 +111,7 @@ static void set_callbacks(nghttp2_session_callbacks *callbacks)
     nghttp2_session_callbacks_set_send_data_callback(callbacks, on_send_data);
 }
 
-/* --- the channel -------------------------------------------------------------------------------------------------- */
+/* --- Channel ------------------------------------------------------------------------------------------------------ */
 
 static void on_frame_sent(struct h2 *h2, const nghttp2_frame *frame)
 {
@@ -132,21 +132,21 @@ static void on_open(struct h2 *h2)
 static void on_turn(struct h2 *h2)
 {
     struct grpc_channel *channel = of_h2(h2);
-    if (channel->goaway && !channel->goaway_told) {
-        channel->goaway_told = true;
+    if (channel->goaway && !channel->goaway_reported) {
+        channel->goaway_reported = true;
         if (channel->handler.on_goaway != NULL)
             channel->handler.on_goaway(channel);
     }
-    /* Those that become due meanwhile wait for the next turn, so that a turn ends. */
+    /* Requests that become due during this loop wait for the next turn, so that the turn terminates. */
     struct grpc_request *due = channel->due;
     channel->due = NULL;
     while (due != NULL) {
         struct grpc_request *request = due;
         due = request->next_due;
-        request->due = false; /* not before: its link is in use */
+        request->due = false; /* Clear the flag only now, because `next_due` was still in use. */
         grpc_request_on_turn(request);
     }
-    /* Input has put the keepalive off. A lone stream is spared the wake-up that would find that out. */
+    /* Input has postponed the keepalive. With a single stream, move the timer now to avoid a needless wake-up. */
     if (channel->n_requests == 1 && channel->requests->deadline_ms == INT64_MAX && channel->ping_sent_ms == INT64_MAX)
         h2_timer_set(h2, h2->last_input_ms + channel->options.keepalive_ms);
 }
@@ -168,15 +168,16 @@ static int64_t keep_alive(struct grpc_channel *channel, int64_t now_ms)
     int64_t dead_ms = channel->ping_sent_ms + channel->options.keepalive_timeout_ms;
     if (dead_ms > now_ms)
         return dead_ms;
-    /* The answer may lie in the socket while this loop was busy, so it is read once more before its absence counts. */
+    /* The acknowledgement may have arrived while this loop was busy, so poll the socket once more before timing out. */
     if (channel->ping_is_late)
         h2_end(&channel->h2, NGHTTP2_NO_ERROR, LAPSE_UNAVAILABLE, "the server has been silent for too long");
     channel->ping_is_late = true;
     return now_ms + 1;
 }
 
-/* One request whose deadline has passed, if there is one; else `next_ms` is lowered to the next deadline. */
-static struct grpc_request *find_late(struct grpc_channel *channel, int64_t now_ms, int64_t *next_ms)
+/* Returns a request whose deadline has expired. If there is none, returns NULL and lowers `*next_ms` to the earliest
+ * deadline. */
+static struct grpc_request *find_expired_request(struct grpc_channel *channel, int64_t now_ms, int64_t *next_ms)
 {
     for (struct grpc_request *request = channel->requests; request != NULL; request = request->next) {
         if (request->deadline_ms <= now_ms)
@@ -193,10 +194,10 @@ static int64_t on_timer(struct h2 *h2, int64_t now_ms)
     if (h2->state != H2_OPEN)
         return INT64_MAX;
     int64_t next_ms = keep_alive(channel, now_ms);
-    struct grpc_request *late = NULL;
-    /* From the front again after each: on_end may start and end requests. */
-    while ((late = find_late(channel, now_ms, &next_ms)) != NULL)
-        grpc_request_end(late, LAPSE_DEADLINE_EXCEEDED, "the deadline passed before the server answered");
+    struct grpc_request *expired = NULL;
+    /* Restart the search each time, because on_end may start and finish other requests. */
+    while ((expired = find_expired_request(channel, now_ms, &next_ms)) != NULL)
+        grpc_request_end(expired, LAPSE_DEADLINE_EXCEEDED, "the deadline passed before the server answered");
     return next_ms;
 }
 
@@ -229,7 +230,7 @@ static const struct h2_role client_role = {
     .on_frame_sent = on_frame_sent,
 };
 
-static void default_to(uint32_t *option, uint32_t value)
+static void apply_default(uint32_t *option, uint32_t value)
 {
     if (*option == 0)
         *option = value;
@@ -245,12 +246,12 @@ struct grpc_channel *grpc_channel_new(uv_loop_t *loop, struct stream *stream,
     channel->ping_sent_ms = INT64_MAX;
     channel->options = *options;
     channel->options.authority = mem_strdup(options->authority);
-    default_to(&channel->options.message_in_max, CLIENT_MESSAGE_IN);
-    default_to(&channel->options.keepalive_ms, CLIENT_KEEPALIVE_MS);
-    default_to(&channel->options.keepalive_timeout_ms, CLIENT_KEEPALIVE_MS);
+    apply_default(&channel->options.message_in_max, CLIENT_MESSAGE_IN);
+    apply_default(&channel->options.keepalive_ms, CLIENT_KEEPALIVE_MS);
+    apply_default(&channel->options.keepalive_timeout_ms, CLIENT_KEEPALIVE_MS);
     const struct h2_config config = {
         .server = false,
-        .streams_max = 0, /* servers don't call */
+        .streams_max = 0, /* Servers do not open streams. */
         .stream_window = CLIENT_STREAM_WINDOW,
         .connection_window = CLIENT_CONNECTION_WINDOW,
         .header_bytes_max = LIMIT_HEADER_BYTES,
@@ -281,21 +282,21 @@ lapse_result grpc_channel_call(struct grpc_channel *channel, const char *path, c
 {
     if (!grpc_channel_is_ready(channel))
         return lapse_failed(LAPSE_UNAVAILABLE);
-    uv_update_time(channel->h2.loop); /* a deadline counts from now, not from when the loop last looked */
-    struct grpc_request *made = grpc_request_new(channel, handler, owner);
-    lapse_result result = grpc_request_submit(made, path, trace, message, more, timeout_ms);
+    uv_update_time(channel->h2.loop); /* Measure the deadline from now, not from the loop's cached time. */
+    struct grpc_request *created = grpc_request_new(channel, handler, owner);
+    lapse_result result = grpc_request_submit(created, path, trace, message, more, timeout_ms);
     if (!lapse_is_ok(result)) {
-        grpc_request_free(made);
+        grpc_request_free(created);
         return result;
     }
     struct h2 *h2 = &channel->h2;
     if (timeout_ms >= 0) {
-        made->deadline_ms = h2_now(h2) + timeout_ms;
-        h2_timer_at(h2, made->deadline_ms);
+        created->deadline_ms = h2_now(h2) + timeout_ms;
+        h2_timer_at(h2, created->deadline_ms);
     }
     h2_timer_at(h2, h2_now(h2) + channel->options.keepalive_ms);
     if (request != NULL)
-        *request = made;
+        *request = created;
     return lapse_ok();
 }
 

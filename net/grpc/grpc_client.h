@@ -1,5 +1,5 @@
-/* gRPC over HTTP/2, the client's end of one connection. The owner dials (net/tls/tls.h) and hands the stream over. One
- * loop's thread. */
+/* The client side of one gRPC connection over HTTP/2. The owner connects (net/tls/tls.h) and passes the stream to a
+ * channel. All functions and callbacks run on the thread of one event loop. */
 #ifndef LAPSE_NET_GRPC_GRPC_CLIENT_H
 #define LAPSE_NET_GRPC_GRPC_CLIENT_H
 
@@ -12,53 +12,57 @@ struct grpc_request;
 
 struct grpc_channel_handler {
     void (*on_open)(struct grpc_channel *channel, const struct stream_peer *peer);
-    /* The server is going away: no new calls here (GOAWAY). */
+    /* The server has sent GOAWAY, so the channel accepts no new calls. */
     void (*on_goaway)(struct grpc_channel *channel);
-    /* Last callback; every call has already ended with UNAVAILABLE. Freed when this returns. */
+    /* The last callback. Every call has already ended. The channel is freed when this callback returns. */
     void (*on_close)(struct grpc_channel *channel, const struct lapse_error *why);
 };
 
 struct grpc_request_handler {
-    void (*on_message)(struct grpc_request *request, struct slice message); /* borrowed */
-    /* Exactly once, last: the server's status with its message, or this side's own (deadline, connection lost,
-     * malformed answer). `sent` is false when the request is known not to have reached the application (refused stream,
-     * GOAWAY below its id, never written): safe to repeat anywhere. Freed when this returns. */
+    void (*on_message)(struct grpc_request *request, struct slice message); /* `message` is borrowed. */
+    /* The last callback, which runs exactly once. It reports the server's status, or a local one for an expired
+     * deadline, a lost connection or a malformed response. `sent` is false if the request certainly did not reach the
+     * server's application (the stream was refused, was above the ID in a GOAWAY, or was never written), so that it is
+     * safe to retry on any server. The request is freed when this callback returns. */
     void (*on_end)(struct grpc_request *request, enum lapse_code code, const char *message, bool sent);
-    void (*on_writable)(struct grpc_request *request); /* streaming requests; may be NULL */
+    void (*on_writable)(struct grpc_request *request); /* For streaming requests. May be NULL. */
 };
 
 struct grpc_channel_options {
-    const char *authority;         /* ":authority", for example "127.0.0.1:7400"; copied */
-    const char *flag;              /* a key of metadata that goes with every call; NULL: none. Static */
-    uint32_t message_in_max;       /* 0: LIMIT_MESSAGE_OUT + some */
-    uint32_t keepalive_ms;         /* PING when nothing was received for this long while calls are open; 0: 2000 */
-    uint32_t keepalive_timeout_ms; /* 0: 2000; then the connection is closed */
+    const char *authority;   /* The ":authority" header, such as "127.0.0.1:7400". It is copied. */
+    const char *flag;        /* Static metadata key that is sent with every call, or NULL. */
+    uint32_t message_in_max; /* Maximum size of a response message. 0 selects LIMIT_MESSAGE_OUT plus 1 KiB. */
+    uint32_t keepalive_ms;   /* Time without input after which a PING is sent, while calls are open. 0 selects 2000. */
+    uint32_t keepalive_timeout_ms; /* The connection is closed if the PING takes longer. 0 selects 2000. */
 };
 
-/* `stream` may still be opening: pass it right after tls_connect with a NULL handler; this sets the handler. */
+/* Creates a channel that takes over `stream` and sets its handler. The stream may still be opening, so it can come
+ * directly from tls_connect with a NULL handler. */
 struct grpc_channel *grpc_channel_new(uv_loop_t *loop, struct stream *stream,
                                       const struct grpc_channel_options *options,
                                       const struct grpc_channel_handler *handler, void *owner);
 void *grpc_channel_owner(const struct grpc_channel *channel);
-struct stream *grpc_channel_stream(const struct grpc_channel *channel); /* NULL: it is closed */
-bool grpc_channel_is_ready(const struct grpc_channel *channel); /* open, no GOAWAY, below the server's stream limit */
+struct stream *grpc_channel_stream(const struct grpc_channel *channel); /* Returns NULL after the stream has closed. */
+/* Returns true if the channel is open, has received no GOAWAY and is below the server's stream limit. */
+bool grpc_channel_is_ready(const struct grpc_channel *channel);
 void grpc_channel_close(struct grpc_channel *channel);
 
-/* Starts a call. `trace`: the call's id for the server (grpc_trace.h); NULL: none. `timeout_ms` < 0: none; it is sent
- * as grpc-timeout and kept here, too. With `more` the request side stays open for grpc_request_send. UNAVAILABLE when
- * the channel is not ready (no callback then). Messages are copied. */
+/* Starts a call with a copy of `message`. `trace` is the call's trace ID (grpc_trace.h), or NULL. `timeout_ms` is sent
+ * as grpc-timeout and is also enforced locally; a negative value means no deadline. With `more`, the request stays open
+ * for grpc_request_send. Returns UNAVAILABLE, and calls no callback, if the channel is not ready. */
 lapse_result grpc_channel_call(struct grpc_channel *channel, const char *path, const char *trace, struct slice message,
                                bool more, int64_t timeout_ms, const struct grpc_request_handler *handler, void *owner,
                                struct grpc_request **request) LAPSE_MUST_USE;
-bool grpc_request_send(struct grpc_request *request,
-                       struct slice message); /* false: full, wait for on_writable (the message was queued) */
+/* Queues a copy of `message`. Returns false if the queue is now full, in which case the caller must wait for
+ * on_writable. */
+bool grpc_request_send(struct grpc_request *request, struct slice message);
 void grpc_request_half_close(struct grpc_request *request);
-/* Resets the stream; on_end (CANCELLED) follows from the loop. */
+/* Resets the stream. The loop later calls on_end with CANCELLED. */
 void grpc_request_cancel(struct grpc_request *request);
-/* Flow control by the reader: while paused, messages wait at the sender. */
+/* Pauses or resumes the delivery of messages. While the request is paused, flow control blocks the server. */
 void grpc_request_pause(struct grpc_request *request, bool paused);
 void *grpc_request_owner(const struct grpc_request *request);
-/* Returns the server's id for the call, once the server has begun to answer. NULL: it hasn't yet, or sent no id. */
+/* Returns the server's ID for the call, or NULL if the response has not begun or contains no ID. */
 const char *grpc_request_id(const struct grpc_request *request);
 
 #endif

@@ -11,9 +11,9 @@ static const struct grpc_transcoder *transcoder_of(const struct grpc_call *call)
     return call->connection->handler.transcoder;
 }
 
-/* --- the request -------------------------------------------------------------------------------------------------- */
+/* --- Request ------------------------------------------------------------------------------------------------------ */
 
-static struct grpc_http *http_of(struct grpc_call *call)
+static struct grpc_http *get_or_create_http(struct grpc_call *call)
 {
     if (call->http == NULL) {
         const struct grpc_transcoder *transcoder = transcoder_of(call);
@@ -38,18 +38,18 @@ void grpc_http_on_path(struct grpc_call *call, struct slice path)
     if (mark == NULL)
         return;
     size_t len = (size_t)(mark - path.data);
-    http_of(call)->request.query = copy_text(slice_of(mark + 1, path.len - len - 1));
+    get_or_create_http(call)->request.query = copy_text(slice_of(mark + 1, path.len - len - 1));
     call->method = grpc_call_find_method(call->connection, slice_of(path.data, len));
 }
 
-/* Of one that is there twice the first counts. */
+/* If a header occurs twice, the first value is used. */
 void grpc_http_on_header(struct grpc_call *call, struct slice name, struct slice value)
 {
     const struct grpc_transcoder *transcoder = transcoder_of(call);
     for (size_t i = 0; transcoder != NULL && i < GRPC_HTTP_HEADERS && transcoder->headers[i] != NULL; i++) {
         if (!slice_equal(name, slice_str(transcoder->headers[i])))
             continue;
-        const char **kept = &http_of(call)->request.headers[i];
+        const char **kept = &get_or_create_http(call)->request.headers[i];
         *kept = *kept == NULL ? copy_text(value) : *kept;
         return;
     }
@@ -61,13 +61,13 @@ static void free_body(struct grpc_call *call)
     buf_free(&call->http->body);
 }
 
-void grpc_http_forget(struct grpc_call *call)
+void grpc_http_free(struct grpc_call *call)
 {
     struct grpc_http *http = call->http;
     if (http == NULL)
         return;
     if (http->request.query != NULL)
-        call->method = NULL; /* gRPC's paths have none */
+        call->method = NULL; /* A gRPC path has no query string. */
     free((char *)http->request.query);
     for (size_t i = 0; i < GRPC_HTTP_HEADERS; i++)
         free((char *)http->request.headers[i]);
@@ -78,7 +78,7 @@ void grpc_http_forget(struct grpc_call *call)
 
 bool grpc_http_begin(struct grpc_call *call)
 {
-    struct grpc_http *http = http_of(call);
+    struct grpc_http *http = get_or_create_http(call);
     struct lapse_error error = {.code = LAPSE_OK};
     int64_t timeout_ms = INT64_MAX;
     http->request.method = call->method;
@@ -97,8 +97,9 @@ bool grpc_http_begin(struct grpc_call *call)
     return true;
 }
 
-/* All bodies that aren't complete take no more of a connection than gRPC's messages may. */
-static bool has_room(const struct grpc_call *call, size_t len)
+/* Returns true if `len` more bytes fit. The incomplete bodies of a connection may use no more memory than gRPC messages
+ * could. */
+static bool has_capacity(const struct grpc_call *call, size_t len)
 {
     const struct grpc_connection *connection = call->connection;
     uint64_t max = (uint64_t)connection->limits.streams_max * connection->limits.message_in_max;
@@ -109,7 +110,7 @@ void grpc_http_on_data(struct grpc_call *call, struct slice bytes)
 {
     if (call->finished)
         return;
-    if (has_room(call, bytes.len) && lapse_is_ok(buf_append(&call->http->body, bytes.data, bytes.len))) {
+    if (has_capacity(call, bytes.len) && lapse_is_ok(buf_append(&call->http->body, bytes.data, bytes.len))) {
         call->connection->body_bytes += bytes.len;
         return;
     }
@@ -129,29 +130,30 @@ bool grpc_http_read(struct grpc_call *call)
     return call->has_message;
 }
 
-/* --- the answer --------------------------------------------------------------------------------------------------- */
+/* --- Response ----------------------------------------------------------------------------------------------------- */
 
-static nghttp2_nv field(const char *name, const char *value)
+static nghttp2_nv make_field(const char *name, const char *value)
 {
     return (nghttp2_nv){(uint8_t *)name, (uint8_t *)value, strlen(name), strlen(value), NGHTTP2_NV_FLAG_NO_COPY_NAME};
 }
 
-static void begin_answer(struct grpc_call *call, enum lapse_code code)
+static void begin_response(struct grpc_call *call, enum lapse_code code)
 {
     struct grpc_http_head head = transcoder_of(call)->head(&call->http->request, code);
     char status[4];
     CHECK(head.status >= 200 && head.status <= 599);
     (void)snprintf(status, sizeof status, "%u", head.status % 1000);
-    nghttp2_nv fields[GRPC_ANSWER_FIELDS] = {field(":status", status), field("content-type", head.content_type),
-                                             field("cache-control", "no-store")};
+    nghttp2_nv fields[GRPC_RESPONSE_FIELDS] = {make_field(":status", status),
+                                               make_field("content-type", head.content_type),
+                                               make_field("cache-control", "no-store")};
     size_t n = 3;
     if (head.allow != NULL)
-        fields[n++] = field("allow", head.allow);
-    grpc_call_begin_answer(call, fields, n);
+        fields[n++] = make_field("allow", head.allow);
+    grpc_call_begin_response(call, fields, n);
 }
 
-/* Takes over `bytes`. */
-static bool queue(struct grpc_call *call, struct buf *bytes)
+/* Queues `bytes` as one message and frees the buffer. */
+static bool queue_bytes(struct grpc_call *call, struct buf *bytes)
 {
     bool more = grpc_call_queue(call, blob_new(buf_slice(bytes)));
     buf_free(bytes);
@@ -168,18 +170,18 @@ bool grpc_http_send(struct grpc_call *call, struct slice message)
         grpc_call_finish(call, LAPSE_RESOURCE_EXHAUSTED, "the answer is too large: ask for less at once, or by gRPC");
         return true;
     }
-    bool more = queue(call, &bytes);
-    if (call->answering)
+    bool more = queue_bytes(call, &bytes);
+    if (call->is_responding)
         grpc_call_continue(call);
     else if (call->method->server_streams)
-        begin_answer(call, LAPSE_OK);
+        begin_response(call, LAPSE_OK);
     return more;
 }
 
 void grpc_http_finish(struct grpc_call *call, const char *message)
 {
     bool streams = call->method != NULL && call->method->server_streams;
-    bool has_begun = call->answering || (streams && call->status == LAPSE_OK);
+    bool has_begun = call->is_responding || (streams && call->status == LAPSE_OK);
     if (!has_begun && call->status != LAPSE_OK)
         grpc_call_clear(call);
     if (has_begun || call->status != LAPSE_OK) {
@@ -188,22 +190,22 @@ void grpc_http_finish(struct grpc_call *call, const char *message)
         lapse_result written = transcoder_of(call)->end(&call->http->request, has_begun, call->status,
                                                         message == NULL ? "" : message, &bytes);
         CHECK(lapse_is_ok(written));
-        (void)queue(call, &bytes);
+        (void)queue_bytes(call, &bytes);
     }
-    if (call->answering)
+    if (call->is_responding)
         grpc_call_continue(call);
     else
-        begin_answer(call, call->status);
+        begin_response(call, call->status);
 }
 
-/* --- time --------------------------------------------------------------------------------------------------------- */
+/* --- Keepalive ---------------------------------------------------------------------------------------------------- */
 
 int64_t grpc_http_due_ms(const struct grpc_call *call)
 {
     return call->finished ? INT64_MAX : call->http->alive_ms;
 }
 
-void grpc_http_act(struct grpc_call *call, int64_t now_ms)
+void grpc_http_send_keepalive(struct grpc_call *call, int64_t now_ms)
 {
     const char *alive = transcoder_of(call)->alive;
     if (grpc_http_due_ms(call) > now_ms)
@@ -212,8 +214,8 @@ void grpc_http_act(struct grpc_call *call, int64_t now_ms)
     if (call->outbox.bytes > 0)
         return;
     (void)grpc_call_queue(call, blob_new(slice_str(alive)));
-    if (call->answering)
+    if (call->is_responding)
         grpc_call_continue(call);
     else
-        begin_answer(call, LAPSE_OK);
+        begin_response(call, LAPSE_OK);
 }

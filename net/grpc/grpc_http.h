@@ -1,8 +1,9 @@
-/* Inside of the server: a call that came as plain HTTP, from its headers to the end of its answer (grpc_transcoder.h).
- * grpc_call.c owns the call and calls this file wherever plain HTTP differs from gRPC.
+/* Server internals for a call that arrives as plain HTTP (grpc_transcoder.h). grpc_call.c owns the call and uses these
+ * functions wherever plain HTTP differs from gRPC.
  *
- * A unary answer begins with its status, so its message waits in the outbox until the call is finished. A stream begins
- * with its first message; if it ends before that, its status is sent as the HTTP status. */
+ * An HTTP response begins with its status, so a unary response stays in the outbox until the call is finished. A
+ * streaming response begins with its first message. If the stream finishes before that, its status becomes the HTTP
+ * status. */
 #ifndef LAPSE_NET_GRPC_GRPC_HTTP_H
 #define LAPSE_NET_GRPC_GRPC_HTTP_H
 
@@ -12,29 +13,29 @@
 struct grpc_http {
     struct grpc_http_request request;
     struct buf body;
-    int64_t alive_ms;    /* for a stream: when to check whether it is idle */
-    max_align_t state[]; /* the transcoder's */
+    int64_t alive_ms;    /* For a stream, the time of the next keepalive check. */
+    max_align_t state[]; /* Per-call state of the transcoder. */
 };
 
-/* Called while it is not yet known whether this is a gRPC call: with the path, if it does not exactly match a method's,
- * and with each header that gRPC doesn't use. */
+/* Record the path, if it matches no method exactly, and each header that gRPC does not use. They are called before it
+ * is known whether the call is gRPC. */
 void grpc_http_on_path(struct grpc_call *call, struct slice path);
 void grpc_http_on_header(struct grpc_call *call, struct slice name, struct slice value);
-/* The call is a gRPC call, or has ended: forgets anything that was recorded. */
-void grpc_http_forget(struct grpc_call *call);
+/* Frees the recorded HTTP state, because the call is gRPC or has ended. */
+void grpc_http_free(struct grpc_call *call);
 
-/* The call is plain HTTP. Returns false if it was refused. */
+/* Begins a plain HTTP call once its headers are complete. Returns false if the call was rejected. */
 bool grpc_http_begin(struct grpc_call *call);
 void grpc_http_on_data(struct grpc_call *call, struct slice bytes);
-/* The request is complete: puts its message into the inbox. Returns false if the call was refused. */
+/* Converts the complete request body to a message in the inbox. Returns false if the call was rejected. */
 bool grpc_http_read(struct grpc_call *call);
 
-/* As grpc_call_send. */
+/* Converts and queues a response message. Returns the same as grpc_call_send. */
 bool grpc_http_send(struct grpc_call *call, struct slice message);
-/* The call has its status. */
+/* Completes the response after the call's status has been set. */
 void grpc_http_finish(struct grpc_call *call, const char *message);
 
 int64_t grpc_http_due_ms(const struct grpc_call *call);
-void grpc_http_act(struct grpc_call *call, int64_t now_ms);
+void grpc_http_send_keepalive(struct grpc_call *call, int64_t now_ms);
 
 #endif

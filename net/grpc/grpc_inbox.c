@@ -13,7 +13,7 @@ void grpc_inbox_free(struct grpc_inbox *inbox)
     buf_free(&inbox->body);
 }
 
-static size_t take(struct slice *input, size_t want)
+static size_t consume_input(struct slice *input, size_t want)
 {
     size_t n = input->len < want ? input->len : want;
     input->data += n;
@@ -27,7 +27,7 @@ enum grpc_inbox_step grpc_inbox_feed(struct grpc_inbox *inbox, struct slice *inp
         if (input->len == 0)
             return GRPC_INBOX_MORE;
         const uint8_t *from = input->data;
-        size_t n = take(input, GRPC_PREFIX_SIZE - inbox->prefix_len);
+        size_t n = consume_input(input, GRPC_PREFIX_SIZE - inbox->prefix_len);
         memcpy(inbox->prefix + inbox->prefix_len, from, n);
         inbox->prefix_len += (uint8_t)n;
         if (inbox->prefix_len < GRPC_PREFIX_SIZE)
@@ -40,9 +40,9 @@ enum grpc_inbox_step grpc_inbox_feed(struct grpc_inbox *inbox, struct slice *inp
             return GRPC_INBOX_TOO_LARGE;
     }
     const uint8_t *from = input->data;
-    size_t n = take(input, inbox->message_len - inbox->body.len);
+    size_t n = consume_input(input, inbox->message_len - inbox->body.len);
     lapse_result appended = buf_append(&inbox->body, from, n);
-    CHECK(lapse_is_ok(appended)); /* its length was compared with the bound */
+    CHECK(lapse_is_ok(appended)); /* The length was checked against the limit above. */
     return inbox->body.len == inbox->message_len ? GRPC_INBOX_MESSAGE : GRPC_INBOX_MORE;
 }
 
@@ -52,7 +52,7 @@ void grpc_inbox_next(struct grpc_inbox *inbox)
     inbox->prefix_len = 0;
 }
 
-bool grpc_inbox_is_torn(const struct grpc_inbox *inbox)
+bool grpc_inbox_is_partial(const struct grpc_inbox *inbox)
 {
     return inbox->prefix_len > 0;
 }

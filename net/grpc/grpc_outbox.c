@@ -4,12 +4,12 @@
 
 #include "base/check.h"
 
-static struct blob **slots(struct grpc_outbox *outbox)
+static struct blob **get_slots(struct grpc_outbox *outbox)
 {
     return outbox->ring == NULL ? outbox->few : outbox->ring;
 }
 
-static struct blob *first(const struct grpc_outbox *outbox)
+static struct blob *first_message(const struct grpc_outbox *outbox)
 {
     return (outbox->ring == NULL ? outbox->few : outbox->ring)[outbox->head];
 }
@@ -26,7 +26,7 @@ void grpc_outbox_init(struct grpc_outbox *outbox)
 
 static void drop_first(struct grpc_outbox *outbox)
 {
-    blob_unref(first(outbox));
+    blob_unref(first_message(outbox));
     outbox->head = (outbox->head + 1) & (outbox->capacity - 1);
     outbox->count--;
     outbox->sent = 0;
@@ -47,13 +47,13 @@ void grpc_outbox_push(struct grpc_outbox *outbox, struct blob *message)
     if (outbox->count == outbox->capacity) {
         struct blob **larger = mem_alloc(2 * sizeof *larger * outbox->capacity);
         for (uint32_t i = 0; i < outbox->count; i++)
-            larger[i] = slots(outbox)[(outbox->head + i) & (outbox->capacity - 1)];
+            larger[i] = get_slots(outbox)[(outbox->head + i) & (outbox->capacity - 1)];
         free(outbox->ring);
         outbox->ring = larger;
         outbox->capacity *= 2;
         outbox->head = 0;
     }
-    slots(outbox)[(outbox->head + outbox->count) & (outbox->capacity - 1)] = message;
+    get_slots(outbox)[(outbox->head + outbox->count) & (outbox->capacity - 1)] = message;
     outbox->count++;
     outbox->bytes += prefix_size(outbox) + message->len;
 }
@@ -62,16 +62,16 @@ struct slice grpc_outbox_next(const struct grpc_outbox *outbox, size_t max, uint
 {
     if (outbox->count == 0)
         return slice_of(NULL, 0);
-    const struct blob *blob = first(outbox);
+    const struct blob *blob = first_message(outbox);
     struct slice rest;
     if (outbox->sent < prefix_size(outbox)) {
-        prefix[0] = 0; /* not compressed */
+        prefix[0] = 0; /* The message is not compressed. */
         for (int i = 0; i < 4; i++)
             prefix[1 + i] = (uint8_t)(blob->len >> (24 - 8 * i));
         rest = slice_of(prefix + outbox->sent, GRPC_PREFIX_SIZE - outbox->sent);
     } else {
-        size_t gone = outbox->sent - prefix_size(outbox);
-        rest = slice_of(blob->data + gone, blob->len - gone);
+        size_t offset = outbox->sent - prefix_size(outbox);
+        rest = slice_of(blob->data + offset, blob->len - offset);
     }
     return slice_of(rest.data, rest.len < max ? rest.len : max);
 }
@@ -81,7 +81,7 @@ void grpc_outbox_consume(struct grpc_outbox *outbox, size_t len)
     CHECK(outbox->count > 0 && len <= outbox->bytes);
     outbox->sent += (uint32_t)len;
     outbox->bytes -= len;
-    size_t whole = prefix_size(outbox) + first(outbox)->len;
+    size_t whole = prefix_size(outbox) + first_message(outbox)->len;
     CHECK(outbox->sent <= whole);
     if (outbox->sent == whole)
         drop_first(outbox);

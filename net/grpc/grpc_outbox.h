@@ -1,9 +1,8 @@
-/* Messages of one call on their way out: a ring of shared blobs, each sent with gRPC's prefix before it, or without
- * one.
+/* The outgoing messages of one call: a ring of shared blobs, each sent with or without the gRPC length prefix.
  *
- * nghttp2 asks how much there is to send (`bytes`) and frames it. Then the bytes are written straight from the blobs
- * into the connection's output (grpc_outbox_next, grpc_outbox_consume): an event that goes to thousands of calls is
- * never copied per call before that. A message is dropped from the ring with its last byte. */
+ * nghttp2 frames the number of bytes in `bytes`. The payload is then copied directly from the blobs to the connection's
+ * output (grpc_outbox_next, grpc_outbox_consume), so an event for thousands of calls is not copied per call while it is
+ * queued. A message is released when its last byte has been consumed. */
 #ifndef LAPSE_NET_GRPC_GRPC_OUTBOX_H
 #define LAPSE_NET_GRPC_GRPC_OUTBOX_H
 
@@ -13,24 +12,24 @@
 #define GRPC_OUTBOX_INLINE 4
 
 struct grpc_outbox {
-    struct blob **ring; /* NULL: `few` */
+    struct blob **ring; /* NULL while the inline array `few` is used. */
     struct blob *few[GRPC_OUTBOX_INLINE];
-    uint32_t capacity; /* of the ring; a power of two */
-    uint32_t head;     /* index of the first message */
+    uint32_t capacity; /* Number of slots, a power of two. */
+    uint32_t head;     /* Index of the first message. */
     uint32_t count;
-    uint32_t sent; /* bytes of the first message, prefix included, that are already sent */
-    size_t bytes;  /* left to send, prefixes included */
-    bool bare;     /* messages are sent without a prefix; set before the first */
+    uint32_t sent; /* Bytes of the first message that have been sent, including its prefix. */
+    size_t bytes;  /* Bytes that remain to be sent, including prefixes. */
+    bool bare;     /* Send messages without a prefix. Set this before the first push. */
 };
 
 void grpc_outbox_init(struct grpc_outbox *outbox);
 void grpc_outbox_clear(struct grpc_outbox *outbox);
-/* Takes over the caller's reference. */
+/* Appends a message and takes over the caller's reference. */
 void grpc_outbox_push(struct grpc_outbox *outbox, struct blob *message);
-/* The next contiguous bytes to send, at most `max`; `prefix` is scratch that the slice may point into. Empty when there
- * are none. */
+/* Returns up to `max` contiguous bytes to send, or an empty slice if there are none. The result may point into the
+ * scratch buffer `prefix`. */
 struct slice grpc_outbox_next(const struct grpc_outbox *outbox, size_t max, uint8_t prefix[GRPC_PREFIX_SIZE]);
-/* Drops bytes from the front; not more than grpc_outbox_next gave. */
+/* Removes `len` bytes from the front, at most as many as grpc_outbox_next returned. */
 void grpc_outbox_consume(struct grpc_outbox *outbox, size_t len);
 
 #endif

@@ -1,4 +1,4 @@
-/* The server's connection: dispatches HTTP/2's callbacks to their calls, runs one timer for all of them, and runs the
+/* The server's connection. It dispatches HTTP/2 callbacks to the calls, runs one timer for all of them, and runs the
  * application's deferred callbacks in the next turn. */
 #include "net/grpc/grpc_server.h"
 
@@ -9,8 +9,7 @@
 #include "net/grpc/grpc_call.h"
 #include "net/grpc/limits.h"
 
-/* What a client may send before it must wait: a few of the largest messages a call, and a burst of calls a connection.
- */
+/* Flow control windows, sized for a few of the largest messages per call and a burst of calls per connection. */
 #define SERVER_STREAM_WINDOW (256u * 1024)
 #define SERVER_CONNECTION_WINDOW (1024u * 1024)
 
@@ -19,12 +18,12 @@ static struct grpc_connection *of_h2(struct h2 *h2)
     return CONTAINER_OF(h2, struct grpc_connection, h2);
 }
 
-static void count(_Atomic uint64_t *counter)
+static void increment_counter(_Atomic uint64_t *counter)
 {
     atomic_fetch_add_explicit(counter, 1, memory_order_relaxed);
 }
 
-/* --- HTTP/2's callbacks ------------------------------------------------------------------------------------------- */
+/* --- HTTP/2 callbacks --------------------------------------------------------------------------------------------- */
 
 static struct grpc_call *call_of(nghttp2_session *session, int32_t stream_id)
 {
@@ -48,13 +47,13 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     (void)flags;
     int result = h2_count_header(&connection->h2, name_len, value_len);
     struct grpc_call *call = call_of(session, frame->hd.stream_id);
-    /* A request may have trailers; nothing in them matters to gRPC. */
+    /* Ignore request trailers, which gRPC does not use. */
     if (result == 0 && call != NULL && frame->headers.cat == NGHTTP2_HCAT_REQUEST)
         grpc_call_on_header(call, slice_of(name, name_len), slice_of(value, value_len));
     return result;
 }
 
-/* Fields that HTTP doesn't allow are counted like others before nghttp2 resets their stream. */
+/* Invalid fields count against the header limit before nghttp2 resets their stream. */
 static int on_invalid_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name, size_t name_len,
                              const uint8_t *value, size_t value_len, uint8_t flags, void *user_data)
 {
@@ -68,7 +67,7 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
 {
     struct grpc_connection *connection = user_data;
     if (frame->hd.type == NGHTTP2_SETTINGS && (frame->hd.flags & NGHTTP2_FLAG_ACK) == 0)
-        connection->settled = true;
+        connection->has_settings = true;
     if (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA)
         return 0;
     struct grpc_call *call = call_of(session, frame->hd.stream_id);
@@ -97,8 +96,8 @@ static int on_stream_closed(nghttp2_session *session, int32_t stream_id, uint32_
     struct grpc_call *call = call_of(session, stream_id);
     (void)error_code;
     if (call != NULL)
-        grpc_call_gone(call);
-    if (connection->n_calls == 0) { /* the idle time begins */
+        grpc_call_free(call);
+    if (connection->n_calls == 0) { /* Start the idle timeout. */
         connection->h2.last_frame_ms = h2_now(&connection->h2);
         h2_timer_at(&connection->h2, connection->h2.last_frame_ms + connection->limits.idle_timeout_ms);
     }
@@ -110,7 +109,7 @@ static int on_send_data(nghttp2_session *session, nghttp2_frame *frame, const ui
 {
     struct grpc_connection *connection = user_data;
     struct grpc_call *call = source->ptr;
-    (void)session, (void)frame; /* we never pad */
+    (void)session, (void)frame; /* Frames are never padded. */
     h2_put(&connection->h2, slice_of(header, 9));
     for (size_t left = len; left > 0;) {
         uint8_t prefix[GRPC_PREFIX_SIZE];
@@ -134,15 +133,15 @@ static void set_callbacks(nghttp2_session_callbacks *callbacks)
     nghttp2_session_callbacks_set_send_data_callback(callbacks, on_send_data);
 }
 
-/* --- the connection ----------------------------------------------------------------------------------------------- */
+/* --- Connection --------------------------------------------------------------------------------------------------- */
 
 static void on_frame_sent(struct h2 *h2, const nghttp2_frame *frame)
 {
     if (frame->hd.type != NGHTTP2_HEADERS || (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) == 0)
         return;
     struct grpc_call *call = call_of(h2->session, frame->hd.stream_id);
-    /* The status is out: whatever else the client has to say on this stream is not wanted. Clients of plain HTTP, whose
-     * answers end with DATA, may go on: some forget the answer when they are stopped. */
+    /* The status has been sent, so stop the client from sending more on this stream. Plain HTTP responses end with DATA
+     * and are not reset, because some clients would then discard the response. */
     if (call != NULL && call->reset_after && !call->request_done)
         CHECK(nghttp2_submit_rst_stream(h2->session, NGHTTP2_FLAG_NONE, frame->hd.stream_id, NGHTTP2_NO_ERROR) == 0);
 }
@@ -163,7 +162,7 @@ static void on_turn(struct h2 *h2)
         struct grpc_call *call = connection->writable;
         connection->writable = call->next_writable;
         call->in_writable = false;
-        if (call->app_knows && !call->finished && call->method->on_writable != NULL)
+        if (call->needs_on_close && !call->finished && call->method->on_writable != NULL)
             call->method->on_writable(call);
     }
 }
@@ -173,8 +172,8 @@ static int64_t min_ms(int64_t a, int64_t b)
     return a < b ? a : b;
 }
 
-/* The connection's own deadlines, apart from its calls'. */
-static int64_t act_on_connection(struct grpc_connection *connection, int64_t now_ms)
+/* Handles the connection's own timeouts and returns the time of the next one. */
+static int64_t handle_connection_timeouts(struct grpc_connection *connection, int64_t now_ms)
 {
     struct h2 *h2 = &connection->h2;
     int64_t due_ms = connection->shutdown_at_ms;
@@ -182,11 +181,11 @@ static int64_t act_on_connection(struct grpc_connection *connection, int64_t now
         h2_end(h2, NGHTTP2_NO_ERROR, LAPSE_OK, "shut down");
         return INT64_MAX;
     }
-    if (!connection->settled) {
-        int64_t settle_ms = connection->opened_ms + connection->limits.request_timeout_ms;
-        if (settle_ms <= now_ms)
+    if (!connection->has_settings) {
+        int64_t preface_due_ms = connection->opened_ms + connection->limits.request_timeout_ms;
+        if (preface_due_ms <= now_ms)
             (void)h2_refuse(h2, H2_REFUSED_PROTOCOL, "no HTTP/2 preface");
-        due_ms = min_ms(due_ms, settle_ms);
+        due_ms = min_ms(due_ms, preface_due_ms);
     }
     if (connection->n_calls == 0) {
         int64_t idle_ms = h2->last_frame_ms + connection->limits.idle_timeout_ms;
@@ -202,11 +201,11 @@ static int64_t on_timer(struct h2 *h2, int64_t now_ms)
     struct grpc_connection *connection = of_h2(h2);
     if (h2->state != H2_OPEN)
         return INT64_MAX;
-    int64_t due_ms = act_on_connection(connection, now_ms);
+    int64_t due_ms = handle_connection_timeouts(connection, now_ms);
     struct grpc_call *next = NULL;
     for (struct grpc_call *call = connection->calls; call != NULL && h2->state == H2_OPEN; call = next) {
-        next = call->next; /* acting tells the application, which may not end other calls at once: they end in a turn */
-        if (grpc_call_act(call, now_ms))
+        next = call->next; /* Callbacks cannot free `next`, because calls are freed only in a turn. */
+        if (grpc_call_handle_timeouts(call, now_ms))
             due_ms = min_ms(due_ms, grpc_call_due_ms(call));
     }
     return h2->state == H2_OPEN ? due_ms : INT64_MAX;
@@ -216,7 +215,7 @@ static void on_down(struct h2 *h2)
 {
     struct grpc_connection *connection = of_h2(h2);
     while (connection->calls != NULL)
-        grpc_call_gone(connection->calls);
+        grpc_call_free(connection->calls);
 }
 
 static void on_freed(struct h2 *h2)
@@ -231,13 +230,13 @@ static void on_refusal(enum h2_refusal refusal)
 {
     switch (refusal) {
     case H2_REFUSED_FLOOD:
-        count(&grpc_server_counters.refused_floods);
+        increment_counter(&grpc_server_counters.refused_floods);
         break;
     case H2_REFUSED_HEADERS:
-        count(&grpc_server_counters.refused_headers);
+        increment_counter(&grpc_server_counters.refused_headers);
         break;
     case H2_REFUSED_PROTOCOL:
-        count(&grpc_server_counters.protocol_errors);
+        increment_counter(&grpc_server_counters.protocol_errors);
         break;
     }
 }
@@ -253,7 +252,7 @@ static const struct h2_role server_role = {
     .on_frame_sent = on_frame_sent,
 };
 
-static void default_to(uint32_t *limit, uint32_t value)
+static void apply_default(uint32_t *limit, uint32_t value)
 {
     if (*limit == 0)
         *limit = value;
@@ -263,14 +262,14 @@ static void set_limits(struct grpc_server_limits *limits, const struct grpc_serv
 {
     if (given != NULL)
         *limits = *given;
-    default_to(&limits->streams_max, LIMIT_STREAMS_PER_CONNECTION);
-    default_to(&limits->message_in_max, LIMIT_MESSAGE_IN);
-    default_to(&limits->header_bytes_max, LIMIT_HEADER_BYTES);
-    default_to(&limits->frames_per_second, LIMIT_CONTROL_FRAMES_PER_SECOND);
-    default_to(&limits->resets_per_second, LIMIT_RESETS_PER_SECOND);
-    default_to(&limits->idle_timeout_ms, LIMIT_CONNECTION_IDLE_MS);
-    default_to(&limits->request_timeout_ms, LIMIT_REQUEST_MS);
-    default_to(&limits->call_queue_max, LIMIT_CALL_QUEUE);
+    apply_default(&limits->streams_max, LIMIT_STREAMS_PER_CONNECTION);
+    apply_default(&limits->message_in_max, LIMIT_MESSAGE_IN);
+    apply_default(&limits->header_bytes_max, LIMIT_HEADER_BYTES);
+    apply_default(&limits->frames_per_second, LIMIT_CONTROL_FRAMES_PER_SECOND);
+    apply_default(&limits->resets_per_second, LIMIT_RESETS_PER_SECOND);
+    apply_default(&limits->idle_timeout_ms, LIMIT_CONNECTION_IDLE_MS);
+    apply_default(&limits->request_timeout_ms, LIMIT_REQUEST_MS);
+    apply_default(&limits->call_queue_max, LIMIT_CALL_QUEUE);
 }
 
 struct grpc_connection *grpc_serve(uv_loop_t *loop, struct stream *stream, const struct grpc_method *methods, size_t n,
@@ -309,7 +308,7 @@ void grpc_connection_shutdown(struct grpc_connection *connection, uint32_t grace
     h2_timer_at(h2, connection->shutdown_at_ms);
     if (begun)
         return;
-    /* Calls above this id were never seen by us: their client knows that it may send them elsewhere. */
+    /* Calls above this ID were not processed, so the client may retry them on another server. */
     int32_t last_id = nghttp2_session_get_last_proc_stream_id(h2->session);
     if (nghttp2_submit_goaway(h2->session, NGHTTP2_FLAG_NONE, last_id, NGHTTP2_NO_ERROR, NULL, 0) != 0)
         h2_end(h2, NGHTTP2_NO_ERROR, LAPSE_OK, "shut down");

@@ -4,7 +4,7 @@
 
 #include "base/random.h"
 
-/* "00-" trace "-" parent "-" flags */
+/* Offsets in a traceparent, whose format is "00-" trace "-" parent "-" flags. */
 #define TRACE_AT 3u
 #define PARENT_AT 36u
 #define FLAGS_AT 53u

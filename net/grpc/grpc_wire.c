@@ -1,4 +1,4 @@
-/* https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md, section by section. */
+/* The sections follow https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md. */
 #include "net/grpc/grpc_wire.h"
 
 #include <nghttp2/nghttp2.h>
@@ -11,11 +11,11 @@
 #define TIMEOUT_DIGITS 8
 #define TIMEOUT_VALUE_MAX 99999999
 
-/* Milliseconds as a fraction, so that one table serves both directions. */
+/* Each unit is `ms` / `per_ms` milliseconds, so that one table serves parsing and formatting. */
 static const struct timeout_unit {
     char letter;
-    int64_t ms;     /* of one unit, if at least one */
-    int64_t per_ms; /* units a millisecond, if more than one */
+    int64_t ms;     /* Milliseconds per unit, or 1 for smaller units. */
+    int64_t per_ms; /* Units per millisecond, or 1 for larger units. */
 } timeout_units[] = {
     {'n', 1, 1000000}, {'u', 1, 1000}, {'m', 1, 1}, {'S', 1000, 1}, {'M', 60000, 1}, {'H', 3600000, 1},
 };
@@ -103,7 +103,7 @@ static int hex_value(uint8_t digit)
     return digit >= 'a' && digit <= 'f' ? digit - 'a' + 10 : -1;
 }
 
-/* The byte at *i, decoded; moves past it. */
+/* Decodes the byte at `*i` and advances `*i` past it. */
 static uint8_t next_decoded(struct slice encoded, size_t *i)
 {
     uint8_t byte = encoded.data[*i];
@@ -118,8 +118,8 @@ static uint8_t next_decoded(struct slice encoded, size_t *i)
     return byte;
 }
 
-/* Replaces what would not be text, and a character that was cut at the end. */
-static void make_text(char *out, size_t n)
+/* Replaces control characters and invalid or truncated UTF-8 with '?'. */
+static void sanitize_text(char *out, size_t n)
 {
     for (size_t at = 0; at < n;) {
         size_t len = character_len((const uint8_t *)out + at);
@@ -139,10 +139,10 @@ void grpc_message_decode(struct slice encoded, char *out, size_t size)
     for (size_t i = 0; i < encoded.len && n + 1 < size;)
         out[n++] = (char)next_decoded(encoded, &i);
     out[n] = '\0';
-    make_text(out, n);
+    sanitize_text(out, n);
 }
 
-/* --- codes -------------------------------------------------------------------------------------------------------- */
+/* --- Status codes ------------------------------------------------------------------------------------------------- */
 
 bool grpc_status_parse(struct slice text, enum lapse_code *code)
 {

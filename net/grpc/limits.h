@@ -13,11 +13,11 @@
 /* Number of bytes that a connection queues before it accepts no new calls. Otherwise a client that requests pages and
  * reads none would hold 512 MiB. */
 #define LIMIT_CONNECTION_QUEUE (16u * 1024 * 1024)
-/* When the client accepts nothing of a finished answer for this long, the connection ends. */
+/* Time after which the connection is closed if the client reads nothing of a finished response. */
 #define LIMIT_ANSWER_STALL_MS 30000u
 /* Longest silence on a plain HTTP stream. Proxies close a stream that is silent for a minute. */
 #define LIMIT_STREAM_SILENCE_MS 15000u
-/* How long a connection may be without calls and frames. */
+/* Timeout of a connection that has no calls and receives no frames. */
 #define LIMIT_CONNECTION_IDLE_MS 300000u
 /* Time within which a request, or a connection's first frame, must arrive completely. */
 #define LIMIT_REQUEST_MS 10000u

@@ -6,7 +6,7 @@
 #include "base/thread.h"
 #include "net/listen.h"
 
-/* libmicrohttpd names its thread itself; from the first connection on it has a name that says what it does. */
+/* Tracks connections. It also renames the thread, because libmicrohttpd sets its own name when the thread starts. */
 static void on_connection(void *arg, struct MHD_Connection *connection, void **visitor,
                           enum MHD_ConnectionNotificationCode code)
 {
@@ -28,7 +28,7 @@ lapse_result http1_start(struct http1_server *server, int fd, const struct http1
     unsigned port = listen_port(fd);
     server->thread = options->thread;
     visitors_init(&server->visitors, options->connections, options->working);
-    /* The daemon owns the socket from here on, but for a failed start. */
+    /* The daemon takes over the socket only if it starts successfully. */
     server->daemon = MHD_start_daemon(
         flags | MHD_ALLOW_SUSPEND_RESUME, 0, options->may_connect,
         options->may_connect_arg != NULL ? options->may_connect_arg : options->arg, options->on_request, options->arg,
@@ -79,7 +79,7 @@ enum MHD_Result http1_send(struct MHD_Connection *connection, unsigned status, c
 enum MHD_Result http1_answer(struct MHD_Connection *connection, unsigned status, const char *type,
                              const char *const (*headers)[2], size_t n_headers, struct slice body)
 {
-    /* libmicrohttpd copies, though it wants a pointer that is not const. */
+    /* libmicrohttpd only copies the body, although its parameter is not const. */
     return http1_send(connection, status, type, headers, n_headers,
                       MHD_create_response_from_buffer(body.len, (void *)(uintptr_t)body.data, MHD_RESPMEM_MUST_COPY));
 }

@@ -1,5 +1,5 @@
-/* What our servers of HTTP/1.1 (libmicrohttpd) share: how they listen, and how they answer. Each has one thread, and
- * its own limits: strangers, browsers and Prometheus need different ones. */
+/* Listening and response code that the HTTP/1.1 servers (libmicrohttpd) share. Each server has one thread and its own
+ * limits, because unauthenticated clients, browsers and Prometheus need different ones. */
 #ifndef LAPSE_NET_HTTP1_HTTP1_SERVER_H
 #define LAPSE_NET_HTTP1_HTTP1_SERVER_H
 
@@ -9,44 +9,45 @@
 #include "net/visitors.h"
 
 struct http1_options {
-    const char *thread; /* its name */
-    /* Libmicrohttpd's callbacks, with `arg`. The last two may be NULL. */
+    const char *thread; /* Name of the server's thread. */
+    /* Callbacks for libmicrohttpd, which receive `arg`. The last two may be NULL. */
     MHD_AccessHandlerCallback on_request;
     MHD_RequestCompletedCallback on_completed;
     MHD_AcceptPolicyCallback may_connect;
     void *arg;
-    void *may_connect_arg;         /* NULL: `arg` */
-    uint32_t connections, working; /* at once: see visitors_init */
-    unsigned idle_s;               /* a silent connection is closed after this many seconds */
+    void *may_connect_arg;         /* Argument of `may_connect`. NULL selects `arg`. */
+    uint32_t connections, working; /* Concurrency limits; see visitors_init. */
+    unsigned idle_s;               /* Timeout of an idle connection. */
     size_t connection_bytes;
-    unsigned flags;                    /* 0: epoll; otherwise how it waits, and MHD_USE_TLS */
-    const struct MHD_OptionItem *more; /* ends with MHD_OPTION_END; NULL: none */
+    unsigned flags;                    /* Polling mode and MHD_USE_TLS. 0 selects epoll. */
+    const struct MHD_OptionItem *more; /* Additional options, terminated by MHD_OPTION_END, or NULL. */
 };
 
 struct http1_server {
     struct visitors visitors;
-    struct MHD_Daemon *daemon; /* MHD_stop_daemon ends it */
+    struct MHD_Daemon *daemon; /* Stop it with MHD_stop_daemon. */
     const char *thread;
 };
 
-/* Takes over the listening socket, also on failure. `server` must not move afterwards. Fails with UNAVAILABLE. */
+/* Starts the server on the listening socket `fd`, which it takes over even on failure. `server` must not be moved
+ * afterwards. Returns UNAVAILABLE on failure. */
 lapse_result http1_start(struct http1_server *server, int fd, const struct http1_options *options,
                          struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Returns the client at the other end. */
+/* Returns the connection's entry in the server's list of clients. */
 struct visitor *http1_visitor(struct MHD_Connection *connection);
-/* NULL: the request has no such header. */
+/* Returns the value of a request header, or NULL if it is absent. */
 const char *http1_header(struct MHD_Connection *connection, const char *name);
 bool http1_announces_body(struct MHD_Connection *connection);
 #define HTTP1_TEXT "text/plain; charset=utf-8"
 #define HTTP1_JSON "application/json"
 
-/* Queues an answer with a copy of `body`. Its headers forbid caching it, since the next answer may differ, and guessing
- * its type. `headers`: additional headers, as names and values; those without a name are left out. MHD_NO closes the
- * connection. */
+/* Queues a response with a copy of `body`, and with headers that forbid caching and content type sniffing. `headers`
+ * contains additional name and value pairs, of which those with a NULL name are skipped. Returns MHD_NO if the
+ * connection must be closed. */
 enum MHD_Result http1_answer(struct MHD_Connection *connection, unsigned status, const char *type,
                              const char *const (*headers)[2], size_t n_headers, struct slice body) LAPSE_MUST_USE;
-/* The same with a response of any kind, which it takes over; NULL: there is none. */
+/* Like http1_answer, but takes over a response of any kind. Returns MHD_NO if `response` is NULL. */
 enum MHD_Result http1_send(struct MHD_Connection *connection, unsigned status, const char *type,
                            const char *const (*headers)[2], size_t n_headers,
                            struct MHD_Response *response) LAPSE_MUST_USE;

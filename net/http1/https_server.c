@@ -3,20 +3,20 @@
 #include "base/check.h"
 #include "net/tls/pem_file.h"
 
-/* --- certificates ------------------------------------------------------------------------------------------------- */
+/* --- Certificates ------------------------------------------------------------------------------------------------- */
 
-/* The caller frees all of them, and the array. */
-static gnutls_x509_crt_t *copy_chain(gnutls_certificate_credentials_t shown, unsigned *n)
+/* Returns a copy of the certificate chain. The caller frees each certificate and the array. */
+static gnutls_x509_crt_t *copy_chain(gnutls_certificate_credentials_t credentials, unsigned *n)
 {
     gnutls_x509_crt_t *chain = NULL;
-    CHECK(gnutls_certificate_get_x509_crt(shown, 0, &chain, n) == GNUTLS_E_SUCCESS && *n > 0);
+    CHECK(gnutls_certificate_get_x509_crt(credentials, 0, &chain, n) == GNUTLS_E_SUCCESS && *n > 0);
     return chain;
 }
 
-static struct validity validity_of(gnutls_certificate_credentials_t shown)
+static struct validity validity_of(gnutls_certificate_credentials_t credentials)
 {
     unsigned n = 0;
-    gnutls_x509_crt_t *chain = copy_chain(shown, &n);
+    gnutls_x509_crt_t *chain = copy_chain(credentials, &n);
     const struct validity validity = {gnutls_x509_crt_get_activation_time(chain[0]),
                                       gnutls_x509_crt_get_expiration_time(chain[0])};
     for (unsigned i = 0; i < n; i++)
@@ -55,12 +55,12 @@ void https_certificate_free(struct https_certificate *certificate)
     certificate->credentials = NULL;
 }
 
-/* Copies for one handshake; GnuTLS frees them. */
-static void copy_all(gnutls_certificate_credentials_t shown, gnutls_pcert_st **chain, unsigned *n,
-                     gnutls_privkey_t *key)
+/* Copies the chain and the key for one handshake. GnuTLS frees the copies. */
+static void copy_credentials(gnutls_certificate_credentials_t credentials, gnutls_pcert_st **chain, unsigned *n,
+                             gnutls_privkey_t *key)
 {
     gnutls_x509_privkey_t secret = NULL;
-    gnutls_x509_crt_t *certificates = copy_chain(shown, n);
+    gnutls_x509_crt_t *certificates = copy_chain(credentials, n);
     *chain = gnutls_calloc(*n, sizeof **chain);
     CHECK(*chain != NULL);
     for (unsigned i = 0; i < *n; i++) {
@@ -68,14 +68,14 @@ static void copy_all(gnutls_certificate_credentials_t shown, gnutls_pcert_st **c
         gnutls_x509_crt_deinit(certificates[i]);
     }
     gnutls_free(certificates);
-    CHECK(gnutls_certificate_get_x509_key(shown, 0, &secret) == GNUTLS_E_SUCCESS &&
+    CHECK(gnutls_certificate_get_x509_key(credentials, 0, &secret) == GNUTLS_E_SUCCESS &&
           gnutls_privkey_init(key) == GNUTLS_E_SUCCESS &&
           gnutls_privkey_import_x509(*key, secret, GNUTLS_PRIVKEY_IMPORT_AUTO_RELEASE) == GNUTLS_E_SUCCESS);
 }
 
-/* --- the server --------------------------------------------------------------------------------------------------- */
+/* --- Server ------------------------------------------------------------------------------------------------------- */
 
-/* GnuTLS hands nothing of ours to its callback, but each server has a thread of its own. */
+/* GnuTLS passes no user data to its callback, so the server is found through its dedicated thread. */
 static _Thread_local struct https_server *this_server;
 
 static enum MHD_Result may_connect(void *arg, const struct sockaddr *address, socklen_t len)
@@ -85,13 +85,13 @@ static enum MHD_Result may_connect(void *arg, const struct sockaddr *address, so
     return MHD_YES;
 }
 
-static int show_certificate(gnutls_session_t session, const struct gnutls_cert_retr_st *info, gnutls_pcert_st **chain,
-                            unsigned *n, gnutls_ocsp_data_st **ocsp, unsigned *n_ocsp, gnutls_privkey_t *key,
-                            unsigned *flags)
+static int select_certificate(gnutls_session_t session, const struct gnutls_cert_retr_st *info, gnutls_pcert_st **chain,
+                              unsigned *n, gnutls_ocsp_data_st **ocsp, unsigned *n_ocsp, gnutls_privkey_t *key,
+                              unsigned *flags)
 {
     (void)session, (void)info;
     CHECK(pthread_mutex_lock(&this_server->lock) == 0);
-    copy_all(this_server->shown.credentials, chain, n, key);
+    copy_credentials(this_server->shown.credentials, chain, n, key);
     CHECK(pthread_mutex_unlock(&this_server->lock) == 0);
     *ocsp = NULL;
     *n_ocsp = 0;
@@ -99,7 +99,8 @@ static int show_certificate(gnutls_session_t session, const struct gnutls_cert_r
     return 0;
 }
 
-/* The quick groups first: any stranger can ask for a handshake, and one with P-384 takes three times the processor time. */
+/* Prefer the fast groups, because any unauthenticated client can start a handshake, and P-384 takes three times the CPU
+ * time. */
 #define TLS_PRIORITIES                                                                                                 \
     "SECURE128:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-GROUP-ALL:+GROUP-X25519:+GROUP-SECP256R1:+GROUP-SECP384R1"         \
     ":%SERVER_PRECEDENCE"
@@ -123,14 +124,14 @@ lapse_result https_start(struct https_server *server, int fd, const struct http1
                          struct lapse_error *error)
 {
     const struct MHD_OptionItem tls[] = {
-        {MHD_OPTION_HTTPS_CERT_CALLBACK2, 0, (void *)(uintptr_t)show_certificate},
+        {MHD_OPTION_HTTPS_CERT_CALLBACK2, 0, (void *)(uintptr_t)select_certificate},
         {MHD_OPTION_HTTPS_PRIORITIES, 0, TLS_PRIORITIES},
         {MHD_OPTION_END, 0, NULL},
     };
     struct http1_options with_tls = *options;
     with_tls.may_connect = may_connect;
     with_tls.may_connect_arg = server;
-    /* Not epoll: with that, libmicrohttpd (0.9.75) never sleeps while one client hesitates within its handshake. */
+    /* With epoll, libmicrohttpd 0.9.75 busy-loops while any client stalls in its handshake, so use poll. */
     with_tls.flags = MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_TLS;
     with_tls.more = tls;
     return http1_start(&server->http, fd, &with_tls, error);

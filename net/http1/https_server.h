@@ -1,5 +1,5 @@
-/* A server of HTTP/1.1 for clients that have no certificate: TLS 1.2 and 1.3, with a certificate that can be replaced
- * while it runs. */
+/* An HTTP/1.1 server for clients without a certificate. It supports TLS 1.2 and 1.3, and its certificate can be
+ * replaced at run time. */
 #ifndef LAPSE_NET_HTTP1_HTTPS_SERVER_H
 #define LAPSE_NET_HTTP1_HTTPS_SERVER_H
 
@@ -9,32 +9,33 @@
 #include "net/http1/http1_server.h"
 #include "net/tls/tls.h"
 
-/* With its chain and its key. */
+/* A server certificate with its chain and private key. */
 struct https_certificate {
-    gnutls_certificate_credentials_t credentials; /* NULL: none was read */
+    gnutls_certificate_credentials_t credentials; /* NULL if no certificate has been read. */
     struct validity validity;
 };
 
-/* Reads `certificate` and `key`. INVALID_ARGUMENT or UNAUTHENTICATED, with the file's name. Whatever the result, the
- * caller frees it. */
+/* Reads files->certificate and files->key. Returns INVALID_ARGUMENT or UNAUTHENTICATED with the name of the file. The
+ * caller frees `certificate` even on failure. */
 lapse_result https_certificate_read(const struct tls_files *files, struct https_certificate *certificate,
                                     struct lapse_error *error) LAPSE_MUST_USE;
 void https_certificate_free(struct https_certificate *certificate);
 
 struct https_server {
     struct http1_server http;
-    pthread_mutex_t lock; /* guards the next */
+    pthread_mutex_t lock; /* Protects `shown`. */
     struct https_certificate shown;
 };
 
-/* `server` doesn't move afterwards. */
+/* Initializes the server, which must not be moved afterwards. */
 void https_init(struct https_server *server);
-/* Any thread: later handshakes show this certificate. `*certificate` becomes the one before, which the caller frees. */
+/* Sets the certificate for future handshakes. `*certificate` receives the previous one, which the caller frees. Any
+ * thread may call this function. */
 void https_show(struct https_server *server, struct https_certificate *certificate);
-/* As http1_start, after https_show. It sets `may_connect`, `flags` and `more` of the options itself. */
+/* Like http1_start, but overrides `may_connect`, `flags` and `more` in the options. Call https_show first. */
 lapse_result https_start(struct https_server *server, int fd, const struct http1_options *options,
                          struct lapse_error *error) LAPSE_MUST_USE;
-/* Ends its thread and its connections, none of which may be suspended, and frees the certificate. */
+/* Stops the server's thread, closes its connections and frees the certificate. No connection may be suspended. */
 void https_stop(struct https_server *server);
 
 #endif

@@ -1,10 +1,10 @@
-/* This file bounds the work that a hostile peer can cause on this layer: every frame that asks for work but carries no
- * message (PING, SETTINGS, PRIORITY, WINDOW_UPDATE, empty DATA, unknown types) takes from one budget, every stream
- * reset from another; header bytes are counted as they are decompressed. nghttp2 bounds the rest by itself
- * (CONTINUATION, unread acknowledgements, streams).
+/* This file bounds the work that a hostile peer can cause at the HTTP/2 layer. Frames that carry no message (PING,
+ * SETTINGS, PRIORITY, WINDOW_UPDATE, empty DATA, unknown types) are charged to one budget, and stream resets to
+ * another. Header bytes are counted as they are decompressed. nghttp2 itself bounds CONTINUATION frames, unread
+ * acknowledgements and streams.
  *
- * Answers earn frames back: a reader's WINDOW_UPDATEs and its PINGs for measuring bandwidth grow with what it is
- * sent. */
+ * Sending DATA refills the frame budget, because a reader's WINDOW_UPDATE frames and bandwidth-probing PINGs grow with
+ * the amount that it receives. */
 #include "net/http2/h2.h"
 
 #include <stdarg.h>
@@ -14,30 +14,32 @@
 
 #include "base/check.h"
 
-/* Collected on the stack and handed to the stream in pieces of this size: an idle connection holds no output buffer. */
+/* Output is collected on the stack and passed to the stream in pieces of this size, so an idle connection has no output
+ * buffer. */
 #define H2_OUTPUT_PIECE (16u * 1024)
-/* Collecting stops while so much waits in the stream. At or above the stream's low-water mark, so that on_drain
- * follows. */
+/* Output pauses while this many bytes are queued in the stream. It is at least the stream's low-water mark, so that
+ * on_drain follows. */
 #define H2_OUTPUT_HIGH (256u * 1024)
 _Static_assert(H2_OUTPUT_HIGH >= LIMIT_STREAM_LOW_WATER, "collecting resumes with the stream's on_drain");
 
-/* Our few header fields need no large dictionary; one is held per connection and direction. */
+/* Size of the HPACK table for sending. It is small because few header fields are used and each connection has its own
+ * table. */
 #define H2_DEFLATE_TABLE 1024u
-/* As HPACK counts a field (RFC 7541, section 4.1). */
+/* Per-field overhead as defined by HPACK (RFC 7541, section 4.1). */
 #define H2_HEADER_OVERHEAD 32
-/* Frames that a DATA frame sent may cause: a WINDOW_UPDATE for the stream and one for the connection. */
+/* Frames that one sent DATA frame may trigger: a WINDOW_UPDATE each for the stream and the connection. */
 #define H2_FRAMES_EARNED 2
 
 struct h2_output {
     size_t len;
-    size_t sent; /* in earlier pieces of this turn */
+    size_t sent; /* Bytes in earlier pieces of this turn. */
     uint8_t bytes[H2_OUTPUT_PIECE];
 };
 
-/* See "memory" below. */
+/* See the section "Memory" below. */
 #define MAPPING_BYTES (20u * 1024)
 
-/* --- ending ------------------------------------------------------------------------------------------------------- */
+/* --- Closing ------------------------------------------------------------------------------------------------------ */
 
 void h2_end(struct h2 *h2, uint32_t h2_error, enum lapse_code code, const char *format, ...)
 {
@@ -71,7 +73,7 @@ int h2_refuse(struct h2 *h2, enum h2_refusal refusal, const char *what)
     return NGHTTP2_ERR_CALLBACK_FAILURE;
 }
 
-/* --- budgets ------------------------------------------------------------------------------------------------------ */
+/* --- Budgets ------------------------------------------------------------------------------------------------------ */
 
 int h2_count_header(struct h2 *h2, size_t name_len, size_t value_len)
 {
@@ -93,9 +95,10 @@ static int count_reset(struct h2 *h2)
     return h2_refuse(h2, H2_REFUSED_FLOOD, "or caused too many stream resets");
 }
 
-/* An empty DATA frame that ends its stream is how many clients half-close: bounded by the number of streams. A padded
- * one may hold nothing but its padding, without end: gRPC's clients don't pad. */
-static bool carries_something(uint8_t type, uint8_t flags, size_t length)
+/* Returns true if a frame is exempt from the frame budget. Many clients half-close with an empty DATA frame, which the
+ * number of streams bounds. A padded frame is never exempt, because it may contain only padding and gRPC clients do not
+ * pad. */
+static bool carries_payload(uint8_t type, uint8_t flags, size_t length)
 {
     if (type == NGHTTP2_DATA && (flags & NGHTTP2_FLAG_PADDED) != 0)
         return false;
@@ -104,8 +107,9 @@ static bool carries_something(uint8_t type, uint8_t flags, size_t length)
     return type == NGHTTP2_HEADERS || type == NGHTTP2_CONTINUATION;
 }
 
-/* Counts the frames that begin in `bytes`, whatever nghttp2 makes of them: it silently skips some (unknown types, DATA of
- * closed streams), which cost work all the same. False when the peer was refused. */
+/* Charges the frames that begin in `bytes` to the budgets. The frame headers are parsed here because nghttp2 silently
+ * skips some frames (unknown types, DATA on closed streams) that still cost work. Returns false if a budget is
+ * exhausted. */
 static bool count_frames(struct h2 *h2, struct slice bytes)
 {
     const uint8_t *header = h2->frame_header;
@@ -126,7 +130,7 @@ static bool count_frames(struct h2 *h2, struct slice bytes)
         int result = 0;
         if (header[3] == NGHTTP2_RST_STREAM)
             result = count_reset(h2);
-        else if (!carries_something(header[3], header[4], h2->skip))
+        else if (!carries_payload(header[3], header[4], h2->skip))
             result = h2_count_frame(h2);
         if (result != 0)
             return false;
@@ -152,7 +156,7 @@ static int on_frame_send(nghttp2_session *session, const nghttp2_frame *frame, v
         h2_budget_earn(&h2->frames, H2_FRAMES_EARNED);
     if (frame->hd.type == NGHTTP2_RST_STREAM && h2->server)
         (void)count_reset(h2);
-    /* nghttp2 found a violation by itself. */
+    /* nghttp2 has detected a protocol violation. */
     if (frame->hd.type == NGHTTP2_GOAWAY && frame->goaway.error_code != NGHTTP2_NO_ERROR && h2->state == H2_OPEN) {
         count_refusal(h2, H2_REFUSED_PROTOCOL);
         (void)lapse_fail(&h2->why, LAPSE_UNAVAILABLE, "closed because the peer broke HTTP/2's rules (%s)",
@@ -161,7 +165,7 @@ static int on_frame_send(nghttp2_session *session, const nghttp2_frame *frame, v
     return 0;
 }
 
-/* --- output ------------------------------------------------------------------------------------------------------- */
+/* --- Output ------------------------------------------------------------------------------------------------------- */
 
 static void output_flush(struct h2 *h2)
 {
@@ -171,7 +175,7 @@ static void output_flush(struct h2 *h2)
     lapse_result result = stream_send(h2->stream, slice_of(output->bytes, output->len));
     output->sent += output->len;
     output->len = 0;
-    /* Not open: on_close is on its way and tells why. */
+    /* Any other error means that the stream is closing, and on_close reports the reason. */
     if (result.code == LAPSE_RESOURCE_EXHAUSTED) {
         (void)lapse_fail(&h2->why, LAPSE_RESOURCE_EXHAUSTED, "closed because the peer doesn't read what it is sent");
         stream_close(h2->stream, &h2->why);
@@ -185,8 +189,8 @@ void h2_put(struct h2 *h2, struct slice bytes)
     while (bytes.len > 0) {
         if (output->len == sizeof output->bytes)
             output_flush(h2);
-        size_t room = sizeof output->bytes - output->len;
-        size_t n = bytes.len < room ? bytes.len : room;
+        size_t available = sizeof output->bytes - output->len;
+        size_t n = bytes.len < available ? bytes.len : available;
         memcpy(output->bytes + output->len, bytes.data, n);
         output->len += n;
         bytes.data += n;
@@ -194,7 +198,7 @@ void h2_put(struct h2 *h2, struct slice bytes)
     }
 }
 
-/* The others on this loop have their turn, too. */
+/* Returns true if this turn has produced its share of output, so that other connections on the loop can run. */
 static bool turn_is_over(const struct h2 *h2)
 {
     return h2->output->sent + h2->output->len >= H2_OUTPUT_HIGH;
@@ -205,7 +209,7 @@ static bool output_is_full(const struct h2 *h2)
     return turn_is_over(h2) || stream_pending(h2->stream) + h2->output->len >= H2_OUTPUT_HIGH;
 }
 
-/* nghttp2 sends DATA after DATA in one call unless it is told to pause. */
+/* nghttp2 keeps sending DATA frames within one call until the callback returns NGHTTP2_ERR_PAUSE. */
 int h2_put_done(const struct h2 *h2)
 {
     return output_is_full(h2) ? NGHTTP2_ERR_PAUSE : 0;
@@ -216,8 +220,8 @@ static void collect_output(struct h2 *h2)
     struct h2_output output;
     output.len = output.sent = 0;
     h2->output = &output;
-    ssize_t n = 1; /* 0: nothing left, or paused */
-    /* After a GOAWAY that ends the session nothing else may follow. */
+    ssize_t n = 1; /* Becomes 0 when the output is complete or paused. */
+    /* No frame may follow a GOAWAY that terminates the session. */
     while (n > 0 && (h2->state != H2_ENDING || nghttp2_session_want_write(h2->session)) && !output_is_full(h2)) {
         const uint8_t *bytes = NULL;
         n = nghttp2_session_mem_send(h2->session, &bytes);
@@ -251,7 +255,8 @@ void h2_turn_now(struct h2 *h2)
             (void)lapse_fail(&h2->why, LAPSE_INTERNAL, "no GOAWAY could be sent");
     }
     collect_output(h2);
-    /* Both sides are done: after a GOAWAY with the last stream, or after nghttp2's own. */
+    /* Close the stream once the last stream after a GOAWAY has finished, or once either h2_end or nghttp2 has
+     * terminated the session. */
     if ((!nghttp2_session_want_read(h2->session) && !nghttp2_session_want_write(h2->session)) ||
         (h2->state == H2_ENDING && !h2->goaway_due)) {
         h2->state = H2_ENDING;
@@ -264,14 +269,14 @@ void h2_wake(struct h2 *h2)
 {
     if (h2->state == H2_DOWN)
         return;
-    /* Not yet open and already ending: there is nobody to say goodbye to. */
+    /* A connection that closes before it has opened cannot send GOAWAY. */
     if (h2->state == H2_ENDING && h2->last_input_ms < 0)
         stream_close(h2->stream, NULL);
     else
         CHECK(uv_idle_start(&h2->turn, on_turn) == 0);
 }
 
-/* --- time --------------------------------------------------------------------------------------------------------- */
+/* --- Timer -------------------------------------------------------------------------------------------------------- */
 
 static void on_timer(uv_timer_t *timer)
 {
@@ -298,7 +303,7 @@ void h2_timer_set(struct h2 *h2, int64_t due_ms)
     h2_timer_at(h2, due_ms);
 }
 
-/* --- the stream's callbacks --------------------------------------------------------------------------------------- */
+/* --- Stream callbacks --------------------------------------------------------------------------------------------- */
 
 static void on_stream_open(struct stream *stream, const struct stream_peer *peer)
 {
@@ -360,16 +365,17 @@ static void on_stream_close(struct stream *stream, const struct lapse_error *why
     uv_close((uv_handle_t *)&h2->timer, on_handle_closed);
 }
 
-/* --- memory ------------------------------------------------------------------------------------------------------- */
+/* --- Memory ------------------------------------------------------------------------------------------------------- */
 
-/* A session keeps a buffer for the largest frame, of 16 KiB, as long as it lives. Of ours only the first bytes are ever
- * written: headers are short, and messages don't pass through it (on_send_data). On the heap all of it would be
- * resident, as a part of a huge page or of what somebody left there. So it gets a mapping of its own, and shares the
- * one page that is used with the session's first small allocations:
+/* An nghttp2 session keeps a 16 KiB buffer for the largest frame throughout its lifetime. Only its first bytes are ever
+ * written, because headers are short and messages bypass it (on_send_data). On the heap the whole buffer would be
+ * resident, as part of a huge page or of reused memory. It therefore gets a separate mapping, whose only resident page
+ * it shares with the session's first small allocations:
  *
  *   | session, tables | frame buffer                                    |
- *   '---- resident ------'                                                                                          */
-#define FRAME_BYTES 16384 /* HTTP/2's smallest maximum frame size: a larger allocation is the frame buffer */
+ *   '---- resident ------'
+ */
+#define FRAME_BYTES 16384 /* HTTP/2's smallest maximum frame size. Only the frame buffer is larger. */
 #define SMALL_BYTES 3904u
 
 static bool is_mapped(const struct h2 *h2, const void *block)
@@ -377,8 +383,8 @@ static bool is_mapped(const struct h2 *h2, const void *block)
     return h2->mapping != NULL && (uintptr_t)block - (uintptr_t)h2->mapping < MAPPING_BYTES;
 }
 
-/* Zeroed memory from the mapping, while the session is being made; or NULL. */
-static void *take_mapped(struct h2 *h2, size_t size)
+/* Allocates zeroed memory from the mapping. Returns NULL if it does not fit or the session has already been created. */
+static void *allocate_mapped(struct h2 *h2, size_t size)
 {
     size_t end = size > FRAME_BYTES ? MAPPING_BYTES : SMALL_BYTES, begin = h2->mapping_used;
     if (h2->session != NULL || h2->mapping == NULL || begin >= end || size > end - begin)
@@ -389,7 +395,7 @@ static void *take_mapped(struct h2 *h2, size_t size)
 
 static void *memory_alloc(size_t size, void *h2)
 {
-    void *block = take_mapped(h2, size);
+    void *block = allocate_mapped(h2, size);
     return block != NULL ? block : malloc(size);
 }
 
@@ -401,7 +407,7 @@ static void memory_free(void *block, void *h2)
 
 static void *memory_calloc(size_t count, size_t size, void *h2)
 {
-    void *block = count == 1 ? take_mapped(h2, size) : NULL;
+    void *block = count == 1 ? allocate_mapped(h2, size) : NULL;
     return block != NULL ? block : calloc(count, size);
 }
 
@@ -412,18 +418,19 @@ static void *memory_realloc(void *block, size_t size, void *user_data)
         return memory_alloc(size, h2);
     if (!is_mapped(h2, block))
         return realloc(block, size);
-    size_t behind = (size_t)(h2->mapping + MAPPING_BYTES - (uint8_t *)block);
+    size_t remaining = (size_t)(h2->mapping + MAPPING_BYTES - (uint8_t *)block);
     void *moved = malloc(size);
-    return moved == NULL ? NULL : memcpy(moved, block, size < behind ? size : behind);
+    return moved == NULL ? NULL : memcpy(moved, block, size < remaining ? size : remaining);
 }
 
-/* --- setting up --------------------------------------------------------------------------------------------------- */
+/* --- Initialization ----------------------------------------------------------------------------------------------- */
 
-static nghttp2_session *make_session(struct h2 *h2, const struct h2_config *config)
+static nghttp2_session *create_session(struct h2 *h2, const struct h2_config *config)
 {
     nghttp2_mem memory = {h2, memory_alloc, memory_free, memory_calloc, memory_realloc};
     void *mapping = mmap(NULL, MAPPING_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    /* Without it the heap will do. The kernel joins neighbours, and might make huge pages of them. */
+    /* Fall back to the heap if mmap fails. Forbid huge pages, which the kernel could form by merging adjacent
+     * mappings. */
     h2->mapping = mapping == MAP_FAILED ? NULL : mapping;
     if (h2->mapping != NULL)
         (void)madvise(mapping, MAPPING_BYTES, MADV_NOHUGEPAGE);
@@ -433,7 +440,7 @@ static nghttp2_session *make_session(struct h2 *h2, const struct h2_config *conf
     nghttp2_option_set_no_auto_window_update(option, !config->server);
     nghttp2_option_set_max_deflate_dynamic_table_size(option, H2_DEFLATE_TABLE);
     nghttp2_option_set_no_closed_streams(option, 1);
-    /* Ours is the stricter one and gives the reason. */
+    /* Set nghttp2's limit above this file's limit, which reports a reason. */
     nghttp2_option_set_stream_reset_rate_limit(option, 2 * ((uint64_t)config->resets_per_second + config->streams_max),
                                                2 * (uint64_t)config->resets_per_second);
     nghttp2_session *session = NULL;
@@ -456,7 +463,7 @@ static void submit_settings(nghttp2_session *session, const struct h2_config *co
         {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, config->streams_max},
         {NGHTTP2_SETTINGS_ENABLE_PUSH, 0},
     };
-    /* Only clients may speak of push. */
+    /* Only clients send SETTINGS_ENABLE_PUSH. */
     size_t n = config->server ? ARRAY_LEN(entries) - 1 : ARRAY_LEN(entries);
     CHECK(nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, entries, n) == 0);
     CHECK(nghttp2_session_set_local_window_size(session, NGHTTP2_FLAG_NONE, 0, (int32_t)config->connection_window) ==
@@ -477,14 +484,14 @@ void h2_init(struct h2 *h2, uv_loop_t *loop, struct stream *stream, const struct
         .timer_at_ms = INT64_MAX,
     };
     int64_t now_ms = h2_now(h2);
-    /* All streams may be reset at once: their calls had the same deadline. */
+    /* The burst allows all streams to be reset at once, as happens when their calls share a deadline. */
     h2_budget_init(&h2->frames, config->frames_per_second, config->frames_per_second, now_ms);
     h2_budget_init(&h2->resets, config->resets_per_second, config->resets_per_second + config->streams_max, now_ms);
     CHECK(uv_idle_init(loop, &h2->turn) == 0);
     CHECK(uv_timer_init(loop, &h2->timer) == 0);
     h2->turn.data = h2->timer.data = h2;
     h2->handles = 2;
-    h2->session = make_session(h2, config);
+    h2->session = create_session(h2, config);
     submit_settings(h2->session, config);
     stream_set_handler(stream,
                        (struct stream_handler){on_stream_open, on_stream_data, on_stream_drain, on_stream_close}, h2);

@@ -3,7 +3,7 @@
 #define MILLI 1000
 #define REFILL_MS_MAX 60000
 
-static void add(struct h2_budget *budget, int64_t millitokens)
+static void add_tokens(struct h2_budget *budget, int64_t millitokens)
 {
     int64_t full = (int64_t)budget->burst * MILLI;
     budget->millitokens = millitokens > full - budget->millitokens ? full : budget->millitokens + millitokens;
@@ -16,10 +16,10 @@ void h2_budget_init(struct h2_budget *budget, uint32_t per_second, uint32_t burs
 
 bool h2_budget_take(struct h2_budget *budget, int64_t now_ms)
 {
-    /* A minute's worth fills any bucket that is used here; more could overflow. */
+    /* Cap the elapsed time to prevent overflow. One minute fills every bucket that is in use. */
     int64_t elapsed_ms = now_ms - budget->at_ms;
     budget->at_ms = now_ms;
-    add(budget, (elapsed_ms > REFILL_MS_MAX ? REFILL_MS_MAX : elapsed_ms) * budget->per_second);
+    add_tokens(budget, (elapsed_ms > REFILL_MS_MAX ? REFILL_MS_MAX : elapsed_ms) * budget->per_second);
     if (budget->millitokens < MILLI)
         return false;
     budget->millitokens -= MILLI;
@@ -28,5 +28,5 @@ bool h2_budget_take(struct h2_budget *budget, int64_t now_ms)
 
 void h2_budget_earn(struct h2_budget *budget, uint32_t tokens)
 {
-    add(budget, (int64_t)tokens * MILLI);
+    add_tokens(budget, (int64_t)tokens * MILLI);
 }

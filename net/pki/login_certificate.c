@@ -15,7 +15,7 @@
 #include "net/tls/pem_file.h"
 #include "net/tls/tls.h"
 
-/* For clocks that are a little slow. */
+/* Certificates are backdated to tolerate slow clocks. */
 #define BACKDATE_S 60
 
 _Static_assert(LOGIN_KEY_BYTES == sizeof((struct stream_peer *)NULL)->key_sha256, "the same hash");
@@ -27,7 +27,7 @@ struct login_signer {
     char domain[LIMIT_PRINCIPAL + 1];
 };
 
-/* ---- The signer */
+/* --- Signer ------------------------------------------------------------------------------------------------------- */
 
 static lapse_result read_certificate(const char *path, X509 **certificate, struct lapse_error *error)
 {
@@ -97,9 +97,9 @@ struct validity login_signer_validity(const struct login_signer *signer)
     return signer->validity;
 }
 
-/* ---- The request */
+/* --- Certificate request ------------------------------------------------------------------------------------------ */
 
-/* The caller frees the key. */
+/* Parses and verifies a DER certificate request and returns its public key, which the caller frees. */
 static lapse_result read_request(struct slice bytes, EVP_PKEY **key, struct lapse_error *error)
 {
     const unsigned char *at = bytes.data;
@@ -125,10 +125,10 @@ lapse_result login_request_key(struct slice request, uint8_t sha256[LOGIN_KEY_BY
     return result;
 }
 
-/* ---- The certificate */
+/* --- Certificate -------------------------------------------------------------------------------------------------- */
 
-static lapse_result life_of(const struct login_signer *signer, const struct login_terms *terms, struct validity *life,
-                            struct lapse_error *error)
+static lapse_result compute_validity(const struct login_signer *signer, const struct login_terms *terms,
+                                     struct validity *life, struct lapse_error *error)
 {
     int64_t now_s = tls_time_ms() / 1000, until_s = terms->until_ms / 1000, login_s = terms->login_until_ms / 1000;
     until_s = until_s < login_s ? until_s : login_s;
@@ -140,9 +140,10 @@ static lapse_result life_of(const struct login_signer *signer, const struct logi
     return lapse_ok();
 }
 
-/* The identity is in the URI name and nowhere else: other programs must not find a second one in a common name. */
-static bool fill(X509 *leaf, const struct login_signer *signer, EVP_PKEY *key, const char *uri, struct validity life,
-                 int64_t login_end_s)
+/* The identity appears only in the URI name. There is no common name that other programs could take for a second
+ * identity. */
+static bool build_certificate(X509 *leaf, const struct login_signer *signer, EVP_PKEY *key, const char *uri,
+                              struct validity life, int64_t login_end_s)
 {
     X509 *issuer = signer->certificate;
     return pki_certificate_begin(leaf, key, NULL, life) &&
@@ -180,12 +181,12 @@ lapse_result login_sign(const struct login_signer *signer, const struct login_te
     X509 *leaf = NULL;
     lapse_result result = login_uri_make(terms->principal, signer->domain, uri, error);
     if (lapse_is_ok(result))
-        result = life_of(signer, terms, &life, error);
+        result = compute_validity(signer, terms, &life, error);
     if (lapse_is_ok(result))
         result = read_request(terms->request, &key, error);
     if (lapse_is_ok(result)) {
         leaf = X509_new();
-        if (leaf == NULL || !fill(leaf, signer, key, uri, life, terms->login_until_ms / 1000))
+        if (leaf == NULL || !build_certificate(leaf, signer, key, uri, life, terms->login_until_ms / 1000))
             result = pki_failed(error, "cannot make a login's certificate");
         else
             result = append_chain(signer, leaf, chain, error);

@@ -1,13 +1,13 @@
-/* The small certificate authority: a P-256 key that signs P-256 leafs. Also the login authority, which signs login
+/* A small certificate authority (CA) with a P-256 key that signs leaf certificates, and the login CA, which signs login
  * signers.
  *
- *   pki_init                 self-signed, URI SAN spiffe://DOMAIN           -> DIR/ca.key, DIR/ca.pem
- *   pki_issue                leaf signed by ca.key, URI SAN = principal     -> DIR/NAME.key, DIR/NAME.pem
- *   pki_init_logins          self-signed and marked, otherwise the same     -> DIR/login-ca.key, DIR/login-ca.pem
- *   pki_issue_login_signer   authority signed by login-ca.key, the same SAN -> DIR/login-signer-NODE.key, .pem
+ *   pki_init                 self-signed, URI SAN spiffe://DOMAIN        -> DIR/ca.key, DIR/ca.pem
+ *   pki_issue                leaf signed by ca.key, URI SAN = principal  -> DIR/NAME.key, DIR/NAME.pem
+ *   pki_init_logins          like pki_init, with the login CA marker     -> DIR/login-ca.key, DIR/login-ca.pem
+ *   pki_issue_login_signer   intermediate CA signed by login-ca.key      -> DIR/login-signer-NODE.key, .pem
  *
- * Files are made with O_EXCL and never overwritten; if the second file of a pair fails, the first is removed.
- * Certificates are valid from five minutes ago, so that a slightly slow clock accepts them. */
+ * Files are created with O_EXCL and never overwritten. If the second file of a pair cannot be written, the first is
+ * removed. Certificates are backdated by five minutes to tolerate slow clocks. */
 #include "net/pki/pki.h"
 
 #include <errno.h>
@@ -48,7 +48,7 @@ static lapse_result write_certificate(const char *path, X509 *certificate, struc
     return result;
 }
 
-/* `key` is NULL when it is on another machine. */
+/* Writes DIR/NAME.key and DIR/NAME.pem. `key` is NULL if the private key is on another machine. */
 static lapse_result write_pair(const char *dir, const char *name, EVP_PKEY *key, const char *passphrase,
                                X509 *certificate, struct lapse_error *error)
 {
@@ -72,7 +72,7 @@ static struct validity days_from_now(uint32_t days)
     return (struct validity){now_s - BACKDATE_S, now_s + (int64_t)days * DAY_S};
 }
 
-/* What signs logins vouches for no server, for programs other than Lapse, too. */
+/* Restricts a CA to client certificates with standard extensions, which programs other than Lapse also enforce. */
 static bool limit_to_clients(X509 *certificate, X509 *issuer)
 {
     return pki_certificate_extend(certificate, issuer, NID_ext_key_usage, "clientAuth") &&
@@ -91,8 +91,9 @@ static bool fill_authority(X509 *certificate, EVP_PKEY *key, const struct pki_ki
            pki_certificate_sign(certificate, certificate, key);
 }
 
-/* What outlived its authority would fail then with a message about another certificate. */
-static struct validity life_below(const struct pki_authority *authority, uint32_t days)
+/* Returns a validity period that is capped at the CA's expiry. A certificate that outlived its CA would fail with a
+ * confusing message about the CA. */
+static struct validity clamp_validity(const struct pki_authority *authority, uint32_t days)
 {
     struct validity life = days_from_now(days);
     int64_t end_s = certificate_validity(authority->certificate).until_s;
@@ -103,7 +104,7 @@ static bool fill_leaf(X509 *leaf, EVP_PKEY *key, const struct pki_authority *aut
                       const struct pki_request *request)
 {
     X509 *issuer = authority->certificate;
-    return pki_certificate_begin(leaf, key, request->name, life_below(authority, request->days)) &&
+    return pki_certificate_begin(leaf, key, request->name, clamp_validity(authority, request->days)) &&
            pki_certificate_extend(leaf, issuer, NID_basic_constraints, "critical,CA:FALSE") &&
            pki_certificate_extend(leaf, issuer, NID_key_usage, "critical,digitalSignature") &&
            pki_certificate_extend(leaf, issuer, NID_ext_key_usage, "clientAuth,serverAuth") &&
@@ -117,7 +118,7 @@ static bool fill_signer(X509 *signer, EVP_PKEY *key, const struct pki_authority 
     X509 *issuer = authority->certificate;
     (void)snprintf(name, sizeof name, CERTIFICATE_SIGNER_NAME "%" PRIu64, node);
     (void)snprintf(uri, sizeof uri, "spiffe://%s", authority->domain);
-    return pki_certificate_begin(signer, key, name, life_below(authority, days)) &&
+    return pki_certificate_begin(signer, key, name, clamp_validity(authority, days)) &&
            pki_certificate_extend(signer, issuer, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") &&
            pki_certificate_extend(signer, issuer, NID_key_usage, "critical,keyCertSign") &&
            pki_certificate_name(signer, uri, NULL) && limit_to_clients(signer, issuer) &&
@@ -146,7 +147,7 @@ static bool is_plain_name(const char *name, size_t max)
     return len > 0 && len <= max && name[0] != '.';
 }
 
-/* A DNS name ("*.example.org" too) or an IP address. */
+/* Returns true for a DNS name, a wildcard such as "*.example.org", or an IP address. */
 static bool is_host(const char *host)
 {
     ASN1_OCTET_STRING *address = a2i_IPADDRESS(host);
@@ -168,15 +169,15 @@ static lapse_result check_request(const struct pki_request *request, struct laps
     return check_days(request->days, error);
 }
 
-static lapse_result make_dir(const char *dir, struct lapse_error *error)
+static lapse_result create_directory(const char *dir, struct lapse_error *error)
 {
     if (mkdir(dir, 0700) != 0 && errno != EEXIST)
         return lapse_fail(error, LAPSE_INTERNAL, "cannot create the directory %s: %s", dir, strerror(errno));
     return lapse_ok();
 }
 
-/* "spiffe://DOMAIN", checked. */
-static lapse_result domain_uri(const char *domain, char out[LIMIT_PRINCIPAL + 1], struct lapse_error *error)
+/* Validates a trust domain and writes "spiffe://DOMAIN". */
+static lapse_result format_domain_uri(const char *domain, char out[LIMIT_PRINCIPAL + 1], struct lapse_error *error)
 {
     char probe[LIMIT_PRINCIPAL + 8];
     struct slice parsed, path;
@@ -193,8 +194,10 @@ static lapse_result domain_uri(const char *domain, char out[LIMIT_PRINCIPAL + 1]
     return lapse_ok();
 }
 
-/* An authority's second file is checked first, so that a lost ca.key does not get a new one beside the old ca.pem. */
-static lapse_result refuse_existing(const char *dir, const char *name, const char *suffix, struct lapse_error *error)
+/* Returns ALREADY_EXISTS if the file exists. Callers check the certificate before they write the key, so that a new key
+ * is never placed next to an old certificate. */
+static lapse_result reject_existing_file(const char *dir, const char *name, const char *suffix,
+                                         struct lapse_error *error)
 {
     char path[PKI_PATH_SIZE];
     lapse_result result = pki_file_path(dir, name, suffix, path, error);
@@ -203,10 +206,10 @@ static lapse_result refuse_existing(const char *dir, const char *name, const cha
     return result;
 }
 
-static lapse_result make_authority(const char *dir, const struct pki_kind *kind, const char *domain, const char *uri,
-                                   uint32_t days, const char *passphrase, struct lapse_error *error)
+static lapse_result create_authority(const char *dir, const struct pki_kind *kind, const char *domain, const char *uri,
+                                     uint32_t days, const char *passphrase, struct lapse_error *error)
 {
-    char name[NAME_MAX_BYTES + 1]; /* a common name has no more */
+    char name[NAME_MAX_BYTES + 1]; /* The maximum size of a common name. */
     lapse_result result;
     EVP_PKEY *key = EVP_EC_gen("P-256");
     X509 *certificate = X509_new();
@@ -220,34 +223,34 @@ static lapse_result make_authority(const char *dir, const struct pki_kind *kind,
     return result;
 }
 
-static lapse_result init(const char *dir, const struct pki_kind *kind, const char *domain, uint32_t days,
-                         const char *passphrase, struct lapse_error *error)
+static lapse_result init_authority(const char *dir, const struct pki_kind *kind, const char *domain, uint32_t days,
+                                   const char *passphrase, struct lapse_error *error)
 {
     char uri[LIMIT_PRINCIPAL + 1];
-    lapse_result result = domain_uri(domain, uri, error);
+    lapse_result result = format_domain_uri(domain, uri, error);
     if (lapse_is_ok(result))
         result = check_days(days, error);
     if (lapse_is_ok(result))
-        result = make_dir(dir, error);
+        result = create_directory(dir, error);
     if (lapse_is_ok(result))
-        result = refuse_existing(dir, kind->file, ".pem", error);
-    return lapse_is_ok(result) ? make_authority(dir, kind, domain, uri, days, passphrase, error) : result;
+        result = reject_existing_file(dir, kind->file, ".pem", error);
+    return lapse_is_ok(result) ? create_authority(dir, kind, domain, uri, days, passphrase, error) : result;
 }
 
 lapse_result pki_init(const char *dir, const char *domain, uint32_t days, const char *passphrase,
                       struct lapse_error *error)
 {
-    return init(dir, &pki_general, domain, days, passphrase, error);
+    return init_authority(dir, &pki_general, domain, days, passphrase, error);
 }
 
 lapse_result pki_init_logins(const char *dir, const char *domain, uint32_t days, const char *passphrase,
                              struct lapse_error *error)
 {
-    return init(dir, &pki_logins, domain, days, passphrase, error);
+    return init_authority(dir, &pki_logins, domain, days, passphrase, error);
 }
 
-static lapse_result full_principal(const struct pki_authority *authority, const char *principal,
-                                   char out[LIMIT_PRINCIPAL + 1], struct lapse_error *error)
+static lapse_result expand_principal(const struct pki_authority *authority, const char *principal,
+                                     char out[LIMIT_PRINCIPAL + 1], struct lapse_error *error)
 {
     struct slice domain, path;
     bool full = strncmp(principal, "spiffe://", 9) == 0;
@@ -262,8 +265,8 @@ static lapse_result full_principal(const struct pki_authority *authority, const 
     return result;
 }
 
-/* The key that is to be certified: that of the signing request, or a new one. The caller frees it. */
-static lapse_result subject_key(const struct pki_request *request, EVP_PKEY **key, struct lapse_error *error)
+/* Returns the key to certify, which comes from the signing request or is newly generated. The caller frees it. */
+static lapse_result get_subject_key(const struct pki_request *request, EVP_PKEY **key, struct lapse_error *error)
 {
     struct buf bytes;
     struct lapse_error inner;
@@ -289,7 +292,7 @@ static lapse_result issue_leaf(const char *dir, const struct pki_authority *auth
                                const struct pki_request *request, struct lapse_error *error)
 {
     EVP_PKEY *key = NULL;
-    lapse_result result = subject_key(request, &key, error);
+    lapse_result result = get_subject_key(request, &key, error);
     if (!lapse_is_ok(result))
         return result;
     X509 *leaf = X509_new();
@@ -310,9 +313,9 @@ lapse_result pki_issue(const char *dir, const struct pki_request *request, struc
     if (lapse_is_ok(result))
         result = pki_authority_load(dir, &pki_general, request->passphrase, &authority, error);
     if (lapse_is_ok(result))
-        result = full_principal(&authority, request->principal, uri, error);
+        result = expand_principal(&authority, request->principal, uri, error);
     if (lapse_is_ok(result))
-        result = refuse_existing(dir, request->name, ".pem", error);
+        result = reject_existing_file(dir, request->name, ".pem", error);
     if (lapse_is_ok(result))
         result = issue_leaf(dir, &authority, uri, request, error);
     pki_authority_release(&authority);
@@ -325,9 +328,9 @@ static lapse_result issue_signer(const char *dir, const struct pki_authority *au
     char name[NAME_MAX_BYTES + 1];
     (void)snprintf(name, sizeof name, "login-signer-%" PRIu64, node);
     EVP_PKEY *key = NULL;
-    lapse_result result = refuse_existing(dir, name, ".pem", error);
+    lapse_result result = reject_existing_file(dir, name, ".pem", error);
     if (lapse_is_ok(result))
-        result = subject_key(request, &key, error);
+        result = get_subject_key(request, &key, error);
     if (!lapse_is_ok(result))
         return result;
     X509 *signer = X509_new();

@@ -1,9 +1,9 @@
-/* A small certificate authority for development and small deployments: `lapse pki` and `lapsed --dev` use it. ECDSA
- * P-256, SHA-256, X.509 v3. Larger sites bring their own (SPIRE, step-ca, Vault): Lapse only needs leafs with one URI
- * SAN.
+/* A small certificate authority (CA) for development and small deployments, used by `lapse pki` and `lapsed --dev`. It
+ * uses ECDSA P-256, SHA-256 and X.509 v3. Larger sites use their own CA (SPIRE, step-ca, Vault), because Lapse requires
+ * only leaf certificates with one URI SAN.
  *
- * `passphrase` encrypts an authority's new key, and opens an encrypted one. With NULL a new key is not encrypted, and
- * the passphrase of an encrypted one is asked on the terminal. */
+ * `passphrase` encrypts a new CA key or decrypts an existing one. If it is NULL, a new key is stored unencrypted, and
+ * OpenSSL prompts on the terminal for the passphrase of an encrypted key. */
 #ifndef LAPSE_NET_PKI_PKI_H
 #define LAPSE_NET_PKI_PKI_H
 
@@ -11,35 +11,37 @@
 
 #include <stdint.h>
 
-/* Writes DIR/ca.pem and DIR/ca.key (0600; DIR is made 0700 if absent). ALREADY_EXISTS rather than overwriting.
- * `domain`: SPIFFE trust domain. */
+/* Creates a CA for the SPIFFE trust domain `domain` in DIR/ca.pem and DIR/ca.key (mode 0600). DIR is created with mode
+ * 0700 if necessary. Returns ALREADY_EXISTS instead of overwriting a file. */
 lapse_result pki_init(const char *dir, const char *domain, uint32_t days, const char *passphrase,
                       struct lapse_error *error) LAPSE_MUST_USE;
 
 struct pki_request {
-    const char *principal;    /* full SPIFFE ID, or a path that is put under the CA's domain: "user/dev1" */
-    const char *name;         /* base name of the files: DIR/NAME.pem, DIR/NAME.key */
-    const char *const *hosts; /* DNS names and IP addresses for servers; NULL-terminated; may be NULL */
+    const char *principal;    /* A full SPIFFE ID, or a path in the CA's trust domain such as "user/dev1". */
+    const char *name;         /* Base name of the files DIR/NAME.pem and DIR/NAME.key. */
+    const char *const *hosts; /* NULL-terminated DNS names and IP addresses of a server, or NULL. */
     uint32_t days;
-    const char *key_from; /* the file of a signing request (PEM): only its key is used, and no NAME.key is written */
+    /* Optional PEM file with a signing request. Only its key is used, and NAME.key is not written. */
+    const char *key_from;
     const char *passphrase;
 };
-/* Issues a leaf (client and server auth). ALREADY_EXISTS when a file is there. FAILED_PRECONDITION without a CA in DIR.
- */
+/* Issues a leaf certificate for client and server authentication. Returns ALREADY_EXISTS if one of its files exists,
+ * and FAILED_PRECONDITION if DIR contains no usable CA. */
 lapse_result pki_issue(const char *dir, const struct pki_request *request, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Writes DIR/login-ca.pem and DIR/login-ca.key: the root of all logins' certificates (net/pki/login_certificate.h).
- * Nodes and enforcement points get its certificate among their authorities; its key stays offline. Otherwise as
- * pki_init. */
+/* Like pki_init, but creates the root of all login certificates (net/pki/login_certificate.h) in DIR/login-ca.pem and
+ * DIR/login-ca.key. Nodes and enforcement points get the certificate in their CA file. The key stays offline. */
 lapse_result pki_init_logins(const char *dir, const char *domain, uint32_t days, const char *passphrase,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* Writes DIR/login-signer-NODE.pem and .key: with them that node signs logins' certificates. FAILED_PRECONDITION
- * without a login authority in DIR. Of `request` it uses days, key_from and passphrase. */
+/* Writes DIR/login-signer-NODE.pem and .key, with which that node signs login certificates. Only `days`, `key_from` and
+ * `passphrase` of `request` are used. Returns FAILED_PRECONDITION if DIR contains no usable login CA. */
 lapse_result pki_issue_login_signer(const char *dir, uint64_t node, const struct pki_request *request,
                                     struct lapse_error *error) LAPSE_MUST_USE;
-/* Puts the certificate in the file `path` on the list of revoked ones in DIR/ca.pem. NOT_FOUND: no certificate there;
- * FAILED_PRECONDITION: another authority issued it; ALREADY_EXISTS: it is on the list. A login signer is revoked with
- * DIR/login-ca.key, and any other certificate with DIR/ca.key. */
+/* Adds the certificate in the file `path` to a revocation list (CRL) in DIR/ca.pem. The CRL is signed with
+ * DIR/login-ca.key for a login signer, and with DIR/ca.key otherwise. Errors:
+ * - NOT_FOUND: `path` contains no certificate.
+ * - FAILED_PRECONDITION: another CA issued the certificate, or it is itself a CA other than a login signer.
+ * - ALREADY_EXISTS: the certificate is already revoked. */
 lapse_result pki_revoke(const char *dir, const char *path, const char *passphrase,
                         struct lapse_error *error) LAPSE_MUST_USE;
 

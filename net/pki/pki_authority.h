@@ -1,4 +1,4 @@
-/* The authorities that `lapse pki` creates, as loaded from their files. */
+/* Loads the CAs that `lapse pki` creates. */
 #ifndef LAPSE_NET_PKI_PKI_AUTHORITY_H
 #define LAPSE_NET_PKI_PKI_AUTHORITY_H
 
@@ -7,7 +7,7 @@
 #include "base/limits.h"
 #include "base/result.h"
 
-/* A kind of authority: its files are `file`.pem and `file`.key, created by `command`. */
+/* A kind of CA. Its files are `file`.pem and `file`.key, and `command` creates them. */
 struct pki_kind {
     const char *file, *name, *constraints, *command;
 };
@@ -19,8 +19,8 @@ struct pki_authority {
     char domain[LIMIT_PRINCIPAL + 1];
 };
 
-/* Loads an authority from its files in DIR. FAILED_PRECONDITION: there is none, or it can't sign. Release it also on
- * failure. `passphrase`: see pki.h. */
+/* Loads a CA from its files in DIR. Returns FAILED_PRECONDITION if they are missing or the CA cannot sign. The caller
+ * releases `authority` even on failure. pki.h describes `passphrase`. */
 lapse_result pki_authority_load(const char *dir, const struct pki_kind *kind, const char *passphrase,
                                 struct pki_authority *authority, struct lapse_error *error) LAPSE_MUST_USE;
 /* Accepts a zeroed struct. */

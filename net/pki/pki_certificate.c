@@ -9,7 +9,7 @@
 #include "base/check.h"
 
 #define SERIAL_BYTES 16
-/* Larger keys cost the node more than they protect. */
+/* The upper limit bounds the node's verification cost, because larger keys add little security. */
 #define RSA_BITS_MIN 2048
 #define RSA_BITS_MAX 4096
 
@@ -18,7 +18,7 @@ static bool set_serial(X509 *certificate)
     uint8_t bytes[SERIAL_BYTES];
     if (RAND_bytes(bytes, sizeof bytes) != 1)
         return false;
-    bytes[0] = (uint8_t)((bytes[0] & 0x7F) | 0x40); /* positive, and always of full length */
+    bytes[0] = (uint8_t)((bytes[0] & 0x7F) | 0x40); /* Make the number positive and of full length. */
     BIGNUM *number = BN_bin2bn(bytes, sizeof bytes, NULL);
     bool done = number != NULL && BN_to_ASN1_INTEGER(number, X509_get_serialNumber(certificate)) != NULL;
     BN_free(number);
@@ -56,7 +56,7 @@ static GENERAL_NAME *text_name(int type, const char *text)
     return name;
 }
 
-/* Takes over `address`. */
+/* Takes ownership of `address`. */
 static GENERAL_NAME *address_name(ASN1_OCTET_STRING *address)
 {
     GENERAL_NAME *name = address == NULL ? NULL : GENERAL_NAME_new();
@@ -76,7 +76,7 @@ static GENERAL_NAME *host_name(const char *host)
     return text_name(GEN_DNS, host);
 }
 
-/* Takes over `name`. */
+/* Takes ownership of `name`. */
 static bool push_name(GENERAL_NAMES *names, GENERAL_NAME *name)
 {
     if (name != NULL && sk_GENERAL_NAME_push(names, name) > 0)
@@ -85,7 +85,7 @@ static bool push_name(GENERAL_NAMES *names, GENERAL_NAME *name)
     return false;
 }
 
-/* Built from values, never from a configuration string, in which a comma would begin another name. */
+/* The names are built from values instead of a configuration string, in which a comma could inject another name. */
 bool pki_certificate_name(X509 *certificate, const char *uri, const char *const *hosts)
 {
     GENERAL_NAMES *names = sk_GENERAL_NAME_new_null();
@@ -97,30 +97,31 @@ bool pki_certificate_name(X509 *certificate, const char *uri, const char *const 
     return done;
 }
 
-/* Takes over `name`. */
-static bool exclude(NAME_CONSTRAINTS *constraints, GENERAL_NAME *name)
+/* Adds `name` to the excluded subtrees and takes ownership of it. */
+static bool exclude_subtree(NAME_CONSTRAINTS *constraints, GENERAL_NAME *name)
 {
-    GENERAL_SUBTREE *below = name == NULL ? NULL : GENERAL_SUBTREE_new();
-    if (below == NULL) {
+    GENERAL_SUBTREE *subtree = name == NULL ? NULL : GENERAL_SUBTREE_new();
+    if (subtree == NULL) {
         GENERAL_NAME_free(name);
         return false;
     }
-    GENERAL_NAME_free(below->base);
-    below->base = name;
-    if (sk_GENERAL_SUBTREE_push(constraints->excludedSubtrees, below) > 0)
+    GENERAL_NAME_free(subtree->base);
+    subtree->base = name;
+    if (sk_GENERAL_SUBTREE_push(constraints->excludedSubtrees, subtree) > 0)
         return true;
-    GENERAL_SUBTREE_free(below);
+    GENERAL_SUBTREE_free(subtree);
     return false;
 }
 
-/* An empty name holds all others; openssl.cnf has no way to write it. */
+/* An empty name matches all names. The syntax of openssl.cnf cannot express it. */
 bool pki_certificate_exclude_hosts(X509 *authority)
 {
     NAME_CONSTRAINTS *constraints = NAME_CONSTRAINTS_new();
     bool done = constraints != NULL && (constraints->excludedSubtrees = sk_GENERAL_SUBTREE_new_null()) != NULL &&
-                exclude(constraints, text_name(GEN_DNS, "")) && exclude(constraints, text_name(GEN_EMAIL, "")) &&
-                exclude(constraints, address_name(a2i_IPADDRESS_NC("0.0.0.0/0.0.0.0"))) &&
-                exclude(constraints, address_name(a2i_IPADDRESS_NC("::/::"))) &&
+                exclude_subtree(constraints, text_name(GEN_DNS, "")) &&
+                exclude_subtree(constraints, text_name(GEN_EMAIL, "")) &&
+                exclude_subtree(constraints, address_name(a2i_IPADDRESS_NC("0.0.0.0/0.0.0.0"))) &&
+                exclude_subtree(constraints, address_name(a2i_IPADDRESS_NC("::/::"))) &&
                 X509_add1_ext_i2d(authority, NID_name_constraints, constraints, 1, 0) == 1;
     NAME_CONSTRAINTS_free(constraints);
     return done;
@@ -142,7 +143,7 @@ bool pki_certificate_sign(X509 *certificate, X509 *issuer, EVP_PKEY *key)
            X509_sign(certificate, key, EVP_sha256()) > 0;
 }
 
-static bool key_is_good(const EVP_PKEY *key)
+static bool is_acceptable_key(const EVP_PKEY *key)
 {
     char curve[32];
     size_t len;
@@ -160,7 +161,7 @@ lapse_result pki_request_key(X509_REQ *request, EVP_PKEY **key, struct lapse_err
     EVP_PKEY *found = request == NULL ? NULL : X509_REQ_get0_pubkey(request);
     if (found == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "request: not a PKCS #10 certificate request");
-    if (!key_is_good(found))
+    if (!is_acceptable_key(found))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "request: its key must be P-256, P-384, Ed25519, or RSA with %d to %d bits", RSA_BITS_MIN,
                           RSA_BITS_MAX);

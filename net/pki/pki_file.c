@@ -10,7 +10,7 @@
 #include <openssl/pem.h>
 #include <openssl/pkcs12.h>
 
-/* What one guess at a passphrase costs: 16 MiB, five times over. OpenSSL refuses to read keys that need 32 MiB. */
+/* Each guess at a passphrase costs five passes over 16 MiB. OpenSSL refuses to read keys that need 32 MiB. */
 #define SCRYPT_N 16384
 #define SCRYPT_R 8
 #define SCRYPT_P 5
@@ -64,7 +64,7 @@ lapse_result pki_file_create(const char *path, mode_t mode, BIO *bio, struct lap
     return result;
 }
 
-/* PKCS #8 with scrypt: OpenSSL's default, 2,048 rounds of PBKDF2, hardly slows down somebody who guesses. */
+/* Writes PKCS #8 with scrypt, because OpenSSL's default of 2,048 PBKDF2 rounds barely slows a brute-force attack. */
 static bool write_encrypted(BIO *bio, EVP_PKEY *key, const char *passphrase)
 {
     PKCS8_PRIV_KEY_INFO *plain = EVP_PKEY2PKCS8(key);
@@ -79,7 +79,7 @@ static bool write_encrypted(BIO *bio, EVP_PKEY *key, const char *passphrase)
     return done;
 }
 
-/* The private copy of the key is in a secure-memory BIO, which wipes it. */
+/* The encoded key is held in a secure-memory BIO, which erases it when it is freed. */
 lapse_result pki_key_write(const char *path, EVP_PKEY *key, const char *passphrase, struct lapse_error *error)
 {
     lapse_result result;

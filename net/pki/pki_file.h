@@ -1,4 +1,5 @@
-/* Files with keys and certificates, as `lapse pki` makes them: synced, and never overwriting an existing file. */
+/* Creates key and certificate files for `lapse pki`. Files are synced to disk, and existing files are never
+ * overwritten. */
 #ifndef LAPSE_NET_PKI_PKI_FILE_H
 #define LAPSE_NET_PKI_PKI_FILE_H
 
@@ -11,14 +12,15 @@
 
 #define PKI_PATH_SIZE 4096
 
-/* Returns INTERNAL, with OpenSSL's message. */
+/* Returns INTERNAL with `what` and OpenSSL's last error, and clears OpenSSL's error queue. */
 lapse_result pki_failed(struct lapse_error *error, const char *what) LAPSE_MUST_USE;
-/* DIR/NAMESUFFIX. INVALID_ARGUMENT: too long. */
+/* Joins `dir`, "/", `name` and `suffix`. Returns INVALID_ARGUMENT if the path is too long. */
 lapse_result pki_file_path(const char *dir, const char *name, const char *suffix, char out[PKI_PATH_SIZE],
                            struct lapse_error *error) LAPSE_MUST_USE;
-/* Creates `path` with the contents of `bio`; leaves no file behind when it fails. ALREADY_EXISTS, INTERNAL. */
+/* Creates `path` with the contents of `bio`. Returns ALREADY_EXISTS if the file exists. On an I/O error, it removes the
+ * partial file and returns INTERNAL. */
 lapse_result pki_file_create(const char *path, mode_t mode, BIO *bio, struct lapse_error *error) LAPSE_MUST_USE;
-/* Likewise, with 0600. The key is encrypted with `passphrase`, unless that is NULL. */
+/* Like pki_file_create, but writes a private key with mode 0600. The key is encrypted unless `passphrase` is NULL. */
 lapse_result pki_key_write(const char *path, EVP_PKEY *key, const char *passphrase,
                            struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -1,6 +1,6 @@
-/* pki_revoke: the list of revoked certificates (a CRL) is stored beside the authority's certificate in DIR/ca.pem. So
- * whoever trusts the authority also has the list, and only one file must be copied to all machines. The
- * login CA's list, which revokes login signers, is stored in the same file. */
+/* Implements pki_revoke. The certificate revocation list (CRL) is stored with the CA certificate in DIR/ca.pem. Every
+ * host that trusts the CA therefore has the CRL, and only one file must be distributed. The login CA's CRL, which
+ * revokes login signers, is stored in the same file. */
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -15,7 +15,8 @@
 #include "net/pki/pki_file.h"
 #include "net/tls/certificate.h"
 
-/* All that stands in DIR/ca.pem: while an authority is replaced, its successor does, too. NULL when it can't be read. */
+/* Returns all certificates and CRLs in the file, or NULL if it cannot be read. During a CA rotation, the file also
+ * contains the next CA. */
 static STACK_OF(X509_INFO) * read_all(const char *path)
 {
     BIO *bio = BIO_new_file(path, "r");
@@ -34,19 +35,19 @@ static X509 *read_certificate(const char *path)
     return certificate;
 }
 
-static bool is_own(const X509_CRL *list, const struct pki_authority *authority)
+static bool is_issued_by(const X509_CRL *list, const struct pki_authority *authority)
 {
     return X509_NAME_cmp(X509_CRL_get_issuer(list), X509_get_subject_name(authority->certificate)) == 0 &&
            X509_CRL_verify((X509_CRL *)list, X509_get0_pubkey(authority->certificate)) == 1;
 }
 
-/* A copy of the authority's list, or an empty one. */
-static X509_CRL *list_of(const struct pki_authority *authority, STACK_OF(X509_INFO) * all)
+/* Returns a copy of the CA's CRL, or an empty CRL if it has none. */
+static X509_CRL *copy_crl(const struct pki_authority *authority, STACK_OF(X509_INFO) * all)
 {
     for (int i = 0; i < sk_X509_INFO_num(all); i++) {
-        const X509_CRL *there = sk_X509_INFO_value(all, i)->crl;
-        if (there != NULL && is_own(there, authority))
-            return X509_CRL_dup(there);
+        const X509_CRL *existing = sk_X509_INFO_value(all, i)->crl;
+        if (existing != NULL && is_issued_by(existing, authority))
+            return X509_CRL_dup(existing);
     }
     X509_CRL *list = X509_CRL_new();
     if (list != NULL && X509_CRL_set_version(list, X509_CRL_VERSION_2) == 1 &&
@@ -66,7 +67,7 @@ static bool add_certificate(X509_CRL *list, X509 *certificate, const ASN1_TIME *
     return false;
 }
 
-/* RFC 5280 asks for a number that grows. */
+/* Increments the CRL number, as RFC 5280 requires. */
 static bool set_number(X509_CRL *list)
 {
     ASN1_INTEGER *number = X509_CRL_get_ext_d2i(list, NID_crl_number, NULL, NULL);
@@ -78,8 +79,9 @@ static bool set_number(X509_CRL *list)
     return done;
 }
 
-/* It holds until the authority ends: nobody has to remember to make the next one. */
-static bool sign_with(X509_CRL *list, X509 *certificate, const struct pki_authority *authority)
+/* Adds the certificate to the CRL and signs it. The CRL is valid until the CA expires, so operators need not renew
+ * it. */
+static bool add_and_sign(X509_CRL *list, X509 *certificate, const struct pki_authority *authority)
 {
     ASN1_TIME *now = ASN1_TIME_set(NULL, time(NULL));
     bool done = now != NULL && add_certificate(list, certificate, now) && X509_CRL_set1_lastUpdate(list, now) == 1 &&
@@ -112,7 +114,7 @@ static bool write_ca_file(BIO *bio, const struct pki_authority *authority, X509_
     bool done = PEM_write_bio_X509_CRL(bio, list) == 1;
     for (int i = 0; i < sk_X509_INFO_num(all) && done; i++) {
         X509_CRL *other = sk_X509_INFO_value(all, i)->crl;
-        done = other == NULL || is_own(other, authority) || PEM_write_bio_X509_CRL(bio, other) == 1;
+        done = other == NULL || is_issued_by(other, authority) || PEM_write_bio_X509_CRL(bio, other) == 1;
     }
     for (int i = 0; i < sk_X509_INFO_num(all) && done; i++) {
         X509 *certificate = sk_X509_INFO_value(all, i)->x509;
@@ -122,19 +124,19 @@ static bool write_ca_file(BIO *bio, const struct pki_authority *authority, X509_
 }
 
 /* Replaces the CA file atomically, because a partial file would contain no trust anchor. */
-static lapse_result replace(const char *path, const struct pki_authority *authority, X509_CRL *list,
-                            STACK_OF(X509_INFO) * all, struct lapse_error *error)
+static lapse_result replace_ca_file(const char *path, const struct pki_authority *authority, X509_CRL *list,
+                                    STACK_OF(X509_INFO) * all, struct lapse_error *error)
 {
-    char fresh[PKI_PATH_SIZE + 4];
+    char temporary[PKI_PATH_SIZE + 4];
     lapse_result result;
     BIO *bio = BIO_new(BIO_s_mem());
-    (void)snprintf(fresh, sizeof fresh, "%s.new", path);
-    (void)unlink(fresh);
+    (void)snprintf(temporary, sizeof temporary, "%s.new", path);
+    (void)unlink(temporary);
     if (bio == NULL || !write_ca_file(bio, authority, list, all))
         result = pki_failed(error, "cannot encode the list of revoked certificates");
     else
-        result = pki_file_create(fresh, 0644, bio, error);
-    if (lapse_is_ok(result) && rename(fresh, path) != 0)
+        result = pki_file_create(temporary, 0644, bio, error);
+    if (lapse_is_ok(result) && rename(temporary, path) != 0)
         result = lapse_fail(error, LAPSE_INTERNAL, "cannot write %s", path);
     BIO_free(bio);
     return result;
@@ -147,13 +149,13 @@ static lapse_result revoke_in(const char *ca, const struct pki_authority *author
     if (all == NULL)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "cannot add the CRL to %s: the file is missing or damaged; copy it from a node", ca);
-    X509_CRL *list = list_of(authority, all);
+    X509_CRL *list = copy_crl(authority, all);
     lapse_result result = list == NULL ? pki_failed(error, "cannot make a list of revoked certificates")
                                        : check_issued(authority, list, certificate, path, error);
-    if (lapse_is_ok(result) && !sign_with(list, certificate, authority))
+    if (lapse_is_ok(result) && !add_and_sign(list, certificate, authority))
         result = pki_failed(error, "cannot sign the list of revoked certificates");
     if (lapse_is_ok(result))
-        result = replace(ca, authority, list, all, error);
+        result = replace_ca_file(ca, authority, list, all, error);
     X509_CRL_free(list);
     sk_X509_INFO_pop_free(all, X509_INFO_free);
     return result;

@@ -16,7 +16,7 @@
 
 #define STATEMENT_SIZE (LIMIT_CLUSTER + 2 * EPOCH_HASH_BYTES + 80)
 
-/* ---- Files */
+/* --- Files -------------------------------------------------------------------------------------------------------- */
 
 static lapse_result write_public(const char *path, EVP_PKEY *pair, struct lapse_error *error)
 {
@@ -30,8 +30,8 @@ static lapse_result write_public(const char *path, EVP_PKEY *pair, struct lapse_
     return result;
 }
 
-/* The public half first: a private key that nobody knows the other half of is worse than none. */
-static lapse_result write_both(const char *dir, EVP_PKEY *pair, const char *passphrase, struct lapse_error *error)
+/* Writes the public key first, so that a failure cannot leave a private key without its public key. */
+static lapse_result write_key_pair(const char *dir, EVP_PKEY *pair, const char *passphrase, struct lapse_error *error)
 {
     char path[PKI_PATH_SIZE], public_path[PKI_PATH_SIZE];
     lapse_result result = pki_file_path(dir, "recovery", ".key", path, error);
@@ -53,14 +53,14 @@ lapse_result recovery_key_make(const char *dir, const char *passphrase, struct l
         return lapse_fail(error, LAPSE_INTERNAL, "cannot create the directory %s: %s", dir, strerror(errno));
     EVP_PKEY *pair = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
     lapse_result result =
-        pair == NULL ? pki_failed(error, "cannot make a key") : write_both(dir, pair, passphrase, error);
+        pair == NULL ? pki_failed(error, "cannot make a key") : write_key_pair(dir, pair, passphrase, error);
     EVP_PKEY_free(pair);
     return result;
 }
 
 typedef EVP_PKEY *(*pem_reader)(BIO *bio, EVP_PKEY **key, pem_password_cb *ask, void *arg);
 
-static lapse_result read_key(const char *path, pem_reader read, const char *half, const char *passphrase,
+static lapse_result read_key(const char *path, pem_reader read, const char *kind, const char *passphrase,
                              EVP_PKEY **out, struct lapse_error *error)
 {
     errno = 0;
@@ -78,7 +78,7 @@ static lapse_result read_key(const char *path, pem_reader read, const char *half
             error, LAPSE_FAILED_PRECONDITION,
             "%s is not the %s half of a recovery key, or its passphrase is wrong: `lapse pki recovery-key` "
             "made both",
-            path, half);
+            path, kind);
     }
     *out = key;
     return lapse_ok();
@@ -96,10 +96,11 @@ lapse_result recovery_key_read_public(const char *path, uint8_t out[RECOVERY_KEY
     return lapse_ok();
 }
 
-/* ---- Statements */
+/* --- Epoch statements --------------------------------------------------------------------------------------------- */
 
-/* 0: the name would make it the text of another statement. */
-static size_t statement_text(const struct epoch_statement *statement, char out[STATEMENT_SIZE])
+/* Formats the string to sign and returns its length. Returns 0 if the cluster's name is too long or contains a newline,
+ * which would make the statement ambiguous. */
+static size_t format_statement(const struct epoch_statement *statement, char out[STATEMENT_SIZE])
 {
     char hash[2 * EPOCH_HASH_BYTES + 1], cluster[LIMIT_CLUSTER + 1];
     if (!slice_to_cstr(statement->cluster, cluster, sizeof cluster) || strchr(cluster, '\n') != NULL)
@@ -117,7 +118,7 @@ lapse_result epoch_sign(const struct epoch_statement *statement, const char *key
 {
     char text[STATEMENT_SIZE];
     EVP_PKEY *key = NULL;
-    size_t len = statement_text(statement, text), signature_len = EPOCH_SIGNATURE_BYTES;
+    size_t len = format_statement(statement, text), signature_len = EPOCH_SIGNATURE_BYTES;
     if (len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "not the name of a cluster: longer than %d bytes, or two lines", LIMIT_CLUSTER);
@@ -136,7 +137,7 @@ lapse_result epoch_sign(const struct epoch_statement *statement, const char *key
 bool epoch_signature_verifies(const struct epoch_statement *statement, struct slice signature, struct slice public_key)
 {
     char text[STATEMENT_SIZE];
-    size_t len = statement_text(statement, text);
+    size_t len = format_statement(statement, text);
     if (len == 0 || signature.len != EPOCH_SIGNATURE_BYTES || public_key.len != RECOVERY_KEY_BYTES)
         return false;
     EVP_PKEY *key = EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, NULL, public_key.data, public_key.len);

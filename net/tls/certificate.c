@@ -10,7 +10,7 @@
 
 #include "base/check.h"
 
-#define MARK_TEXT "login authority" /* for whoever prints the certificate */
+#define MARK_TEXT "login authority" /* Only informational, for tools that print the certificate. */
 #define AUTHORITY_SCHEME "spiffe://"
 
 static int64_t unix_seconds(const ASN1_TIME *time)
@@ -55,9 +55,9 @@ bool certificate_authority_domain(const X509 *authority, char domain[LIMIT_PRINC
     return found;
 }
 
-/* ---- Extensions of ours */
+/* --- Lapse's extensions ------------------------------------------------------------------------------------------- */
 
-/* Its value is the DER in `value`. */
+/* Adds a non-critical extension whose value is the `len` bytes of `der`. */
 static bool add_extension(X509 *certificate, const char *oid, const unsigned char *der, int len)
 {
     ASN1_OBJECT *object = OBJ_txt2obj(oid, 1);
@@ -72,7 +72,7 @@ static bool add_extension(X509 *certificate, const char *oid, const unsigned cha
     return done;
 }
 
-/* How often it is there, and where first. */
+/* Returns the number of occurrences of an extension, and sets `*value` to the first one. */
 static int find_extension(const X509 *certificate, const char *oid, const ASN1_OCTET_STRING **value)
 {
     int count = 0, at = -1;

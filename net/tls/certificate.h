@@ -1,6 +1,6 @@
-/* The contents of certificates that OpenSSL doesn't interpret: an authority's trust domain, and the two extensions of
- * logins (net/pki/login_certificate.h). Their object identifiers lie below a UUID (2.25, ITU-T X.667); neither is
- * critical, so other programs can present and accept these certificates. */
+/* Certificate contents that OpenSSL does not interpret: a CA's trust domain, and the two extensions for logins
+ * (net/pki/login_certificate.h). The extensions' object identifiers are derived from a UUID (2.25, ITU-T X.667).
+ * Neither extension is critical, so other programs can present and accept these certificates. */
 #ifndef LAPSE_NET_TLS_CERTIFICATE_H
 #define LAPSE_NET_TLS_CERTIFICATE_H
 
@@ -10,15 +10,15 @@
 #include "net/stream.h"
 
 #define CERTIFICATE_OID "2.25.276240262015322445480800813079893595891"
-/* Marks a login authority: UTF8String. Only its presence counts, not its text. */
+/* Marks a login CA. The value is a UTF8String, which is ignored. */
 #define CERTIFICATE_OID_LOGIN_AUTHORITY CERTIFICATE_OID ".1"
-/* In a login's certificate, the login's end: GeneralizedTime. */
+/* The login's expiry time in a login certificate, as a GeneralizedTime. */
 #define CERTIFICATE_OID_LOGIN_END CERTIFICATE_OID ".2"
 
 struct validity certificate_validity(const X509 *certificate);
-/* The SHA-256 of its public key: SubjectPublicKeyInfo, DER. */
+/* Computes the SHA-256 of the public key's SubjectPublicKeyInfo in DER. */
 void certificate_key_sha256(EVP_PKEY *key, uint8_t digest[32]);
-/* DOMAIN of the URI SAN spiffe://DOMAIN, as authorities have it. False: it has none. */
+/* Extracts DOMAIN from a CA's URI SAN spiffe://DOMAIN. Returns false if there is no such name. */
 bool certificate_authority_domain(const X509 *authority, char domain[LIMIT_PRINCIPAL + 1]);
 /* For a TLS context that another library has configured: in addition to a valid chain, the server must have the identity
  * of a node of the trust domain. `domain` must stay valid until the handshake completes. */
@@ -32,7 +32,7 @@ bool certificate_is_login_authority(const X509 *authority);
  * domain and can issue only client certificates. The issuer is not checked. */
 bool certificate_is_login_signer(X509 *certificate);
 bool certificate_set_login_end(X509 *certificate, int64_t end_s);
-/* Returns the login's end in Unix seconds; 0 if it is missing or unreadable. */
+/* Returns the login's expiry time in Unix seconds, or 0 if the extension is missing, duplicated or malformed. */
 int64_t certificate_login_end(const X509 *certificate);
 /* The common name of a login signer, followed by the ID of its node. The login CA has signed it, so a node cannot choose it. */
 #define CERTIFICATE_SIGNER_NAME "Lapse login signer of node "

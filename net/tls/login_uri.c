@@ -10,7 +10,7 @@
 #define PERSON_URI "lapse:user:"
 #define ANY_DOMAIN "x"
 
-static struct slice behind(struct slice text, const char *start)
+static struct slice strip_prefix(struct slice text, const char *start)
 {
     return slice_of(text.data + strlen(start), text.len - strlen(start));
 }
@@ -34,23 +34,23 @@ static bool is_unreserved(uint8_t c)
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || strchr("-._~", c) != NULL;
 }
 
-static lapse_result too_long(struct lapse_error *error)
+static lapse_result fail_too_long(struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                       "the name is too long for a certificate, where it may have %d bytes with what has to be escaped",
                       LIMIT_PRINCIPAL);
 }
 
-static lapse_result escape(struct slice name, char uri[LIMIT_PRINCIPAL + 1], struct lapse_error *error)
+static lapse_result escape_person_name(struct slice name, char uri[LIMIT_PRINCIPAL + 1], struct lapse_error *error)
 {
-    char made[LIMIT_PRINCIPAL + 4] = PERSON_URI; /* room for one more escape than may be */
+    char formatted[LIMIT_PRINCIPAL + 4] = PERSON_URI; /* Has space for one escape beyond the limit. */
     size_t len = strlen(PERSON_URI);
     for (size_t i = 0; i < name.len && len <= LIMIT_PRINCIPAL; i++)
         if (is_unreserved(name.data[i]))
-            made[len++] = (char)name.data[i];
+            formatted[len++] = (char)name.data[i];
         else
-            len += (size_t)snprintf(made + len, 4, "%%%02X", name.data[i]);
-    return slice_to_cstr(slice_of(made, len), uri, LIMIT_PRINCIPAL + 1) ? lapse_ok() : too_long(error);
+            len += (size_t)snprintf(formatted + len, 4, "%%%02X", name.data[i]);
+    return slice_to_cstr(slice_of(formatted, len), uri, LIMIT_PRINCIPAL + 1) ? lapse_ok() : fail_too_long(error);
 }
 
 static bool fits_spiffe(struct slice name)
@@ -62,21 +62,24 @@ static bool fits_spiffe(struct slice name)
     return lapse_is_ok(spiffe_id_parse(slice_of(probe, (size_t)len), &domain, &path, NULL));
 }
 
-static lapse_result name_person(struct slice name, const char *domain, char uri[LIMIT_PRINCIPAL + 1],
-                                struct lapse_error *error)
+static lapse_result format_person_uri(struct slice name, const char *domain, char uri[LIMIT_PRINCIPAL + 1],
+                                      struct lapse_error *error)
 {
-    char made[LIMIT_PRINCIPAL + 1];
+    char formatted[LIMIT_PRINCIPAL + 1];
     if (name.len == 0 || !slice_is_text(name, false) || has_upper_case(name))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a person is called user:NAME, in lower case");
     if (name.len > LIMIT_PRINCIPAL - strlen("spiffe://" ANY_DOMAIN "/user/"))
-        return too_long(error);
+        return fail_too_long(error);
     if (!fits_spiffe(name))
-        return escape(name, uri, error);
-    int len = snprintf(made, sizeof made, "spiffe://%s/user/%.*s", domain, (int)name.len, (const char *)name.data);
-    return len >= 0 && slice_to_cstr(slice_of(made, (size_t)len), uri, sizeof made) ? lapse_ok() : too_long(error);
+        return escape_person_name(name, uri, error);
+    int len =
+        snprintf(formatted, sizeof formatted, "spiffe://%s/user/%.*s", domain, (int)name.len, (const char *)name.data);
+    return len >= 0 && slice_to_cstr(slice_of(formatted, (size_t)len), uri, sizeof formatted) ? lapse_ok()
+                                                                                              : fail_too_long(error);
 }
 
-/* In any letter case: nobody should have to tell them apart. */
+/* Returns true if `path` is `folder` or is inside it. The comparison ignores case, so that names that differ only in
+ * case cannot be confused. */
 static bool is_below(struct slice path, const char *folder)
 {
     size_t len = strlen(folder);
@@ -84,8 +87,8 @@ static bool is_below(struct slice path, const char *folder)
            (path.len == len || path.data[len] == '/');
 }
 
-static lapse_result name_workload(struct slice principal, const char *domain, char uri[LIMIT_PRINCIPAL + 1],
-                                  struct lapse_error *error)
+static lapse_result format_workload_uri(struct slice principal, const char *domain, char uri[LIMIT_PRINCIPAL + 1],
+                                        struct lapse_error *error)
 {
     struct slice host, path;
     lapse_result result = spiffe_id_parse(principal, &host, &path, error);
@@ -101,33 +104,33 @@ static lapse_result name_workload(struct slice principal, const char *domain, ch
 lapse_result login_uri_make(struct slice principal, const char *domain, char uri[LIMIT_PRINCIPAL + 1],
                             struct lapse_error *error)
 {
-    return starts_with(principal, PERSON) ? name_person(behind(principal, PERSON), domain, uri, error)
-                                          : name_workload(principal, domain, uri, error);
+    return starts_with(principal, PERSON) ? format_person_uri(strip_prefix(principal, PERSON), domain, uri, error)
+                                          : format_workload_uri(principal, domain, uri, error);
 }
 
-/* Of a person the name, otherwise the URI itself. */
-static struct slice principal_of(struct slice uri, const char *domain, uint8_t room[LIMIT_PRINCIPAL])
+/* Returns the principal of a URI: "user:NAME" in `buffer` for a person, and otherwise the URI itself. */
+static struct slice principal_of(struct slice uri, const char *domain, uint8_t buffer[LIMIT_PRINCIPAL])
 {
     char users[LIMIT_PRINCIPAL + 1];
     size_t start = strlen(PERSON);
-    memcpy(room, PERSON, start);
+    memcpy(buffer, PERSON, start);
     (void)snprintf(users, sizeof users, "spiffe://%s/user/", domain);
     if (starts_with(uri, PERSON_URI))
-        return slice_of(room, start + text_unescape(behind(uri, PERSON_URI), room + start).len);
+        return slice_of(buffer, start + text_unescape(strip_prefix(uri, PERSON_URI), buffer + start).len);
     if (!starts_with(uri, users))
         return uri;
-    struct slice name = behind(uri, users);
-    memcpy(room + start, name.data, name.len);
-    return slice_of(room, start + name.len);
+    struct slice name = strip_prefix(uri, users);
+    memcpy(buffer + start, name.data, name.len);
+    return slice_of(buffer, start + name.len);
 }
 
 bool login_uri_is_made(struct slice uri, const char *domain)
 {
-    uint8_t room[LIMIT_PRINCIPAL];
-    char again[LIMIT_PRINCIPAL + 1];
+    uint8_t buffer[LIMIT_PRINCIPAL];
+    char expected[LIMIT_PRINCIPAL + 1];
     return uri.len <= LIMIT_PRINCIPAL &&
-           lapse_is_ok(login_uri_make(principal_of(uri, domain, room), domain, again, NULL)) &&
-           slice_equal(slice_str(again), uri);
+           lapse_is_ok(login_uri_make(principal_of(uri, domain, buffer), domain, expected, NULL)) &&
+           slice_equal(slice_str(expected), uri);
 }
 
 bool login_uri_is_person(struct slice uri)

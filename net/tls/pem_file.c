@@ -15,7 +15,8 @@ static lapse_result read_fd(int fd, const char *path, bool secret, struct buf *o
     struct stat status;
     if (fstat(fd, &status) != 0 || !S_ISREG(status.st_mode))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is not a file", path);
-    /* Others may never read a key; a group may if root owns the file, as with Debian's ssl-cert. */
+    /* A key must not be accessible to other users. Group access is allowed if root owns the file, as with Debian's
+     * ssl-cert group. */
     if (secret && ((status.st_mode & 0007) != 0 || ((status.st_mode & 0070) != 0 && status.st_uid != 0)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the key %s can be read by others: chmod 600 it", path);
     if (status.st_size < 0 || !lapse_is_ok(buf_reserve(out, (size_t)status.st_size)))

@@ -1,14 +1,13 @@
-/* The one parser of SPIFFE IDs (https://github.com/spiffe/spiffe/blob/main/standards/SPIFFE-ID.md, section 2).
+/* The only parser of SPIFFE IDs (https://github.com/spiffe/spiffe/blob/main/standards/SPIFFE-ID.md, section 2).
  *
- * Strict on purpose: an ID is compared byte by byte afterwards, so there must be one spelling of each.
- * Percent-encoding, upper-case domains, empty and dot segments, ports and queries are refused rather than normalised.
- */
+ * It is strict because IDs are later compared byte by byte, so each must have exactly one spelling. Percent-encoding,
+ * upper-case domains, empty and dot segments, ports and queries are rejected instead of being normalized. */
 #include "net/tls/tls.h"
 
 #include <stdlib.h>
 
 #define SCHEME "spiffe://"
-/* SPIFFE-ID, section 2.1: a host name's bound. */
+/* Maximum length of a trust domain (SPIFFE-ID, section 2.1). */
 #define DOMAIN_MAX 255
 
 static bool is_domain_char(uint8_t c)

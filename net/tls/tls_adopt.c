@@ -9,26 +9,29 @@
 
 #define INPUT_BYTES (16u * 1024)
 
-/*   OPEN --stream_close--> CLOSING (what is queued goes first) --> CLOSED
- *     \--------------an error, or the other side's end-----------------^ */
+/* States of the stream:
+ *
+ *   OPEN --stream_close--> CLOSING (sends the queued bytes) --> CLOSED
+ *     \--------------an error, or the peer closes----------------^
+ */
 enum adopted_state { ADOPTED_OPEN, ADOPTED_CLOSING, ADOPTED_CLOSED };
 
 struct adopted {
-    struct stream stream; /* first */
+    struct stream stream; /* Must be the first member. */
     enum adopted_state state;
     SSL *ssl;
     void (*release)(void *arg);
     void *arg;
     uv_poll_t poll;
-    uv_idle_t turn; /* active while there is something to do that the socket doesn't tell */
+    uv_idle_t turn; /* Active while there is work that no socket event will trigger. */
     uint8_t handles;
     struct buf out;
-    bool full; /* the kernel takes no more */
+    bool full; /* The socket's send buffer is full. */
     bool paused, above_mark;
     struct lapse_error why;
 };
 
-static void look(struct adopted *adopted);
+static void service_stream(struct adopted *adopted);
 
 static struct adopted *of_stream(const struct stream *stream)
 {
@@ -38,15 +41,15 @@ static struct adopted *of_stream(const struct stream *stream)
 static void on_turn(uv_idle_t *turn)
 {
     CHECK(uv_idle_stop(turn) == 0);
-    look(turn->data);
+    service_stream(turn->data);
 }
 
-static void wake(struct adopted *adopted)
+static void schedule_turn(struct adopted *adopted)
 {
     CHECK(uv_idle_start(&adopted->turn, on_turn) == 0);
 }
 
-/* ---- The end */
+/* --- Closing ------------------------------------------------------------------------------------------------------ */
 
 static void on_handle_closed(uv_handle_t *handle)
 {
@@ -60,7 +63,7 @@ static void on_handle_closed(uv_handle_t *handle)
     free(adopted);
 }
 
-static void end(struct adopted *adopted, const char *why)
+static void close_handles(struct adopted *adopted, const char *why)
 {
     if (adopted->state == ADOPTED_CLOSED)
         return;
@@ -71,10 +74,10 @@ static void end(struct adopted *adopted, const char *why)
     uv_close((uv_handle_t *)&adopted->turn, on_handle_closed);
 }
 
-/* ---- Both directions */
+/* --- Reading and writing ------------------------------------------------------------------------------------------ */
 
-/* False: it has to wait for the socket, or is over. */
-static bool goes_on(struct adopted *adopted, int outcome)
+/* Returns true if an OpenSSL call succeeded. Otherwise the stream must wait for the socket or has been closed. */
+static bool check_io_result(struct adopted *adopted, int outcome)
 {
     int reason = SSL_get_error(adopted->ssl, outcome);
     if (outcome > 0)
@@ -82,36 +85,38 @@ static bool goes_on(struct adopted *adopted, int outcome)
     if (reason == SSL_ERROR_WANT_WRITE)
         adopted->full = true;
     else if (reason != SSL_ERROR_WANT_READ)
-        end(adopted, reason == SSL_ERROR_ZERO_RETURN ? "the other side closed the stream" : "the connection broke");
+        close_handles(adopted,
+                      reason == SSL_ERROR_ZERO_RETURN ? "the other side closed the stream" : "the connection broke");
     return false;
 }
 
-static void flush(struct adopted *adopted)
+static void flush_output(struct adopted *adopted)
 {
     adopted->full = false;
     while (adopted->out.len > 0 && !adopted->full && adopted->state != ADOPTED_CLOSED) {
         ERR_clear_error();
         int len = adopted->out.len < INPUT_BYTES ? (int)adopted->out.len : (int)INPUT_BYTES;
         int n = SSL_write(adopted->ssl, adopted->out.data, len);
-        if (!goes_on(adopted, n))
+        if (!check_io_result(adopted, n))
             return;
         buf_consume(&adopted->out, (size_t)n);
     }
     if (adopted->out.len == 0)
-        buf_free(&adopted->out); /* an idle stream holds no buffer */
+        buf_free(&adopted->out); /* An idle stream holds no buffer. */
 }
 
-/* One record, so that others have their turn; what OpenSSL holds of more, the socket would not tell. */
-static void receive(struct adopted *adopted)
+/* Reads one record, so that other streams can run. It schedules another turn, because data that OpenSSL has buffered
+ * causes no socket event. */
+static void receive_record(struct adopted *adopted)
 {
     uint8_t input[INPUT_BYTES];
     if (adopted->state != ADOPTED_OPEN || adopted->paused)
         return;
     ERR_clear_error();
     int n = SSL_read(adopted->ssl, input, sizeof input);
-    if (!goes_on(adopted, n))
+    if (!check_io_result(adopted, n))
         return;
-    wake(adopted);
+    schedule_turn(adopted);
     if (adopted->stream.handler.on_data != NULL)
         adopted->stream.handler.on_data(&adopted->stream, slice_of(input, (size_t)n));
 }
@@ -120,30 +125,30 @@ static void on_ready(uv_poll_t *poll, int status, int events)
 {
     (void)events;
     if (status < 0)
-        end(poll->data, "the connection broke");
+        close_handles(poll->data, "the connection broke");
     else
-        look(poll->data);
+        service_stream(poll->data);
 }
 
-static void look(struct adopted *adopted)
+static void service_stream(struct adopted *adopted)
 {
-    flush(adopted);
-    receive(adopted);
+    flush_output(adopted);
+    receive_record(adopted);
     if (adopted->state == ADOPTED_CLOSING && adopted->out.len == 0)
-        end(adopted, "");
+        close_handles(adopted, "");
     if (adopted->above_mark && adopted->out.len < LIMIT_STREAM_LOW_WATER && adopted->state == ADOPTED_OPEN) {
         adopted->above_mark = false;
         if (adopted->stream.handler.on_drain != NULL)
             adopted->stream.handler.on_drain(&adopted->stream);
     }
-    /* While reading is paused the socket is not watched for it: it would be readable without end. */
+    /* Do not poll for input while reading is paused, because the socket would stay readable and the loop would spin. */
     int events =
         (adopted->state == ADOPTED_OPEN && !adopted->paused ? UV_READABLE : 0) | (adopted->full ? UV_WRITABLE : 0);
     if (adopted->state != ADOPTED_CLOSED)
         CHECK((events == 0 ? uv_poll_stop(&adopted->poll) : uv_poll_start(&adopted->poll, events, on_ready)) == 0);
 }
 
-/* ---- What the owner calls */
+/* --- Stream operations -------------------------------------------------------------------------------------------- */
 
 static lapse_result adopted_write(struct stream *stream, struct slice bytes)
 {
@@ -154,7 +159,7 @@ static lapse_result adopted_write(struct stream *stream, struct slice bytes)
     if (!lapse_is_ok(result))
         return result;
     adopted->above_mark = adopted->above_mark || adopted->out.len >= LIMIT_STREAM_LOW_WATER;
-    wake(adopted);
+    schedule_turn(adopted);
     return result;
 }
 
@@ -168,7 +173,7 @@ static void adopted_pause_reading(struct stream *stream, bool paused)
     struct adopted *adopted = of_stream(stream);
     adopted->paused = paused;
     if (adopted->state == ADOPTED_OPEN)
-        wake(adopted);
+        schedule_turn(adopted);
 }
 
 static void adopted_close(struct stream *stream, const struct lapse_error *why)
@@ -180,9 +185,9 @@ static void adopted_close(struct stream *stream, const struct lapse_error *why)
         adopted->why = *why;
     adopted->state = ADOPTED_CLOSING;
     if (why != NULL && why->code != LAPSE_OK)
-        end(adopted, "");
+        close_handles(adopted, "");
     else
-        wake(adopted);
+        schedule_turn(adopted);
 }
 
 static const struct stream_ops ops = {adopted_write, adopted_pending, adopted_pause_reading, adopted_close, NULL};
@@ -206,7 +211,7 @@ lapse_result tls_adopt(uv_loop_t *loop, void *ssl, int fd, void (*release)(void 
     buf_init(&adopted->out, LIMIT_STREAM_SEND);
     (void)SSL_set_mode(ssl, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     stream_set_handler(&adopted->stream, handler, owner);
-    wake(adopted);
+    schedule_turn(adopted);
     *stream = &adopted->stream;
     return lapse_ok();
 }

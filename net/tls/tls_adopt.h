@@ -1,5 +1,6 @@
-/* A stream over a TLS connection that a library has made and verified: libpq's, to a database. The rules of
- * net/tls/tls.h don't apply there: the library's configuration decides who may be at the other end. */
+/* A stream over a TLS connection that another library has established and verified, such as libpq's connection to a
+ * database. The rules of net/tls/tls.h do not apply, because that library's configuration determines which peers are
+ * accepted. */
 #ifndef LAPSE_NET_TLS_TLS_ADOPT_H
 #define LAPSE_NET_TLS_TLS_ADOPT_H
 
@@ -7,9 +8,9 @@
 
 #include "net/stream.h"
 
-/* `ssl` (an SSL of OpenSSL) is open, its socket `fd` does not block, and nobody else uses them until `release`, which
- * frees both: called once, before on_close. It is open from the beginning, so no on_open comes. UNAVAILABLE: `fd` can't
- * be watched; `release` is not called then. */
+/* Creates a stream from an established OpenSSL connection `ssl` on the non-blocking socket `fd`. The stream uses both
+ * exclusively until it calls `release`, once and before on_close, which must free them. The stream is already open, so
+ * on_open is not called. Returns UNAVAILABLE, without calling `release`, if `fd` cannot be polled. */
 lapse_result tls_adopt(uv_loop_t *loop, void *ssl, int fd, void (*release)(void *arg), void *arg,
                        struct stream_handler handler, void *owner, struct stream **stream,
                        struct lapse_error *error) LAPSE_MUST_USE;

@@ -1,5 +1,5 @@
-/* OpenSSL's view of a stream: a BIO that takes ciphertext from stream->input and appends ciphertext to the loop's
- * output. It never blocks and never touches the socket. */
+/* The BIO that connects OpenSSL to a stream. It reads ciphertext from stream->input and appends ciphertext to the
+ * loop's output buffer. It never blocks and never accesses the socket. */
 #include "net/tls/tls_internal.h"
 
 static int bio_read(BIO *bio, char *data, size_t size, size_t *taken)
@@ -8,7 +8,7 @@ static int bio_read(BIO *bio, char *data, size_t size, size_t *taken)
     size_t n = stream->input.len < size ? stream->input.len : size;
     BIO_clear_retry_flags(bio);
     if (stream->flooded)
-        return 0; /* no retry: the connection ends in the middle of the flood */
+        return 0; /* Fail without the retry flag, which stops processing the flood immediately. */
     if (n == 0) {
         BIO_set_retry_read(bio);
         return 0;
@@ -37,7 +37,7 @@ static long bio_control(BIO *bio, int command, long number, void *pointer)
 
 static BIO_METHOD *bio_method;
 
-static void make_bio_method(void)
+static void create_bio_method(void)
 {
     bio_method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "lapse stream");
     CHECK(bio_method != NULL && BIO_meth_set_read_ex(bio_method, bio_read) == 1 &&
@@ -47,7 +47,7 @@ static void make_bio_method(void)
 void tls_stream_attach_ssl(struct tls_stream *stream, bool server)
 {
     static uv_once_t once = UV_ONCE_INIT;
-    uv_once(&once, make_bio_method);
+    uv_once(&once, create_bio_method);
     stream->ssl = SSL_new(stream->identity->context);
     BIO *bio = BIO_new(bio_method);
     CHECK(stream->ssl != NULL && bio != NULL);
@@ -60,7 +60,8 @@ void tls_stream_attach_ssl(struct tls_stream *stream, bool server)
     if (server) {
         SSL_set_accept_state(stream->ssl);
         if (stream->settings.foreign_clients)
-            SSL_set_verify(stream->ssl, SSL_VERIFY_PEER, NULL); /* one that is shown must be good */
+            /* A certificate is optional, but is verified if it is present. */
+            SSL_set_verify(stream->ssl, SSL_VERIFY_PEER, NULL);
     } else {
         uint8_t wire[TLS_ALPN_MAX + 1];
         size_t len = strlen(stream->settings.alpn);

@@ -320,7 +320,7 @@ lapse_result tls_connect(uv_loop_t *loop, const char *host, uint16_t port, const
         result = begin_resolving(dialled, error);
     }
     if (!lapse_is_ok(result)) {
-        stream_close(&dialled->stream, NULL); /* no handler yet: it goes silently */
+        stream_close(&dialled->stream, NULL); /* No handler is set yet, so no callback runs. */
         return result;
     }
     stream_set_handler(&dialled->stream, handler, owner);

@@ -1,15 +1,15 @@
-/* Turns OpenSSL's errors into messages that a person can act on. The only place that knows its reason codes. */
+/* Translates OpenSSL's reason codes into actionable messages. */
 #include "net/tls/limits.h"
 #include "net/tls/tls_internal.h"
 
 #include <openssl/err.h>
 #include <openssl/sslerr.h>
 
-/* An alert that the other side sent because it refused us, or that this side's checks end with. */
+/* Alerts with which the peer rejects this side, and failures of this side's own checks. */
 static const struct {
     int reason;
     enum lapse_code code;
-    const char *text; /* follows the address */
+    const char *text; /* The message, which follows the peer's address. */
 } reasons[] = {
     {SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE, LAPSE_UNAUTHENTICATED, "showed no certificate"},
     {SSL_R_UNSUPPORTED_PROTOCOL, LAPSE_UNAUTHENTICATED, "does not speak TLS 1.3"},

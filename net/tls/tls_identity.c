@@ -1,7 +1,7 @@
-/* A process's identity: its certificate and key, the authorities it trusts, and its deny list.
+/* A process's identity: its certificate and key, its trusted CAs and its deny list.
  *
- * The files are read whole, with a bound, and parsed from memory; what comes out is one SSL_CTX that serves both roles
- * and never changes. All rules of the protocol that are fixed for Lapse are set here, in new_context. */
+ * The files are read into memory and parsed into one immutable SSL_CTX that serves both the client and the server role.
+ * new_context sets all of Lapse's fixed protocol rules. */
 #include "net/limits.h"
 #include "net/tls/limits.h"
 #include "net/tls/tls_internal.h"
@@ -102,13 +102,14 @@ static lapse_result use_authorities(struct tls_identity *identity, const struct 
     X509 *certificate;
     while ((certificate = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL)) != NULL) {
         CHECK(sk_X509_push(certificates, certificate) > 0);
-        /* One that is over already harms nobody: its successor is in the file, or nothing works anyway. */
+        /* Ignore a CA that has already expired. Either its successor is in the file, or its certificates fail
+         * anyway. */
         struct validity validity = certificate_validity(certificate);
-        bool over = validity.until_s * 1000 < tls_time_ms();
-        if (!over && (identity->authority.until_s == 0 || validity.until_s < identity->authority.until_s))
+        bool is_expired = validity.until_s * 1000 < tls_time_ms();
+        if (!is_expired && (identity->authority.until_s == 0 || validity.until_s < identity->authority.until_s))
             identity->authority = validity;
     }
-    /* The loop ends at the end of the file, or at a block that does not parse: that one must not go unnoticed. */
+    /* The loop stops at the end of the file or at a malformed block, which must be reported. */
     bool usable = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
     int count = sk_X509_num(certificates);
     add_trust_anchors(identity, certificates);
@@ -122,10 +123,10 @@ static lapse_result use_authorities(struct tls_identity *identity, const struct 
     return lapse_ok();
 }
 
-/* Whoever writes this file says whom to trust, so the lists' own signatures would prove nothing more. One that is out of date
- * still counts: what was revoked stays so. */
-static lapse_result use_revoked(struct tls_identity *identity, const struct buf *bytes, const char *path,
-                                struct lapse_error *error)
+/* Loads the CRLs in the CA file. Their signatures are not verified, because write access to this file already controls
+ * trust. An outdated CRL still applies, because revocation is permanent. */
+static lapse_result load_crls(struct tls_identity *identity, const struct buf *bytes, const char *path,
+                              struct lapse_error *error)
 {
     BIO *bio = pem_bio(bytes);
     X509_CRL *list;
@@ -146,7 +147,7 @@ bool tls_identity_revokes(const struct tls_identity *identity, X509 *certificate
     for (int i = 0; i < sk_X509_CRL_num(identity->revoked); i++) {
         X509_CRL *list = sk_X509_CRL_value(identity->revoked, i);
         X509_REVOKED *entry;
-        /* 2: "removeFromCRL", it was only on hold. */
+        /* A result of 2 means "removeFromCRL": the certificate was only on hold. */
         if (X509_NAME_cmp(X509_CRL_get_issuer(list), X509_get_issuer_name(certificate)) == 0 &&
             X509_CRL_get0_by_cert(list, &entry, certificate) == 1)
             return true;
@@ -161,7 +162,7 @@ static lapse_result load_authorities(struct tls_identity *identity, const char *
     if (lapse_is_ok(result))
         result = use_authorities(identity, &bytes, path, error);
     if (lapse_is_ok(result))
-        result = use_revoked(identity, &bytes, path, error);
+        result = load_crls(identity, &bytes, path, error);
     buf_free(&bytes);
     return result;
 }
@@ -174,7 +175,7 @@ static bool is_thumbprint(struct slice word)
     return word.len == 64;
 }
 
-static struct slice trim(struct slice line)
+static struct slice trim_line(struct slice line)
 {
     const uint8_t *comment = line.len == 0 ? NULL : memchr(line.data, '#', line.len);
     if (comment != NULL)
@@ -205,7 +206,7 @@ static lapse_result add_denied(struct tls_identity *identity, struct slice word,
     return lapse_ok();
 }
 
-static int compare_words(const void *a, const void *b)
+static int compare_entries(const void *a, const void *b)
 {
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
@@ -217,12 +218,12 @@ static lapse_result parse_deny_list(struct tls_identity *identity, struct slice 
     for (unsigned number = 1; text.len > 0 && lapse_is_ok(result); number++) {
         const uint8_t *end = memchr(text.data, '\n', text.len);
         size_t len = end == NULL ? text.len : (size_t)(end - text.data);
-        result = add_denied(identity, trim(slice_of(text.data, len)), path, number, error);
+        result = add_denied(identity, trim_line(slice_of(text.data, len)), path, number, error);
         len += end != NULL;
         text = slice_of(text.data + len, text.len - len);
     }
     if (identity->denied_count > 0)
-        qsort(identity->denied, identity->denied_count, sizeof *identity->denied, compare_words);
+        qsort(identity->denied, identity->denied_count, sizeof *identity->denied, compare_entries);
     return result;
 }
 
@@ -241,7 +242,7 @@ static lapse_result load_deny_list(struct tls_identity *identity, const char *pa
 bool tls_identity_denies(const struct tls_identity *identity, const char *word)
 {
     return identity->denied_count > 0 &&
-           bsearch(&word, identity->denied, identity->denied_count, sizeof word, compare_words) != NULL;
+           bsearch(&word, identity->denied, identity->denied_count, sizeof word, compare_entries) != NULL;
 }
 
 static lapse_result check_own_certificate(struct tls_identity *identity, const char *path, struct lapse_error *error)
@@ -252,7 +253,7 @@ static lapse_result check_own_certificate(struct tls_identity *identity, const c
     lapse_result result =
         tls_leaf_principal(leaf, sk_X509_value(above, 0), path, identity->principal, identity->domain, error);
     if (lapse_is_ok(result))
-        tls_note_own(certificate_validity(leaf).from_s * 1000);
+        tls_set_own_not_before(certificate_validity(leaf).from_s * 1000);
     if (!lapse_is_ok(result) || certificate_validity(leaf).until_s * 1000 >= tls_time_ms())
         return result;
     return lapse_fail(error, LAPSE_UNAUTHENTICATED, "the certificate %s has expired: %s", path,
@@ -261,10 +262,10 @@ static lapse_result check_own_certificate(struct tls_identity *identity, const c
                           : "issue a new one, or set this machine's clock, if that is ahead");
 }
 
-/* What is sent along with our certificate is decided once, not in each handshake: its file's chain, or else the
- * intermediate authorities among those that we trust. Never the root: a peer that trusts it has it, and would spend a
- * quarter of the handshake on parsing it. */
-static void settle_chain(const struct tls_identity *identity)
+/* Builds the chain that is sent with the certificate once, instead of in each handshake. It is the chain from the
+ * certificate file or, if there is none, the intermediates from the CA file. The root is omitted, because a peer that
+ * trusts it already has it and would spend a quarter of the handshake parsing it. */
+static void build_own_chain(const struct tls_identity *identity)
 {
     SSL_CTX *context = identity->context;
     STACK_OF(X509) *above = NULL;
@@ -277,7 +278,7 @@ static void settle_chain(const struct tls_identity *identity)
     (void)SSL_CTX_set_mode(context, SSL_MODE_NO_AUTO_CHAIN);
 }
 
-/* The server's side: the one protocol of this port, or no connection. */
+/* The server's ALPN callback. It selects the port's only protocol or fails the handshake. */
 static int select_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len, const unsigned char *in,
                        unsigned in_len, void *arg)
 {
@@ -294,8 +295,10 @@ static int select_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_l
     return SSL_TLSEXT_ERR_ALERT_FATAL;
 }
 
-/* Counts what a peer sends outside of its data once the stream is open; OpenSSL answers each key update with work. */
-static void count_control(int sent, int version, int content_type, const void *bytes, size_t len, SSL *ssl, void *arg)
+/* Counts the handshake messages that a peer sends after the stream has opened, because each key update costs CPU
+ * time. */
+static void count_control_message(int sent, int version, int content_type, const void *bytes, size_t len, SSL *ssl,
+                                  void *arg)
 {
     (void)version, (void)bytes, (void)len, (void)arg;
     struct tls_stream *stream = SSL_get_app_data(ssl);
@@ -326,7 +329,7 @@ static SSL_CTX *new_context(struct tls_identity *identity)
     SSL_CTX_set_verify_depth(context, LIMIT_TLS_CHAIN_DEPTH);
     SSL_CTX_set_cert_verify_callback(context, tls_verify_certificate, identity);
     SSL_CTX_set_alpn_select_cb(context, select_alpn, NULL);
-    SSL_CTX_set_msg_callback(context, count_control);
+    SSL_CTX_set_msg_callback(context, count_control_message);
     return context;
 }
 
@@ -346,7 +349,7 @@ lapse_result tls_identity_load(const struct tls_files *files, struct tls_identit
     if (lapse_is_ok(result))
         result = load_deny_list(loaded, files->deny_list, error);
     if (lapse_is_ok(result))
-        settle_chain(loaded);
+        build_own_chain(loaded);
     ERR_clear_error();
 
     if (lapse_is_ok(result))
@@ -356,12 +359,13 @@ lapse_result tls_identity_load(const struct tls_files *files, struct tls_identit
     return result;
 }
 
-/* What tls_identity_renew has parsed last, while anybody holds it: the clients of a process mostly have the same files. */
+/* The identity that tls_identity_renew parsed last, for as long as it has references. The clients in a process usually
+ * have the same files and can share it. */
 static pthread_mutex_t newest_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct tls_identity *newest;
 
-/* Whether parsing files with these digests would give the same. Not if an authority has expired since: it may be in the
- * chain that is sent. */
+/* Returns true if parsing files with these digests would produce this identity. That is not the case if its certificate
+ * or a CA has expired since, because the CA may be in the chain that is sent. */
 static bool is_current(const struct tls_identity *identity, const void *digests)
 {
     int64_t now_ms = tls_time_ms();
@@ -391,7 +395,8 @@ lapse_result tls_identity_renew(const struct tls_files *files, struct tls_identi
         loaded = tls_identity_ref(newest);
     pthread_mutex_unlock(&newest_lock);
     if (loaded == NULL) {
-        /* A file that is replaced between the two readings is parsed again next time. */
+        /* If a file is replaced between hashing and parsing, its digest differs in the next call and it is parsed
+         * again. */
         result = tls_identity_load(files, &loaded, error);
         if (!lapse_is_ok(result))
             return result;

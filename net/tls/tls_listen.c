@@ -1,17 +1,19 @@
-/* A listening port. Each accepted connection becomes a stream under the identity that is current then.
+/* A listening port. Each accepted connection becomes a stream with the listener's current identity.
  *
- * libuv accepts until nobody is left, so a client that connects fast enough could keep the loop there. So each turn
- * accepts only some connections and leaves one unaccepted: libuv pauses until that one is accepted. */
+ * libuv accepts connections until the backlog is empty, so a fast enough client could block the loop. Each turn
+ * therefore accepts a limited number and leaves the next one unaccepted, which makes libuv pause until it is
+ * accepted. */
 #include "net/tls/tls_internal.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-/* What strangers can put in front of a known client: a second's worth (tls_strangers.c). */
+/* Limits the connections that unauthenticated peers can queue ahead of a known client to about one second's worth
+ * (tls_strangers.c). */
 #define BACKLOG 1024
 
-static void refuse(struct tls_stream *stream)
+static void refuse_connection(struct tls_stream *stream)
 {
     stream_set_handler(&stream->stream, (struct stream_handler){0}, NULL);
     tls_stream_abort(stream, LAPSE_OK, "refused");
@@ -25,7 +27,7 @@ static void accept_one(struct tls_listener *listener)
     stream->tcp.data = stream;
     stream->handles++;
     if (uv_accept((uv_stream_t *)&listener->tcp, (uv_stream_t *)&stream->tcp) != 0) {
-        refuse(stream);
+        refuse_connection(stream);
         return;
     }
     tls_stream_tune(stream, listener->settings.stall_timeout_ms / 2, listener->settings.stall_timeout_ms);
@@ -33,9 +35,9 @@ static void accept_one(struct tls_listener *listener)
     (void)uv_tcp_getpeername(&stream->tcp, (struct sockaddr *)&address, &len);
     tls_address_print((struct sockaddr *)&address, stream->peer.address, sizeof stream->peer.address);
     if (!listener->accept(listener->arg, &stream->stream, stream->peer.address)) {
-        refuse(stream);
-    } else if (stream->state == TLS_HANDSHAKE) { /* the owner may have closed it */
-        tls_strangers_join(&listener->strangers, stream, (struct sockaddr *)&address);
+        refuse_connection(stream);
+    } else if (stream->state == TLS_HANDSHAKE) { /* The owner may have closed the stream. */
+        tls_pending_add(&listener->pending, stream, (struct sockaddr *)&address);
         tls_stream_start(stream);
     }
 }
@@ -43,16 +45,17 @@ static void accept_one(struct tls_listener *listener)
 static void on_connection(uv_stream_t *server, int status)
 {
     struct tls_listener *listener = CONTAINER_OF(server, struct tls_listener, tcp);
-    /* Out of file descriptors, or gone before we looked: the next one may do better. */
+    /* The process is out of file descriptors, or the client has already disconnected. A later connection may
+     * succeed. */
     if (status != 0)
         return;
-    if (listener->loop->accepts == 0 || !tls_listener_go_on(listener))
-        tls_loop_wait(listener);
+    if (listener->loop->accepts == 0 || !tls_listener_try_accept(listener))
+        tls_loop_defer_accept(listener);
 }
 
-bool tls_listener_go_on(struct tls_listener *listener)
+bool tls_listener_try_accept(struct tls_listener *listener)
 {
-    if (!tls_strangers_make_place(&listener->strangers))
+    if (!tls_pending_reserve_slot(&listener->pending))
         return false;
     listener->loop->accepts--;
     accept_one(listener);
@@ -65,7 +68,7 @@ static lapse_result resolve_listen(uv_loop_t *loop, const char *host, uint16_t p
     if (uv_ip4_addr(host, port, (struct sockaddr_in *)address) == 0 ||
         uv_ip6_addr(host, port, (struct sockaddr_in6 *)address) == 0)
         return lapse_ok();
-    /* At start a name may be looked up in place. */
+    /* A blocking lookup is acceptable during startup. */
     uv_getaddrinfo_t request;
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};
     int status = uv_getaddrinfo(loop, &request, NULL, host, NULL, &hints);
@@ -101,7 +104,7 @@ static int read_port(struct tls_listener *listener)
     return status;
 }
 
-/* Whether nobody listens there. SO_REUSEPORT alone would let a second process of ours take half of the first one's
+/* Returns 0 if the port is free. With SO_REUSEPORT alone, a second Lapse process could take half of the first one's
  * connections. */
 static int probe_port(const struct sockaddr_storage *address)
 {
@@ -132,7 +135,7 @@ static int start_listening(struct tls_listener *listener, const struct sockaddr_
 static void on_listener_closed(uv_handle_t *handle)
 {
     struct tls_listener *listener = CONTAINER_OF(handle, struct tls_listener, tcp);
-    tls_strangers_close(&listener->strangers);
+    tls_pending_close(&listener->pending);
     void (*closed)(void *) = listener->closed;
     void *arg = listener->closed_arg;
     tls_identity_unref(listener->identity);
@@ -154,24 +157,24 @@ lapse_result tls_listen(uv_loop_t *loop, const char *host, uint16_t port, enum t
     if (!lapse_is_ok(result))
         return result;
 
-    struct tls_listener *made = mem_calloc(1, sizeof *made);
-    int status = uv_tcp_init_ex(loop, &made->tcp, address.ss_family);
+    struct tls_listener *created = mem_calloc(1, sizeof *created);
+    int status = uv_tcp_init_ex(loop, &created->tcp, address.ss_family);
     if (status != 0) {
-        free(made);
+        free(created);
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot make a socket: %s", uv_strerror(status));
     }
-    made->loop = tls_loop_get(loop);
-    made->identity = tls_identity_ref(identity);
-    made->settings = settings;
-    tls_strangers_init(&made->strangers, &settings);
-    made->accept = accept;
-    made->arg = arg;
-    status = start_listening(made, &address, use);
+    created->loop = tls_loop_get(loop);
+    created->identity = tls_identity_ref(identity);
+    created->settings = settings;
+    tls_pending_init(&created->pending, &settings);
+    created->accept = accept;
+    created->arg = arg;
+    status = start_listening(created, &address, use);
     if (status != 0) {
-        tls_listener_close(made, NULL, NULL);
+        tls_listener_close(created, NULL, NULL);
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot listen on %s:%u: %s", host, port, uv_strerror(status));
     }
-    *listener = made;
+    *listener = created;
     return lapse_ok();
 }
 
@@ -191,6 +194,6 @@ void tls_listener_close(struct tls_listener *listener, void (*closed)(void *arg)
 {
     listener->closed = closed;
     listener->closed_arg = arg;
-    tls_loop_wait_no_more(listener);
+    tls_loop_cancel_accept(listener);
     uv_close((uv_handle_t *)&listener->tcp, on_listener_closed);
 }

@@ -1,36 +1,37 @@
-/* What the TLS streams of one loop share: buffers, and the turns.
+/* Buffers and scheduling that the TLS streams of one loop share.
  *
- * A turn is one iteration of the loop. Streams with something to do are marked; marked streams are served twice a turn:
+ * A *turn* is one iteration of the loop. Streams with pending work are marked, and marked streams are served twice per
+ * turn:
  *
  *   timers  pending  idle  PREPARE  poll  CHECK  closing
  *     \________writes______^          \___^
  *
- * so that all writes of the callbacks before leave together and none waits for the poll to time out. While anything is
- * marked an idle handle is active: it makes the poll return at once, which covers writes from the remaining places
- * (closing callbacks, later prepare and check handles, and outside of the loop).
+ * The writes of all preceding callbacks are thus sent together, and none waits for the poll to time out. While any
+ * stream is marked, an idle handle makes the poll return immediately. That covers writes from closing callbacks, from
+ * later prepare and check handles, and from outside the loop.
  *
- * Input causes work for the streams' owners, and a few KiB may hold a thousand messages. So bytes say little about how
- * long they occupy the loop, which may be the one that sends a leader's heartbeats. Reading is therefore bounded in
- * time, for all streams together. When a turn's time is used up, streams with input left are queued. At each CHECK the
- * time starts again, and the queue is served first. There each principal gets one turn, however many connections it
- * has. A connection that ends uses up the rest of the turn: it may end a hundred calls, and all connections of a
- * process end at once. The cluster's own streams are urgent and exempt from this.
+ * The amount of input is a poor measure of the work that it causes, because a few KiB may contain a thousand messages.
+ * The same loop may also send a leader's heartbeats. Reading therefore has a time budget per turn, which all streams
+ * share. When it is exhausted, streams with remaining input are queued. Each CHECK resets the budget and serves the
+ * queue first, round-robin by principal regardless of its number of connections. A connection that closes uses up the
+ * rest of the budget, because it may end a hundred calls and all connections of a process close at once. The cluster's
+ * own streams are urgent and exempt from the budget.
  *
- * Handshakes cost more than messages, and a crowd of them must not cost those who are in their leases. So a turn takes a
- * few handshake steps, and fewer while streams wait in that queue. */
+ * Handshakes cost more than messages, and a burst of them must not make connected clients lose their leases. A turn
+ * therefore performs only a few handshake steps, and fewer while streams are queued. */
 #include "net/tls/limits.h"
 #include "net/tls/tls_internal.h"
 
 #include <pthread.h>
 #include <stdlib.h>
 
-/* How often somebody who waits to be accepted gets another look. */
-#define LOOK_AGAIN_MS 5
-/* While streams wait to be read, a long turn earns one more handshake step in this time. */
+/* Interval at which a deferred accept is retried. */
+#define ACCEPT_RETRY_MS 5
+/* While streams are queued, each such period of a turn's duration allows one more handshake step. */
 #define BUSY_STEP_MS 4
 
 static pthread_mutex_t registry_lock = PTHREAD_MUTEX_INITIALIZER;
-/* A program may have a loop for each of thousands of clients. */
+/* A hash table, because a program may have thousands of loops, one per client. */
 static struct tls_loop *registry[251];
 
 static struct tls_loop **registry_row(const uv_loop_t *uv)
@@ -40,13 +41,13 @@ static struct tls_loop **registry_row(const uv_loop_t *uv)
 
 static void on_idle(uv_idle_t *idle)
 {
-    (void)idle; /* being active is its work */
+    (void)idle; /* The handle only keeps the poll from blocking. */
 }
 
 static void serve_marked(struct tls_loop *loop)
 {
     struct tls_stream_list marked = TAILQ_HEAD_INITIALIZER(marked);
-    /* Those marked meanwhile have their turn next time: nobody can keep us here. */
+    /* Streams that are marked during this loop are served next time, so that the loop terminates. */
     TAILQ_CONCAT(&marked, &loop->dirty, dirty_entry);
     while (!TAILQ_EMPTY(&marked)) {
         struct tls_stream *stream = TAILQ_FIRST(&marked);
@@ -58,9 +59,9 @@ static void serve_marked(struct tls_loop *loop)
         CHECK(uv_idle_stop(&loop->idle) == 0);
 }
 
-static void on_look_again(uv_timer_t *timer)
+static void on_accept_retry(uv_timer_t *timer)
 {
-    (void)timer; /* it has woken the loop */
+    (void)timer; /* The timer only wakes the loop, and on_check retries. */
 }
 
 static void on_prepare(uv_prepare_t *prepare)
@@ -75,11 +76,11 @@ static void on_check(uv_check_t *check)
     struct tls_listener *listener = TAILQ_FIRST(&loop->listeners), *next = NULL;
     for (loop->accepts = LIMIT_ACCEPTS; listener != NULL && loop->accepts > 0; listener = next) {
         next = TAILQ_NEXT(listener, waiting);
-        if (tls_listener_go_on(listener))
-            tls_loop_wait_no_more(listener);
+        if (tls_listener_try_accept(listener))
+            tls_loop_cancel_accept(listener);
     }
     if (TAILQ_EMPTY(&loop->listeners))
-        CHECK(uv_timer_stop(&loop->look_again) == 0);
+        CHECK(uv_timer_stop(&loop->accept_retry) == 0);
     loop->read_ns = 0;
     while (!fair_queue_is_empty(&loop->queue) && loop->read_ns < LIMIT_TURN_NS)
         tls_stream_take_turn(CONTAINER_OF(fair_queue_take(&loop->queue), struct tls_stream, queue_entry));
@@ -100,12 +101,13 @@ static struct tls_loop *loop_new(uv_loop_t *uv)
     TAILQ_INIT(&loop->listeners);
     TAILQ_INIT(&loop->dirty);
     fair_queue_init(&loop->queue);
-    /* A record carries at most 22 bytes more than its text; a handshake flight is bounded by our own chain. */
+    /* A record adds at most 22 bytes to its plaintext. The size of a handshake flight is bounded by this side's
+     * certificate chain. */
     buf_init(&loop->output, 2 * TLS_WRITE_BYTES + LIMIT_TLS_FILE);
     CHECK(uv_prepare_init(uv, &loop->prepare) == 0 && uv_check_init(uv, &loop->check) == 0);
     CHECK(uv_idle_init(uv, &loop->idle) == 0);
-    CHECK(uv_timer_init(uv, &loop->look_again) == 0);
-    loop->prepare.data = loop->check.data = loop->idle.data = loop->look_again.data = loop;
+    CHECK(uv_timer_init(uv, &loop->accept_retry) == 0);
+    loop->prepare.data = loop->check.data = loop->idle.data = loop->accept_retry.data = loop;
     CHECK(uv_prepare_start(&loop->prepare, on_prepare) == 0 && uv_check_start(&loop->check, on_check) == 0);
     uv_unref((uv_handle_t *)&loop->prepare);
     uv_unref((uv_handle_t *)&loop->check);
@@ -154,7 +156,7 @@ void tls_loop_put(struct tls_loop *loop)
     uv_close((uv_handle_t *)&loop->prepare, on_closed);
     uv_close((uv_handle_t *)&loop->check, on_closed);
     uv_close((uv_handle_t *)&loop->idle, on_closed);
-    uv_close((uv_handle_t *)&loop->look_again, on_closed);
+    uv_close((uv_handle_t *)&loop->accept_retry, on_closed);
 }
 
 void tls_loop_mark(struct tls_stream *stream)
@@ -172,25 +174,25 @@ void tls_loop_queue(struct tls_stream *stream)
     struct tls_loop *loop = stream->loop;
     if (stream->queue_entry.is_queued)
         return;
-    fair_queue_put(&loop->queue, stream->turns_as, &stream->queue_entry);
+    fair_queue_put(&loop->queue, stream->queue_owner, &stream->queue_entry);
     CHECK(uv_idle_start(&loop->idle, on_idle) == 0);
 }
 
-void tls_loop_wait(struct tls_listener *listener)
+void tls_loop_defer_accept(struct tls_listener *listener)
 {
     struct tls_loop *loop = listener->loop;
-    CHECK(!listener->waits);
-    listener->waits = true;
+    CHECK(!listener->is_waiting);
+    listener->is_waiting = true;
     TAILQ_INSERT_TAIL(&loop->listeners, listener, waiting);
-    /* It repeats: one that is due before the loop polls ends no wait. */
-    CHECK(uv_timer_start(&loop->look_again, on_look_again, LOOK_AGAIN_MS, LOOK_AGAIN_MS) == 0);
+    /* The timer repeats, because an expiry before the loop polls would not interrupt the poll. */
+    CHECK(uv_timer_start(&loop->accept_retry, on_accept_retry, ACCEPT_RETRY_MS, ACCEPT_RETRY_MS) == 0);
 }
 
-void tls_loop_wait_no_more(struct tls_listener *listener)
+void tls_loop_cancel_accept(struct tls_listener *listener)
 {
-    if (listener->waits)
+    if (listener->is_waiting)
         TAILQ_REMOVE(&listener->loop->listeners, listener, waiting);
-    listener->waits = false;
+    listener->is_waiting = false;
 }
 
 bool tls_loop_has_time(const struct tls_stream *stream)
@@ -198,7 +200,7 @@ bool tls_loop_has_time(const struct tls_stream *stream)
     return stream->settings.urgent || stream->loop->read_ns < LIMIT_TURN_NS;
 }
 
-void tls_loop_take_rest(struct tls_stream *stream)
+void tls_loop_exhaust_budget(struct tls_stream *stream)
 {
     if (tls_loop_has_time(stream) && !stream->settings.urgent)
         stream->loop->read_ns = LIMIT_TURN_NS;

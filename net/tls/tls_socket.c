@@ -1,4 +1,4 @@
-/* Options, ours and the kernel's, and printable addresses. */
+/* Default stream options, socket options and address formatting. */
 #include "net/tls/tls_internal.h"
 
 #include <netinet/tcp.h>
@@ -7,8 +7,8 @@
 #define HANDSHAKE_TIMEOUT_MS 5000
 #define CONNECT_TIMEOUT_MS 1000
 #define STALL_TIMEOUT_MS 10000
-/* For a handshake, and for the owner to learn who it is: 256 of them take 0.15 s of a processor. */
-#define STRANGER_TALK_MS 250
+/* Time for a handshake and for the owner to identify the peer. 256 handshakes take 0.15 s of CPU time. */
+#define PENDING_GRACE_MS 250
 
 static uint32_t or_default(uint32_t value, uint32_t fallback)
 {
@@ -25,7 +25,7 @@ lapse_result tls_settings_fill(struct tls_settings *settings, const struct tls_o
         .drain_timeout_ms = options->drain_timeout_ms,
         .send_max = options->send_max == 0 ? LIMIT_STREAM_SEND : options->send_max,
         .strangers_max = options->strangers_max,
-        .stranger_talk_ms = or_default(options->stranger_talk_ms, STRANGER_TALK_MS),
+        .stranger_talk_ms = or_default(options->stranger_talk_ms, PENDING_GRACE_MS),
         .urgent = options->urgent,
         .owner_pings = options->owner_pings,
         .opening = options->opening,
@@ -43,7 +43,7 @@ void tls_stream_tune(struct tls_stream *stream, uint32_t probe_after_ms, uint32_
     uv_os_fd_t fd;
     unsigned timeout = user_timeout_ms;
     unsigned idle_s = probe_after_ms / 1000;
-    /* Best effort: a connection without them works, it only notices a dead peer later. */
+    /* Errors are ignored. Without these options the connection still works, but a dead peer is detected later. */
     (void)uv_tcp_nodelay(&stream->tcp, 1);
     (void)uv_tcp_keepalive(&stream->tcp, !stream->settings.owner_pings, idle_s == 0 ? 1 : idle_s);
     if (uv_fileno((uv_handle_t *)&stream->tcp, &fd) == 0)

@@ -1,11 +1,11 @@
-/* One TLS connection's life (states: tls_internal.h).
+/* The lifecycle of one TLS connection. tls_internal.h shows its states.
  *
  *   libuv read -> input --BIO--> OpenSSL -> record -> on_data
- *   stream_write -> plain -> OpenSSL --BIO--> output -> uv_try_write, the rest -> uv_write
+ *   stream_write -> plain -> OpenSSL --BIO--> output -> uv_try_write, remainder -> uv_write
  *
- * OpenSSL never sees the socket: a BIO of ours takes ciphertext from `input` and leaves it in the loop's `output`,
- * which is sent after each call into OpenSSL. Calls from the owner only note what is wanted and mark the stream; the
- * work is done in tls_stream_service, from the loop, so that no callback runs on the owner's stack. */
+ * OpenSSL never accesses the socket. A custom BIO reads ciphertext from `input` and writes it to the loop's `output`,
+ * which is sent after each call into OpenSSL. Calls from the owner usually only record the request and mark the stream.
+ * The loop does the work in tls_stream_service, so that no callback runs on the owner's stack. */
 #include "net/tls/limits.h"
 #include "net/tls/tls_internal.h"
 
@@ -17,19 +17,19 @@
 
 #include "base/clock.h"
 
-/* How long the other side has for its FIN after ours. */
+/* Timeout for the peer's FIN after this side has sent its own. */
 #define LINGER_MS 1000
-/* What a busy stream keeps of its buffer. */
+/* Maximum buffer capacity that an urgent stream keeps while its queue is empty. */
 #define KEEP_BYTES (256u * 1024)
-/* A stall is found within the timeout plus a quarter. */
+/* Number of progress checks per stall timeout. A stall is thus detected within the timeout plus a quarter. */
 #define STALL_STRIKES 4u
-/* The wall clock may be stepped: look at it at least so often. */
+/* Maximum interval between expiry checks, because the wall clock may be stepped. */
 #define EXPIRY_CHECK_MS_MAX (60 * 1000)
 
 static void arm_timer(struct tls_stream *stream);
 static void set_reading(struct tls_stream *stream);
 
-/* ---- ends ---- */
+/* --- Closing ------------------------------------------------------------------------------------------------------ */
 
 void tls_stream_handle_closed(struct tls_stream *stream)
 {
@@ -38,7 +38,7 @@ void tls_stream_handle_closed(struct tls_stream *stream)
         return;
     if (stream->stream.handler.on_close != NULL)
         stream->stream.handler.on_close(&stream->stream, &stream->why);
-    /* The loop forgets what it had to send, and what waited to be read. */
+    /* Remove the stream from the loop's queues. */
     if (stream->dirty)
         TAILQ_REMOVE(&stream->loop->dirty, stream, dirty_entry);
     stream->dirty = false;
@@ -61,7 +61,7 @@ static void close_handles(struct tls_stream *stream)
 {
     CHECK(stream->state != TLS_CLOSED);
     stream->state = TLS_CLOSED;
-    tls_strangers_leave(stream);
+    tls_pending_remove(stream);
     if (stream->dial != NULL)
         tls_dial_cancel(stream);
     if (stream->tcp.loop != NULL)
@@ -86,17 +86,18 @@ void tls_stream_abort(struct tls_stream *stream, enum lapse_code code, const cha
 
 static void on_shutdown(uv_shutdown_t *request, int status)
 {
-    (void)request, (void)status; /* the other side's FIN, a reset or the deadline ends the wait */
+    (void)request, (void)status; /* The peer's FIN, a reset or the deadline ends the lingering. */
 }
 
-/* Before a call into OpenSSL: what is left there would pass for its own. To look costs less than to clear. */
-static void forget_errors(void)
+/* Clears stale errors, which would otherwise be attributed to the next OpenSSL call. Peeking is cheaper than
+ * clearing. */
+static void clear_stale_errors(void)
 {
     if (ERR_peek_error() != 0)
         ERR_clear_error();
 }
 
-/* ---- sending ---- */
+/* --- Sending ------------------------------------------------------------------------------------------------------ */
 
 struct write_request {
     uv_write_t write;
@@ -128,7 +129,7 @@ static void watch_for_stall(struct tls_stream *stream)
     arm_timer(stream);
 }
 
-static int write_rest(struct tls_stream *stream, const uint8_t *bytes, size_t len)
+static int write_remainder(struct tls_stream *stream, const uint8_t *bytes, size_t len)
 {
     struct write_request *request = mem_alloc(sizeof *request + len);
     request->stream = stream;
@@ -142,7 +143,7 @@ static int write_rest(struct tls_stream *stream, const uint8_t *bytes, size_t le
     return status;
 }
 
-/* Sends what the last call into OpenSSL left; may end the stream. */
+/* Sends the output of the last OpenSSL call. It may close the stream. */
 static void send_output(struct tls_stream *stream)
 {
     struct buf *output = &stream->loop->output;
@@ -155,15 +156,15 @@ static void send_output(struct tls_stream *stream)
     size_t sent = n > 0 ? (size_t)n : 0;
     stream->submitted += len;
     if (status == 0 && sent < len)
-        status = write_rest(stream, output->data + sent, len - sent);
+        status = write_remainder(stream, output->data + sent, len - sent);
     buf_clear(output);
     if (status < 0)
         tls_stream_abort(stream, LAPSE_UNAVAILABLE, "the connection to %s broke: %s", stream->peer.address,
                          uv_strerror(status));
 }
 
-/* The last words (an alert or close_notify) and our FIN; then the other side has a second for its own. */
-static void linger(struct tls_stream *stream, bool notify)
+/* Sends the final record (an alert or close_notify) and a FIN, and then waits up to LINGER_MS for the peer's FIN. */
+static void begin_lingering(struct tls_stream *stream, bool notify)
 {
     buf_free(&stream->plain);
     buf_free(&stream->held);
@@ -185,7 +186,7 @@ static void linger(struct tls_stream *stream, bool notify)
 static void fail_tls(struct tls_stream *stream)
 {
     tls_explain(stream);
-    linger(stream, false);
+    begin_lingering(stream, false);
 }
 
 static size_t plain_len(const struct tls_stream *stream)
@@ -200,29 +201,29 @@ static size_t tls_pending(const struct stream *stream)
     return plain_len(tls) + queued;
 }
 
-static bool kernel_is_full(const struct tls_stream *stream)
+static bool is_socket_full(const struct tls_stream *stream)
 {
     return uv_stream_get_write_queue_size((const uv_stream_t *)&stream->tcp) > 0;
 }
 
-/* Encrypts and sends one batch; false when the stream failed. */
+/* Encrypts and sends one batch. Returns false if the stream has failed. */
 static bool send_batch(struct tls_stream *stream, const uint8_t *bytes, size_t len)
 {
     size_t written = 0;
-    forget_errors();
+    clear_stale_errors();
     if (SSL_write_ex(stream->ssl, bytes, len, &written) != 1) {
         fail_tls(stream);
         return false;
     }
-    CHECK(written == len); /* our BIO takes all */
+    CHECK(written == len); /* The BIO accepts all bytes. */
     send_output(stream);
     return stream->state != TLS_CLOSED;
 }
 
-static void flush(struct tls_stream *stream)
+static void flush_plaintext(struct tls_stream *stream)
 {
     size_t budget = LIMIT_STREAM_TURN;
-    while (plain_len(stream) > 0 && budget > 0 && !kernel_is_full(stream)) {
+    while (plain_len(stream) > 0 && budget > 0 && !is_socket_full(stream)) {
         size_t len = plain_len(stream) < TLS_WRITE_BYTES ? plain_len(stream) : TLS_WRITE_BYTES;
         const uint8_t *bytes = stream->plain.data + stream->plain_start;
         stream->plain_start += len;
@@ -234,10 +235,10 @@ static void flush(struct tls_stream *stream)
         if (stream->settings.urgent && stream->plain.capacity <= KEEP_BYTES)
             buf_clear(&stream->plain);
         else
-            buf_free(&stream->plain); /* an idle stream keeps nothing */
+            buf_free(&stream->plain); /* An idle stream holds no buffer. */
         stream->plain_start = 0;
-    } else if (!kernel_is_full(stream)) {
-        tls_loop_mark(stream); /* the others' turn */
+    } else if (!is_socket_full(stream)) {
+        tls_loop_mark(stream); /* Continue after the other streams have run. */
     }
 }
 
@@ -257,12 +258,12 @@ static lapse_result tls_write(struct stream *stream, struct slice bytes)
     lapse_result allowed = may_write(tls, bytes.len);
     if (!lapse_is_ok(allowed) || bytes.len == 0)
         return allowed;
-    /* Moves what is left to the front when the dead part outweighs it: amortised one copy a byte. */
+    /* Compact the buffer once more than half of it has been sent, which amortizes to one copy per byte. */
     if (tls->plain_start > tls->plain.len / 2) {
         buf_consume(&tls->plain, tls->plain_start);
         tls->plain_start = 0;
     }
-    /* The bound above is the smaller one: the buffer has room for the dead part, too. */
+    /* The buffer's maximum is twice the send limit, so it also holds the part that has been sent. */
     lapse_result result = buf_append(&tls->plain, bytes.data, bytes.len);
     if (!lapse_is_ok(result))
         return result;
@@ -271,32 +272,33 @@ static lapse_result tls_write(struct stream *stream, struct slice bytes)
     return lapse_ok();
 }
 
-/* Nothing waits: straight into OpenSSL. Should the stream fail over it, on_close tells, as for a queued write. */
+/* Encrypts and sends directly if the queue is empty. A failure is reported through on_close, as for a queued write. */
 static lapse_result tls_send(struct stream *stream, struct slice bytes)
 {
     struct tls_stream *tls = (struct tls_stream *)stream;
     lapse_result allowed = may_write(tls, bytes.len);
     if (!lapse_is_ok(allowed) || bytes.len == 0)
         return allowed;
-    if (plain_len(tls) > 0 || kernel_is_full(tls) || bytes.len > TLS_WRITE_BYTES)
+    if (plain_len(tls) > 0 || is_socket_full(tls) || bytes.len > TLS_WRITE_BYTES)
         return tls_write(stream, bytes);
     if (send_batch(tls, bytes.data, bytes.len))
         tls->above_mark = tls->above_mark || tls_pending(stream) >= LIMIT_STREAM_LOW_WATER;
     return lapse_ok();
 }
 
-/* ---- receiving ---- */
+/* --- Receiving ---------------------------------------------------------------------------------------------------- */
 
-/* Takes records until the input is used up, the owner had enough, or the turn's time is over. */
+/* Decrypts records until the input is consumed, the owner pauses or closes the stream, or the time budget is
+ * exhausted. */
 static void read_records(struct tls_stream *stream)
 {
     while (stream->state == TLS_OPEN && !stream->paused && tls_loop_has_time(stream)) {
         size_t len = 0;
         uint64_t since_ns = uv_hrtime();
-        forget_errors();
+        clear_stale_errors();
         if (SSL_read_ex(stream->ssl, stream->loop->record, TLS_RECORD_BYTES, &len) == 1) {
             send_output(stream);
-            /* `since_ns`: since when it was decrypted. */
+            /* The time charged to the budget includes both decryption and the owner's callback. */
             stream->turn_bytes += len;
             if (stream->stream.handler.on_data != NULL)
                 stream->stream.handler.on_data(&stream->stream, slice_of(stream->loop->record, len));
@@ -307,7 +309,7 @@ static void read_records(struct tls_stream *stream)
         int outcome = SSL_get_error(stream->ssl, 0);
         if (outcome == SSL_ERROR_ZERO_RETURN) {
             buf_clear(&stream->loop->output);
-            tls_loop_take_rest(stream);
+            tls_loop_exhaust_budget(stream);
             tls_stream_abort(stream, LAPSE_UNAVAILABLE, "%s closed the connection", stream->peer.address);
         } else if (outcome == SSL_ERROR_WANT_READ) {
             send_output(stream);
@@ -334,21 +336,21 @@ static void become_open(struct tls_stream *stream)
         (void)lapse_fail(&stream->why, LAPSE_UNAUTHENTICATED,
                          "%s did not agree on the protocol (ALPN) %s: is the port right?", stream->peer.address,
                          stream->settings.alpn);
-        linger(stream, true);
+        begin_lingering(stream, true);
         return;
     }
     stream->state = TLS_OPEN;
-    stream->turns_as = fair_queue_owner(slice_str(stream->peer.principal));
+    stream->queue_owner = fair_queue_owner(slice_str(stream->peer.principal));
     tls_dial_free(stream->dial);
     stream->dial = NULL;
     if (stream->peer.principal[0] != '\0')
         stream->expiry_check = uv_now(stream->loop->loop);
-    tls_stream_set_deadline(stream, stream->strangers != NULL ? LIMIT_STRANGER_MS : 0);
+    tls_stream_set_deadline(stream, stream->pending != NULL ? LIMIT_STRANGER_MS : 0);
     if (stream->stream.handler.on_open != NULL)
         stream->stream.handler.on_open(&stream->stream, &stream->peer);
 }
 
-static void shake_hands(struct tls_stream *stream)
+static void step_handshake(struct tls_stream *stream)
 {
     ERR_clear_error();
     int done = SSL_do_handshake(stream->ssl);
@@ -362,7 +364,8 @@ static void shake_hands(struct tls_stream *stream)
         become_open(stream);
 }
 
-/* Strangers can ask for signatures; they get them a few a turn, so that known peers are never kept waiting. */
+/* Returns true if the stream may perform a handshake step now. Servers are limited to a few steps per turn, because
+ * unauthenticated peers can trigger signatures and must not delay known peers. */
 static bool take_handshake_step(struct tls_stream *stream)
 {
     if (!SSL_is_server(stream->ssl))
@@ -373,8 +376,8 @@ static bool take_handshake_step(struct tls_stream *stream)
     return true;
 }
 
-/* Whether TLS may begin. */
-static bool open_in_clear(struct tls_stream *stream)
+/* Runs the cleartext exchange, if there is one. Returns true once TLS may begin. */
+static bool run_cleartext_opening(struct tls_stream *stream)
 {
     if (stream->opened || stream->settings.opening == NULL || !SSL_is_server(stream->ssl))
         return true;
@@ -384,19 +387,19 @@ static bool open_in_clear(struct tls_stream *stream)
     stream->opened = outcome == TLS_OPENING_IS_OVER;
     CHECK(outcome != TLS_OPENING_GOES_ON || stream->input.len == 0);
     if (outcome == TLS_OPENING_REFUSED)
-        linger(stream, false);
+        begin_lingering(stream, false);
     else
         send_output(stream);
-    return stream->opened && stream->state == TLS_HANDSHAKE; /* the answer may have found the connection broken */
+    return stream->opened && stream->state == TLS_HANDSHAKE; /* Sending the response may have closed the stream. */
 }
 
-/* Runs OpenSSL on `input`; what it leaves is in stream->input. */
-static void pump(struct tls_stream *stream, struct slice input)
+/* Passes `input` to OpenSSL. The unconsumed bytes remain in stream->input. */
+static void process_input(struct tls_stream *stream, struct slice input)
 {
     stream->input = input;
-    if (stream->state == TLS_HANDSHAKE && open_in_clear(stream)) {
+    if (stream->state == TLS_HANDSHAKE && run_cleartext_opening(stream)) {
         if (take_handshake_step(stream))
-            shake_hands(stream);
+            step_handshake(stream);
         else
             tls_loop_mark(stream);
     }
@@ -408,11 +411,11 @@ static void pump(struct tls_stream *stream, struct slice input)
         tls_loop_queue(stream);
 }
 
-static void pump_held(struct tls_stream *stream)
+static void process_held_input(struct tls_stream *stream)
 {
     size_t had = stream->held.len;
-    pump(stream, buf_slice(&stream->held));
-    if (stream->held.len == had) /* not dropped by an end in between */
+    process_input(stream, buf_slice(&stream->held));
+    if (stream->held.len == had) /* Closing the stream may have freed the buffer. */
         buf_consume(&stream->held, had - stream->input.len);
     if (stream->held.len == 0)
         buf_free(&stream->held);
@@ -430,10 +433,10 @@ static void on_end_of_file(struct tls_stream *stream, int status)
 {
     const char *address = stream->peer.address;
     if (stream->state == TLS_OPEN)
-        tls_loop_take_rest(stream);
+        tls_loop_exhaust_budget(stream);
     if (status != UV_EOF)
         tls_stream_abort(stream, LAPSE_UNAVAILABLE, "the connection to %s broke: %s", address, uv_strerror(status));
-    else if (stream->state == TLS_HANDSHAKE && !stream->heard && SSL_is_server(stream->ssl))
+    else if (stream->state == TLS_HANDSHAKE && !stream->has_sent_data && SSL_is_server(stream->ssl))
         tls_stream_abort(stream, LAPSE_CANCELLED, "%s closed the connection without a word", address);
     else if (stream->state == TLS_HANDSHAKE)
         tls_stream_abort(stream, LAPSE_UNAVAILABLE, "%s closed the connection during the TLS handshake", address);
@@ -446,7 +449,7 @@ static void on_read(uv_stream_t *tcp, ssize_t n, const uv_buf_t *buffer)
     struct tls_stream *stream = tcp->data;
     if (n == 0)
         return;
-    stream->heard = stream->heard || n > 0;
+    stream->has_sent_data = stream->has_sent_data || n > 0;
     if (n < 0) {
         stream->end = (int)n;
         if (stream->state == TLS_OPEN && !tls_loop_has_time(stream))
@@ -456,18 +459,18 @@ static void on_read(uv_stream_t *tcp, ssize_t n, const uv_buf_t *buffer)
         return;
     }
     if (stream->state > TLS_OPEN)
-        return; /* we are leaving: read only to see the end */
+        return; /* The stream is closing, so input is read only to detect the peer's FIN. */
     if (stream->turn != stream->loop->turn) {
         stream->turn = stream->loop->turn;
         stream->turn_bytes = 0;
     }
     CHECK(stream->held.len == 0);
-    pump(stream, slice_of(buffer->base, (size_t)n));
+    process_input(stream, slice_of(buffer->base, (size_t)n));
     lapse_result result = buf_append(&stream->held, stream->input.data, stream->input.len);
-    CHECK(lapse_is_ok(result)); /* at most one read */
+    CHECK(lapse_is_ok(result)); /* The buffer holds at most one read. */
     stream->input = slice_of(NULL, 0);
     if (stream->state == TLS_OPEN && stream->turn_bytes >= LIMIT_STREAM_TURN) {
-        stream->resting = true;
+        stream->is_throttled = true;
         tls_loop_mark(stream);
     }
     set_reading(stream);
@@ -479,7 +482,7 @@ static bool wants_reading(const struct tls_stream *stream)
     case TLS_HANDSHAKE:
         return stream->held.len == 0;
     case TLS_OPEN:
-        return stream->held.len == 0 && !stream->paused && !stream->resting;
+        return stream->held.len == 0 && !stream->paused && !stream->is_throttled;
     case TLS_DRAINING:
     case TLS_LINGERING:
         return true;
@@ -488,7 +491,7 @@ static bool wants_reading(const struct tls_stream *stream)
     }
 }
 
-/* The one place that starts and stops reading. */
+/* Starts or stops reading according to the stream's state. No other function does so. */
 static void set_reading(struct tls_stream *stream)
 {
     bool wanted = wants_reading(stream);
@@ -510,16 +513,16 @@ static void tls_pause_reading(struct stream *stream, bool paused)
         tls_loop_mark(tls);
 }
 
-/* ---- turns and deadlines ---- */
+/* --- Turns and deadlines ------------------------------------------------------------------------------------------ */
 
-static void drain(struct tls_stream *stream)
+static void drain_stream(struct tls_stream *stream)
 {
     if (stream->why.code == LAPSE_OK)
-        flush(stream);
+        flush_plaintext(stream);
     if (stream->state != TLS_DRAINING)
         return;
-    if (stream->why.code != LAPSE_OK || (plain_len(stream) == 0 && !kernel_is_full(stream)))
-        linger(stream, true);
+    if (stream->why.code != LAPSE_OK || (plain_len(stream) == 0 && !is_socket_full(stream)))
+        begin_lingering(stream, true);
     else
         set_reading(stream);
 }
@@ -527,16 +530,16 @@ static void drain(struct tls_stream *stream)
 void tls_stream_service(struct tls_stream *stream)
 {
     if (stream->state == TLS_DRAINING) {
-        drain(stream);
+        drain_stream(stream);
         return;
     }
     if (stream->state != TLS_HANDSHAKE && stream->state != TLS_OPEN)
         return;
-    stream->resting = false;
+    stream->is_throttled = false;
     if (stream->held.len > 0 && (stream->state == TLS_HANDSHAKE || !stream->paused))
-        pump_held(stream);
+        process_held_input(stream);
     if (stream->state == TLS_OPEN)
-        flush(stream);
+        flush_plaintext(stream);
     if (stream->state == TLS_OPEN && stream->above_mark && tls_pending(&stream->stream) < LIMIT_STREAM_LOW_WATER) {
         stream->above_mark = false;
         if (stream->stream.handler.on_drain != NULL)
@@ -552,7 +555,7 @@ void tls_stream_take_turn(struct tls_stream *stream)
     if (stream->state != TLS_OPEN || stream->paused)
         return;
     if (stream->held.len > 0)
-        pump_held(stream);
+        process_held_input(stream);
     set_reading(stream);
 }
 
@@ -564,7 +567,7 @@ static void on_phase_deadline(struct tls_stream *stream)
     } else if (stream->state == TLS_OPEN) {
         (void)lapse_fail(&stream->why, LAPSE_DEADLINE_EXCEEDED, "%s (%s) was not let in within %u ms",
                          stream->peer.address, stream->peer.principal, LIMIT_STRANGER_MS);
-        linger(stream, true);
+        begin_lingering(stream, true);
     } else if (stream->state == TLS_DRAINING) {
         tls_stream_abort(stream, LAPSE_OK, "gone");
     } else {
@@ -577,7 +580,7 @@ static void on_stall_check(struct tls_stream *stream)
 {
     size_t moved = stream->submitted - uv_stream_get_write_queue_size((uv_stream_t *)&stream->tcp);
     stream->stall_check = 0;
-    if (!kernel_is_full(stream))
+    if (!is_socket_full(stream))
         return;
     unsigned strikes = moved == stream->stall_moved ? stream->stall_strikes + 1 : 0;
     if (strikes >= STALL_STRIKES) {
@@ -596,13 +599,14 @@ static void on_expiry_check(struct tls_stream *stream)
 {
     int64_t left_ms = stream->peer.validity.until_s * 1000 - tls_time_ms();
     if (stream->state != TLS_OPEN) {
-        stream->expiry_check = 0; /* it closes anyway; what stays due would keep libuv among its timers for ever */
+        /* The stream is closing. Clear the deadline, which would otherwise make the timer fire endlessly. */
+        stream->expiry_check = 0;
     } else if (left_ms <= 0) {
         (void)lapse_fail(&stream->why, LAPSE_UNAUTHENTICATED,
                          stream->peer.login ? "the login of %s has ended: log in again there"
                                             : "the certificate of %s has expired: issue a new one there",
                          stream->peer.address);
-        linger(stream, true);
+        begin_lingering(stream, true);
     } else {
         uint64_t wait = left_ms < EXPIRY_CHECK_MS_MAX ? (left_ms > 0 ? (uint64_t)left_ms : 1) : EXPIRY_CHECK_MS_MAX;
         stream->expiry_check = uv_now(stream->loop->loop) + wait;
@@ -622,7 +626,7 @@ static void on_timer(uv_timer_t *timer)
     arm_timer(stream);
 }
 
-static uint64_t earlier(uint64_t a, uint64_t b)
+static uint64_t earlier_deadline(uint64_t a, uint64_t b)
 {
     return a == 0 || (b != 0 && b < a) ? b : a;
 }
@@ -632,7 +636,8 @@ static void arm_timer(struct tls_stream *stream)
     if (stream->state == TLS_CLOSED)
         return;
     uint64_t now = uv_now(stream->loop->loop);
-    uint64_t due = earlier(earlier(stream->phase_deadline, stream->stall_check), stream->expiry_check);
+    uint64_t due =
+        earlier_deadline(earlier_deadline(stream->phase_deadline, stream->stall_check), stream->expiry_check);
     int status = due == 0 ? uv_timer_stop(&stream->timer)
                           : uv_timer_start(&stream->timer, on_timer, due > now ? due - now : 0, 0);
     CHECK(status == 0);
@@ -640,13 +645,13 @@ static void arm_timer(struct tls_stream *stream)
 
 void tls_stream_set_deadline(struct tls_stream *stream, uint64_t delay_ms)
 {
-    /* uv_now may be as old as the loop's last turn: a deadline from there could be over already. */
+    /* uv_now may date from the start of the loop iteration, so a deadline based on it could already have passed. */
     uv_update_time(stream->loop->loop);
     stream->phase_deadline = delay_ms == 0 ? 0 : uv_now(stream->loop->loop) + delay_ms;
     arm_timer(stream);
 }
 
-/* ---- beginnings ---- */
+/* --- Setup -------------------------------------------------------------------------------------------------------- */
 
 static void tls_close(struct stream *stream, const struct lapse_error *why)
 {
@@ -710,5 +715,5 @@ void tls_stream_start(struct tls_stream *stream)
     tls_stream_set_deadline(stream, stream->settings.handshake_timeout_ms);
     set_reading(stream);
     if (stream->state == TLS_HANDSHAKE && !SSL_is_server(stream->ssl))
-        pump(stream, slice_of(NULL, 0)); /* our ClientHello */
+        process_input(stream, slice_of(NULL, 0)); /* Send the ClientHello. */
 }

@@ -1,5 +1,4 @@
-/* The clock against which certificates are checked: the machine's, until the program knows a better one
- * (tls_set_time). */
+/* The clock against which certificates are validated. It is the wall clock until the program calls tls_set_time. */
 #include <stdatomic.h>
 
 #include "base/clock.h"
@@ -10,7 +9,7 @@
 
 static _Atomic(int64_t) boot_offset_ms = UNKNOWN;
 static _Atomic(int64_t) latest_offset_ms = UNKNOWN;
-static _Atomic(int64_t) own_begins_ms; /* the certificate of ours that was loaded last */
+static _Atomic(int64_t) own_not_before_ms; /* The notBefore time of this process's most recently loaded certificate. */
 
 void tls_set_time(int64_t now_ms)
 {
@@ -28,19 +27,20 @@ void tls_set_latest(int64_t latest_ms)
     atomic_store_explicit(&latest_offset_ms, latest_ms - clock_boot_ms(), memory_order_relaxed);
 }
 
-void tls_note_own(int64_t begins_ms)
+void tls_set_own_not_before(int64_t begins_ms)
 {
-    atomic_store_explicit(&own_begins_ms, begins_ms, memory_order_relaxed);
+    atomic_store_explicit(&own_not_before_ms, begins_ms, memory_order_relaxed);
 }
 
 int64_t tls_latest_ms(void)
 {
     int64_t now_ms = tls_time_ms(), latest_ms = now_ms;
     int64_t offset_ms = atomic_load_explicit(&latest_offset_ms, memory_order_relaxed);
-    int64_t own_ms = atomic_load_explicit(&own_begins_ms, memory_order_relaxed);
+    int64_t own_ms = atomic_load_explicit(&own_not_before_ms, memory_order_relaxed);
     if (offset_ms != UNKNOWN && clock_boot_ms() + offset_ms > latest_ms)
         latest_ms = clock_boot_ms() + offset_ms;
-    /* Nobody gets a certificate for later: our clock is slow, and others' may have been made on the same day. */
+    /* Certificates are not issued for the future, so this clock must be slow. Allow one more day, because the peers'
+     * certificates may have been issued later on the same day. */
     if (own_ms > now_ms && own_ms + DAY_MS > latest_ms)
         latest_ms = own_ms + DAY_MS;
     return latest_ms;

@@ -1,13 +1,13 @@
-/* Decides whether a certificate is accepted.
+/* Verifies a peer's certificate, in this order:
  *
- *   chain, dates, purpose (OpenSSL) -> leaf, not CA -> one URI SAN, a SPIFFE ID -> extended key usage
- *     -> our trust domain -> the rules of logins -> not revoked, not denied -> (a server:) the principal we expect
+ *   chain, validity, purpose (OpenSSL) -> leaf, not a CA -> one URI SAN -> extended key usage
+ *     -> trust domain -> not revoked -> rules for logins -> not denied -> expected principal (of a server)
  *
- * A login's certificate only has to be valid when a connection begins. The connection goes on until the login ends,
- * which the certificate says, too; the code that takes calls on it refuses new ones after the certificate itself has
- * expired.
+ * A login certificate must be valid only when the connection is established. The connection stays open until the login
+ * expires, which the certificate also records. The code that serves calls rejects new ones once the certificate itself
+ * has expired.
  *
- * Every refusal is written for whoever reads the log of this side. */
+ * The error messages are intended for this side's log. */
 #include "net/tls/limits.h"
 #include "net/tls/tls_internal.h"
 
@@ -21,10 +21,10 @@
 #include "net/tls/login_uri.h"
 
 #define NODE_PATH "lapse/node/"
-/* Leaf, signer, authority. */
+/* Length of a login's chain: the leaf, the signer and the login CA. */
 #define LOGIN_CHAIN 3
 
-static lapse_result uri_of_names(GENERAL_NAMES *names, const char *whose, char principal[LIMIT_PRINCIPAL + 1],
+static lapse_result uri_of_names(GENERAL_NAMES *names, const char *source, char principal[LIMIT_PRINCIPAL + 1],
                                  struct lapse_error *error)
 {
     int count = 0;
@@ -38,19 +38,19 @@ static lapse_result uri_of_names(GENERAL_NAMES *names, const char *whose, char p
     }
     if (count != 1)
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "%s: the certificate has %d URI names; it needs exactly one, its SPIFFE ID", whose, count);
+                          "%s: the certificate has %d URI names; it needs exactly one, its SPIFFE ID", source, count);
     struct slice text = slice_of(ASN1_STRING_get0_data(uri), (size_t)ASN1_STRING_length(uri));
-    /* Copied with an embedded NUL the text would be shorter than what was signed; the parser refuses the NUL. */
+    /* Reject an embedded NUL, which would make the string shorter than the signed name. */
     if (!slice_to_cstr(text, principal, LIMIT_PRINCIPAL + 1) || strlen(principal) != text.len)
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
                           "%s: the certificate's SPIFFE ID is longer than %d bytes or "
                           "has a NUL in it",
-                          whose, LIMIT_PRINCIPAL);
+                          source, LIMIT_PRINCIPAL);
     return lapse_ok();
 }
 
-/* A login's name needs no trust domain: it lies in its signer's. */
-static lapse_result domain_of(const char *principal, const X509 *signer, const char *whose,
+/* Determines the principal's trust domain. A URI of the form lapse:user:NAME has none and uses its signer's. */
+static lapse_result domain_of(const char *principal, const X509 *signer, const char *source,
                               char domain[LIMIT_PRINCIPAL + 1], struct lapse_error *error)
 {
     struct lapse_error detail;
@@ -60,29 +60,29 @@ static lapse_result domain_of(const char *principal, const X509 *signer, const c
         return lapse_ok();
     }
     if (!login_uri_is_person(uri))
-        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate's URI name is not a SPIFFE ID: %s", whose,
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate's URI name is not a SPIFFE ID: %s", source,
                           detail.message);
     if (signer == NULL || !certificate_authority_domain(signer, domain))
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "%s: the certificate of %s comes without its signer's, which names the trust domain", whose,
+                          "%s: the certificate of %s comes without its signer's, which names the trust domain", source,
                           principal);
     return lapse_ok();
 }
 
-lapse_result tls_leaf_principal(X509 *leaf, const X509 *signer, const char *whose, char principal[LIMIT_PRINCIPAL + 1],
+lapse_result tls_leaf_principal(X509 *leaf, const X509 *signer, const char *source, char principal[LIMIT_PRINCIPAL + 1],
                                 char domain[LIMIT_PRINCIPAL + 1], struct lapse_error *error)
 {
     if (X509_check_ca(leaf) != 0)
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "%s: the certificate is an authority's; a connection needs a leaf (lapse pki issue)", whose);
-    /* NULL also when the extension is there twice. */
+                          "%s: the certificate is an authority's; a connection needs a leaf (lapse pki issue)", source);
+    /* The result is also NULL if the extension occurs twice. */
     GENERAL_NAMES *names = X509_get_ext_d2i(leaf, NID_subject_alt_name, NULL, NULL);
-    lapse_result result = uri_of_names(names, whose, principal, error);
+    lapse_result result = uri_of_names(names, source, principal, error);
     GENERAL_NAMES_free(names);
-    return lapse_is_ok(result) ? domain_of(principal, signer, whose, domain, error) : result;
+    return lapse_is_ok(result) ? domain_of(principal, signer, source, domain, error) : result;
 }
 
-static lapse_result explain_chain(int code, const char *whose, struct lapse_error *error)
+static lapse_result explain_chain(int code, const char *source, struct lapse_error *error)
 {
     switch (code) {
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
@@ -94,42 +94,43 @@ static lapse_result explain_chain(int code, const char *whose, struct lapse_erro
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
                           "%s: the certificate is signed by an authority this side doesn't trust: compare ca.pem on "
                           "both sides",
-                          whose);
+                          source);
     case X509_V_ERR_CERT_HAS_EXPIRED:
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "%s: the certificate, or its authority's, has expired: issue a new one there", whose);
+                          "%s: the certificate, or its authority's, has expired: issue a new one there", source);
     case X509_V_ERR_CERT_NOT_YET_VALID:
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "%s: the certificate is not valid yet: compare the clocks of both sides", whose);
+                          "%s: the certificate is not valid yet: compare the clocks of both sides", source);
     case X509_V_ERR_INVALID_PURPOSE:
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "%s: the certificate is not made for this use (key usage, extended key usage)", whose);
+                          "%s: the certificate is not made for this use (key usage, extended key usage)", source);
     default:
-        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate does not verify: %s", whose,
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate does not verify: %s", source,
                           X509_verify_cert_error_string(code));
     }
 }
 
-static lapse_result check_usage(X509 *leaf, bool server, const char *whose, struct lapse_error *error)
+static lapse_result check_usage(X509 *leaf, bool server, const char *source, struct lapse_error *error)
 {
     uint32_t wanted = server ? XKU_SSL_SERVER : XKU_SSL_CLIENT;
     uint32_t usage = X509_get_extended_key_usage(leaf);
-    /* UINT32_MAX: no such extension, which OpenSSL takes for "any use". */
+    /* UINT32_MAX means that the extension is absent, which OpenSSL treats as any usage. */
     if (usage == UINT32_MAX || (usage & wanted) == 0)
-        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate's extended key usage lacks %s", whose,
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate's extended key usage lacks %s", source,
                           server ? "serverAuth" : "clientAuth");
     return lapse_ok();
 }
 
-static void thumbprint(const X509 *certificate, uint8_t digest[32], char text[65])
+static void compute_thumbprint(const X509 *certificate, uint8_t digest[32], char text[65])
 {
     unsigned len = 32;
     CHECK(X509_digest(certificate, EVP_sha256(), digest, &len) == 1 && len == 32);
     slice_to_hex(slice_of(digest, len), text);
 }
 
-/* Of the key as the certificate has it: to encode it anew (certificate_key_sha256) costs more than a signature. */
-static void key_print(const X509 *certificate, uint8_t digest[32])
+/* Hashes the key as it is encoded in the certificate. Encoding it again (certificate_key_sha256) costs more than a
+ * signature. */
+static void hash_public_key(const X509 *certificate, uint8_t digest[32])
 {
     unsigned char *der = NULL;
     int len = i2d_X509_PUBKEY(X509_get_X509_PUBKEY(certificate), &der);
@@ -138,22 +139,23 @@ static void key_print(const X509 *certificate, uint8_t digest[32])
 }
 
 static lapse_result check_denied(const struct tls_identity *identity, const STACK_OF(X509) * chain,
-                                 const char *principal, const char *whose, struct lapse_error *error)
+                                 const char *principal, const char *source, struct lapse_error *error)
 {
     uint8_t digest[32];
-    char print[65];
+    char hex[65];
     for (int i = 0; identity->denied_count > 0 && i < sk_X509_num(chain); i++) {
-        thumbprint(sk_X509_value(chain, i), digest, print);
-        if (tls_identity_denies(identity, print))
-            return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate %s%s is on the deny list", whose,
-                              print, i == 0 ? "" : ", which signed it,");
+        compute_thumbprint(sk_X509_value(chain, i), digest, hex);
+        if (tls_identity_denies(identity, hex))
+            return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate %s%s is on the deny list", source, hex,
+                              i == 0 ? "" : ", which signed it,");
     }
     if (tls_identity_denies(identity, principal))
-        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: %s is on the deny list", whose, principal);
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: %s is on the deny list", source, principal);
     return lapse_ok();
 }
 
-/* Wherever the mark stands in the chain: nobody gets rid of it by having the authority signed by another. */
+/* Returns true if any CA in the chain is marked as a login CA. Cross-signing the login CA therefore cannot remove its
+ * restrictions. */
 static bool is_login(const STACK_OF(X509) * chain)
 {
     for (int i = 1; i < sk_X509_num(chain); i++)
@@ -162,32 +164,32 @@ static bool is_login(const STACK_OF(X509) * chain)
     return false;
 }
 
-/* Nodes have signers, and nodes get stolen: what a signer may not sign is refused here. */
+/* Enforces the restrictions on login signers, which limit the damage if a node's signer is stolen. */
 static lapse_result check_login(const STACK_OF(X509) * chain, bool server, const char *domain, struct stream_peer *peer,
                                 struct lapse_error *error)
 {
-    const char *whose = peer->address;
+    const char *source = peer->address;
     int64_t end_s = certificate_login_end(sk_X509_value(chain, 0));
     if (server)
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "%s is %s by a login authority, which is for clients only: is the address right?", whose,
+                          "%s is %s by a login authority, which is for clients only: is the address right?", source,
                           peer->principal);
     if (sk_X509_num(chain) != LOGIN_CHAIN || !certificate_is_login_authority(sk_X509_value(chain, LOGIN_CHAIN - 1)))
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
                           "%s: a login's certificate is signed by a node's signer, and that by the login authority",
-                          whose);
+                          source);
     if (!login_uri_is_made(slice_str(peer->principal), domain))
         return lapse_fail(
             error, LAPSE_UNAUTHENTICATED,
-            "%s: a login authority can't vouch for %s, only for people and workloads in their one spelling", whose,
+            "%s: a login authority can't vouch for %s, only for people and workloads in their one spelling", source,
             peer->principal);
     if (end_s == 0)
-        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate does not say when its login ends", whose);
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate does not say when its login ends", source);
     peer->login_signer = certificate_signer_node(X509_get_subject_name(sk_X509_value(chain, 1)));
     if (peer->login_signer == 0)
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
                           "%s: the login signer does not name its node; create it with \"lapse pki login-signer\"",
-                          whose);
+                          source);
     peer->login_certificate_end_s = peer->validity.until_s;
     peer->validity.until_s = end_s;
     return lapse_ok();
@@ -205,8 +207,8 @@ static lapse_result check_kind(const STACK_OF(X509) * chain, bool server, const 
     return lapse_ok();
 }
 
-/* Domain compared already. */
-static lapse_result check_expected(const char *expect, const char *principal, const char *whose,
+/* Checks a server's principal against `expect`. The trust domain has already been checked. */
+static lapse_result check_expected(const char *expect, const char *principal, const char *source,
                                    struct lapse_error *error)
 {
     size_t len = expect == NULL ? 0 : strlen(expect);
@@ -221,7 +223,7 @@ static lapse_result check_expected(const char *expect, const char *principal, co
         met = strcmp(principal, expect) == 0;
     if (met)
         return lapse_ok();
-    return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s is %s, not %s: is the address right?", whose, principal,
+    return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s is %s, not %s: is the address right?", source, principal,
                       expect == NULL ? "a Lapse node" : expect);
 }
 
@@ -248,7 +250,7 @@ void certificate_require_node(SSL_CTX *context, const char *domain)
     SSL_CTX_set_cert_verify_callback(context, verify_node, (void *)domain);
 }
 
-/* A signer that was revoked takes with it what it has signed. */
+/* Returns true if any certificate in the chain is revoked, so revoking a signer also revokes what it has issued. */
 static bool is_revoked(const struct tls_identity *identity, const STACK_OF(X509) * chain)
 {
     for (int i = 0; i < sk_X509_num(chain); i++)
@@ -257,37 +259,38 @@ static bool is_revoked(const struct tls_identity *identity, const STACK_OF(X509)
     return false;
 }
 
-/* All that is ours to check of a chain that verified. Fills `peer` but for its address. */
+/* Applies Lapse's own checks to a chain that OpenSSL has verified. Fills in `peer`, except for its address. */
 static lapse_result check_chain(const struct tls_identity *identity, const STACK_OF(X509) * chain, bool server,
                                 struct stream_peer *peer, struct lapse_error *error)
 {
-    char print[65], domain[LIMIT_PRINCIPAL + 1];
-    const char *whose = peer->address;
+    char hex[65], domain[LIMIT_PRINCIPAL + 1];
+    const char *source = peer->address;
     X509 *leaf = sk_X509_value(chain, 0);
-    lapse_result result = tls_leaf_principal(leaf, sk_X509_value(chain, 1), whose, peer->principal, domain, error);
+    lapse_result result = tls_leaf_principal(leaf, sk_X509_value(chain, 1), source, peer->principal, domain, error);
     if (lapse_is_ok(result))
-        result = check_usage(leaf, server, whose, error);
+        result = check_usage(leaf, server, source, error);
     if (!lapse_is_ok(result))
         return result;
     if (strcmp(domain, identity->domain) != 0)
-        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: %s is not of the trust domain %s", whose, peer->principal,
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: %s is not of the trust domain %s", source, peer->principal,
                           identity->domain);
     if (is_revoked(identity, chain))
-        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate of %s was revoked by its authority", whose,
-                          peer->principal);
-    thumbprint(leaf, peer->certificate_sha256, print);
-    key_print(leaf, peer->key_sha256);
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate of %s was revoked by its authority",
+                          source, peer->principal);
+    compute_thumbprint(leaf, peer->certificate_sha256, hex);
+    hash_public_key(leaf, peer->key_sha256);
     peer->validity = certificate_validity(leaf);
     result = check_kind(chain, server, domain, peer, error);
-    return lapse_is_ok(result) ? check_denied(identity, chain, peer->principal, whose, error) : result;
+    return lapse_is_ok(result) ? check_denied(identity, chain, peer->principal, source, error) : result;
 }
 
-/* OpenSSL's hook for each certificate of a chain: 1 lets it pass. Ours has the last word on when one begins. */
-static int has_begun(int holds, X509_STORE_CTX *store)
+/* OpenSSL's callback for each certificate of a chain, which returns 1 to accept it. It overrides a "not yet valid"
+ * error if notBefore is no later than tls_latest_ms. */
+static int allow_slow_clock(int is_ok, X509_STORE_CTX *store)
 {
-    if (holds == 1 || X509_STORE_CTX_get_error(store) != X509_V_ERR_CERT_NOT_YET_VALID ||
+    if (is_ok == 1 || X509_STORE_CTX_get_error(store) != X509_V_ERR_CERT_NOT_YET_VALID ||
         certificate_validity(X509_STORE_CTX_get_current_cert(store)).from_s > tls_latest_ms() / 1000)
-        return holds;
+        return is_ok;
     X509_STORE_CTX_set_error(store, X509_V_OK);
     return 1;
 }
@@ -301,17 +304,17 @@ static bool verify_chain(X509_STORE_CTX *store, const struct tls_identity *ident
     X509_STORE_CTX_set0_untrusted(store, candidates);
     X509_STORE_CTX_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
     X509_STORE_CTX_set_time(store, 0, (time_t)now_s);
-    X509_STORE_CTX_set_verify_cb(store, has_begun);
+    X509_STORE_CTX_set_verify_cb(store, allow_slow_clock);
     bool verified = X509_verify_cert(store) == 1;
     X509_STORE_CTX_set0_untrusted(store, received);
     sk_X509_free(candidates);
     return verified;
 }
 
-static lapse_result judge(X509_STORE_CTX *store, const struct tls_identity *identity, struct tls_stream *stream)
+static lapse_result verify_peer(X509_STORE_CTX *store, const struct tls_identity *identity, struct tls_stream *stream)
 {
     struct lapse_error *error = &stream->why;
-    bool server = SSL_is_server(stream->ssl) == 0; /* the other side's role */
+    bool server = SSL_is_server(stream->ssl) == 0; /* The peer's role. */
     if (!verify_chain(store, identity, tls_time_ms() / 1000))
         return explain_chain(X509_STORE_CTX_get_error(store), stream->peer.address, error);
     lapse_result result = check_chain(identity, X509_STORE_CTX_get0_chain(store), server, &stream->peer, error);
@@ -320,19 +323,21 @@ static lapse_result judge(X509_STORE_CTX *store, const struct tls_identity *iden
     return result;
 }
 
-/* OpenSSL's hook: 1 lets the peer in. The store's error becomes the alert that the peer is sent. */
+/* OpenSSL's verification callback, which returns 1 to accept the peer. The store's error determines the alert that the
+ * peer receives. */
 int tls_verify_certificate(X509_STORE_CTX *store, void *identity)
 {
     SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
-    if (lapse_is_ok(judge(store, identity, SSL_get_app_data(ssl))))
+    if (lapse_is_ok(verify_peer(store, identity, SSL_get_app_data(ssl))))
         return 1;
     if (X509_STORE_CTX_get_error(store) == X509_V_OK)
         X509_STORE_CTX_set_error(store, X509_V_ERR_APPLICATION_VERIFICATION);
     return 0;
 }
 
-/* By the time of its last second, if a login's certificate is past that: the login goes on. */
-static int64_t judged_at(const struct tls_stream *stream, const X509 *leaf)
+/* Returns the time at which to verify the chain. An expired login certificate is verified at its last valid second,
+ * because the login outlasts it. */
+static int64_t get_verification_time(const struct tls_stream *stream, const X509 *leaf)
 {
     int64_t now_s = tls_time_ms() / 1000, last_s = certificate_validity(leaf).until_s - 1;
     return stream->peer.login && last_s < now_s ? last_s : now_s;
@@ -348,7 +353,7 @@ static bool still_verifies(const struct tls_stream *stream, const struct tls_ide
         X509_STORE_CTX_set_default(store, server ? "ssl_server" : "ssl_client") != 1)
         return false;
     X509_STORE_CTX_set_depth(store, LIMIT_TLS_CHAIN_DEPTH);
-    return verify_chain(store, identity, judged_at(stream, leaf)) &&
+    return verify_chain(store, identity, get_verification_time(stream, leaf)) &&
            lapse_is_ok(check_chain(identity, X509_STORE_CTX_get0_chain(store), server, &peer, NULL)) &&
            peer.login == stream->peer.login;
 }

@@ -654,7 +654,7 @@ Test(tls, in_a_crowd_slow_clients_have_more_time_and_no_client_makes_it_last)
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
     tls_stream_welcome(server.stream);
-    expect_eq(listener->strangers.crowd_until, 0);
+    expect_eq(listener->pending.burst_until, 0);
     for (int i = 0; i < 1000; i++)
         tls_listener_crowd_goes_on(listener);
     uint64_t began = uv_now(&loop);
@@ -663,7 +663,7 @@ Test(tls, in_a_crowd_slow_clients_have_more_time_and_no_client_makes_it_last)
         silent[i] = come_silently(1);
     expect(was_sent_away(silent[0]));
     expect_geq(uv_now(&loop) - began, 400);
-    expect_eq(listener->strangers.crowd_until, began + 4 * 600, "it can't be saved up");
+    expect_eq(listener->pending.burst_until, began + 4 * 600, "it can't be saved up");
     crowded = false;
     close_both(&client);
     for (int i = 0; i <= STRANGERS; i++)
