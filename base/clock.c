@@ -16,7 +16,8 @@
 #define READINGS 4 /* Number of readings, of which the fastest is used. */
 #define REPORT_THRESHOLD_US 10000
 #define MARK_WORDS (sizeof(struct pause_mark) / sizeof(uint64_t))
-_Static_assert(sizeof(struct pause_mark) % sizeof(uint64_t) == 0, "a mark is whole words");
+_Static_assert(sizeof(struct pause_mark) % sizeof(uint64_t) == 0,
+               "the size of a mark must be a multiple of the word size");
 
 static int64_t read_us(clockid_t clock)
 {

@@ -110,11 +110,11 @@ static void write_stat(struct exposition *page)
         return;
     if (boot_s > 0 && hertz > 0)
         exposition_number(page, "process_start_time_seconds", "gauge",
-                          "Start of the process in seconds since the Unix epoch",
+                          "Start time of the process in seconds since the Unix epoch",
                           (double)boot_s + (double)stat.start_ticks / (double)hertz);
-    exposition_number(page, "process_virtual_memory_bytes", "gauge", "Size of the address space",
+    exposition_number(page, "process_virtual_memory_bytes", "gauge", "Virtual memory size in bytes",
                       (double)stat.virtual_bytes);
-    exposition_number(page, "process_resident_memory_bytes", "gauge", "Memory in RAM",
+    exposition_number(page, "process_resident_memory_bytes", "gauge", "Resident memory size in bytes",
                       (double)stat.resident_pages * (double)sysconf(_SC_PAGESIZE));
 }
 
@@ -140,19 +140,19 @@ static void write_descriptors(struct exposition *page)
     struct rlimit limit;
     long open = count_descriptors();
     if (open >= 0)
-        exposition_number(page, "process_open_fds", "gauge", "Open file descriptors", (double)open);
+        exposition_number(page, "process_open_fds", "gauge", "Number of open file descriptors", (double)open);
     if (getrlimit(RLIMIT_NOFILE, &limit) == 0)
-        exposition_number(page, "process_max_fds", "gauge", "File descriptors that may be open",
+        exposition_number(page, "process_max_fds", "gauge", "Maximum number of open file descriptors",
                           (double)limit.rlim_cur);
 }
 
 void exposition_process(struct exposition *page, const char *version)
 {
     struct timespec used;
-    exposition_metric(page, "lapse_build_info", "gauge", "1; the version is in the label");
+    exposition_metric(page, "lapse_build_info", "gauge", "Always 1; the label contains the version");
     WRITE(page, "lapse_build_info{version=\"%s\"} 1\n", version);
     if (clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &used) == 0)
-        exposition_number(page, "process_cpu_seconds_total", "counter", "Processor time used, by the kernel, too",
+        exposition_number(page, "process_cpu_seconds_total", "counter", "Total user and system CPU time in seconds",
                           (double)used.tv_sec + (double)used.tv_nsec / 1e9);
     write_stat(page);
     write_descriptors(page);

@@ -59,10 +59,10 @@ static const char *validate_line(struct slice line, size_t capacity)
     if (line.len + 3 > capacity || (line.len > SECTION_LINE_MAX && line.data[0] == '['))
         return "the line is too long";
     if (!slice_is_text(line, true))
-        return "there is a control character, or the text is not UTF-8";
+        return "the line contains a control character or is not UTF-8";
     for (size_t i = 1; i < line.len && !comment; i++)
         if ((line.data[i] == ';' || line.data[i] == '#') && (line.data[i - 1] == ' ' || line.data[i - 1] == '\t'))
-            return "a comment stands on a line of its own";
+            return "a comment must be on a line of its own";
     return NULL;
 }
 

@@ -26,7 +26,7 @@ static struct {
 static void log_dropped_lines(uint64_t dropped)
 {
     if (dropped > 0)
-        log_warn("the log can't keep up: lines about calls were left out", LOG_U64("lines", dropped));
+        log_warn("the log queue is full: access log lines were dropped", LOG_U64("lines", dropped));
 }
 
 /* Waits for lines and exchanges the empty buffer `*lines` for the filled one. Returns false once the queue is stopped

@@ -166,8 +166,8 @@ static lapse_result reject_unknown_key(const struct setting *table, const char *
             append_word(accepted, sizeof accepted, ", ", table->key);
         }
     if (suggest_name(&nearest) != NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there is no such setting%s", suggest_text(&nearest, hint));
-    return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there is no such setting; accepted: %s", accepted);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "unknown setting%s", suggest_text(&nearest, hint));
+    return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "unknown setting; accepted: %s", accepted);
 }
 
 lapse_result settings_set(const struct setting *table, const char *section, const char *key, const char *value,

@@ -72,7 +72,8 @@ static lapse_result on_setting(void *arg, const char *section, const char *key, 
                           : find_line(reading, given.setting, config);
     CHECK(lapse_is_ok(buf_append(&reading->given, &given, sizeof given)));
     if (before != 0)
-        result = lapse_fail(&inner, LAPSE_INVALID_ARGUMENT, "is set a second time, the first was in line %u", before);
+        result =
+            lapse_fail(&inner, LAPSE_INVALID_ARGUMENT, "is set twice, first in line %u; remove one of them", before);
     else
         result = settings_set(part->table, named ? NULL : section, key, value, config, &inner);
     if (lapse_is_ok(result))

@@ -87,7 +87,7 @@ const char *http_client_fault(struct http_client *client, CURLcode code)
     if (!client->by_proxy || !has_proxy())
         return curl_easy_strerror(code);
     if (status != 0 && status / 100 != 2)
-        (void)snprintf(client->fault, sizeof client->fault, "the proxy (HTTPS_PROXY) answers with HTTP %ld", status);
+        (void)snprintf(client->fault, sizeof client->fault, "the proxy (HTTPS_PROXY) returned HTTP %ld", status);
     else
         (void)snprintf(client->fault, sizeof client->fault, "%s (HTTPS_PROXY is set)", curl_easy_strerror(code));
     return client->fault;

@@ -91,8 +91,7 @@ lapse_result listen_clear(const char *address, struct lapse_error *error)
     if (is_in_use)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: another process listens there", address);
     if (unlink(path) != 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: the old socket can't be removed: %s", address,
-                          strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot remove the stale socket %s: %s", address, strerror(errno));
     return lapse_ok();
 }
 

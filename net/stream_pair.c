@@ -141,7 +141,7 @@ static void end_step(struct end *end)
     } else if (inbox_len(end) > 0 && !end->paused) {
         deliver_chunk(end);
     } else if (at_end_of_file(end)) {
-        (void)lapse_fail(&end->why, LAPSE_UNAVAILABLE, "the other side closed the stream");
+        (void)lapse_fail(&end->why, LAPSE_UNAVAILABLE, "the peer closed the stream");
         end->state = END_CLOSING;
         end_finish(end);
     }

@@ -91,7 +91,7 @@ static void fail_stream(struct tcp_stream *tcp, enum lapse_code code, const char
         return;
     if (tcp->why.code == LAPSE_OK && tcp->state != STATE_CLOSING)
         (void)lapse_fail(&tcp->why, code, "%s: %s", what,
-                         uv_error == UV_EOF ? "the other side closed the stream" : uv_strerror(uv_error));
+                         uv_error == UV_EOF ? "the peer closed the stream" : uv_strerror(uv_error));
     close_handles(tcp);
 }
 
@@ -105,7 +105,7 @@ static size_t tcp_pending(const struct stream *stream)
 
 static void on_stall(uv_timer_t *timer)
 {
-    fail_stream(timer->data, LAPSE_DEADLINE_EXCEEDED, "the other side doesn't read", UV_ETIMEDOUT);
+    fail_stream(timer->data, LAPSE_DEADLINE_EXCEEDED, "the peer stopped reading", UV_ETIMEDOUT);
 }
 
 static void on_written(uv_write_t *write, int status)
@@ -190,7 +190,7 @@ static void on_read(uv_stream_t *io, ssize_t n, const uv_buf_t *bytes)
 {
     struct tcp_stream *tcp = io->data;
     if (n < 0)
-        fail_stream(tcp, LAPSE_UNAVAILABLE, "reading ended", (int)n);
+        fail_stream(tcp, LAPSE_UNAVAILABLE, "reading failed", (int)n);
     else if (n > 0 && tcp->state == STATE_OPEN && tcp->stream.handler.on_data != NULL)
         tcp->stream.handler.on_data(&tcp->stream, slice_of(bytes->base, (size_t)n));
 }
@@ -385,7 +385,7 @@ lapse_result tcp_adopt(uv_loop_t *loop, int fd, const struct tcp_options *option
     if (result != 0) {
         (void)close(fd);
         close_handles(tcp); /* No handler is set yet, so no callback runs. */
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "the socket can't be used: %s", uv_strerror(result));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot use the socket: %s", uv_strerror(result));
     }
     stream_set_handler(&tcp->stream, handler, owner);
     tcp->state = STATE_OPEN;

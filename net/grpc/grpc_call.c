@@ -112,7 +112,7 @@ static size_t status_fields(const struct grpc_call *call, nghttp2_nv fields[2])
 static void check_submission(struct grpc_call *call, int result)
 {
     if (result != 0)
-        h2_end(&call->connection->h2, NGHTTP2_INTERNAL_ERROR, LAPSE_INTERNAL, "an answer could not be submitted: %s",
+        h2_end(&call->connection->h2, NGHTTP2_INTERNAL_ERROR, LAPSE_INTERNAL, "cannot submit the response: %s",
                nghttp2_strerror(result));
     h2_wake(&call->connection->h2);
 }
@@ -363,13 +363,15 @@ static bool reject_if_invalid(struct grpc_call *call)
     else if (!call->has_te)
         send_http_error(call, "400");
     else if (call->method == NULL)
-        grpc_call_finish(call, LAPSE_UNIMPLEMENTED,
-                         "this server doesn't know the method: compare the versions of both sides");
+        grpc_call_finish(
+            call, LAPSE_UNIMPLEMENTED,
+            "this server does not implement the method; compare the versions of the client and the server");
     else if (call->bad_encoding)
-        grpc_call_finish(call, LAPSE_UNIMPLEMENTED, "compressed messages aren't taken: send grpc-encoding identity");
+        grpc_call_finish(call, LAPSE_UNIMPLEMENTED,
+                         "compressed messages are not supported; send grpc-encoding identity");
     else if (call->bad_timeout)
         grpc_call_finish(call, LAPSE_INVALID_ARGUMENT,
-                         "malformed grpc-timeout: send it once, up to 8 digits and one of H M S m u n");
+                         "malformed grpc-timeout; send it once, with up to 8 digits and one of the units H M S m u n");
     return call->finished;
 }
 
@@ -378,7 +380,8 @@ static bool reject_if_not_admitted(struct grpc_call *call)
     struct grpc_connection *connection = call->connection;
     struct lapse_error error = {0};
     if (connection->queued_bytes > LIMIT_CONNECTION_QUEUE) {
-        grpc_call_finish(call, LAPSE_RESOURCE_EXHAUSTED, "read the answers that are waiting on this connection first");
+        grpc_call_finish(call, LAPSE_RESOURCE_EXHAUSTED,
+                         "too many unread responses on this connection; read them and retry");
     } else if (connection->handler.admit != NULL) {
         call->admitted_us = clock_boot_us();
         lapse_result admitted = connection->handler.admit(connection, call->method, &error);
@@ -425,7 +428,8 @@ void grpc_call_on_data(struct grpc_call *call, struct slice bytes)
     }
     while (bytes.len > 0 && !call->finished) {
         if (call->has_message) {
-            grpc_call_refuse_message(call, LAPSE_INVALID_ARGUMENT, "the call takes one message, more were sent");
+            grpc_call_refuse_message(call, LAPSE_INVALID_ARGUMENT,
+                                     "the method accepts one request message, but the client sent more");
             return;
         }
         if (!grpc_inbox_is_partial(&call->inbox))
@@ -442,10 +446,11 @@ void grpc_call_on_data(struct grpc_call *call, struct slice bytes)
             break;
         case GRPC_INBOX_COMPRESSED:
             grpc_call_refuse_message(call, LAPSE_UNIMPLEMENTED,
-                                     "compressed messages aren't taken: send them as they are");
+                                     "compressed messages are not supported; disable compression");
             return;
         case GRPC_INBOX_TOO_LARGE:
-            grpc_call_refuse_message(call, LAPSE_RESOURCE_EXHAUSTED, "the message is larger than the server takes");
+            grpc_call_refuse_message(call, LAPSE_RESOURCE_EXHAUSTED,
+                                     "the request message is larger than the server accepts; send a smaller request");
             return;
         }
     }
@@ -508,13 +513,13 @@ bool grpc_call_handle_timeouts(struct grpc_call *call, int64_t now_ms)
         /* Keep queued output for plain HTTP: the status follows in the body, and a truncated event would corrupt it. */
         if (call->http == NULL)
             grpc_call_clear(call);
-        grpc_call_finish(call, LAPSE_DEADLINE_EXCEEDED, "the call's deadline passed before it was answered");
+        grpc_call_finish(call, LAPSE_DEADLINE_EXCEEDED, "the call's deadline passed before the server responded");
         notify_closed(call);
     }
     if (request_due_ms(call) <= now_ms)
-        return h2_refuse(&call->connection->h2, H2_REFUSED_FLOOD, "a request that stays incomplete"), false;
+        return h2_refuse(&call->connection->h2, H2_REFUSED_FLOOD, "an incomplete request that timed out"), false;
     if (response_due_ms(call) <= now_ms)
-        return h2_refuse(&call->connection->h2, H2_REFUSED_FLOOD, "requests whose answers it doesn't read"), false;
+        return h2_refuse(&call->connection->h2, H2_REFUSED_FLOOD, "requests without reading the responses"), false;
     if (call->http != NULL)
         grpc_http_send_keepalive(call, now_ms);
     return true;

@@ -170,7 +170,8 @@ static int64_t keep_alive(struct grpc_channel *channel, int64_t now_ms)
         return dead_ms;
     /* The acknowledgement may have arrived while this loop was busy, so poll the socket once more before timing out. */
     if (channel->ping_is_late)
-        h2_end(&channel->h2, NGHTTP2_NO_ERROR, LAPSE_UNAVAILABLE, "the server has been silent for too long");
+        h2_end(&channel->h2, NGHTTP2_NO_ERROR, LAPSE_UNAVAILABLE,
+               "the server did not respond to a keepalive PING in time");
     channel->ping_is_late = true;
     return now_ms + 1;
 }
@@ -197,7 +198,7 @@ static int64_t on_timer(struct h2 *h2, int64_t now_ms)
     struct grpc_request *expired = NULL;
     /* Restart the search each time, because on_end may start and finish other requests. */
     while ((expired = find_expired_request(channel, now_ms, &next_ms)) != NULL)
-        grpc_request_end(expired, LAPSE_DEADLINE_EXCEEDED, "the deadline passed before the server answered");
+        grpc_request_end(expired, LAPSE_DEADLINE_EXCEEDED, "the deadline passed before the server responded");
     return next_ms;
 }
 
@@ -273,7 +274,7 @@ bool grpc_channel_is_ready(const struct grpc_channel *channel)
 
 void grpc_channel_close(struct grpc_channel *channel)
 {
-    h2_end(&channel->h2, NGHTTP2_NO_ERROR, LAPSE_OK, "closed by its owner");
+    h2_end(&channel->h2, NGHTTP2_NO_ERROR, LAPSE_OK, "the connection was closed locally");
 }
 
 lapse_result grpc_channel_call(struct grpc_channel *channel, const char *path, const char *trace, struct slice message,

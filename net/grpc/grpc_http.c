@@ -115,7 +115,8 @@ void grpc_http_on_data(struct grpc_call *call, struct slice bytes)
         return;
     }
     free_body(call);
-    grpc_call_refuse_message(call, LAPSE_RESOURCE_EXHAUSTED, "the request's body is larger than the server takes");
+    grpc_call_refuse_message(call, LAPSE_RESOURCE_EXHAUSTED,
+                             "the request body is larger than the server accepts; send a smaller request");
 }
 
 bool grpc_http_read(struct grpc_call *call)
@@ -167,7 +168,8 @@ bool grpc_http_send(struct grpc_call *call, struct slice message)
     buf_init(&bytes, transcoder->answer_max);
     if (!lapse_is_ok(transcoder->write(&call->http->request, message, &bytes))) {
         buf_free(&bytes);
-        grpc_call_finish(call, LAPSE_RESOURCE_EXHAUSTED, "the answer is too large: ask for less at once, or by gRPC");
+        grpc_call_finish(call, LAPSE_RESOURCE_EXHAUSTED,
+                         "the response is too large for JSON; request fewer items or use gRPC");
         return true;
     }
     bool more = queue_bytes(call, &bytes);

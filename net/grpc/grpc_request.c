@@ -259,10 +259,12 @@ static bool deliver_messages(struct grpc_request *request, struct slice *bytes)
             grpc_inbox_next(&request->inbox);
             break;
         case GRPC_INBOX_COMPRESSED:
-            grpc_request_end(request, LAPSE_INTERNAL, "the server sent a compressed message, which was not asked for");
+            grpc_request_end(request, LAPSE_INTERNAL,
+                             "the server sent a compressed message, which this client does not support");
             return false;
         case GRPC_INBOX_TOO_LARGE:
-            grpc_request_end(request, LAPSE_RESOURCE_EXHAUSTED, "the server's message is larger than this side takes");
+            grpc_request_end(request, LAPSE_RESOURCE_EXHAUSTED,
+                             "the server's message is larger than this client accepts");
             return false;
         }
     }
@@ -288,14 +290,14 @@ static void finish_closed(struct grpc_request *request)
         if (request->bad_status)
             finish_request(request, LAPSE_UNKNOWN, "the server's grpc-status is malformed", true);
         else if (request->status == LAPSE_OK && grpc_inbox_is_partial(&request->inbox))
-            finish_request(request, LAPSE_INTERNAL, "the server ended the answer inside of a message", true);
+            finish_request(request, LAPSE_INTERNAL, "the server ended the response in the middle of a message", true);
         else
             finish_request(request, request->status, text, true);
     } else if (request->has_http_status && (request->http_status != 200 || !request->is_grpc) &&
                request->http_status >= 200) {
         char message[128];
         (void)snprintf(message, sizeof message,
-                       "the other side answered HTTP %u without a gRPC status: is this a Lapse port?",
+                       "the server returned HTTP %u without a gRPC status; check that the address is a Lapse port",
                        request->http_status);
         finish_request(request, grpc_code_of_http(request->http_status), message, true);
     } else if (request->reset_error != NGHTTP2_NO_ERROR) {
@@ -307,7 +309,7 @@ static void finish_closed(struct grpc_request *request)
                        nghttp2_http2_strerror(request->reset_error));
         finish_request(request, grpc_code_of_reset(request->reset_error), message, sent);
     } else {
-        finish_request(request, LAPSE_UNKNOWN, "the server ended the answer without a status", true);
+        finish_request(request, LAPSE_UNKNOWN, "the server ended the response without a status", true);
     }
 }
 
@@ -338,7 +340,7 @@ static void deliver_held(struct grpc_request *request)
 void grpc_request_on_turn(struct grpc_request *request)
 {
     if (request->cancelled) {
-        grpc_request_end(request, LAPSE_CANCELLED, "cancelled by this side");
+        grpc_request_end(request, LAPSE_CANCELLED, "the call was cancelled by the client");
         return;
     }
     if (request->writable) {

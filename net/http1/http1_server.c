@@ -40,7 +40,7 @@ lapse_result http1_start(struct http1_server *server, int fd, const struct http1
     if (server->daemon != NULL)
         return lapse_ok();
     (void)close(fd);
-    return lapse_fail(error, LAPSE_UNAVAILABLE, "the HTTP server of port %u can't be started", port);
+    return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot start the HTTP server on port %u", port);
 }
 
 struct visitor *http1_visitor(struct MHD_Connection *connection)

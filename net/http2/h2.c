@@ -20,7 +20,7 @@
 /* Output pauses while this many bytes are queued in the stream. It is at least the stream's low-water mark, so that
  * on_drain follows. */
 #define H2_OUTPUT_HIGH (256u * 1024)
-_Static_assert(H2_OUTPUT_HIGH >= LIMIT_STREAM_LOW_WATER, "collecting resumes with the stream's on_drain");
+_Static_assert(H2_OUTPUT_HIGH >= LIMIT_STREAM_LOW_WATER, "output must resume with the stream's on_drain");
 
 /* Size of the HPACK table for sending. It is small because few header fields are used and each connection has its own
  * table. */
@@ -159,7 +159,7 @@ static int on_frame_send(nghttp2_session *session, const nghttp2_frame *frame, v
     /* nghttp2 has detected a protocol violation. */
     if (frame->hd.type == NGHTTP2_GOAWAY && frame->goaway.error_code != NGHTTP2_NO_ERROR && h2->state == H2_OPEN) {
         count_refusal(h2, H2_REFUSED_PROTOCOL);
-        (void)lapse_fail(&h2->why, LAPSE_UNAVAILABLE, "closed because the peer broke HTTP/2's rules (%s)",
+        (void)lapse_fail(&h2->why, LAPSE_UNAVAILABLE, "closed because the peer violated the HTTP/2 protocol (%s)",
                          nghttp2_http2_strerror(frame->goaway.error_code));
     }
     return 0;
@@ -177,7 +177,8 @@ static void output_flush(struct h2 *h2)
     output->len = 0;
     /* Any other error means that the stream is closing, and on_close reports the reason. */
     if (result.code == LAPSE_RESOURCE_EXHAUSTED) {
-        (void)lapse_fail(&h2->why, LAPSE_RESOURCE_EXHAUSTED, "closed because the peer doesn't read what it is sent");
+        (void)lapse_fail(&h2->why, LAPSE_RESOURCE_EXHAUSTED,
+                         "closed because the peer does not read its data and the send queue is full");
         stream_close(h2->stream, &h2->why);
     }
 }
@@ -252,7 +253,7 @@ void h2_turn_now(struct h2 *h2)
     if (h2->goaway_due) {
         h2->goaway_due = false;
         if (nghttp2_session_terminate_session(h2->session, h2->goaway_error) != 0)
-            (void)lapse_fail(&h2->why, LAPSE_INTERNAL, "no GOAWAY could be sent");
+            (void)lapse_fail(&h2->why, LAPSE_INTERNAL, "cannot send GOAWAY");
     }
     collect_output(h2);
     /* Close the stream once the last stream after a GOAWAY has finished, or once either h2_end or nghttp2 has
@@ -328,10 +329,10 @@ static void on_stream_data(struct stream *stream, struct slice bytes)
     ssize_t taken = nghttp2_session_mem_recv(h2->session, bytes.data, bytes.len);
     h2_wake(h2);
     if (taken == NGHTTP2_ERR_FLOODED) {
-        (void)h2_refuse(h2, H2_REFUSED_FLOOD, "frames without reading the answers");
+        (void)h2_refuse(h2, H2_REFUSED_FLOOD, "frames without reading the responses");
     } else if (taken < 0 && h2->state == H2_OPEN) {
         count_refusal(h2, H2_REFUSED_PROTOCOL);
-        h2_end(h2, NGHTTP2_PROTOCOL_ERROR, LAPSE_UNAVAILABLE, "closed because the peer doesn't speak HTTP/2: %s",
+        h2_end(h2, NGHTTP2_PROTOCOL_ERROR, LAPSE_UNAVAILABLE, "closed because the peer sent invalid HTTP/2: %s",
                nghttp2_strerror((int)taken));
     }
 }

@@ -18,7 +18,7 @@
 /* Certificates are backdated to tolerate slow clocks. */
 #define BACKDATE_S 60
 
-_Static_assert(LOGIN_KEY_BYTES == sizeof((struct stream_peer *)NULL)->key_sha256, "the same hash");
+_Static_assert(LOGIN_KEY_BYTES == sizeof((struct stream_peer *)NULL)->key_sha256, "both must be a SHA-256 hash");
 
 struct login_signer {
     X509 *certificate;
@@ -38,7 +38,7 @@ static lapse_result read_certificate(const char *path, X509 **certificate, struc
         *certificate = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL);
         BIO_free(bio);
         if (*certificate == NULL)
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s holds no PEM certificate", path);
+            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains no PEM certificate", path);
     }
     buf_free(&bytes);
     return result;
@@ -53,10 +53,10 @@ static lapse_result check_signer(struct login_signer *signer, const char *path, 
         X509_self_signed(signer->certificate, 0) != 0 ||
         !certificate_authority_domain(signer->certificate, signer->domain))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "%s is not a login signer's certificate: make one with lapse pki login-signer", path);
+                          "%s is not a login signer's certificate; create one with lapse pki login-signer", path);
     if (signer->validity.until_s * 1000 <= tls_time_ms())
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "the login signer's certificate %s has expired: make a new one with lapse pki login-signer",
+                          "the login signer's certificate %s has expired; create a new one with lapse pki login-signer",
                           path);
     return lapse_ok();
 }
@@ -134,7 +134,7 @@ static lapse_result compute_validity(const struct login_signer *signer, const st
     until_s = until_s < login_s ? until_s : login_s;
     until_s = until_s < signer->validity.until_s ? until_s : signer->validity.until_s;
     if (until_s <= now_s)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s has ended: no certificate can be made",
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot issue a certificate: %s has expired",
                           signer->validity.until_s <= now_s ? "this node's login signer" : "the login");
     *life = (struct validity){now_s - BACKDATE_S, until_s};
     return lapse_ok();
@@ -161,12 +161,12 @@ static lapse_result append_chain(const struct login_signer *signer, X509 *leaf, 
     lapse_result result;
     BIO *bio = BIO_new(BIO_s_mem());
     if (bio == NULL || PEM_write_bio_X509(bio, leaf) != 1 || PEM_write_bio_X509(bio, signer->certificate) != 1) {
-        result = pki_failed(error, "cannot encode a login's certificate");
+        result = pki_failed(error, "cannot encode the login certificate");
     } else {
         long len = BIO_get_mem_data(bio, &pem);
         result = buf_append(chain, pem, (size_t)len);
         if (!lapse_is_ok(result))
-            result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "no room for a login's certificate");
+            result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the login certificate chain exceeds the buffer size");
     }
     BIO_free(bio);
     return result;
@@ -187,7 +187,7 @@ lapse_result login_sign(const struct login_signer *signer, const struct login_te
     if (lapse_is_ok(result)) {
         leaf = X509_new();
         if (leaf == NULL || !build_certificate(leaf, signer, key, uri, life, terms->login_until_ms / 1000))
-            result = pki_failed(error, "cannot make a login's certificate");
+            result = pki_failed(error, "cannot create the login certificate");
         else
             result = append_chain(signer, leaf, chain, error);
     }

@@ -128,7 +128,7 @@ static bool fill_signer(X509 *signer, EVP_PKEY *key, const struct pki_authority 
 static lapse_result check_days(uint32_t days, struct lapse_error *error)
 {
     if (days == 0 || days > DAYS_MAX)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a certificate is valid for 1 to %u days", DAYS_MAX);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid validity period: it must be 1 to %u days", DAYS_MAX);
     return lapse_ok();
 }
 
@@ -161,7 +161,7 @@ static lapse_result check_request(const struct pki_request *request, struct laps
 {
     if (!is_plain_name(request->name, NAME_MAX_BYTES) || strcmp(request->name, "ca") == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "a certificate's file name has 1 to %d letters, digits, '.', '-' or '_', and is not \"ca\"",
+                          "invalid certificate file name: use 1 to %d letters, digits, '.', '-' or '_', and not \"ca\"",
                           NAME_MAX_BYTES);
     for (const char *const *host = request->hosts; host != NULL && *host != NULL; host++)
         if (!is_host(*host))
@@ -188,7 +188,8 @@ static lapse_result format_domain_uri(const char *domain, char out[LIMIT_PRINCIP
     if (!lapse_is_ok(result))
         return result;
     if (!slice_equal(parsed, slice_str(domain)))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a trust domain has no path: \"%s\"", domain);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid trust domain \"%s\": it must not contain a path",
+                          domain);
     probe[n - 2] = '\0';
     memcpy(out, probe, (size_t)n - 1);
     return lapse_ok();
@@ -202,7 +203,7 @@ static lapse_result reject_existing_file(const char *dir, const char *name, cons
     char path[PKI_PATH_SIZE];
     lapse_result result = pki_file_path(dir, name, suffix, path, error);
     if (lapse_is_ok(result) && access(path, F_OK) == 0)
-        return lapse_fail(error, LAPSE_ALREADY_EXISTS, "%s exists already; move it away first", path);
+        return lapse_fail(error, LAPSE_ALREADY_EXISTS, "%s already exists; move it away first", path);
     return result;
 }
 
@@ -215,7 +216,7 @@ static lapse_result create_authority(const char *dir, const struct pki_kind *kin
     X509 *certificate = X509_new();
     (void)snprintf(name, sizeof name, "%s of %s", kind->name, domain);
     if (key == NULL || certificate == NULL || !fill_authority(certificate, key, kind, uri, name, days))
-        result = pki_failed(error, "cannot make the authority's certificate");
+        result = pki_failed(error, "cannot create the CA certificate");
     else
         result = write_pair(dir, kind->file, key, passphrase, certificate, error);
     X509_free(certificate);
@@ -257,10 +258,11 @@ static lapse_result expand_principal(const struct pki_authority *authority, cons
     int n = full ? snprintf(out, LIMIT_PRINCIPAL + 1, "%s", principal)
                  : snprintf(out, LIMIT_PRINCIPAL + 1, "spiffe://%s/%s", authority->domain, principal);
     if (n < 0 || n > LIMIT_PRINCIPAL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a principal has at most %d bytes", LIMIT_PRINCIPAL);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the principal is longer than %d bytes", LIMIT_PRINCIPAL);
     lapse_result result = spiffe_id_parse(slice_str(out), &domain, &path, error);
     if (lapse_is_ok(result) && !slice_equal(domain, slice_str(authority->domain)))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "this authority serves the trust domain %s, not that of %s",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "this CA issues certificates only for the trust domain %s, but the principal is %s",
                           authority->domain, principal);
     return result;
 }
@@ -272,7 +274,7 @@ static lapse_result get_subject_key(const struct pki_request *request, EVP_PKEY 
     struct lapse_error inner;
     if (request->key_from == NULL) {
         *key = EVP_EC_gen("P-256");
-        return *key == NULL ? pki_failed(error, "cannot make a key") : lapse_ok();
+        return *key == NULL ? pki_failed(error, "cannot generate a key") : lapse_ok();
     }
     lapse_result result = pem_file_read(request->key_from, false, &bytes, error);
     if (lapse_is_ok(result)) {
@@ -297,7 +299,7 @@ static lapse_result issue_leaf(const char *dir, const struct pki_authority *auth
         return result;
     X509 *leaf = X509_new();
     if (leaf == NULL || !fill_leaf(leaf, key, authority, uri, request))
-        result = pki_failed(error, "cannot make the certificate");
+        result = pki_failed(error, "cannot create the certificate");
     else
         result = write_pair(dir, request->name, request->key_from == NULL ? key : NULL, NULL, leaf, error);
     X509_free(leaf);
@@ -335,7 +337,7 @@ static lapse_result issue_signer(const char *dir, const struct pki_authority *au
         return result;
     X509 *signer = X509_new();
     if (signer == NULL || !fill_signer(signer, key, authority, node, request->days))
-        result = pki_failed(error, "cannot make the signer's certificate");
+        result = pki_failed(error, "cannot create the login signer's certificate");
     else
         result = write_pair(dir, name, request->key_from == NULL ? key : NULL, NULL, signer, error);
     X509_free(signer);

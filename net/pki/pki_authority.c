@@ -21,8 +21,8 @@ static lapse_result open_authority_file(const char *dir, const struct pki_kind *
     if (*bio != NULL)
         return lapse_ok();
     ERR_clear_error();
-    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot read the authority's %s; make an authority first (%s)",
-                      path, kind->command);
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot read the CA file %s; create a CA first (%s)", path,
+                      kind->command);
 }
 
 static lapse_result check_authority(const struct pki_kind *kind, struct pki_authority *authority,
@@ -39,7 +39,7 @@ static lapse_result check_authority(const struct pki_kind *kind, struct pki_auth
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s.key does not belong to %s.pem", file, file);
     }
     if (X509_cmp_current_time(X509_get0_notAfter(authority->certificate)) < 0)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s.pem has expired; make a new authority", file);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s.pem has expired; create a new CA", file);
     if (!certificate_authority_domain(authority->certificate, authority->domain))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "%s.pem names no trust domain (a URI SAN spiffe://DOMAIN); use %s", file, kind->command);

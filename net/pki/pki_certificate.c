@@ -166,7 +166,7 @@ lapse_result pki_request_key(X509_REQ *request, EVP_PKEY **key, struct lapse_err
                           "request: its key must be P-256, P-384, Ed25519, or RSA with %d to %d bits", RSA_BITS_MIN,
                           RSA_BITS_MAX);
     if (X509_REQ_verify(request, found) != 1)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "request: it is not signed with the key that it is for");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "request: it is not signed with the key that it contains");
     CHECK(EVP_PKEY_up_ref(found) == 1);
     *key = found;
     return lapse_ok();

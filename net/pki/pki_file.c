@@ -20,7 +20,7 @@ lapse_result pki_failed(struct lapse_error *error, const char *what)
     char reason[160];
     ERR_error_string_n(ERR_peek_last_error(), reason, sizeof reason);
     ERR_clear_error();
-    return lapse_fail(error, LAPSE_INTERNAL, "%s: OpenSSL says %s", what, reason);
+    return lapse_fail(error, LAPSE_INTERNAL, "%s: OpenSSL error: %s", what, reason);
 }
 
 lapse_result pki_file_path(const char *dir, const char *name, const char *suffix, char out[PKI_PATH_SIZE],
@@ -54,7 +54,7 @@ lapse_result pki_file_create(const char *path, mode_t mode, BIO *bio, struct lap
     long len = BIO_get_mem_data(bio, &data);
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
     if (fd < 0 && errno == EEXIST)
-        return lapse_fail(error, LAPSE_ALREADY_EXISTS, "%s exists already; move it away or choose another name", path);
+        return lapse_fail(error, LAPSE_ALREADY_EXISTS, "%s already exists; move it away or choose another name", path);
     if (fd < 0)
         return lapse_fail(error, LAPSE_INTERNAL, "cannot create %s: %s", path, strerror(errno));
     lapse_result result = write_all(fd, path, data, (size_t)len, error);

@@ -97,14 +97,15 @@ static lapse_result check_issued(const struct pki_authority *authority, X509_CRL
     X509_REVOKED *entry;
     if (X509_check_ca(certificate) != 0 && !certificate_is_login_signer(certificate))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "%s is an authority's: take it out of the file of authorities everywhere instead", path);
+                          "cannot revoke %s: it is a CA certificate. Remove it from the CA file on every host instead",
+                          path);
     if (X509_verify(certificate, X509_get0_pubkey(authority->certificate)) != 1) {
         ERR_clear_error();
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s was issued by another authority: revoke it there",
-                          path);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "cannot revoke %s: another CA issued it. Revoke it at that CA", path);
     }
     if (X509_CRL_get0_by_cert(list, &entry, certificate) != 0)
-        return lapse_fail(error, LAPSE_ALREADY_EXISTS, "%s is revoked already", path);
+        return lapse_fail(error, LAPSE_ALREADY_EXISTS, "%s is already revoked", path);
     return lapse_ok();
 }
 
@@ -133,7 +134,7 @@ static lapse_result replace_ca_file(const char *path, const struct pki_authority
     (void)snprintf(temporary, sizeof temporary, "%s.new", path);
     (void)unlink(temporary);
     if (bio == NULL || !write_ca_file(bio, authority, list, all))
-        result = pki_failed(error, "cannot encode the list of revoked certificates");
+        result = pki_failed(error, "cannot encode the certificate revocation list");
     else
         result = pki_file_create(temporary, 0644, bio, error);
     if (lapse_is_ok(result) && rename(temporary, path) != 0)
@@ -150,10 +151,10 @@ static lapse_result revoke_in(const char *ca, const struct pki_authority *author
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "cannot add the CRL to %s: the file is missing or damaged; copy it from a node", ca);
     X509_CRL *list = copy_crl(authority, all);
-    lapse_result result = list == NULL ? pki_failed(error, "cannot make a list of revoked certificates")
+    lapse_result result = list == NULL ? pki_failed(error, "cannot create a certificate revocation list")
                                        : check_issued(authority, list, certificate, path, error);
     if (lapse_is_ok(result) && !add_and_sign(list, certificate, authority))
-        result = pki_failed(error, "cannot sign the list of revoked certificates");
+        result = pki_failed(error, "cannot sign the certificate revocation list");
     if (lapse_is_ok(result))
         result = replace_ca_file(ca, authority, list, all, error);
     X509_CRL_free(list);
@@ -167,7 +168,7 @@ lapse_result pki_revoke(const char *dir, const char *path, const char *passphras
     struct pki_authority authority = {0};
     X509 *certificate = read_certificate(path);
     if (certificate == NULL)
-        return lapse_fail(error, LAPSE_NOT_FOUND, "%s holds no PEM certificate", path);
+        return lapse_fail(error, LAPSE_NOT_FOUND, "%s contains no PEM certificate", path);
     const struct pki_kind *kind = certificate_is_login_signer(certificate) ? &pki_logins : &pki_general;
     lapse_result result = pki_authority_load(dir, kind, passphrase, &authority, error);
     if (lapse_is_ok(result))

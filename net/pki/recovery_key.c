@@ -53,7 +53,7 @@ lapse_result recovery_key_make(const char *dir, const char *passphrase, struct l
         return lapse_fail(error, LAPSE_INTERNAL, "cannot create the directory %s: %s", dir, strerror(errno));
     EVP_PKEY *pair = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
     lapse_result result =
-        pair == NULL ? pki_failed(error, "cannot make a key") : write_key_pair(dir, pair, passphrase, error);
+        pair == NULL ? pki_failed(error, "cannot generate a key") : write_key_pair(dir, pair, passphrase, error);
     EVP_PKEY_free(pair);
     return result;
 }
@@ -76,8 +76,7 @@ static lapse_result read_key(const char *path, pem_reader read, const char *kind
         EVP_PKEY_free(key);
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
-            "%s is not the %s half of a recovery key, or its passphrase is wrong: `lapse pki recovery-key` "
-            "made both",
+            "%s is not a %s recovery key, or its passphrase is wrong; use a file that `lapse pki recovery-key` created",
             path, kind);
     }
     *out = key;
@@ -121,7 +120,7 @@ lapse_result epoch_sign(const struct epoch_statement *statement, const char *key
     size_t len = format_statement(statement, text), signature_len = EPOCH_SIGNATURE_BYTES;
     if (len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "not the name of a cluster: longer than %d bytes, or two lines", LIMIT_CLUSTER);
+                          "invalid cluster name: it is longer than %d bytes or contains a newline", LIMIT_CLUSTER);
     lapse_result result = read_key(key_path, PEM_read_bio_PrivateKey, "private", passphrase, &key, error);
     if (!lapse_is_ok(result))
         return result;

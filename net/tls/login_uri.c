@@ -37,8 +37,7 @@ static bool is_unreserved(uint8_t c)
 static lapse_result fail_too_long(struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                      "the name is too long for a certificate, where it may have %d bytes with what has to be escaped",
-                      LIMIT_PRINCIPAL);
+                      "the name is too long for a certificate: its escaped URI exceeds %d bytes", LIMIT_PRINCIPAL);
 }
 
 static lapse_result escape_person_name(struct slice name, char uri[LIMIT_PRINCIPAL + 1], struct lapse_error *error)
@@ -67,7 +66,8 @@ static lapse_result format_person_uri(struct slice name, const char *domain, cha
 {
     char formatted[LIMIT_PRINCIPAL + 1];
     if (name.len == 0 || !slice_is_text(name, false) || has_upper_case(name))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a person is called user:NAME, in lower case");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "invalid principal: a person's name must have the form user:NAME, in lower case");
     if (name.len > LIMIT_PRINCIPAL - strlen("spiffe://" ANY_DOMAIN "/user/"))
         return fail_too_long(error);
     if (!fits_spiffe(name))
@@ -94,8 +94,10 @@ static lapse_result format_workload_uri(struct slice principal, const char *doma
     lapse_result result = spiffe_id_parse(principal, &host, &path, error);
     if (lapse_is_ok(result) &&
         (!slice_equal(host, slice_str(domain)) || is_below(path, "lapse") || is_below(path, "user")))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "a workload that logs in is called spiffe://%s/PATH, not below lapse/ or user/", domain);
+        result = lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "invalid principal: a workload that logs in must be named spiffe://%s/PATH, and not below lapse/ or user/",
+            domain);
     if (lapse_is_ok(result))
         (void)slice_to_cstr(principal, uri, LIMIT_PRINCIPAL + 1);
     return result;

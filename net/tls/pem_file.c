@@ -18,7 +18,8 @@ static lapse_result read_fd(int fd, const char *path, bool secret, struct buf *o
     /* A key must not be accessible to other users. Group access is allowed if root owns the file, as with Debian's
      * ssl-cert group. */
     if (secret && ((status.st_mode & 0007) != 0 || ((status.st_mode & 0070) != 0 && status.st_uid != 0)))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the key %s can be read by others: chmod 600 it", path);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the key %s can be read by others; restrict it with chmod 600",
+                          path);
     if (status.st_size < 0 || !lapse_is_ok(buf_reserve(out, (size_t)status.st_size)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is larger than %u bytes", path, LIMIT_TLS_FILE);
     while (out->len < (size_t)status.st_size) {
@@ -65,8 +66,7 @@ lapse_result pem_file_key(const char *path, EVP_PKEY **key, struct lapse_error *
         EVP_PKEY *read = PEM_read_bio_PrivateKey(bio, NULL, pem_no_passphrase, NULL);
         BIO_free(bio);
         if (read == NULL)
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s holds no PEM private key, or one with a passphrase",
-                                path);
+            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains no unencrypted PEM private key", path);
         else
             *key = read;
     }

@@ -18,12 +18,13 @@ static bool is_domain_char(uint8_t c)
 static lapse_result check_domain(struct slice domain, struct lapse_error *error)
 {
     if (domain.len == 0 || domain.len > DOMAIN_MAX)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a SPIFFE ID's trust domain has 1 to %d characters",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the trust domain of a SPIFFE ID must have 1 to %d characters",
                           DOMAIN_MAX);
     for (size_t i = 0; i < domain.len; i++)
         if (!is_domain_char(domain.data[i]))
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "a SPIFFE ID's trust domain has only a-z, 0-9, '.', '-' and '_' (no port, no user)");
+            return lapse_fail(
+                error, LAPSE_INVALID_ARGUMENT,
+                "the trust domain of a SPIFFE ID may contain only a-z, 0-9, '.', '-' and '_' (no port or user)");
     return lapse_ok();
 }
 
@@ -31,11 +32,12 @@ static lapse_result check_segment(struct slice segment, struct lapse_error *erro
 {
     if (segment.len == 0 || (segment.len == 1 && segment.data[0] == '.') ||
         (segment.len == 2 && segment.data[0] == '.' && segment.data[1] == '.'))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a SPIFFE ID's path has no empty, '.' or '..' segment");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the path of a SPIFFE ID must not contain an empty, '.' or '..' segment");
     for (size_t i = 0; i < segment.len; i++)
         if (!is_domain_char(segment.data[i]) && !(segment.data[i] >= 'A' && segment.data[i] <= 'Z'))
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "a SPIFFE ID's path has only letters, digits, '.', '-', '_' and '/'");
+                              "the path of a SPIFFE ID may contain only letters, digits, '.', '-', '_' and '/'");
     return lapse_ok();
 }
 
@@ -57,9 +59,9 @@ lapse_result spiffe_id_parse(struct slice text, struct slice *domain, struct sli
 {
     size_t scheme = strlen(SCHEME);
     if (text.len > LIMIT_PRINCIPAL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a principal has at most %d bytes", LIMIT_PRINCIPAL);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the principal is longer than %d bytes", LIMIT_PRINCIPAL);
     if (text.len < scheme || memcmp(text.data, SCHEME, scheme) != 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a principal is a SPIFFE ID: spiffe://DOMAIN/PATH");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the principal must be a SPIFFE ID: spiffe://DOMAIN/PATH");
 
     struct slice rest = slice_of(text.data + scheme, text.len - scheme);
     const uint8_t *slash = rest.len == 0 ? NULL : memchr(rest.data, '/', rest.len);

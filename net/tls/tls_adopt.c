@@ -86,7 +86,7 @@ static bool check_io_result(struct adopted *adopted, int outcome)
         adopted->full = true;
     else if (reason != SSL_ERROR_WANT_READ)
         close_handles(adopted,
-                      reason == SSL_ERROR_ZERO_RETURN ? "the other side closed the stream" : "the connection broke");
+                      reason == SSL_ERROR_ZERO_RETURN ? "the peer closed the stream" : "the connection was lost");
     return false;
 }
 
@@ -125,7 +125,7 @@ static void on_ready(uv_poll_t *poll, int status, int events)
 {
     (void)events;
     if (status < 0)
-        close_handles(poll->data, "the connection broke");
+        close_handles(poll->data, "the connection was lost");
     else
         service_stream(poll->data);
 }
@@ -199,7 +199,7 @@ lapse_result tls_adopt(uv_loop_t *loop, void *ssl, int fd, void (*release)(void 
     int status = uv_poll_init(loop, &adopted->poll, fd);
     if (status != 0) {
         free(adopted);
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "the socket can't be used: %s", uv_strerror(status));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot use the socket: %s", uv_strerror(status));
     }
     CHECK(uv_idle_init(loop, &adopted->turn) == 0);
     adopted->stream.ops = &ops;

@@ -128,7 +128,7 @@ static void complete_attempt(struct tls_stream *stream, unsigned index, int fd)
         tls_stream_abort(stream, LAPSE_UNAVAILABLE, "cannot connect to %s: %s", stream->peer.address,
                          uv_strerror(status));
     } else if (dial->on_connected != NULL && !dial->on_connected(dial->arg)) {
-        tls_stream_abort(stream, LAPSE_OK, "not wanted");
+        tls_stream_abort(stream, LAPSE_OK, "the connection is no longer needed");
     } else {
         tls_stream_start(stream);
     }
@@ -259,7 +259,7 @@ void tls_dial_timed_out(struct tls_stream *stream)
         while (dial->attempts[oldest] == NULL)
             oldest++;
         (void)select_address(stream, oldest);
-        tls_stream_abort(stream, LAPSE_UNAVAILABLE, "%s did not answer within %u ms", stream->peer.address,
+        tls_stream_abort(stream, LAPSE_UNAVAILABLE, "connecting to %s timed out after %u ms", stream->peer.address,
                          stream->settings.connect_timeout_ms);
     }
 }
@@ -302,7 +302,7 @@ lapse_result tls_connect(uv_loop_t *loop, const char *host, uint16_t port, const
     if (!lapse_is_ok(result))
         return result;
     if (host[0] == '\0' || port == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a server's address has a host and a port");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid server address: a host and a port are required");
 
     struct tls_stream *dialled = tls_stream_new(loop, identity, &settings, false);
     struct tls_dial *dial = mem_calloc(1, sizeof *dial);

@@ -23,11 +23,11 @@ static lapse_result use_chain(SSL_CTX *context, BIO *bio, const char *path, stru
     X509 *certificate = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL);
     lapse_result result = lapse_ok();
     if (certificate == NULL || SSL_CTX_use_certificate(context, certificate) != 1)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s holds no usable PEM certificate", path);
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains no usable PEM certificate", path);
     X509_free(certificate);
     while (lapse_is_ok(result) && (certificate = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL)) != NULL) {
         if (SSL_CTX_add1_chain_cert(context, certificate) != 1)
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s: its chain can't be used", path);
+            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot use the certificate chain in %s", path);
         X509_free(certificate);
     }
     return result;
@@ -117,7 +117,7 @@ static lapse_result use_authorities(struct tls_identity *identity, const struct 
     BIO_free(bio);
     ERR_clear_error();
     if (count == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s holds no PEM certificate of an authority", path);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains no PEM CA certificate", path);
     if (!usable)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s: certificate %d is damaged", path, count + 1);
     return lapse_ok();
@@ -138,7 +138,7 @@ static lapse_result load_crls(struct tls_identity *identity, const struct buf *b
     BIO_free(bio);
     ERR_clear_error();
     if (!whole)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s: a list of revoked certificates in it is damaged", path);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s: a certificate revocation list (CRL) is damaged", path);
     return lapse_ok();
 }
 
@@ -259,7 +259,7 @@ static lapse_result check_own_certificate(struct tls_identity *identity, const c
     return lapse_fail(error, LAPSE_UNAUTHENTICATED, "the certificate %s has expired: %s", path,
                       certificate_login_end(leaf) != 0
                           ? "log in again (lapse login); if you have just done so, this machine's clock is ahead"
-                          : "issue a new one, or set this machine's clock, if that is ahead");
+                          : "issue a new one, or correct this machine's clock if it is ahead");
 }
 
 /* Builds the chain that is sent with the certificate once, instead of in each handshake. It is the chain from the
@@ -379,7 +379,7 @@ lapse_result tls_identity_renew(const struct tls_files *files, struct tls_identi
 {
     const char *const paths[] = {files->certificate, files->key, files->authorities, files->deny_list};
     uint8_t digests[ARRAY_LEN(paths)][32] = {{0}};
-    _Static_assert(sizeof digests == sizeof(*identity)->files_sha256, "one for each file");
+    _Static_assert(sizeof digests == sizeof(*identity)->files_sha256, "each file needs a digest");
     lapse_result result = lapse_ok();
     for (size_t i = 0; i < ARRAY_LEN(paths) && paths[i] != NULL && lapse_is_ok(result); i++) {
         struct buf bytes;

@@ -161,7 +161,7 @@ lapse_result tls_listen(uv_loop_t *loop, const char *host, uint16_t port, enum t
     int status = uv_tcp_init_ex(loop, &created->tcp, address.ss_family);
     if (status != 0) {
         free(created);
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot make a socket: %s", uv_strerror(status));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot create a socket: %s", uv_strerror(status));
     }
     created->loop = tls_loop_get(loop);
     created->identity = tls_identity_ref(identity);

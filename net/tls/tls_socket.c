@@ -33,7 +33,7 @@ lapse_result tls_settings_fill(struct tls_settings *settings, const struct tls_o
     };
     struct slice alpn = slice_str(options->alpn);
     if (alpn.len == 0 || !slice_to_cstr(alpn, filled.alpn, sizeof filled.alpn))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "an ALPN name has 1 to %d bytes", TLS_ALPN_MAX);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the ALPN name must have 1 to %d bytes", TLS_ALPN_MAX);
     *settings = filled;
     return lapse_ok();
 }

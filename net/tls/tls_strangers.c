@@ -71,7 +71,7 @@ bool tls_pending_reserve_slot(struct tls_pending_set *pending)
     if (get_progress(first) == PROGRESS_PROTECTED)
         return false;
     tls_stream_abort(first, LAPSE_RESOURCE_EXHAUSTED,
-                     "it made place: too many connections are open whose owners are not known yet");
+                     "evicted: too many connections are unauthenticated or have no role");
     return true;
 }
 

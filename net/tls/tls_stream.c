@@ -113,7 +113,7 @@ static void on_written(uv_write_t *write, int status)
     if (stream->state == TLS_CLOSED)
         return;
     if (status < 0)
-        tls_stream_abort(stream, LAPSE_UNAVAILABLE, "the connection to %s broke: %s", stream->peer.address,
+        tls_stream_abort(stream, LAPSE_UNAVAILABLE, "the connection to %s was lost: %s", stream->peer.address,
                          uv_strerror(status));
     else
         tls_loop_mark(stream);
@@ -159,7 +159,7 @@ static void send_output(struct tls_stream *stream)
         status = write_remainder(stream, output->data + sent, len - sent);
     buf_clear(output);
     if (status < 0)
-        tls_stream_abort(stream, LAPSE_UNAVAILABLE, "the connection to %s broke: %s", stream->peer.address,
+        tls_stream_abort(stream, LAPSE_UNAVAILABLE, "the connection to %s was lost: %s", stream->peer.address,
                          uv_strerror(status));
 }
 
@@ -334,7 +334,7 @@ static void become_open(struct tls_stream *stream)
 {
     if (!alpn_agreed(stream)) {
         (void)lapse_fail(&stream->why, LAPSE_UNAUTHENTICATED,
-                         "%s did not agree on the protocol (ALPN) %s: is the port right?", stream->peer.address,
+                         "%s did not negotiate the protocol (ALPN) %s; check the port", stream->peer.address,
                          stream->settings.alpn);
         begin_lingering(stream, true);
         return;
@@ -435,9 +435,9 @@ static void on_end_of_file(struct tls_stream *stream, int status)
     if (stream->state == TLS_OPEN)
         tls_loop_exhaust_budget(stream);
     if (status != UV_EOF)
-        tls_stream_abort(stream, LAPSE_UNAVAILABLE, "the connection to %s broke: %s", address, uv_strerror(status));
+        tls_stream_abort(stream, LAPSE_UNAVAILABLE, "the connection to %s was lost: %s", address, uv_strerror(status));
     else if (stream->state == TLS_HANDSHAKE && !stream->has_sent_data && SSL_is_server(stream->ssl))
-        tls_stream_abort(stream, LAPSE_CANCELLED, "%s closed the connection without a word", address);
+        tls_stream_abort(stream, LAPSE_CANCELLED, "%s closed the connection without sending data", address);
     else if (stream->state == TLS_HANDSHAKE)
         tls_stream_abort(stream, LAPSE_UNAVAILABLE, "%s closed the connection during the TLS handshake", address);
     else
@@ -501,7 +501,7 @@ static void set_reading(struct tls_stream *stream)
     int status = wanted ? uv_read_start((uv_stream_t *)&stream->tcp, on_alloc, on_read)
                         : uv_read_stop((uv_stream_t *)&stream->tcp);
     if (status != 0)
-        tls_stream_abort(stream, LAPSE_UNAVAILABLE, "the connection to %s broke: %s", stream->peer.address,
+        tls_stream_abort(stream, LAPSE_UNAVAILABLE, "the connection to %s was lost: %s", stream->peer.address,
                          uv_strerror(status));
 }
 
@@ -565,7 +565,8 @@ static void on_phase_deadline(struct tls_stream *stream)
     if (stream->state <= TLS_CONNECTING) {
         tls_dial_timed_out(stream);
     } else if (stream->state == TLS_OPEN) {
-        (void)lapse_fail(&stream->why, LAPSE_DEADLINE_EXCEEDED, "%s (%s) was not let in within %u ms",
+        (void)lapse_fail(&stream->why, LAPSE_DEADLINE_EXCEEDED,
+                         "%s (%s) was not authorized within %u ms; check that the principal has a role",
                          stream->peer.address, stream->peer.principal, LIMIT_STRANGER_MS);
         begin_lingering(stream, true);
     } else if (stream->state == TLS_DRAINING) {
@@ -585,9 +586,9 @@ static void on_stall_check(struct tls_stream *stream)
     unsigned strikes = moved == stream->stall_moved ? stream->stall_strikes + 1 : 0;
     if (strikes >= STALL_STRIKES) {
         if (stream->state == TLS_DRAINING)
-            (void)lapse_fail(&stream->why, LAPSE_DEADLINE_EXCEEDED, "%s stopped reading before the end",
-                             stream->peer.address);
-        tls_stream_abort(stream, LAPSE_DEADLINE_EXCEEDED, "%s took none of the bytes sent to it for %u ms",
+            (void)lapse_fail(&stream->why, LAPSE_DEADLINE_EXCEEDED,
+                             "%s stopped reading before all queued data was sent", stream->peer.address);
+        tls_stream_abort(stream, LAPSE_DEADLINE_EXCEEDED, "sending to %s timed out: it read no data for %u ms",
                          stream->peer.address, stream->settings.stall_timeout_ms);
         return;
     }
@@ -603,8 +604,8 @@ static void on_expiry_check(struct tls_stream *stream)
         stream->expiry_check = 0;
     } else if (left_ms <= 0) {
         (void)lapse_fail(&stream->why, LAPSE_UNAUTHENTICATED,
-                         stream->peer.login ? "the login of %s has ended: log in again there"
-                                            : "the certificate of %s has expired: issue a new one there",
+                         stream->peer.login ? "the login of %s has expired; log in again on that host"
+                                            : "the certificate of %s has expired; issue a new one for that host",
                          stream->peer.address);
         begin_lingering(stream, true);
     } else {

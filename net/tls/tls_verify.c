@@ -43,9 +43,8 @@ static lapse_result uri_of_names(GENERAL_NAMES *names, const char *source, char 
     /* Reject an embedded NUL, which would make the string shorter than the signed name. */
     if (!slice_to_cstr(text, principal, LIMIT_PRINCIPAL + 1) || strlen(principal) != text.len)
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "%s: the certificate's SPIFFE ID is longer than %d bytes or "
-                          "has a NUL in it",
-                          source, LIMIT_PRINCIPAL);
+                          "%s: the certificate's SPIFFE ID is longer than %d bytes or contains a NUL", source,
+                          LIMIT_PRINCIPAL);
     return lapse_ok();
 }
 
@@ -64,7 +63,7 @@ static lapse_result domain_of(const char *principal, const X509 *signer, const c
                           detail.message);
     if (signer == NULL || !certificate_authority_domain(signer, domain))
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "%s: the certificate of %s comes without its signer's, which names the trust domain", source,
+                          "%s: the chain of %s lacks the signer's certificate, which names the trust domain", source,
                           principal);
     return lapse_ok();
 }
@@ -74,7 +73,8 @@ lapse_result tls_leaf_principal(X509 *leaf, const X509 *signer, const char *sour
 {
     if (X509_check_ca(leaf) != 0)
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "%s: the certificate is an authority's; a connection needs a leaf (lapse pki issue)", source);
+                          "%s: the certificate is a CA certificate, but a connection needs a leaf (lapse pki issue)",
+                          source);
     /* The result is also NULL if the extension occurs twice. */
     GENERAL_NAMES *names = X509_get_ext_d2i(leaf, NID_subject_alt_name, NULL, NULL);
     lapse_result result = uri_of_names(names, source, principal, error);
@@ -92,20 +92,18 @@ static lapse_result explain_chain(int code, const char *source, struct lapse_err
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
     case X509_V_ERR_CERT_SIGNATURE_FAILURE:
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "%s: the certificate is signed by an authority this side doesn't trust: compare ca.pem on "
-                          "both sides",
-                          source);
+                          "%s: the certificate is signed by an untrusted CA; compare ca.pem on both sides", source);
     case X509_V_ERR_CERT_HAS_EXPIRED:
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "%s: the certificate, or its authority's, has expired: issue a new one there", source);
+                          "%s: the certificate or its CA has expired; issue a new one for that host", source);
     case X509_V_ERR_CERT_NOT_YET_VALID:
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
                           "%s: the certificate is not valid yet: compare the clocks of both sides", source);
     case X509_V_ERR_INVALID_PURPOSE:
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "%s: the certificate is not made for this use (key usage, extended key usage)", source);
+                          "%s: the certificate is not valid for this purpose (key usage, extended key usage)", source);
     default:
-        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate does not verify: %s", source,
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: certificate verification failed: %s", source,
                           X509_verify_cert_error_string(code));
     }
 }
@@ -172,19 +170,20 @@ static lapse_result check_login(const STACK_OF(X509) * chain, bool server, const
     int64_t end_s = certificate_login_end(sk_X509_value(chain, 0));
     if (server)
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "%s is %s by a login authority, which is for clients only: is the address right?", source,
-                          peer->principal);
+                          "%s presented a login certificate for %s, which is valid for clients only; check the address",
+                          source, peer->principal);
     if (sk_X509_num(chain) != LOGIN_CHAIN || !certificate_is_login_authority(sk_X509_value(chain, LOGIN_CHAIN - 1)))
-        return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "%s: a login's certificate is signed by a node's signer, and that by the login authority",
-                          source);
+        return lapse_fail(
+            error, LAPSE_UNAUTHENTICATED,
+            "%s: a login certificate must be signed by a node's signer, which must be signed by the login CA", source);
     if (!login_uri_is_made(slice_str(peer->principal), domain))
         return lapse_fail(
             error, LAPSE_UNAUTHENTICATED,
-            "%s: a login authority can't vouch for %s, only for people and workloads in their one spelling", source,
-            peer->principal);
+            "%s: a login CA cannot certify %s: it may certify only people and workloads, named in canonical form",
+            source, peer->principal);
     if (end_s == 0)
-        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate does not say when its login ends", source);
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the login certificate lacks the login's expiry time",
+                          source);
     peer->login_signer = certificate_signer_node(X509_get_subject_name(sk_X509_value(chain, 1)));
     if (peer->login_signer == 0)
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
@@ -202,7 +201,7 @@ static lapse_result check_kind(const STACK_OF(X509) * chain, bool server, const 
     if (peer->login)
         return check_login(chain, server, domain, peer, error);
     if (login_uri_is_person(slice_str(peer->principal)))
-        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: only a login authority vouches for %s", peer->address,
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: only a login CA may certify %s", peer->address,
                           peer->principal);
     return lapse_ok();
 }
@@ -223,7 +222,7 @@ static lapse_result check_expected(const char *expect, const char *principal, co
         met = strcmp(principal, expect) == 0;
     if (met)
         return lapse_ok();
-    return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s is %s, not %s: is the address right?", source, principal,
+    return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s is %s, not %s; check the address", source, principal,
                       expect == NULL ? "a Lapse node" : expect);
 }
 
@@ -272,11 +271,11 @@ static lapse_result check_chain(const struct tls_identity *identity, const STACK
     if (!lapse_is_ok(result))
         return result;
     if (strcmp(domain, identity->domain) != 0)
-        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: %s is not of the trust domain %s", source, peer->principal,
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: %s is not in the trust domain %s", source, peer->principal,
                           identity->domain);
     if (is_revoked(identity, chain))
-        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate of %s was revoked by its authority",
-                          source, peer->principal);
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate of %s was revoked by its CA", source,
+                          peer->principal);
     compute_thumbprint(leaf, peer->certificate_sha256, hex);
     hash_public_key(leaf, peer->key_sha256);
     peer->validity = certificate_validity(leaf);

@@ -58,7 +58,7 @@ static uv_fs_poll_t *start_polling(struct tls_watch *watch, const char *path)
 void tls_watch_set_files(struct tls_watch *watch, const struct tls_files *files)
 {
     const char *const paths[] = {files->certificate, files->key, files->authorities, files->deny_list};
-    _Static_assert(ARRAY_LEN(paths) == ARRAY_LEN(watch->files), "a handle for each");
+    _Static_assert(ARRAY_LEN(paths) == ARRAY_LEN(watch->files), "each file needs a handle");
     stop_polling(watch);
     for (size_t i = 0; i < ARRAY_LEN(paths); i++)
         watch->files[i] = paths[i] != NULL ? start_polling(watch, paths[i]) : NULL;

@@ -132,7 +132,7 @@ class Calls(unittest.TestCase):
             (get, [*sends_json, "-d", "{}", "-H", "Origin: https://evil.example"], 403, "a web page"),
             (get, [*sends_json, "-d", "{}", "-H", "Sec-Fetch-Site: same-site"], 403, "a web page"),
             (get, [*sends_json, "-d", "{}", "-H", "Connect-Timeout-Ms: soon"], 400, "Connect-Timeout-Ms"),
-            (get, [*sends_json, "-d", f"@{large}"], 429, "larger than the server takes"),
+            (get, [*sends_json, "-d", f"@{large}"], 429, "larger than the server accepts"),
             ("/lapse.v1.Grants/Grow", [*sends_json, "-d", "{}"], 404, "/openapi.json"),
             ("/lapse.v1.Enforcement/Subscribe", [*sends_json, "-d", "{}"], 501, "use gRPC"),
             ("/lapse.v1.Grants/Watch?mesage=%7B%7D", [], 400, "message=JSON"),

@@ -144,7 +144,7 @@ hold 'verify changes nothing' test "$before" = "$(cksum "$dir"/2/*)"
 # --- configuration
 for file in node.pem node.key authorities.pem; do echo x >"$dir/$file"; done
 sed "s,/etc/lapse,$dir,; s,^# data-dir = .*,data-dir = $dir/1," "$root/dist/lapsed.conf" >"$dir/lapsed.conf"
-expect 78 'node.pem holds no usable PEM certificate' "$lapsed" --config "$dir/lapsed.conf" --check-config
+expect 78 'node.pem contains no usable PEM certificate' "$lapsed" --config "$dir/lapsed.conf" --check-config
 expect 0 "data-dir = $dir/1" "$lapsed" --config "$dir/lapsed.conf" --print-config
 "$lapsed" --config "$dir/lapsed.conf" --print-config >"$dir/printed.conf"
 "$lapsed" --config "$dir/printed.conf" --print-config >"$dir/again.conf"
@@ -159,7 +159,7 @@ expect 78 'LAPSED_NODE_ID: "x"' env LAPSED_NODE_ID=x "$lapsed" --check-config
 expect 78 'did you mean LAPSED_NODE_ID?' env LAPSED_NODE_IDS=1 "$lapsed" --check-config
 expect 78 'raft.heartbeat-ms' "$lapsed" --config "$dir/lapsed.conf" --raft-heartbeat-ms 100 --check-config
 echo 'colour = grey' >>"$dir/lapsed.conf"
-expect 78 "lapsed.conf:$(wc -l <"$dir/lapsed.conf"): log.colour: there is no such setting" "$lapsed" --config "$dir/lapsed.conf"
+expect 78 "lapsed.conf:$(wc -l <"$dir/lapsed.conf"): log.colour: unknown setting" "$lapsed" --config "$dir/lapsed.conf"
 chmod 644 "$dir/node.key"
 expect 78 'chmod 600' "$lapsed" --config "$dir/printed.conf"
 

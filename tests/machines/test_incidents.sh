@@ -70,7 +70,7 @@ admin <<'END'
 lapse cluster roles list | grep dev1
 until lapse whoami --profile oncall --timeout 2s 2>&1 | grep 'refused the handshake'; do sleep 0.2; done
 END
-on_machine lapse1 <<<'journalctl -u lapsed | grep "was revoked by its authority" | head -n 1'
+on_machine lapse1 <<<'journalctl -u lapsed | grep "was revoked by its CA" | head -n 1'
 
 say "A disk is full"
 admin <<<'lapse cluster transfer 1 || lapse cluster status | grep "leader  *node 1"'

@@ -59,7 +59,7 @@ class IntermediateCa(unittest.TestCase):
     def test_only_the_intermediate_can_issue_an_operator(self):
         self.assertIn("user:operator", self.cluster.said("operator", "cluster", "roles", "list"))
         for name in "from-sibling", "from-root":
-            self.assertIn("does not trust the authority of our certificate", self.cluster.said(name, "cluster", "roles", "list", code=2))
+            self.assertIn("does not trust the CA of our certificate", self.cluster.said(name, "cluster", "roles", "list", code=2))
 
     def test_a_user_logs_in(self):
         with Issuer() as issuer:

@@ -304,7 +304,7 @@ class Issuers(unittest.TestCase):
             config, secret = pathlib.Path(directory) / "issuers.conf", pathlib.Path(directory) / "secret"
             secret.write_text("s3cret")
             secret.chmod(0o644)
-            for line, words in [(f"client-secret-file = {secret}", "chmod 600"), ("timeout = 61s", "at most 60s"), ("url = https://a", "url: there is no such setting"),
+            for line, words in [(f"client-secret-file = {secret}", "chmod 600"), ("timeout = 61s", "at most 60s"), ("url = https://a", "url: unknown setting"),
                                 (f"ca-file = {secret}", "no certificate")]:
                 config.write_text(f"[corp]\n{line}\n")
                 said = subprocess.run([BUILD / "tests" / "e2e" / "oidc-probe", config], input="", capture_output=True, text=True)

@@ -556,7 +556,7 @@ rules:
 
     @unittest.skipUnless(FAKETIME, "faketime is not installed")
     def test_who_has_a_wrong_clock_is_told_so(self):
-        for name, wrong, words in ("dev15", "+2h", "this machine's clock is ahead"), ("dev16", "-200s", "set this machine's clock, if that is behind"):
+        for name, wrong, words in ("dev15", "+2h", "this machine's clock is ahead"), ("dev16", "-200s", "correct this machine's clock if it is behind"):
             dev = self.person(name)
             dev.machine = {"LD_PRELOAD": FAKETIME, "FAKETIME": wrong, "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
             dev.log_in("--issuer", "corp")

@@ -148,12 +148,10 @@ Test(agent_config, faults_are_reported_with_file_and_line)
 {
     assert_refused(HEAD "[point]\nlease-ms = 10\n",
                    ":12: point.lease-ms: \"10\" is not accepted; accepted: a number from 1000 to 60000");
-    assert_refused(HEAD "[point]\nleas-ms = 10\n",
-                   ":12: point.leas-ms: there is no such setting; did you mean lease-ms");
-    assert_refused(HEAD "[point]\nttl = 10\n",
-                   ":12: point.ttl: there is no such setting; accepted: id, scope, lease-ms");
+    assert_refused(HEAD "[point]\nleas-ms = 10\n", ":12: point.leas-ms: unknown setting; did you mean lease-ms");
+    assert_refused(HEAD "[point]\nttl = 10\n", ":12: point.ttl: unknown setting; accepted: id, scope, lease-ms");
     assert_refused(HEAD "[pint]\nlease = 10\n", ":12: there is no section [pint]");
-    assert_refused(HEAD "[point]\nid = x\n", ":12: point.id: is set a second time, the first was in line 7");
+    assert_refused(HEAD "[point]\nid = x\n", ":12: point.id: is set twice, first in line 7");
     assert_refused(HEAD "[point]\nscope = a//b\n", ":12: point.scope:");
     assert_refused(HEAD "[log]\nlevel = loud\n", "debug, info, warn or error");
     assert_refused(HEAD "[http]\nuri-header = a b\n", "http.uri-header");

@@ -98,8 +98,8 @@ Test(provisioner_config, what_is_missing_or_unknown_is_named)
     assert_refused(HEAD "[database orders]\nkind = oracle\n", "accepted: postgresql, mariadb or exec");
     assert_refused(HEAD "[database orders]\nresource = db/*\n", "resource");
     assert_refused(HEAD ORDERS "role.read = other\n", "has a role already: orders_read");
-    assert_refused(HEAD ORDERS "rolle = x\n", "there is no such setting");
-    assert_refused(HEAD "scope = db/*\n" ORDERS, "point.scope: there is no such setting");
+    assert_refused(HEAD ORDERS "rolle = x\n", "unknown setting");
+    assert_refused(HEAD "scope = db/*\n" ORDERS, "point.scope: unknown setting");
     assert_refused("[point]\nid = orders-db\n" ORDERS, "cluster.endpoints must be set");
 }
 

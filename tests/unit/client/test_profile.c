@@ -117,12 +117,12 @@ Test(profile, a_file_that_others_can_read_or_that_is_wrong_is_refused_with_what_
         const char *text;
         mode_t mode;
         const char *says;
-    } cases[] = {{"[prod]\nendpoints = a:1\n", 0644, "chmod 600"},
-                 {"[prod]\nendpoints = a:1\n", 0620, "chmod 600"},
-                 {"[prod]\nendpoint = a:1\n", 0600,
-                  "config:2: prod: endpoint: there is no such setting; did you mean endpoints"},
-                 {"[prod]\nkey = a\nkey = b\n", 0600, "config:3: prod: key: is set a second time"},
-                 {"endpoints = a:1\n", 0600, "config:1: endpoints: there is no such setting; accepted: use"}};
+    } cases[] = {
+        {"[prod]\nendpoints = a:1\n", 0644, "chmod 600"},
+        {"[prod]\nendpoints = a:1\n", 0620, "chmod 600"},
+        {"[prod]\nendpoint = a:1\n", 0600, "config:2: prod: endpoint: unknown setting; did you mean endpoints"},
+        {"[prod]\nkey = a\nkey = b\n", 0600, "config:3: prod: key: is set twice"},
+        {"endpoints = a:1\n", 0600, "config:1: endpoints: unknown setting; accepted: use"}};
     struct profiles profiles;
     struct lapse_error error;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {

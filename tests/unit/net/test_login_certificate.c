@@ -210,7 +210,7 @@ Test(login_certificate, a_signer_signs_for_nobody_else)
     refuse_terms("group:dba", HOUR_MS, LAPSE_INVALID_ARGUMENT, "SPIFFE ID");
     refuse_terms("user:", HOUR_MS, LAPSE_INVALID_ARGUMENT, "user:NAME");
     refuse_terms("user:Dev1", HOUR_MS, LAPSE_INVALID_ARGUMENT, "lower case");
-    refuse_terms("user:dev1", -1000, LAPSE_FAILED_PRECONDITION, "the login has ended");
+    refuse_terms("user:dev1", -1000, LAPSE_FAILED_PRECONDITION, "the login has expired");
 }
 
 static void refuse_signer(const char *certificate, const char *key, const char *message)
@@ -316,7 +316,7 @@ static struct fixture_leaf server_leaf(const char *by)
 
 Test(login_certificate, a_signer_makes_no_node)
 {
-    refuse_crafted(leaf("URI:spiffe://example.org/lapse/node/2", SIGNER), "can't vouch for");
+    refuse_crafted(leaf("URI:spiffe://example.org/lapse/node/2", SIGNER), "cannot certify");
 }
 
 Test(login_certificate, a_signer_makes_no_second_spelling_of_a_name)
@@ -326,19 +326,19 @@ Test(login_certificate, a_signer_makes_no_second_spelling_of_a_name)
 
 Test(login_certificate, a_signer_makes_nobody_whom_the_deny_list_misses)
 {
-    refuse_crafted(leaf("URI:spiffe://example.org/user/Dev1", SIGNER), "can't vouch for");
+    refuse_crafted(leaf("URI:spiffe://example.org/user/Dev1", SIGNER), "cannot certify");
 }
 
 Test(login_certificate, a_signer_makes_no_server)
 {
-    refuse_server(server_leaf(SIGNER), NULL, "not made for this use");
+    refuse_server(server_leaf(SIGNER), NULL, "not valid for this purpose");
 }
 
 Test(login_certificate, a_signer_makes_no_certificate_without_the_logins_end)
 {
     struct fixture_leaf endless = leaf(DEV1, SIGNER);
     endless.login_end_s = 0;
-    refuse_crafted(endless, "does not say when its login ends");
+    refuse_crafted(endless, "lacks the login's expiry time");
 }
 
 Test(login_certificate, a_signer_makes_no_signer)
@@ -356,7 +356,7 @@ Test(login_certificate, the_authority_signs_signers_only)
 
 Test(login_certificate, another_authority_makes_no_names_of_logins)
 {
-    refuse_crafted((struct fixture_leaf){.signer = "ca", .names = "URI:lapse:user:a%40b"}, "only a login authority");
+    refuse_crafted((struct fixture_leaf){.signer = "ca", .names = "URI:lapse:user:a%40b"}, "only a login CA");
 }
 
 /* An authority of somebody else's making, without all that `lapse pki` puts in for other programs: the rules hold anyway. */
@@ -406,7 +406,7 @@ Test(login_certificate, a_signer_in_the_ca_file_is_not_a_trust_anchor)
 {
     expect_eq(rename(fixture_path(dir, SIGNER ".pem"), fixture_path(dir, "ca.pem")), 0);
     fixture_append(dir, SIGNER ".pem", "ca.pem");
-    refuse_crafted(leaf(NODE1, SIGNER), "doesn't trust");
+    refuse_crafted(leaf(NODE1, SIGNER), "untrusted CA");
 }
 
 Test(login_certificate, the_login_rules_apply_when_the_ca_file_also_contains_the_signer)
@@ -414,7 +414,7 @@ Test(login_certificate, the_login_rules_apply_when_the_ca_file_also_contains_the
     craft_bare_authority("bare", true);
     craft_bare_signer("signer", "bare", false);
     fixture_append(dir, "ca.pem", "signer.pem");
-    refuse_crafted(leaf(NODE1, "signer"), "can't vouch for");
+    refuse_crafted(leaf(NODE1, "signer"), "cannot certify");
 }
 
 Test(login_certificate, a_stolen_signer_is_denied_by_its_thumbprint)

@@ -118,10 +118,10 @@ Test(pki, nothing_is_overwritten)
     struct lapse_error error = {0};
     expect_eq(pki_init(dir, "example.org", 10, NULL, &error).code, LAPSE_ALREADY_EXISTS);
     fixture_issue(dir, "user/dev1", "dev1");
-    expect_refused("user/dev1", "dev1", NULL, 1, LAPSE_ALREADY_EXISTS, "dev1.pem exists already");
+    expect_refused("user/dev1", "dev1", NULL, 1, LAPSE_ALREADY_EXISTS, "dev1.pem already exists");
     /* One file of a pair is enough, and the other is not left behind. */
     expect_eq(remove(fixture_path(dir, "dev1.pem")), 0);
-    expect_refused("user/dev1", "dev1", NULL, 1, LAPSE_ALREADY_EXISTS, "dev1.key exists already");
+    expect_refused("user/dev1", "dev1", NULL, 1, LAPSE_ALREADY_EXISTS, "dev1.key already exists");
     expect_neq(access(fixture_path(dir, "dev1.pem"), F_OK), 0);
     expect_eq(remove(fixture_path(dir, "ca.key")), 0);
     expect_eq(pki_init(dir, "example.org", 10, NULL, &error).code, LAPSE_ALREADY_EXISTS, "ca.pem still stands");
@@ -133,7 +133,7 @@ Test(pki, bad_requests_are_refused_and_write_nothing)
     expect_refused("user/dev1", "../dev1", NULL, 1, LAPSE_INVALID_ARGUMENT, "file name");
     expect_refused("user/dev1", "", NULL, 1, LAPSE_INVALID_ARGUMENT, "file name");
     expect_refused("user/dev1", ".hidden", NULL, 1, LAPSE_INVALID_ARGUMENT, "file name");
-    expect_refused("user/dev1", "ca", NULL, 1, LAPSE_INVALID_ARGUMENT, "is not \"ca\"");
+    expect_refused("user/dev1", "ca", NULL, 1, LAPSE_INVALID_ARGUMENT, "and not \"ca\"");
     expect_refused("user/dev1", "x", NULL, 0, LAPSE_INVALID_ARGUMENT, "days");
     expect_refused("user/../dev1", "x", NULL, 1, LAPSE_INVALID_ARGUMENT, "segment");
     expect_refused("/user", "x", NULL, 1, LAPSE_INVALID_ARGUMENT, "segment");

@@ -96,7 +96,7 @@ Test(recovery_key, the_other_half_is_refused_by_name)
     struct lapse_error error = {0};
     expect_eq(epoch_sign(&statement, fixture_path(dir, "recovery.pub"), NULL, signature, &error).code,
               LAPSE_FAILED_PRECONDITION);
-    expect_not_null(strstr(error.message, "private half"), "%s", error.message);
+    expect_not_null(strstr(error.message, "not a private recovery key"), "%s", error.message);
     expect_eq(recovery_key_read_public(fixture_path(dir, "recovery.key"), key, &error).code, LAPSE_FAILED_PRECONDITION);
     expect_eq(recovery_key_read_public(fixture_path(dir, "no.pub"), key, &error).code, LAPSE_FAILED_PRECONDITION);
     expect_not_null(strstr(error.message, "No such file"), "%s", error.message);

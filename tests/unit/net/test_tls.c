@@ -54,7 +54,7 @@ Test(tls, a_port_where_nobody_listens_is_unavailable)
 Test(tls, a_client_without_a_certificate_is_refused)
 {
     listen_as("node", NULL);
-    refuse_client((struct raw){.alpn = ALPN}, LAPSE_UNAUTHENTICATED, "showed no certificate");
+    refuse_client((struct raw){.alpn = ALPN}, LAPSE_UNAUTHENTICATED, "presented no certificate");
 }
 
 Test(tls, a_client_of_another_authority_is_refused)
@@ -64,7 +64,7 @@ Test(tls, a_client_of_another_authority_is_refused)
     dir = fixture_authority("example.org");
     fixture_issue(dir, "user/dev1", "user");
     refuse_client((struct raw){.certificate = "user", .alpn = ALPN}, LAPSE_UNAUTHENTICATED,
-                  "signed by an authority this side doesn't trust: compare ca.pem on both sides");
+                  "signed by an untrusted CA; compare ca.pem on both sides");
     fixture_remove(dir);
     dir = mine;
 }
@@ -145,7 +145,7 @@ Test(tls, a_client_whose_name_is_no_spiffe_id_is_refused)
 Test(tls, a_client_of_a_foreign_trust_domain_is_refused)
 {
     refuse_crafted((struct fixture_leaf){.names = "URI:spiffe://example.org.evil.org/user/a"},
-                   "not of the trust domain example.org");
+                   "not in the trust domain example.org");
 }
 
 Test(tls, an_authority_posing_as_a_client_is_refused)
@@ -157,7 +157,7 @@ Test(tls, an_authority_posing_as_a_client_is_refused)
 Test(tls, a_server_only_certificate_is_no_client)
 {
     refuse_crafted((struct fixture_leaf){.names = "URI:spiffe://example.org/user/a", .usage = "serverAuth"},
-                   "not made for this use");
+                   "not valid for this purpose");
 }
 
 Test(tls, a_certificate_without_extended_key_usage_is_no_client)
@@ -169,7 +169,7 @@ Test(tls, a_tls_1_2_client_is_refused)
 {
     listen_as("node", NULL);
     refuse_client((struct raw){.certificate = "user", .alpn = ALPN, .version = TLS1_2_VERSION}, LAPSE_UNAUTHENTICATED,
-                  "does not speak TLS 1.3");
+                  "does not support TLS 1.3");
 }
 
 Test(tls, a_client_of_another_protocol_is_refused)
@@ -327,7 +327,7 @@ Test(tls, a_user_posing_as_a_node_is_refused)
 Test(tls, a_client_only_certificate_is_no_server)
 {
     refuse_server((struct fixture_leaf){.names = "URI:spiffe://example.org/lapse/node/1", .usage = "clientAuth"}, NULL,
-                  "not made for this use");
+                  "not valid for this purpose");
 }
 
 Test(tls, an_expired_server_is_refused)
@@ -343,7 +343,7 @@ Test(tls, a_refused_client_learns_why)
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.closed && server.closed);
     expect_eq(client.why.code, LAPSE_UNAUTHENTICATED);
-    expect_not_null(strstr(client.why.message, "its log says why"), "%s", client.why.message);
+    expect_not_null(strstr(client.why.message, "see its log for the reason"), "%s", client.why.message);
 }
 
 /* ---- reload ---- */
@@ -493,7 +493,7 @@ Test(tls, unusable_files_are_refused_by_name)
     refuse_files(fixture_files(dir, "nobody"), "nobody.pem");
     files = fixture_files(dir, "user");
     files.authorities = fixture_path(dir, "user.key");
-    refuse_files(files, "no PEM certificate of an authority");
+    refuse_files(files, "no PEM CA certificate");
     files = fixture_files(dir, "user");
     files.certificate = fixture_path(dir, "ca.pem");
     refuse_files(files, "needs a leaf");

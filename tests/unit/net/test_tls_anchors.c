@@ -8,7 +8,7 @@
 
 #define OPERATOR "URI:spiffe://example.org/user/operator"
 #define NODE "URI:spiffe://example.org/lapse/node/1"
-#define UNTRUSTED "signed by an authority this side doesn't trust"
+#define UNTRUSTED "signed by an untrusted CA"
 
 static struct fixture_leaf ca_below(const char *issuer)
 {
@@ -152,7 +152,7 @@ Test(tls_anchors, the_extended_key_usage_of_the_anchor_applies)
     struct fixture_leaf for_servers = ca_below("root");
     for_servers.usage = "serverAuth";
     create_anchor(for_servers);
-    refuse_crafted(operator_from("ours"), "not made for this use");
+    refuse_crafted(operator_from("ours"), "not valid for this purpose");
 }
 
 Test(tls_anchors, the_constraints_of_a_root_in_the_ca_file_still_apply)

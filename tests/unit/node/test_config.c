@@ -176,7 +176,7 @@ Test(config, node_settings_have_short_names)
 Test(config, an_unknown_key_is_refused_with_its_line_and_the_nearest_name)
 {
     assert_refused("[raft]\n\nheartbeats-ms = 10\n",
-                   "lapsed.conf:3: raft.heartbeats-ms: there is no such setting; did you mean heartbeat-ms?");
+                   "lapsed.conf:3: raft.heartbeats-ms: unknown setting; did you mean heartbeat-ms?");
     assert_refused("[rafts]\nheartbeat-ms = 10\n",
                    "lapsed.conf:2: there is no section [rafts]; accepted: node, listen,");
     assert_refused("id = 1\n", "lapsed.conf:1: there is no section []");
@@ -217,20 +217,20 @@ Test(config, numbers_outside_their_range_are_refused)
 Test(config, a_setting_that_stands_twice_is_refused)
 {
     assert_refused("[node]\nid = 1\n[log]\nlevel = info\n[node]\nid = 2\n",
-                   "lapsed.conf:6: node.id: is set a second time, the first was in line 2");
+                   "lapsed.conf:6: node.id: is set twice, first in line 2");
 }
 
 Test(config, a_comment_behind_a_value_is_refused_rather_than_guessed_at)
 {
-    assert_refused("[log]\nlevel = info ; quiet\n", "lapsed.conf:2: a comment stands on a line of its own");
-    assert_refused("[log]\nlevel = info # quiet\n", "a comment stands on a line of its own");
+    assert_refused("[log]\nlevel = info ; quiet\n", "lapsed.conf:2: a comment must be on a line of its own");
+    assert_refused("[log]\nlevel = info # quiet\n", "a comment must be on a line of its own");
 }
 
 Test(config, lines_that_are_no_settings_are_refused_with_their_number)
 {
     assert_refused("[node]\nid = 1\nwhatever\n", "lapsed.conf:3: is neither");
     assert_refused("[node\nid = 1\n", "lapsed.conf:1: is neither");
-    assert_refused("[node]\nid = 1\x01\n", "lapsed.conf:2: there is a control character");
+    assert_refused("[node]\nid = 1\x01\n", "lapsed.conf:2: the line contains a control character");
     assert_refused("[node]\nid = 1\xff\n", "not UTF-8");
 }
 

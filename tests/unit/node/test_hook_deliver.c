@@ -214,7 +214,7 @@ Test(hook_deliver, a_proxy_is_told_where_to_and_nothing_else)
     expect(setenv("HTTPS_PROXY", url, 1) == 0 && setenv("http_proxy", url, 1) == 0 &&
            setenv("NO_PROXY", "10.0.0.0/8,chat.example", 1) == 0);
     release_names();
-    expect_way(&proxy, "https://hooks.example/x", 1, "the proxy (HTTPS_PROXY) answers with HTTP 403");
+    expect_way(&proxy, "https://hooks.example/x", 1, "the proxy (HTTPS_PROXY) returned HTTP 403");
     expect(strstr(proxy.request, "CONNECT hooks.example:443 ") == proxy.request, "%s", proxy.request);
     expect_null(strstr(proxy.request, "X-One"));
     expect_way(&proxy, "https://chat.example/x", 0, "resolve");

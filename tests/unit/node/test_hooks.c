@@ -336,10 +336,9 @@ Test(hooks, wrong_settings_are_refused_with_their_line)
         {"[a]\nurl = https://example.org:99999/\n", "https://"},
         {"[a]\nurl = http://127.0.0.1:80.example.org/\n", "https://"},
         {"[a]\nurl = http://localhost/\n", "https://"},
-        {"[a]\nurl = https://x\nurl = https://y\n",
-         "hooks.conf:3: a: url: is set a second time, the first was in line 2"},
+        {"[a]\nurl = https://x\nurl = https://y\n", "hooks.conf:3: a: url: is set twice, first in line 2"},
         {"[a]\nurl = https://x\nevents = REVOKED\n[b]\nurl = https://y\n[a]\nevents = DENIED\n",
-         "events: is set a second time"},
+         "events: is set twice"},
         {"[a]\nurl = https://x\nca-file = none\n", "no certificate"},
         {"[a]\nurl = https://x\nca-file = secret\n", "no certificate"},
         {"[a]\nurl = https://x\nsecret-file = pipe\n", "must be a file"},
@@ -367,7 +366,7 @@ Test(hooks, wrong_settings_are_refused_with_their_line)
         {"[a]\nurl = https://x\nkind = teams\nconsole = https://lapse.example.org/#/\n", "without ?, #"},
         {"[a]\nurl = https://x\nkind = slack\nconsole = https://lapse.example.org/|x\n", "without ?, #"},
         {"[a]\nurl = https://x\nconsole = https://lapse.example.org\n", "slack and teams"},
-        {"[a]\nurl = https://x\ncolour = red\n", "colour: there is no such setting"},
+        {"[a]\nurl = https://x\ncolour = red\n", "colour: unknown setting"},
     };
     write_files();
     write_file("open", "0123456789abcdef01234567\n", 0644);

@@ -180,8 +180,9 @@ Test(json_transcoder, a_deadline_ends_the_call)
 {
     const char *const fields[] = {POST("/lapse.v1.Grants/Get"), JSON, "connect-timeout-ms", "20", NULL};
     const char *const wrong[] = {POST("/lapse.v1.Grants/Get"), JSON, "connect-timeout-ms", "1s", NULL};
-    expect_answer(fields, "{\"grant_id\":\"02\"}", ":status: 504\n",
-                  "{\"code\":\"deadline_exceeded\",\"message\":\"the call's deadline passed before it was answered\"}");
+    expect_answer(
+        fields, "{\"grant_id\":\"02\"}", ":status: 504\n",
+        "{\"code\":\"deadline_exceeded\",\"message\":\"the call's deadline passed before the server responded\"}");
     expect_answer(wrong, "{}", ":status: 400\n",
                   "{\"code\":\"invalid_argument\",\"message\":\"Connect-Timeout-Ms: up to 10 digits\"}");
 }
@@ -215,7 +216,7 @@ Test(json_transcoder, a_streams_deadline_stands_behind_its_events)
     expect_answer(fields, "{\"epoch\":1,\"revision\":7}", ":status: 200\n",
                   "id: 1-7\ndata: {\"epoch\":\"1\",\"progress\":{\"revision\":\"7\"}}\n\n"
                   "event: end\ndata: {\"code\":\"deadline_exceeded\","
-                  "\"message\":\"the call's deadline passed before it was answered\"}\n\n");
+                  "\"message\":\"the call's deadline passed before the server responded\"}\n\n");
 }
 
 Test(json_transcoder, a_stream_that_never_begins_is_an_http_error)

@@ -36,7 +36,7 @@ Test(proxy_config, what_is_missing_or_unknown_is_named)
     assert_refused(HEAD "connections-max = 0\n" ORDERS, "accepted: a number from 1 to 20000");
     assert_refused(HEAD ORDERS "role.read = other\n", "has a role already: orders_read");
     assert_refused(HEAD ORDERS "set.search path = x\n", "is not the name of a setting of PostgreSQL");
-    assert_refused(HEAD ORDERS "rolle = x\n", "there is no such setting");
+    assert_refused(HEAD ORDERS "rolle = x\n", "unknown setting");
 }
 
 static void assert_names(const struct buf *names, const char *expected)
