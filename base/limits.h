@@ -13,7 +13,7 @@
 #define LIMIT_RESOURCE 256
 /* Maximum number of local domains. A longer list is probably a mistake, because the same user name must denote the same
  * person in all of them. */
-#define LIMIT_OWN_DOMAINS 8
+#define LIMIT_LOCAL_DOMAINS 8
 /* Maximum length of a domain name. */
 #define LIMIT_DOMAIN 253
 /* Maximum length of the resource in a check, which may be a file below a granted subtree. A file name has up to 255
@@ -236,10 +236,10 @@
 #define LIMIT_PEERS 9u
 /* Maximum number of connections on each listener that are unauthenticated or whose principal has no role (40 KiB
  * each). */
-#define LIMIT_STRANGERS 256u
+#define LIMIT_PENDING_CONNECTIONS 256u
 /* Timeout of a connection that is unauthenticated or whose principal has no role. Known callers authenticate within
  * milliseconds. */
-#define LIMIT_STRANGER_MS 10000u
+#define LIMIT_PENDING_CONNECTION_MS 10000u
 /* Default maximum number of bytes that one stream queues for sending. */
 #define LIMIT_STREAM_SEND (8u * 1024 * 1024)
 /* Queue size below which a blocked stream calls on_drain. */

@@ -6,7 +6,7 @@ net_lib = static_library('lapse-net',
   files(
   'tls/certificate.c', 'tls/login_uri.c', 'tls/pem_file.c', 'tls/spiffe.c', 'tls/tls_adopt.c', 'tls/tls_bio.c', 'tls/tls_connect.c', 'tls/tls_error.c', 'tls/tls_identity.c',
   'tls/tls_listen.c', 'tls/tls_loop.c', 'tls/tls_socket.c', 'tls/tls_stream.c',
-  'tls/tls_strangers.c', 'tls/tls_time.c', 'tls/tls_verify.c', 'tls/tls_watch.c'),
+  'tls/tls_pending.c', 'tls/tls_time.c', 'tls/tls_verify.c', 'tls/tls_watch.c'),
   files(
   'pki/login_certificate.c', 'pki/pki.c', 'pki/pki_authority.c', 'pki/pki_certificate.c', 'pki/pki_file.c', 'pki/pki_revoke.c', 'pki/recovery_key.c'),
   files(

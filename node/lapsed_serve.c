@@ -24,7 +24,7 @@ static void raise_descriptors(struct config *config)
     struct rlimit limit;
     /* Descriptors beside the client connections: strangers on the ports of peers and clients, HTTP, peers, segments, the
      * loops' own. */
-    rlim_t spare = (rlim_t)(2 + config->edge_threads) * LIMIT_STRANGERS + LIMIT_HTTP_CONNECTIONS +
+    rlim_t spare = (rlim_t)(2 + config->edge_threads) * LIMIT_PENDING_CONNECTIONS + LIMIT_HTTP_CONNECTIONS +
                    LIMIT_LOGIN_CONNECTIONS + LIMIT_LOGIN_VISITS + 192;
     if (config->scim.host[0] != '\0')
         spare += LIMIT_SCIM_CONNECTIONS + LIMIT_SCIM_CLIENTS * LIMIT_SCIM_REQUESTS;

@@ -74,7 +74,7 @@ uint64_t spiffe_node_id(const char *principal);
  * front of `bytes`, and must consume all of them if the exchange continues. It appends its cleartext response to
  * `answer`. If it refuses the client, the connection is closed after the response. The loop calls it until the exchange
  * is complete, and the stream must not be written to or closed in the meantime. */
-enum tls_opening { TLS_OPENING_GOES_ON, TLS_OPENING_IS_OVER, TLS_OPENING_REFUSED };
+enum tls_opening { TLS_OPENING_CONTINUES, TLS_OPENING_IS_OVER, TLS_OPENING_REFUSED };
 typedef enum tls_opening (*tls_opening_cb)(struct stream *stream, struct slice *bytes, struct buf *answer);
 
 struct tls_options {
@@ -98,10 +98,10 @@ struct tls_options {
     size_t send_max; /* Maximum number of queued bytes. 0 selects LIMIT_STREAM_SEND. */
     /* Maximum number of pending connections: accepted connections, including handshakes, for which the owner has not
      * yet called tls_stream_welcome. At the limit, a new connection evicts a pending one. A pending connection is
-     * closed LIMIT_STRANGER_MS after its handshake. 0 disables both rules. */
-    uint32_t strangers_max;
+     * closed LIMIT_PENDING_CONNECTION_MS after its handshake. 0 disables both rules. */
+    uint32_t pending_max;
     /* A pending connection that has sent data is not evicted within this time after accept. 0 selects 250. */
-    uint32_t stranger_talk_ms;
+    uint32_t pending_grace_ms;
     /* Reads input immediately. Other streams share LIMIT_TURN_NS per loop iteration and are served round-robin. Urgent
      * streams should be few and busy, because they keep their buffers. */
     bool urgent;
@@ -131,8 +131,8 @@ void tls_listener_set_identity(struct tls_listener *listener, struct tls_identit
 /* Reports that another known client of a reconnect burst was admitted. While such reports arrive often enough, slots
  * are being freed anyway, so slow handshakes get a longer grace period before eviction. That also lets unauthenticated
  * peers occupy the port for longer, so call it only for a burst that a client cannot trigger. The listener must have
- * `strangers_max` set. */
-void tls_listener_crowd_goes_on(struct tls_listener *listener);
+ * `pending_max` set. */
+void tls_listener_extend_burst(struct tls_listener *listener);
 /* Stops accepting connections. Accepted streams stay open. The loop later calls `closed`, which may be NULL. */
 void tls_listener_close(struct tls_listener *listener, void (*closed)(void *arg), void *arg);
 

@@ -4,7 +4,7 @@
  *   tls_loop.c       per-loop buffers and scheduling      tls_error.c    translates OpenSSL's errors
  *   tls_stream.c     lifecycle of a connection            tls_connect.c  outgoing connections
  *   tls_bio.c        connects OpenSSL to a stream         tls_listen.c   incoming connections
- *   tls_strangers.c  evicts pending connections           tls_socket.c   socket options and addresses
+ *   tls_pending.c    evicts pending connections           tls_socket.c   socket options and addresses
  */
 #ifndef LAPSE_NET_TLS_TLS_INTERNAL_H
 #define LAPSE_NET_TLS_TLS_INTERNAL_H
@@ -45,7 +45,7 @@ struct tls_settings {
     uint32_t stall_timeout_ms;
     uint32_t drain_timeout_ms;
     size_t send_max;
-    uint32_t strangers_max, stranger_talk_ms;
+    uint32_t pending_max, pending_grace_ms;
     bool urgent, owner_pings;
     tls_opening_cb opening;
     bool foreign_clients;
@@ -82,7 +82,7 @@ struct tls_stream {
     bool refused; /* Every address of the server refused the connection. */
     bool opened;  /* The cleartext exchange before TLS is complete. */
 
-    /* State of a pending connection (tls_strangers.c). */
+    /* State of a pending connection (tls_pending.c). */
     struct tls_pending_set *pending; /* NULL unless the connection is pending. */
     uint32_t network;
     uint64_t accepted_at, accepted_turn; /* uv_now and the loop's turn number at accept. */
@@ -208,15 +208,15 @@ lapse_result tls_settings_fill(struct tls_settings *settings, const struct tls_o
 void tls_stream_tune(struct tls_stream *stream, uint32_t probe_after_ms, uint32_t user_timeout_ms);
 void tls_address_print(const struct sockaddr *address, char *out, size_t size);
 
-/* tls_strangers.c */
-void tls_pending_init(struct tls_pending_set *strangers, const struct tls_settings *settings);
+/* tls_pending.c */
+void tls_pending_init(struct tls_pending_set *pending, const struct tls_settings *settings);
 /* Ensures a free slot for one more connection, evicting another if necessary. Returns false if none can be evicted
  * yet. */
-bool tls_pending_reserve_slot(struct tls_pending_set *strangers);
-void tls_pending_add(struct tls_pending_set *strangers, struct tls_stream *stream, const struct sockaddr *address);
+bool tls_pending_reserve_slot(struct tls_pending_set *pending);
+void tls_pending_add(struct tls_pending_set *pending, struct tls_stream *stream, const struct sockaddr *address);
 void tls_pending_remove(struct tls_stream *stream);
 /* Stops tracking the remaining connections, which stay open until they time out. */
-void tls_pending_close(struct tls_pending_set *strangers);
+void tls_pending_close(struct tls_pending_set *pending);
 
 /* tls_bio.c */
 void tls_stream_attach_ssl(struct tls_stream *stream, bool server);

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 /* Limits the connections that unauthenticated peers can queue ahead of a known client to about one second's worth
- * (tls_strangers.c). */
+ * (tls_pending.c). */
 #define BACKLOG 1024
 
 static void refuse_connection(struct tls_stream *stream)

@@ -345,7 +345,7 @@ static void become_open(struct tls_stream *stream)
     stream->dial = NULL;
     if (stream->peer.principal[0] != '\0')
         stream->expiry_check = uv_now(stream->loop->loop);
-    tls_stream_set_deadline(stream, stream->pending != NULL ? LIMIT_STRANGER_MS : 0);
+    tls_stream_set_deadline(stream, stream->pending != NULL ? LIMIT_PENDING_CONNECTION_MS : 0);
     if (stream->stream.handler.on_open != NULL)
         stream->stream.handler.on_open(&stream->stream, &stream->peer);
 }
@@ -385,7 +385,7 @@ static bool run_cleartext_opening(struct tls_stream *stream)
         return false;
     enum tls_opening outcome = stream->settings.opening(&stream->stream, &stream->input, &stream->loop->output);
     stream->opened = outcome == TLS_OPENING_IS_OVER;
-    CHECK(outcome != TLS_OPENING_GOES_ON || stream->input.len == 0);
+    CHECK(outcome != TLS_OPENING_CONTINUES || stream->input.len == 0);
     if (outcome == TLS_OPENING_REFUSED)
         begin_lingering(stream, false);
     else
@@ -567,7 +567,7 @@ static void on_phase_deadline(struct tls_stream *stream)
     } else if (stream->state == TLS_OPEN) {
         (void)lapse_fail(&stream->why, LAPSE_DEADLINE_EXCEEDED,
                          "%s (%s) was not authorized within %u ms; check that the principal has a role",
-                         stream->peer.address, stream->peer.principal, LIMIT_STRANGER_MS);
+                         stream->peer.address, stream->peer.principal, LIMIT_PENDING_CONNECTION_MS);
         begin_lingering(stream, true);
     } else if (stream->state == TLS_DRAINING) {
         tls_stream_abort(stream, LAPSE_OK, "gone");

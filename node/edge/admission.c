@@ -18,7 +18,7 @@
  *
  * So a client that fills the free places leaves some to the others: revocations get through and enforcement points can
  * reconnect. One principal also leaves a part of what its kind may still take: the more is taken, the fewer it may
- * hold. A caller without a role has no place here (net/tls/tls_strangers.c). */
+ * hold. A caller without a role has no place here (net/tls/tls_pending.c). */
 struct places {
     uint32_t max;
     uint32_t taken[PLACES];

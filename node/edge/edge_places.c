@@ -2,7 +2,7 @@
  * the core looks up.
  *
  *   open --CORE_CALLER--> a role: it has a place, and is looked at again every LOOK_AGAIN_MS
- *              \--------> none: it stays among the strangers, who have some seconds (net/tls/tls_strangers.c)
+ *              \--------> none: it stays among the strangers, who have some seconds (net/tls/tls_pending.c)
  *
  * A principal that loses its roles, or is locked, loses its connections, too. While no majority answers, a principal
  * with a role can't be told from a stranger: each is then assumed to have a role until the next check. */
@@ -62,7 +62,7 @@ static void take_place(struct edge_connection *connection, enum place wanted)
         const struct stream_peer *peer = grpc_connection_peer(connection->grpc);
         tls_stream_welcome(grpc_connection_stream(connection->grpc));
         if (!had && connection->place == PLACE_ENFORCER && do_points_return(connection->edge))
-            tls_listener_crowd_goes_on(connection->edge->listener);
+            tls_listener_extend_burst(connection->edge->listener);
         if (!peer->login) /* those end every day, and people log in again */
             expiry_look(EXPIRY_CLIENT, peer->principal, peer->validity);
     } else if (!lapse_is_ok(result)) {

@@ -340,7 +340,7 @@ bool own_domains_restore(struct own_domains *domains, struct slice list, uint64_
     bool good = list.len <= sizeof domains->text && (list.len == 0 || revision > 0) &&
                 (list.len == 0 || list.data[list.len - 1] != ' ');
     while (good && scope_next(&rest, &one)) {
-        good = ++n <= LIMIT_OWN_DOMAINS && lapse_is_ok(domain_validate(one, NULL)) && slice_compare(last, one) < 0;
+        good = ++n <= LIMIT_LOCAL_DOMAINS && lapse_is_ok(domain_validate(one, NULL)) && slice_compare(last, one) < 0;
         last = one;
     }
     if (good && list.len > 0)

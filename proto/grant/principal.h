@@ -25,7 +25,7 @@
 struct own_domains {
     uint64_t revision;
     size_t len;
-    char text[LIMIT_OWN_DOMAINS * (LIMIT_DOMAIN + 1)];
+    char text[LIMIT_LOCAL_DOMAINS * (LIMIT_DOMAIN + 1)];
 };
 
 static inline struct slice own_domains_list(const struct own_domains *domains)
@@ -34,7 +34,7 @@ static inline struct slice own_domains_list(const struct own_domains *domains)
 }
 
 /* Takes over a snapshot's list. False when we can't have written it: it must be sorted and unique, with at most
- * LIMIT_OWN_DOMAINS. */
+ * LIMIT_LOCAL_DOMAINS. */
 bool own_domains_restore(struct own_domains *domains, struct slice list, uint64_t revision) LAPSE_MUST_USE;
 
 /* The message for a call whose names were canonicalised with an outdated list. */

@@ -367,7 +367,7 @@ static struct peers *peers_new(uv_loop_t *loop, const struct peers_options *opti
     peers->tls = (struct tls_options){.alpn = ALPN,
                                       .stall_timeout_ms = STALL_MS,
                                       .send_max = peers->queue_max,
-                                      .strangers_max = LIMIT_STRANGERS,
+                                      .pending_max = LIMIT_PENDING_CONNECTIONS,
                                       .urgent = true};
     peers->identity = tls_identity_ref(identity);
     peers->handler = *handler;

@@ -171,9 +171,9 @@ static lapse_result check(struct apply *apply, bool is_there)
                                      "this is no own domain of the cluster; `lapse cluster domains list` shows them");
     if (is_there)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this is an own domain of the cluster already");
-    if (count(&apply->store->own_domains) == LIMIT_OWN_DOMAINS)
+    if (count(&apply->store->own_domains) == LIMIT_LOCAL_DOMAINS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "there are %d own domains, which is the limit; remove one", LIMIT_OWN_DOMAINS);
+                          "there are %d own domains, which is the limit; remove one", LIMIT_LOCAL_DOMAINS);
     return check_unnamed(apply, command->name);
 }
 

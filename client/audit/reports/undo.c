@@ -205,7 +205,7 @@ static void describe_domains(FILE *out, const json_t *object)
 }
 
 /* Room for the list between two spaces. */
-#define DOMAINS_SIZE (LIMIT_OWN_DOMAINS * (LIMIT_DOMAIN + 1) + 3)
+#define DOMAINS_SIZE (LIMIT_LOCAL_DOMAINS * (LIMIT_DOMAIN + 1) + 3)
 
 static bool has_domain(const char *domains, const char *domain)
 {

@@ -604,7 +604,8 @@ void http_front_tick(struct http_front *front)
     TAILQ_FOREACH (client, &front->clients, in_front) {
         struct http_connection *http = &client->http;
         int64_t silent_ms = now_ms - http->since_ms;
-        if (http->state == HTTP_READING && silent_ms > (client->is_stranger ? LIMIT_STRANGER_MS : LIMIT_MCP_IDLE_MS))
+        if (http->state == HTTP_READING &&
+            silent_ms > (client->is_stranger ? LIMIT_PENDING_CONNECTION_MS : LIMIT_MCP_IDLE_MS))
             http_connection_close(http, true);
         if (client->conversation != NULL && client->takes_events && !client->greets && silent_ms > KEEP_ALIVE_MS) {
             if (http->state == HTTP_WAITING)
@@ -664,7 +665,7 @@ static lapse_result listen_with_tls(struct http_front *front, uv_loop_t *loop, c
                                         .stall_timeout_ms = LIMIT_MCP_IDLE_MS,
                                         .drain_timeout_ms = LAST_WORDS_MS,
                                         .send_max = LIMIT_MCP_AGENT_BYTES,
-                                        .strangers_max = LIMIT_MCP_STRANGERS};
+                                        .pending_max = LIMIT_MCP_STRANGERS};
     (void)snprintf(host, sizeof host, "%.*s", (int)(colon - address) - 2 * bracketed, address + bracketed);
     lapse_result result = load_identity(&front->config->point, &front->identity, error);
     if (lapse_is_ok(result))

@@ -564,7 +564,7 @@ Test(tls, G8_silent_strangers_keep_nobody_out_and_make_place_for_each_other)
 {
     struct end client = {0};
     int silent[3 * STRANGERS];
-    options.strangers_max = STRANGERS;
+    options.pending_max = STRANGERS;
     listen_as("node", NULL);
     crowded = true;
     int other = come_silently(3);
@@ -590,8 +590,8 @@ Test(tls, G8_silent_strangers_keep_nobody_out_and_make_place_for_each_other)
 Test(tls, who_waits_for_a_place_gets_it_also_when_the_loop_is_late_and_nothing_else_happens)
 {
     int silent[2];
-    options.strangers_max = 1;
-    options.stranger_talk_ms = 2400;
+    options.pending_max = 1;
+    options.pending_grace_ms = 2400;
     listen_as("node", NULL);
     crowded = true;
     silent[0] = come_silently(1);
@@ -609,8 +609,8 @@ Test(tls, of_two_strangers_from_one_address_the_one_with_a_certificate_stays)
 {
     struct end client = {0};
     int silent[2 * STRANGERS];
-    options.strangers_max = STRANGERS;
-    options.stranger_talk_ms = 1; /* all have had their moment: what they have shown decides, not when they came */
+    options.pending_max = STRANGERS;
+    options.pending_grace_ms = 1; /* all have had their moment: what they have shown decides, not when they came */
     listen_as("node", NULL);
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
@@ -628,9 +628,9 @@ Test(tls, of_two_strangers_from_one_address_the_one_with_a_certificate_stays)
 Test(tls, clients_that_come_all_at_once_do_not_push_each_other_out)
 {
     static struct end clients[6 * STRANGERS];
-    options.strangers_max = STRANGERS;
+    options.pending_max = STRANGERS;
     /* However long all of them take on a busy machine. */
-    options.handshake_timeout_ms = options.connect_timeout_ms = options.stranger_talk_ms = 100000;
+    options.handshake_timeout_ms = options.connect_timeout_ms = options.pending_grace_ms = 100000;
     listen_as("node", NULL);
     crowded = true;
     for (size_t i = 0; i < ARRAY_LEN(clients); i++)
@@ -648,15 +648,15 @@ Test(tls, in_a_crowd_slow_clients_have_more_time_and_no_client_makes_it_last)
 {
     struct end client = {0};
     int silent[STRANGERS + 1];
-    options.strangers_max = STRANGERS;
-    options.stranger_talk_ms = 600; /* a silent one has 50 ms, and 400 in a crowd */
+    options.pending_max = STRANGERS;
+    options.pending_grace_ms = 600; /* a silent one has 50 ms, and 400 in a crowd */
     listen_as("node", NULL);
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
     tls_stream_welcome(server.stream);
     expect_eq(listener->pending.burst_until, 0);
     for (int i = 0; i < 1000; i++)
-        tls_listener_crowd_goes_on(listener);
+        tls_listener_extend_burst(listener);
     uint64_t began = uv_now(&loop);
     crowded = true;
     for (int i = 0; i <= STRANGERS; i++)

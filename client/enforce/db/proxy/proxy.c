@@ -171,7 +171,7 @@ static lapse_result listen_for_clients(struct proxy *proxy, struct lapse_error *
     const struct tls_options options = {.alpn = "postgresql",
                                         .stall_timeout_ms = 3600 * 1000,
                                         .drain_timeout_ms = LAST_WORDS_MS,
-                                        .strangers_max = LIMIT_STRANGERS,
+                                        .pending_max = LIMIT_PENDING_CONNECTIONS,
                                         .opening = session_open_in_clear,
                                         .foreign_clients = true};
     (void)snprintf(host, sizeof host, "%.*s", (int)(colon - config->listen) - 2 * bracketed,

@@ -130,7 +130,7 @@ bool session_accept(void *arg, struct stream *client, const char *address)
                                                   .on_drain = session_on_client_drained,
                                                   .on_close = on_client_closed};
     struct session_host *host = arg;
-    if (host->n_sessions >= LIMIT_PROXY_CONNECTIONS + LIMIT_STRANGERS)
+    if (host->n_sessions >= LIMIT_PROXY_CONNECTIONS + LIMIT_PENDING_CONNECTIONS)
         return false;
     struct session *session = mem_calloc(1, sizeof *session);
     session->host = host;

@@ -258,7 +258,7 @@ static enum tls_opening on_first_packet(struct session *session, const struct pg
     switch (opening->kind) {
     case PG_ASKS_GSS:
         CHECK(lapse_is_ok(buf_append(answer, "N", 1)));
-        return TLS_OPENING_GOES_ON;
+        return TLS_OPENING_CONTINUES;
     case PG_ASKS_CANCEL:
         on_cancel(session->host, opening);
         return TLS_OPENING_REFUSED;
@@ -280,10 +280,10 @@ enum tls_opening session_open_in_clear(struct stream *client, struct slice *byte
     struct session *session = client->owner;
     struct pg_opening opening;
     struct lapse_error error;
-    enum tls_opening outcome = TLS_OPENING_GOES_ON;
+    enum tls_opening outcome = TLS_OPENING_CONTINUES;
     if (session->input.len == 0 && bytes->data[0] == TLS_RECORD_HANDSHAKE)
         return TLS_OPENING_IS_OVER; /* at once, as newer clients may */
-    while (bytes->len > 0 && outcome == TLS_OPENING_GOES_ON) {
+    while (bytes->len > 0 && outcome == TLS_OPENING_CONTINUES) {
         /* Byte by byte, so that nothing behind the last packet is taken: it belongs to TLS. */
         size_t used = 0;
         lapse_result result = buf_append(&session->input, bytes->data, 1);

@@ -57,7 +57,7 @@ Test(store_domains, there_are_few)
 {
     struct store *store = fixture_store(NULL);
     char name[32];
-    for (int i = 0; i < LIMIT_OWN_DOMAINS; i++) {
+    for (int i = 0; i < LIMIT_LOCAL_DOMAINS; i++) {
         (void)snprintf(name, sizeof name, "d%d.example", i);
         set(store, name, true);
     }

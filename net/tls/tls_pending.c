@@ -11,7 +11,7 @@
  *
  * When all clients of a failed node reconnect at once, they must not evict each other. A connection is therefore
  * protected for a grace period, and while its input waits to be processed. New connections wait in the kernel's backlog
- * in the meantime. During a reconnect burst (tls_listener_crowd_goes_on) the grace period is longer. Otherwise evicted
+ * in the meantime. During a reconnect burst (tls_listener_extend_burst) the grace period is longer. Otherwise evicted
  * clients would keep restarting their handshakes and exhaust the CPUs, and none would complete. */
 #include "net/tls/tls_internal.h"
 
@@ -28,7 +28,7 @@
 
 void tls_pending_init(struct tls_pending_set *pending, const struct tls_settings *settings)
 {
-    *pending = (struct tls_pending_set){.max = settings->strangers_max, .grace_ms = settings->stranger_talk_ms};
+    *pending = (struct tls_pending_set){.max = settings->pending_max, .grace_ms = settings->pending_grace_ms};
     TAILQ_INIT(&pending->all);
 }
 
@@ -105,7 +105,7 @@ void tls_pending_close(struct tls_pending_set *pending)
         tls_pending_remove(TAILQ_FIRST(&pending->all));
 }
 
-void tls_listener_crowd_goes_on(struct tls_listener *listener)
+void tls_listener_extend_burst(struct tls_listener *listener)
 {
     struct tls_pending_set *pending = &listener->pending;
     int64_t now = (int64_t)uv_now(listener->loop->loop), grace_ms = pending->grace_ms;
