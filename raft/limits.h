@@ -2,8 +2,8 @@
 #ifndef LAPSE_RAFT_LIMITS_H
 #define LAPSE_RAFT_LIMITS_H
 
-/* A leader that can't commit stops accepting commands at this size of its uncommitted log, and of the commands from
- * other nodes that are not in the log yet. */
+/* Size of the uncommitted log at which a leader stops accepting commands. It also limits the forwarded commands that
+ * are not in the log yet. */
 #define LIMIT_UNCOMMITTED_BYTES (64u * 1024 * 1024)
 /* Size of one segment file of the Raft log. */
 #define LIMIT_SEGMENT_BYTES (64u * 1024 * 1024)
@@ -11,7 +11,7 @@
 #define LIMIT_PEER_FRAME (8u * 1024 * 1024)
 /* Maximum size of the first frame on a connection between nodes, before which the sender is unknown. */
 #define LIMIT_PEER_HELLO 1536u
-/* Reports of refused connections on the peer port, per 10 s. */
+/* Maximum number of refused connections on the peer port that are reported per 10 s. */
 #define LIMIT_PEER_REFUSALS 20u
 
 #endif

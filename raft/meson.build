@@ -1,4 +1,4 @@
-# The replica over libraft's core, the log and its disk threads, and the links between nodes.
+# The replica built on libraft's core, the log and its disk threads, and the links between nodes.
 raft_deps = [store_dep, net_dep, zlib_dep, raft_dep, uv_dep]
 raft_protos = ['lapse/peer/v1/peer.proto', 'lapse/disk/v1/entry.proto', 'lapse/disk/v1/log.proto']
 raft_descriptors = custom_target('raft descriptors',

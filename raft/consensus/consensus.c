@@ -1,9 +1,10 @@
-/* Starts, steps and frees libraft. Only this file and the other consensus_*.c files (consensus_internal.h) call it.
+/* Starts, steps and frees libraft. Only the consensus*.c files call libraft (consensus_internal.h).
  *
- *   checked input -> event -> raft_step -> its effects:  1 vote   2 entries   3 messages   4 configuration
+ *   validated input -> event -> raft_step -> effects:  1 vote   2 entries   3 messages   4 configuration
  *
- * Who frees what: docs/libraft.md. libraft owns messages, and the addresses in them, until the next step. A batch is
- * never read, since libraft tracks terms only: so it is one byte here, and the content stays in blobs of the tail. */
+ * docs/libraft.md describes memory ownership. libraft owns messages, and the addresses in them, until the next step. It
+ * tracks only the terms of entries and never reads their batch, so a batch is a one-byte placeholder and the payloads
+ * stay in the tail's blobs. */
 #include "raft/consensus/consensus.h"
 
 #include <stdlib.h>
@@ -12,14 +13,15 @@
 #include "raft/consensus/consensus_check.h"
 #include "raft/consensus/consensus_internal.h"
 
-/* How often libraft repeats that a follower needs a snapshot. Not how long one may take: a transfer that is under way
- * (raft/replica/transfer.h) ignores the repetitions, and ends by itself when nothing moves; one that could not begin,
- * because another was running or the follower was busy, begins with the next. */
+/* Interval at which libraft reports again that a follower needs a snapshot. It does not limit the duration of a
+ * transfer, because a running transfer (raft/replica/transfer.h) ignores these reports and has its own stall timeout. A
+ * transfer that could not start, because another was running or the follower was busy, starts with the next report. */
 #define INSTALL_SNAPSHOT_TIMEOUT_MS 2000u
-/* One round of catching up may contain a snapshot; a newcomer that is silent for longer is given up. */
+/* Timeout of one catch-up round, which may include a snapshot. Catch-up is aborted if the new member is unresponsive
+ * for longer. */
 #define CATCH_UP_ROUND_MS (60u * 1000)
 #define CATCH_UP_ROUNDS 50u
-/* Bytes in flight are bounded by raft/replica/sender.c; libraft counts entries only. */
+/* Effectively unlimited. libraft counts only entries, and raft/replica/sender.c limits the bytes in flight. */
 #define INFLIGHT_ENTRIES_MAX (1u << 20)
 
 struct consensus *consensus_new(const struct consensus_options *options, const struct consensus_effects *effects,
@@ -30,7 +32,7 @@ struct consensus *consensus_new(const struct consensus_options *options, const s
     tail_init(&core->tail, 1);
     int rv = raft_init(&core->raft, NULL, NULL, options->node_id, "self");
     CHECK(rv == 0);
-    /* libraft: its default tracer formats every line, even while it prints none. */
+    /* libraft: the default tracer formats every line even when it prints nothing. */
     core->raft.tracer = NULL;
     raft_seed(&core->raft, (unsigned)(options->seed ^ options->seed >> 32));
     raft_set_election_timeout(&core->raft, options->election_timeout_ms);
@@ -54,7 +56,7 @@ void consensus_free(struct consensus *core)
     free(core);
 }
 
-/* --- What is known --- */
+/* --- State queries ------------------------------------------------------------------------------------------------ */
 
 enum replica_state consensus_state(const struct consensus *core)
 {
@@ -126,17 +128,17 @@ bool consensus_is_sole_voter(const struct members *members, uint64_t id)
     return members_voters(members, voters) == 1 && voters[0] == id;
 }
 
-/* --- One step, and what follows from it --- */
+/* --- Steps and their effects -------------------------------------------------------------------------------------- */
 
-lapse_result consensus_broken(struct consensus *core, const char *what, int rv, struct lapse_error *error)
+lapse_result consensus_fail_internal(struct consensus *core, const char *what, int rv, struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_INTERNAL, "consensus failed on %s at term %llu, index %llu: %s (%d)", what,
                       (unsigned long long)consensus_term(core), (unsigned long long)tail_last(&core->tail),
                       raft_strerror(rv), rv);
 }
 
-/* What a step handed out as entries to persist goes to the tail, replacing what conflicts. */
-static void take_entries(struct consensus *core, const struct raft_update *update)
+/* Appends the entries that a step wants persisted to the tail, replacing any conflicting suffix. */
+static void persist_entries(struct consensus *core, const struct raft_update *update)
 {
     bool barrier = update->entries.batch == &core->raft.barrier;
     tail_truncate(&core->tail, update->entries.index);
@@ -167,12 +169,13 @@ static void send_message(struct consensus *core, const struct raft_message *from
     else {
         consensus_translate(from, &message);
         core->effects->send(core->arg, from->server_id, &message);
-        /* Whoever got our vote has time to win before this node stands itself (consensus_early.c). */
+        /* After granting a vote, give that candidate time to win before this node starts its own election
+         * (consensus_early.c). */
         if (message.type == MESSAGE_VOTE && message.vote.granted && core->early.until_ms != 0 &&
             core->raft.state != RAFT_LEADER)
             core->raft.election_timer_start = core->raft.now;
         if (message.type == MESSAGE_VOTE_REQUEST && message.vote_request.pre_vote)
-            core->early.asked_ms = (int64_t)core->raft.now;
+            core->early.pre_vote_ms = (int64_t)core->raft.now;
     }
 }
 
@@ -207,7 +210,7 @@ int consensus_step(struct consensus *core, int64_t now_ms, struct raft_event *ev
         if (update->flags & RAFT_UPDATE_ENTRIES) {
             for (unsigned i = 0; i < update->entries.n; i++)
                 changed = changed || update->entries.batch[i].type == RAFT_CHANGE;
-            take_entries(core, update);
+            persist_entries(core, update);
         }
         if (update->flags & RAFT_UPDATE_MESSAGES) {
             for (unsigned i = 0; i < update->messages.n; i++)
@@ -247,14 +250,14 @@ lapse_result consensus_commit_configuration(struct consensus *core, int64_t now_
     uint64_t index = core->raft.configuration_uncommitted_index;
     const struct log_entry *entry = tail_at(&core->tail, index);
     if (entry == NULL)
-        return lapse_ok(); /* a snapshot that is being installed has it */
+        return lapse_ok(); /* The configuration is in a snapshot that is being installed. */
     struct raft_event event = {.type = RAFT_CONFIGURATION, .configuration.index = index};
     struct raft_update update;
     lapse_result result = consensus_load_configuration(blob_slice(entry->data), &event.configuration.conf, error);
     if (!lapse_is_ok(result))
         return result;
     int rv = consensus_step(core, now_ms, &event, &update);
-    return rv == 0 ? lapse_ok() : consensus_broken(core, "a committed configuration", rv, error);
+    return rv == 0 ? lapse_ok() : consensus_fail_internal(core, "a committed configuration", rv, error);
 }
 
 lapse_result consensus_run(struct consensus *core, int64_t now_ms, struct raft_event *event, struct raft_update *update,
@@ -262,15 +265,16 @@ lapse_result consensus_run(struct consensus *core, int64_t now_ms, struct raft_e
 {
     int rv = consensus_step(core, now_ms, event, update);
     if (rv != 0)
-        return consensus_broken(core, what, rv, error);
+        return consensus_fail_internal(core, what, rv, error);
     uint64_t pending = core->raft.configuration_uncommitted_index;
     return pending != 0 && pending <= core->commit ? consensus_commit_configuration(core, now_ms, error) : lapse_ok();
 }
 
-/* --- Start --- */
+/* --- Startup ------------------------------------------------------------------------------------------------------ */
 
-/* The build has checked libraft's version, which the library doesn't tell a program that runs. It wouldn't be enough: what
- * upstream has changed since still calls itself 0.22.1, and asks for copies of our entries to be written. So we look. */
+/* Probes the behavior of the loaded libraft. The build checks the version, but the library does not report it at run
+ * time. The version would also be insufficient, because later upstream revisions still identify as 0.22.1 but return
+ * copies of the entries to persist. */
 static lapse_result check_libraft(struct lapse_error *error)
 {
     struct raft raft = {0};
@@ -294,7 +298,7 @@ static lapse_result check_libraft(struct lapse_error *error)
                             RAFT_VERSION_MAJOR, RAFT_VERSION_MINOR, RAFT_VERSION_RELEASE);
 }
 
-static struct raft_entry *start_entries(const struct log_state *state)
+static struct raft_entry *build_start_entries(const struct log_state *state)
 {
     if (state->n_entries == 0)
         return NULL;
@@ -314,7 +318,7 @@ static lapse_result start_step(struct consensus *core, int64_t now_ms, struct lo
                                struct lapse_error *error)
 {
     struct raft_snapshot_metadata metadata = {0};
-    struct raft_entry *entries = start_entries(state);
+    struct raft_entry *entries = build_start_entries(state);
     struct raft_event event = {.type = RAFT_START,
                                .start = {.term = state->term,
                                          .voted_for = state->voted_for,
@@ -323,7 +327,7 @@ static lapse_result start_step(struct consensus *core, int64_t now_ms, struct lo
                                          .n_entries = state->n_entries}};
     if (state->has_snapshot) {
         lapse_result result = consensus_load_metadata(&state->snapshot, &metadata, error);
-        CHECK(lapse_is_ok(result)); /* consensus_newest_members has decoded it */
+        CHECK(lapse_is_ok(result)); /* consensus_newest_members has already decoded it. */
         event.start.metadata = &metadata;
     }
     core->tail.first = state->first_index;
@@ -353,8 +357,8 @@ lapse_result consensus_start(struct consensus *core, int64_t now_ms, struct log_
         result = consensus_newest_members(state, &members, error);
     if (!lapse_is_ok(result))
         return result;
-    /* libraft: a sole voter elects itself without a new term. Its unwritten entries of that term may have reached a
-     * standby, which would then hold another entry of the same index and term. */
+    /* libraft: a sole voter elects itself without starting a new term. Entries of the old term that it never persisted
+     * may have reached a standby, which would then hold a different entry with the same index and term. */
     if (consensus_is_sole_voter(&members, core->options.node_id)) {
         state->term++;
         state->voted_for = core->options.node_id;
@@ -363,7 +367,7 @@ lapse_result consensus_start(struct consensus *core, int64_t now_ms, struct log_
     return start_step(core, now_ms, state, error);
 }
 
-/* --- Time --- */
+/* --- Timeouts ----------------------------------------------------------------------------------------------------- */
 
 static int64_t timeout_due_ms(const struct consensus *core)
 {
@@ -377,7 +381,8 @@ int64_t consensus_due_ms(const struct consensus *core)
     return timeout < silence ? timeout : silence;
 }
 
-/* libraft: see consensus_start; the same happens when a follower has become the sole voter by a change. */
+/* libraft: the problem described in consensus_start also occurs when a membership change makes a follower the sole
+ * voter. */
 static void raise_term_of_sole_voter(struct consensus *core)
 {
     struct raft *raft = &core->raft;
@@ -397,13 +402,13 @@ lapse_result consensus_tick(struct consensus *core, int64_t now_ms, struct lapse
     struct raft_event event = {.type = RAFT_TIMEOUT};
     struct raft_update update;
     lapse_result result = consensus_run(core, now_ms, &event, &update, "a timeout", error);
-    /* libraft: the timeout stays in the past while it counts a spare that it once sent to and no longer does. */
+    /* libraft: the timeout stays in the past while it includes a spare that is no longer replicated to. */
     if ((int64_t)raft_timeout(&core->raft) <= now_ms)
         core->quiet_until_ms = now_ms + core->options.heartbeat_ms;
     return result;
 }
 
-/* --- The disk reports --- */
+/* --- Disk completions --------------------------------------------------------------------------------------------- */
 
 lapse_result consensus_persisted(struct consensus *core, int64_t now_ms, uint64_t index,
                                  const struct log_entry *entries, uint32_t n, struct lapse_error *error)
@@ -415,10 +420,10 @@ lapse_result consensus_persisted(struct consensus *core, int64_t now_ms, uint64_
         persisted = index + i;
         tail_place(&core->tail, index + i, &entries[i]);
     }
-    /* Replaced meanwhile, or behind a snapshot that is being installed: no longer news. */
+    /* Ignore entries that have since been replaced, or that a snapshot being installed supersedes. */
     if (consensus_installing(core) || persisted <= core->raft.last_stored)
         return lapse_ok();
-    /* A node with unwritten entries stays out of elections, so nothing new is reported to a candidate. */
+    /* A node with unpersisted entries does not start an election, so it cannot be a candidate here. */
     CHECK(core->raft.state != RAFT_CANDIDATE);
     struct raft_event event = {.type = RAFT_PERSISTED_ENTRIES, .persisted_entries.index = persisted};
     struct raft_update update;
@@ -436,15 +441,15 @@ void consensus_reload(struct consensus *core, uint64_t index, const struct log_e
     tail_reload(&core->tail, index, entries, n);
 }
 
-/* --- The leader's own entries --- */
+/* --- Submitting entries as the leader ----------------------------------------------------------------------------- */
 
-static lapse_result submit_refused(struct consensus *core, int rv, struct lapse_error *error)
+static lapse_result translate_submit_error(struct consensus *core, int rv, struct lapse_error *error)
 {
     if (rv == RAFT_CANTCHANGE)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "another change of members is under way; try again later");
     if (rv == RAFT_NOTLEADER)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "this node is not the leader, or is handing over");
-    return consensus_broken(core, "own entries", rv, error);
+    return consensus_fail_internal(core, "own entries", rv, error);
 }
 
 lapse_result consensus_submit(struct consensus *core, int64_t now_ms, struct log_entry *entries, uint32_t n,
@@ -463,20 +468,20 @@ lapse_result consensus_submit(struct consensus *core, int64_t now_ms, struct log
     core->step_content = entries;
     struct raft_event event = {.type = RAFT_SUBMIT, .submit = {.entries = view, .n = n}};
     struct raft_update update;
-    /* A healthy follower that libraft has set back to probing would otherwise get these with the next heartbeat. */
+    /* Without this, a healthy follower that libraft has reset to probing would receive these entries only with the next
+     * heartbeat. */
     raft_set_heartbeat_timeout(&core->raft, 0);
     int rv = consensus_step(core, now_ms, &event, &update);
     raft_set_heartbeat_timeout(&core->raft, core->options.heartbeat_ms);
     for (uint32_t i = 0; i < n; i++)
         blob_unref(entries[i].data);
     free(view);
-    return rv == 0 ? lapse_ok() : submit_refused(core, rv, error);
+    return rv == 0 ? lapse_ok() : translate_submit_error(core, rv, error);
 }
 
 /* --- Members ------------------------------------------------------------------------------------------------------ */
 
-/* What a leader is asked to do about the cluster itself: hand over, and bring a newcomer up to date. Changes of members
- * are entries (consensus_submit). */
+/* Leadership transfer and catch-up of new members. Membership changes themselves are log entries (consensus_submit). */
 
 lapse_result consensus_transfer(struct consensus *core, int64_t now_ms, uint64_t to, struct lapse_error *error)
 {
@@ -487,7 +492,7 @@ lapse_result consensus_transfer(struct consensus *core, int64_t now_ms, uint64_t
     int rv = consensus_step(core, now_ms, &event, &update);
     if (rv == RAFT_NOTFOUND || rv == RAFT_BADID)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "there is no such other voter to hand over to");
-    return rv == 0 ? lapse_ok() : consensus_broken(core, "a transfer", rv, error);
+    return rv == 0 ? lapse_ok() : consensus_fail_internal(core, "a transfer", rv, error);
 }
 
 lapse_result consensus_catch_up(struct consensus *core, int64_t now_ms, uint64_t id, struct lapse_error *error)

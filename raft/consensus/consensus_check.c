@@ -11,7 +11,7 @@ lapse_result consensus_check_state(const struct log_state *state, struct lapse_e
     bool connected = state->first_index > 0 && state->first_index <= covered + 1 &&
                      (state->n_entries == 0 || state->first_index + state->n_entries > covered);
     if (state->n_entries > 0 && state->first_index <= covered)
-        term = 0; /* entries older than the snapshot may have older terms */
+        term = 0; /* Entries that precede the snapshot may have older terms. */
     for (uint32_t i = 0; connected && i < state->n_entries; i++) {
         connected = state->entries[i].term >= term && state->entries[i].term > 0;
         term = state->entries[i].term;
@@ -81,7 +81,7 @@ bool consensus_term_is_possible(int64_t wall_ms, const struct message *message)
                      : message->type == MESSAGE_VOTE       ? message->vote.term
                                                            : 0;
     uint64_t term = asked > message->envelope.term ? asked : message->envelope.term;
-    if (message->envelope.time_era > term) /* the term of a leader, too */
+    if (message->envelope.time_era > term) /* An era is also a leader's term. */
         term = message->envelope.time_era;
     return term <= CONSENSUS_TERM_ANY_CLOCK || (wall_ms > 0 && term <= (uint64_t)wall_ms);
 }

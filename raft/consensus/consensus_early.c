@@ -1,34 +1,36 @@
-/* Electing early: a follower that is told that its leader's process is gone does not wait for the election timeout.
+/* Early elections. A follower that receives a hint that its leader's process has exited does not wait for the election
+ * timeout.
  *
- *   quiet --hint--> early --a leader is known, or the window is over--> quiet
+ *   normal --hint--> early --a leader is known, or the window expires--> normal
  *
- * libraft waits for 1 to 2 election timeouts without a message from the leader. It also refuses votes and pre-votes as
- * long as it remembers a leader, so the second follower's timeout counts, too. A hint makes it forget the leader and
- * shortens the timer. The rest is libraft's own election: a pre-vote by a majority that has given up the leader, a
- * term, a majority. So a wrong hint can't harm what was committed; it can cost an election, and only if it reaches a
- * majority. If only one node has the wrong hint, the leader's next heartbeat cancels it.
+ * libraft waits one to two election timeouts after the last message from the leader. It also refuses votes and
+ * pre-votes while it has a leader, so a second follower must time out as well. A hint clears the known leader and
+ * shortens the timer. The rest is libraft's normal election, with a pre-vote by a majority that has no leader, followed
+ * by a vote in a new term. A wrong hint therefore cannot affect committed entries. It costs an election only if a
+ * majority receives it. If only one node does, the leader's next heartbeat cancels it.
  *
- * Which node starts. Followers learn of the leader's death at about the same moment. If they stood for election at the
- * same moment, each would vote for itself. So the voter with the smallest id starts. Every other voter waits one
- * election's duration (the spread) for each voter before it, and restarts that wait when it grants a vote. The first
- * may lose because its log is shorter; then it is the next one's turn. Within the window, a node that failed tries
- * again after a random one to three spreads. The spread doubles with each term that had no leader. */
+ * Followers detect the leader's failure at about the same time, and would split the vote if they all became candidates
+ * at once. The voter with the lowest ID therefore starts first. Every other voter waits one election's duration (the
+ * *spread*) for each voter with a lower ID, and restarts that wait when it grants a vote. If the first candidate loses
+ * because its log is shorter, the next one follows. Within the window, a failed candidate retries after a random delay
+ * of one to three spreads. The spread doubles with each term that has no leader. */
 #include "base/check.h"
 #include "raft/consensus/consensus_internal.h"
 
-/* The others may hear of the death that much later. */
-#define FIRST_MS 3u
+/* Delay of the first candidate, because the other followers may detect the failure this much later. */
+#define FIRST_DELAY_MS 3u
 #define SPREAD_MS_MIN 10u
-/* The window lasts for two election timeouts, and for so many spreads: two voters' turns, and two more attempts. */
+/* Minimum length of the window in spreads, enough for two voters' turns and two retries. The window also lasts at least
+ * two election timeouts. */
 #define WINDOW_SPREADS 8
-/* One hint is taken in each election timeout, or so many at once. */
-#define HINTS_AT_ONCE 4
-/* None is taken for so long after one that proved wrong, doubled with each one in a row. */
-#define PAUSE_MS_MIN 1000u
-#define PAUSE_MS_MAX 60000u
+/* Burst size of the rate limit, which accepts one hint per election timeout. */
+#define HINT_BURST 4
+/* Backoff after a wrong hint, during which no hint is accepted. It doubles with each consecutive wrong hint. */
+#define BACKOFF_MS_MIN 1000u
+#define BACKOFF_MS_MAX 60000u
 
-/* splitmix64: spreading needs no better. */
-static uint32_t draw(struct early *early, uint32_t low, uint32_t high)
+/* Returns a number from `low` to `high`, using splitmix64, which is sufficient for jitter. */
+static uint32_t random_between(struct early *early, uint32_t low, uint32_t high)
 {
     uint64_t z = early->random += 0x9E3779B97F4A7C15u;
     z = (z ^ (z >> 30)) * 0xBF58476D1CE4E5B9u;
@@ -38,7 +40,8 @@ static uint32_t draw(struct early *early, uint32_t low, uint32_t high)
 
 void consensus_early_init(struct consensus *core)
 {
-    core->early = (struct early){.spread_ms = SPREAD_MS_MIN, .pause_ms = PAUSE_MS_MIN, .random = core->options.seed};
+    core->early =
+        (struct early){.spread_ms = SPREAD_MS_MIN, .backoff_ms = BACKOFF_MS_MIN, .random = core->options.seed};
 }
 
 struct consensus_hints consensus_hints(const struct consensus *core)
@@ -46,7 +49,7 @@ struct consensus_hints consensus_hints(const struct consensus *core)
     return core->early.hints;
 }
 
-/* libraft: followers and candidates have it at the same place; leaders have none. */
+/* libraft: followers and candidates store the randomized timeout in different members of a union. Leaders have none. */
 static unsigned *timeout_of(struct raft *raft)
 {
     CHECK(raft->state == RAFT_FOLLOWER || raft->state == RAFT_CANDIDATE);
@@ -60,9 +63,9 @@ static void set_timeout(struct consensus *core, unsigned timeout_ms)
     *timeout_of(&core->raft) = timeout_ms;
 }
 
-/* --- The hint --- */
+/* --- Accepting a hint --------------------------------------------------------------------------------------------- */
 
-static uint32_t voters_before(const struct consensus *core, uint64_t gone)
+static uint32_t count_lower_voters(const struct consensus *core, uint64_t gone)
 {
     uint64_t voters[LIMIT_PEERS];
     uint32_t n = members_voters(&core->members, voters), before = 0;
@@ -75,79 +78,81 @@ void consensus_set_election_length(struct consensus *core, uint32_t length_ms)
 {
     uint32_t timeout_ms = core->options.election_timeout_ms;
     core->early.spread_ms = length_ms < SPREAD_MS_MIN ? SPREAD_MS_MIN : length_ms;
-    /* libraft: its own setter begins the wait anew. */
+    /* libraft: its setter would restart the timer, so assign the member directly. */
     core->raft.election_timeout = length_ms > timeout_ms ? length_ms : timeout_ms;
 }
 
 bool consensus_leader_gone(struct consensus *core, int64_t now_ms, uint64_t id)
 {
     struct early *early = &core->early;
-    uint32_t patience_ms = core->options.election_timeout_ms;
+    uint32_t election_ms = core->options.election_timeout_ms;
     if (core->raft.state != RAFT_FOLLOWER || core->raft.snapshot.installing || id == 0 ||
         consensus_leader(core) != id ||
-        core->early.booked_ms - now_ms > (HINTS_AT_ONCE - 1) * (int64_t)core->options.election_timeout_ms)
+        core->early.booked_ms - now_ms > (HINT_BURST - 1) * (int64_t)core->options.election_timeout_ms)
         return false;
-    int64_t window_ms = 2 * (int64_t)patience_ms, far_ms = WINDOW_SPREADS * (int64_t)early->spread_ms;
+    int64_t window_ms = 2 * (int64_t)election_ms, far_ms = WINDOW_SPREADS * (int64_t)early->spread_ms;
     early->until_ms = now_ms + (window_ms > far_ms ? window_ms : far_ms);
     early->leader = id;
     early->term = consensus_term(core);
-    early->booked_ms = (early->booked_ms > now_ms ? early->booked_ms : now_ms) + patience_ms;
+    early->booked_ms = (early->booked_ms > now_ms ? early->booked_ms : now_ms) + election_ms;
     early->begun = false;
     early->hints.taken++;
     raft_free(core->raft.follower_state.current_leader.address);
     core->raft.follower_state.current_leader.address = NULL;
     core->raft.follower_state.current_leader.id = 0;
     core->raft.election_timer_start = (raft_time)now_ms;
-    early->turn_ms = FIRST_MS + voters_before(core, id) * early->spread_ms;
+    early->turn_ms = FIRST_DELAY_MS + count_lower_voters(core, id) * early->spread_ms;
     set_timeout(core, early->turn_ms);
     return true;
 }
 
-/* --- What came of it --- */
+/* --- Evaluating a hint -------------------------------------------------------------------------------------------- */
 
-static void judge(struct consensus *core, int64_t now_ms)
+static void evaluate_hint(struct consensus *core, int64_t now_ms)
 {
     struct early *early = &core->early;
     bool wrong = consensus_leader(core) == early->leader && consensus_term(core) == early->term;
     early->leader = 0;
     if (!wrong) {
-        early->pause_ms = PAUSE_MS_MIN;
+        early->backoff_ms = BACKOFF_MS_MIN;
         return;
     }
     early->hints.wrong++;
-    early->booked_ms = now_ms + early->pause_ms + HINTS_AT_ONCE * (int64_t)core->options.election_timeout_ms;
-    early->pause_ms = early->pause_ms < PAUSE_MS_MAX / 2 ? early->pause_ms * 2 : PAUSE_MS_MAX;
+    early->booked_ms = now_ms + early->backoff_ms + HINT_BURST * (int64_t)core->options.election_timeout_ms;
+    early->backoff_ms = early->backoff_ms < BACKOFF_MS_MAX / 2 ? early->backoff_ms * 2 : BACKOFF_MS_MAX;
 }
 
 static unsigned next_timeout(struct consensus *core)
 {
-    /* libraft: entries that are being written keep a follower out of elections. */
+    /* libraft: a follower does not start an election while entries are being persisted. */
     if (core->raft.state == RAFT_FOLLOWER && core->raft.last_stored < tail_last(&core->tail))
         return core->early.turn_ms;
     uint32_t spread_ms = core->early.spread_ms, most_ms = core->raft.election_timeout;
-    /* Votes that come to nothing: they take longer than we think. */
+    /* Terms without a winner suggest that elections take longer than estimated. */
     for (uint64_t term = core->early.term + 1; term < consensus_term(core) && spread_ms < most_ms; term++)
         spread_ms *= 2;
-    return draw(&core->early, spread_ms, 3 * spread_ms);
+    return random_between(&core->early, spread_ms, 3 * spread_ms);
 }
 
 void consensus_early_watch(struct consensus *core, int64_t now_ms)
 {
     struct early *early = &core->early;
-    bool led = consensus_leader(core) != 0;
-    if (early->leader != 0 && led)
-        judge(core, now_ms);
+    bool has_leader = consensus_leader(core) != 0;
+    if (early->leader != 0 && has_leader)
+        evaluate_hint(core, now_ms);
     if (early->until_ms == 0)
         return;
     if (core->raft.state != RAFT_FOLLOWER && !early->begun) {
         early->begun = true;
         early->hints.begun++;
     }
-    if (led || now_ms >= early->until_ms) {
-        /* libraft: hearing of a leader starts the timer anew, but leaves its length. */
+    if (has_leader || now_ms >= early->until_ms) {
+        /* libraft: a message from a leader restarts the timer but keeps its shortened duration, so restore a normal
+         * one. */
         core->early.until_ms = 0;
         if (core->raft.state != RAFT_LEADER)
-            set_timeout(core, draw(&core->early, core->raft.election_timeout, 2 * core->raft.election_timeout));
+            set_timeout(core,
+                        random_between(&core->early, core->raft.election_timeout, 2 * core->raft.election_timeout));
     } else if (*timeout_of(&core->raft) != early->timeout_ms) {
         set_timeout(core, next_timeout(core));
     }

@@ -1,10 +1,11 @@
-/* The inside of consensus, shared by the consensus_*.c files only.
+/* Private declarations of the consensus*.c files.
  *
- *   consensus.c          lifecycle, steps and their effects, time, own entries, leadership transfer, newcomers
- *   consensus_receive.c  frames of other nodes
- *   consensus_snapshot.c snapshots, taken here or sent by the leader
- *   consensus_early.c    elections that do not wait for the timeout
- *   consensus_silence.c  when to give up on a silent leader */
+ *   consensus.c           lifecycle, steps and their effects, timeouts, submission, leadership transfer, catch-up
+ *   consensus_receive.c   frames from other nodes
+ *   consensus_snapshot.c  local snapshots and snapshots from the leader
+ *   consensus_early.c     elections that do not wait for the timeout
+ *   consensus_silence.c   detection of a silent leader
+ */
 #ifndef LAPSE_RAFT_CONSENSUS_CONSENSUS_INTERNAL_H
 #define LAPSE_RAFT_CONSENSUS_CONSENSUS_INTERNAL_H
 
@@ -14,27 +15,28 @@
 
 /* See consensus_early.c. */
 struct early {
-    int64_t until_ms; /* we set the timeouts until then; 0: libraft does */
+    int64_t until_ms; /* End of the window in which early elections set the timeout, or 0. */
     unsigned timeout_ms;
     uint32_t spread_ms, turn_ms;
-    int64_t asked_ms; /* when we asked the others whether they would vote for us */
-    bool begun;       /* this node has become a candidate since the hint */
-    /* Given up by the newest hint; the next leader shows whether that was right; 0: already known. */
+    int64_t pre_vote_ms; /* Time at which this node last requested pre-votes. */
+    bool begun;          /* This node has become a candidate since the hint. */
+    /* The leader and term of the latest hint, until the next known leader shows whether it was right. `leader` is 0
+     * afterwards. */
     uint64_t leader, term;
-    int64_t booked_ms; /* rate limit: the accepted hints have used up the time until then */
-    uint32_t pause_ms;
+    int64_t booked_ms; /* Rate limit: accepted hints have consumed the budget up to this time. */
+    uint32_t backoff_ms;
     uint64_t random;
     struct consensus_hints hints;
 };
 
 /* See consensus_silence.c. */
 struct silence {
-    uint64_t leader; /* the leader that we follow, or have just given up on; 0: none */
-    uint32_t ms;     /* since it was heard, up to `looked_ms` */
-    int64_t looked_ms;
-    /* The longest silence after which it was heard again: in this window, and in the previous one. */
+    uint64_t leader; /* The leader that this node follows or has just abandoned, or 0. */
+    uint32_t ms;     /* Duration of the current silence, up to `checked_ms`. */
+    int64_t checked_ms;
+    /* The longest silence that the leader recovered from, in the current and the previous window. */
     uint32_t longest_ms[2];
-    int64_t until_ms; /* this window's end; 0: no leader was heard yet */
+    int64_t until_ms; /* End of the current window, or 0 before the first frame from a leader. */
 };
 
 struct consensus {
@@ -44,30 +46,30 @@ struct consensus {
     void *arg;
     struct tail tail;
     struct members members;
-    uint64_t members_committed_index, members_uncommitted_index; /* as of `members` */
+    uint64_t members_committed_index, members_uncommitted_index; /* The indexes that `members` reflects. */
     uint64_t commit;
     int64_t quiet_until_ms;
-    uint64_t led_term, led_by; /* the newest term in which a leader sent entries, and that leader */
+    uint64_t led_term, led_by; /* The latest term in which a leader sent entries, and that leader. */
     struct early early;
     struct silence silence;
-    /* The entries of the step under way, in libraft's view and in ours. */
+    /* The entries of the current step, in libraft's and in Lapse's representation. */
     struct raft_entry *step_entries;
     struct log_entry *step_content;
 };
 
 /* --- consensus.c --- */
-/* Runs one step and carries out its update. Returns libraft's code, since some refusals are not faults. */
+/* Runs one step and carries out its update. Returns libraft's code, because some errors are expected. */
 int consensus_step(struct consensus *core, int64_t now_ms, struct raft_event *event, struct raft_update *update);
-/* Runs a step that must not fail. If the step committed a configuration, tells libraft at once and not when it is
- * applied, so that a later step can't find two uncommitted configurations and fall back to a third. */
+/* Runs a step that must not fail. A configuration that the step commits is reported to libraft immediately instead of
+ * when it is applied. Otherwise a later step could find two uncommitted configurations and fall back to a third. */
 lapse_result consensus_run(struct consensus *core, int64_t now_ms, struct raft_event *event, struct raft_update *update,
                            const char *what, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result consensus_commit_configuration(struct consensus *core, int64_t now_ms,
                                             struct lapse_error *error) LAPSE_MUST_USE;
-lapse_result consensus_broken(struct consensus *core, const char *what, int rv,
-                              struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result consensus_fail_internal(struct consensus *core, const char *what, int rv,
+                                     struct lapse_error *error) LAPSE_MUST_USE;
 bool consensus_is_sole_voter(const struct members *members, uint64_t id);
-/* libraft's form of a configuration that has passed our decoder. */
+/* Validates an encoded configuration and converts it to libraft's form. */
 lapse_result consensus_load_configuration(struct slice bytes, struct raft_configuration *configuration,
                                           struct lapse_error *error) LAPSE_MUST_USE;
 /* Converts a snapshot's metadata to libraft's form. libraft owns the configuration in it once it has been passed in. */
@@ -80,11 +82,11 @@ lapse_result consensus_deliver(struct consensus *core, int64_t now_ms, struct ra
 
 /* --- consensus_early.c --- */
 void consensus_early_init(struct consensus *core);
-/* After every step. */
+/* Updates the early election state. Call it after every step. */
 void consensus_early_watch(struct consensus *core, int64_t now_ms);
 
 /* --- consensus_silence.c --- */
-/* When to check for silence again. */
+/* Returns the time of the next check for silence. */
 int64_t consensus_silence_due_ms(const struct consensus *core);
 
 #endif

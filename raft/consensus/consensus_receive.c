@@ -1,5 +1,5 @@
-/* Checks frames from other nodes and converts them to libraft's form. They come from outside, so frames that no correct
- * node sends are refused here: libraft only asserts that they never arrive, and it is built without assertions. */
+/* Validates frames from other nodes and converts them to libraft's form. Frames that no correct node sends must be
+ * rejected here, because libraft only asserts that they never arrive and is built without assertions. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -15,18 +15,21 @@ lapse_result consensus_deliver(struct consensus *core, int64_t now_ms, struct ra
     return consensus_run(core, now_ms, &event, update, what, error);
 }
 
-/* Two who ask each other at the same moment would both hear yes, stand, and split the votes: where ways are long, again
- * and again. The one with the least id goes on, unless the other has more in its log: so that one isn't answered. */
-static bool goes_first(const struct consensus *core, int64_t now_ms, uint64_t from, const struct message *message)
+/* Returns true if this node should ignore a competing pre-vote request. Two nodes that request pre-votes simultaneously
+ * would both succeed and then split the vote, repeatedly if latency is high. The node with the lower ID wins the tie,
+ * unless the other has the more recent log. */
+static bool wins_pre_vote_tie(const struct consensus *core, int64_t now_ms, uint64_t from,
+                              const struct message *message)
 {
     const struct raft *raft = &core->raft;
     uint64_t last = tail_last(&core->tail), term = tail_term(&core->tail, last);
-    bool asks = raft->state == RAFT_CANDIDATE && raft->candidate_state.in_pre_vote && message->vote_request.pre_vote;
-    if (!asks || core->options.node_id > from || message->vote_request.index_term > term ||
+    bool both_pre_voting =
+        raft->state == RAFT_CANDIDATE && raft->candidate_state.in_pre_vote && message->vote_request.pre_vote;
+    if (!both_pre_voting || core->options.node_id > from || message->vote_request.index_term > term ||
         (message->vote_request.index_term == term && message->vote_request.index > last))
         return false;
-    /* A round trip after our own question it has come to nothing, and theirs may do better. */
-    return now_ms - core->early.asked_ms < core->early.spread_ms / 2;
+    /* After one round trip, this node's own pre-vote has failed, and the other node's may succeed. */
+    return now_ms - core->early.pre_vote_ms < core->early.spread_ms / 2;
 }
 
 /* Returns this node's entry in libraft's configuration, or NULL if the node is not a member. */
@@ -45,9 +48,9 @@ static lapse_result receive_vote_request(struct consensus *core, int64_t now_ms,
         (message->vote_request.index == 0) != (message->vote_request.index_term == 0))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a vote request from node %llu has an impossible term",
                           (unsigned long long)from);
-    if (goes_first(core, now_ms, from, message))
+    if (wins_pre_vote_tie(core, now_ms, from, message))
         return lapse_ok();
-    /* Only a voter can have the permission to depose a leader, not one that was removed. */
+    /* Only a voter may depose a leader. A removed node may not. */
     const struct replica_member *member = members_find(&core->members, from);
     bool may_disrupt = member != NULL && member->role == REPLICA_VOTER;
     struct raft_update update;
@@ -77,16 +80,16 @@ static lapse_result receive_vote_request(struct consensus *core, int64_t now_ms,
 static lapse_result receive_vote(struct consensus *core, int64_t now_ms, uint64_t from, const struct message *message,
                                  struct lapse_error *error)
 {
-    /* libraft: reads the candidate's part of a union whatever its state, and a late pre-vote answer (which bears the
-     * next term) can raise the term of a leader. Only candidates care for votes. */
+    /* libraft: reads the candidate's part of a union in any state, and a late pre-vote response, which carries the next
+     * term, can raise a leader's term. Only candidates need votes, so drop them otherwise. */
     if (core->raft.state != RAFT_CANDIDATE || message->vote.term == 0)
         return lapse_ok();
     uint64_t term = message->vote.term, next = core->raft.current_term + 1;
     bool pre_voting = core->raft.candidate_state.in_pre_vote;
     if (pre_voting && message->vote.pre_vote) {
-        /* libraft: a refused pre-vote does not tell the refuser's term, so that a node with the better log and the
-         * lower term, and one with the worse log and the higher term, refuse each other for ever. Our envelope tells
-         * it. */
+        /* libraft: a rejected pre-vote does not carry the rejecting node's term. A node with the better log and the
+         * lower term, and one with the worse log and the higher term, would reject each other forever. Use the term
+         * from the envelope. */
         if (!message->vote.granted && message->envelope.term > next)
             term = message->envelope.term;
         else if (term != next)
@@ -106,8 +109,8 @@ static lapse_result receive_append_result(struct consensus *core, int64_t now_ms
 {
     if (core->raft.state != RAFT_LEADER || message->envelope.term == 0)
         return lapse_ok();
-    /* libraft: asserts that nobody takes back what it has acknowledged. Late answers do, and so does a node that lost
-     * its disk, which must be removed and join under a new id. */
+    /* libraft: asserts that a follower never retracts an acknowledgement. A delayed response appears to do so, as does
+     * a node that has lost its disk, which must be removed and rejoin with a new ID. */
     uint64_t match = consensus_match(core, from), rejected = message->append_result.rejected;
     if (rejected > 0 && (message->append_result.index < match || rejected <= match))
         return lapse_ok();
@@ -124,7 +127,8 @@ static lapse_result receive_append_result(struct consensus *core, int64_t now_ms
 static lapse_result receive_timeout_now(struct consensus *core, int64_t now_ms, uint64_t from,
                                         const struct message *message, struct lapse_error *error)
 {
-    /* A sole voter would lead in the old leader's term (see consensus_start); its own timeout elects it soon enough. */
+    /* A sole voter would become leader in the old leader's term (see consensus_start). Its own timeout elects it soon
+     * enough. */
     if (message->envelope.term == 0 || consensus_is_sole_voter(&core->members, core->options.node_id))
         return lapse_ok();
     struct raft_update update;
@@ -140,7 +144,7 @@ lapse_result consensus_check_terms(const struct consensus *core, int64_t wall_ms
                                    const struct message *message, struct lapse_error *error)
 {
     uint64_t term = consensus_term(core);
-    /* libraft: a follower that comes to a new term keeps the leader of the old one in mind. */
+    /* libraft: a follower keeps the previous leader's ID when it enters a new term, so use `led_by`. */
     uint64_t leader = core->raft.state == RAFT_LEADER ? core->options.node_id
                       : core->led_term == term        ? core->led_by
                                                       : 0;
@@ -156,17 +160,18 @@ lapse_result consensus_check_terms(const struct consensus *core, int64_t wall_ms
 
 /* --- AppendEntries --- */
 
-/* The part of an AppendEntries that one step gets. */
+/* The part of an AppendEntries that is passed to one step. */
 struct append {
     uint64_t from, term, commit;
-    uint64_t index, index_term; /* the entry before the first */
+    uint64_t index, index_term; /* The entry that precedes the first one. */
     struct raft_entry *entries;
     struct log_entry *content;
     uint32_t n;
 };
 
-/* libraft: allows one uncommitted configuration. That a leader proposed another behind it proves that ours is committed
- * (a leader may propose only then), if our log agrees with that leader's up to there. */
+/* libraft: allows only one uncommitted configuration. A leader proposes a configuration only after the previous one is
+ * committed. Receiving another one therefore proves that the pending one is committed, provided that the logs match up
+ * to that point. */
 static lapse_result commit_implied_configuration(struct consensus *core, int64_t now_ms, const struct append *append,
                                                  struct lapse_error *error)
 {
@@ -184,7 +189,8 @@ static lapse_result append_step(struct consensus *core, int64_t now_ms, const st
     lapse_result result = commit_implied_configuration(core, now_ms, append, error);
     if (!lapse_is_ok(result))
         return result;
-    /* libraft: takes min(leader's commit index, last entry of this message), even if it has more already. */
+    /* libraft: sets the commit index to min(leader's commit index, last entry of this message), even if that lowers
+     * it. */
     uint64_t end = append->index + append->n;
     uint64_t commit = append->commit < end ? append->commit : end;
     struct raft_message message = {.type = RAFT_APPEND_ENTRIES,
@@ -207,8 +213,8 @@ static lapse_result append_step(struct consensus *core, int64_t now_ms, const st
     return result;
 }
 
-/* libraft: notes the index of a message's first new entry as that of the configuration in it, wherever that stands. So
- * a configuration always begins a step of its own. */
+/* libraft: records the index of a message's first new entry as the index of any configuration in the message. A
+ * configuration must therefore be the first entry of its step. Returns the number of entries for the next step. */
 static uint32_t run_length(const struct raft_entry *entries, uint32_t n)
 {
     uint32_t run = n > 0 ? 1 : 0;
@@ -217,9 +223,9 @@ static uint32_t run_length(const struct raft_entry *entries, uint32_t n)
     return run;
 }
 
-/* libraft: rejects entries whose predecessor was compacted. A leader that has missed our acknowledgements takes that
- * rejection for a stale one, and repeats its request indefinitely. The snapshot holds committed entries, which every
- * later leader has, too (Raft, section 5.4), so the request can begin at the snapshot instead. */
+/* libraft: rejects entries whose predecessor has been compacted. A leader that has missed this node's acknowledgements
+ * treats that rejection as stale and repeats its request indefinitely. The snapshot holds committed entries, which
+ * every later leader also has (Raft, section 5.4), so the request can begin at the snapshot instead. */
 static void skip_compacted_entries(const struct consensus *core, struct append *append)
 {
     const struct tail *tail = &core->tail;
@@ -247,7 +253,7 @@ static lapse_result append_runs(struct consensus *core, int64_t now_ms, struct a
         append.index += append.n;
         append.entries += append.n;
         append.content += append.n;
-        /* A run that was refused, or ignored while a snapshot is installed, takes the rest with it. */
+        /* Stop if a run was rejected, or was ignored because a snapshot is being installed. */
     } while (lapse_is_ok(result) && left > 0 && tail_term(&core->tail, append.index) == append.index_term);
     return result;
 }
@@ -265,23 +271,24 @@ static void decode_entries(const struct message *message, struct raft_entry *ent
     }
 }
 
-/* libraft: stops for good at entries that differ from committed ones. */
-static bool is_committed_otherwise(const struct consensus *core, uint64_t index, uint64_t term)
+/* libraft: shuts down permanently on an entry that conflicts with a committed one, so detect that first. */
+static bool conflicts_with_committed(const struct consensus *core, uint64_t index, uint64_t term)
 {
     uint64_t ours = index > core->commit ? 0 : tail_term(&core->tail, index);
     return ours != 0 && ours != term;
 }
 
-/* Entries wait for a majority in a leader's memory, too: see LIMIT_UNCOMMITTED_BYTES. */
-static bool contradicts(const struct consensus *core, const struct message *message)
+/* Returns true if an APPEND conflicts with committed entries, or if it implies more uncommitted bytes than a leader may
+ * have (LIMIT_UNCOMMITTED_BYTES). */
+static bool is_impossible_append(const struct consensus *core, const struct message *message)
 {
     struct slice rest = message->append.entries;
     uint64_t index = message->append.index, committed = message->append.commit;
     uint64_t waiting = tail_bytes(&core->tail, (committed > core->commit ? committed : core->commit) + 1, index);
     struct message_entry entry;
-    bool wrong = is_committed_otherwise(core, index, message->append.index_term);
+    bool wrong = conflicts_with_committed(core, index, message->append.index_term);
     while (!wrong && message_entry_next(&rest, &entry)) {
-        wrong = is_committed_otherwise(core, ++index, entry.term);
+        wrong = conflicts_with_committed(core, ++index, entry.term);
         waiting += index > committed ? entry.data.len : 0;
     }
     return wrong || waiting > LIMIT_UNCOMMITTED_BYTES + LIMIT_PEER_FRAME;
@@ -294,15 +301,15 @@ static lapse_result receive_append(struct consensus *core, int64_t now_ms, uint6
     if (!lapse_is_ok(result))
         return result;
     if (message->envelope.term < consensus_term(core)) {
-        /* libraft: answers a leader of an older term with an index it never set, and calls that a success when the request
-         * began at 0; to the same node, leading again by now, that would be an acknowledgement. */
+        /* libraft: responds to a leader of an older term with an uninitialized index, and reports success if the
+         * request began at index 0. If that node has become leader again, it would count this as an acknowledgement. */
         struct message refusal = {
             .type = MESSAGE_APPEND_RESULT,
             .append_result = {.rejected = message->append.index + 1, .index = message->append.index}};
         core->effects->send(core->arg, from, &refusal);
         return lapse_ok();
     }
-    if (contradicts(core, message))
+    if (is_impossible_append(core, message))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "node %llu leads term %llu without having what is committed, or with more than a leader may "
                           "have that isn't",
@@ -310,7 +317,7 @@ static lapse_result receive_append(struct consensus *core, int64_t now_ms, uint6
     core->led_term = message->envelope.term;
     core->led_by = from;
     uint32_t n = message->append.n_entries;
-    /* libraft: takes the first entries of a log for new ones when a snapshot stands for them. */
+    /* libraft: treats the first entries of the log as new even if a snapshot already covers them. */
     if (n > 0 && message->append.index == 0 && core->tail.snapshot_index > 0 && tail_term(&core->tail, 1) == 0)
         return lapse_ok();
     struct append append = {.from = from,

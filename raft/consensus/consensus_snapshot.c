@@ -1,4 +1,5 @@
-/* Snapshots: the leader's, which replaces the log, and our own, up to which the log is dropped. */
+/* Snapshots. A snapshot from the leader replaces the log, and a local snapshot allows the log's prefix to be
+ * dropped. */
 #include "base/check.h"
 #include "raft/consensus/consensus_check.h"
 #include "raft/consensus/consensus_internal.h"
@@ -7,12 +8,12 @@ lapse_result consensus_snapshot_offered(struct consensus *core, int64_t now_ms, 
                                         const struct snapshot_meta *meta, bool *wanted, struct lapse_error *error)
 {
     *wanted = false;
-    /* What libraft answers to a leader of an older term is not to be sent: see receive_append. */
+    /* libraft's response to a leader of an older term must not be sent (see receive_append). */
     if (term < consensus_term(core) || consensus_installing(core) || meta->index == 0 || meta->term == 0 ||
         meta->term > term || meta->index >= CONSENSUS_INDEX_MAX)
         return lapse_ok();
     if (consensus_leader(core) != from && term == consensus_term(core))
-        return lapse_ok(); /* it came from another one, before we knew who leads */
+        return lapse_ok(); /* The sender is not the known leader of this term. */
     if (meta->index <= core->commit && tail_term(&core->tail, meta->index) != meta->term)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the snapshot of node %llu contradicts what is committed",
                           (unsigned long long)from);

@@ -4,8 +4,8 @@
 
 #include "base/check.h"
 
-/* libraft's encoding: 1 byte version, 8 bytes count, then for each: 8 bytes id, NUL-terminated address, 1 byte role;
- * zeros up to a multiple of 8. Integers are little-endian. */
+/* libraft's encoding is a version (1 byte), a count (8 bytes), the members, and zero padding to a multiple of 8 bytes.
+ * Each member has an ID (8 bytes), a NUL-terminated address and a role (1 byte). Integers are little-endian. */
 #define ENCODING_VERSION 1
 
 _Static_assert((int)REPLICA_STANDBY == (int)RAFT_STANDBY && (int)REPLICA_VOTER == (int)RAFT_VOTER &&
@@ -17,7 +17,7 @@ struct cursor {
     bool failed;
 };
 
-static uint64_t take_int(struct cursor *cursor, size_t size)
+static uint64_t read_int(struct cursor *cursor, size_t size)
 {
     uint64_t value = 0;
     if (cursor->failed || (size_t)(cursor->end - cursor->at) < size) {
@@ -29,7 +29,7 @@ static uint64_t take_int(struct cursor *cursor, size_t size)
     return value;
 }
 
-static struct slice take_text(struct cursor *cursor)
+static struct slice read_string(struct cursor *cursor)
 {
     const uint8_t *nul = cursor->failed ? NULL : memchr(cursor->at, 0, (size_t)(cursor->end - cursor->at));
     if (nul == NULL) {
@@ -41,32 +41,32 @@ static struct slice take_text(struct cursor *cursor)
     return text;
 }
 
-static bool take_member(struct cursor *cursor, struct members *members)
+static bool read_member(struct cursor *cursor, struct members *members)
 {
     char address[MEMBER_ADDRESS_MAX + 1];
-    struct replica_member member = {.id = take_int(cursor, 8), .address = address};
-    struct slice text = take_text(cursor);
-    uint64_t role = take_int(cursor, 1);
+    struct replica_member member = {.id = read_int(cursor, 8), .address = address};
+    struct slice text = read_string(cursor);
+    uint64_t role = read_int(cursor, 1);
     if (cursor->failed || role > REPLICA_SPARE || !slice_to_cstr(text, address, sizeof address))
         return false;
     member.role = role;
     return lapse_is_ok(members_add(members, &member, NULL));
 }
 
-/* Everything but the padding's content, which is nobody's meaning. */
-static bool decode(struct slice bytes, struct members *members)
+/* Validates everything except the content of the padding, which has no meaning. */
+static bool decode_members(struct slice bytes, struct members *members)
 {
     *members = (struct members){.n = 0};
     if (bytes.len == 0)
         return false;
     struct cursor cursor = {bytes.data, bytes.data + bytes.len, false};
-    if (take_int(&cursor, 1) != ENCODING_VERSION)
+    if (read_int(&cursor, 1) != ENCODING_VERSION)
         return false;
-    uint64_t n = take_int(&cursor, 8);
+    uint64_t n = read_int(&cursor, 8);
     if (cursor.failed || n == 0 || n > LIMIT_PEERS)
         return false;
     for (uint64_t i = 0; i < n; i++) {
-        if (!take_member(&cursor, members))
+        if (!read_member(&cursor, members))
             return false;
     }
     return cursor.end - cursor.at < 8;
@@ -75,7 +75,7 @@ static bool decode(struct slice bytes, struct members *members)
 lapse_result members_decode(struct slice bytes, struct members *members, struct lapse_error *error)
 {
     struct members decoded;
-    if (!decode(bytes, &decoded))
+    if (!decode_members(bytes, &decoded))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a configuration of %zu bytes is malformed", bytes.len);
     members_copy(members, &decoded);
     return lapse_ok();

@@ -20,7 +20,7 @@ void tail_init(struct tail *tail, uint64_t first)
     *tail = (struct tail){.first = first};
 }
 
-static void release(struct tail *tail, size_t from, size_t to)
+static void release_slots(struct tail *tail, size_t from, size_t to)
 {
     for (size_t i = from; i < to; i++)
         blob_unref(tail->slots[i].entry.data);
@@ -28,7 +28,7 @@ static void release(struct tail *tail, size_t from, size_t to)
 
 void tail_free(struct tail *tail)
 {
-    release(tail, tail->head, tail->head + tail->n);
+    release_slots(tail, tail->head, tail->head + tail->n);
     free(tail->slots);
     *tail = (struct tail){.first = 1};
 }
@@ -52,8 +52,8 @@ uint64_t tail_term(const struct tail *tail, uint64_t index)
     return index > 0 && index == tail->snapshot_index ? tail->snapshot_term : 0;
 }
 
-/* Running sum behind `index`, clipped to what is held. */
-static uint64_t sum_behind(const struct tail *tail, uint64_t index)
+/* Returns the running sum of sizes up to and including `index`, clamped to the entries that are held. */
+static uint64_t sum_through(const struct tail *tail, uint64_t index)
 {
     if (tail->n == 0 || index < tail->first)
         return tail->start_bytes;
@@ -65,11 +65,12 @@ uint64_t tail_bytes(const struct tail *tail, uint64_t from, uint64_t to)
 {
     if (from > to || from == 0)
         return 0;
-    return sum_behind(tail, to) - sum_behind(tail, from - 1);
+    return sum_through(tail, to) - sum_through(tail, from - 1);
 }
 
-/* Room for one more: reuses the gap that trimming left at the front once it is half of the array. */
-static void make_room(struct tail *tail)
+/* Ensures capacity for one more entry. The gap that trimming leaves at the front is reused once it reaches half of the
+ * array. */
+static void reserve_slot(struct tail *tail)
 {
     if (tail->head + tail->n < tail->capacity)
         return;
@@ -84,8 +85,8 @@ static void make_room(struct tail *tail)
 
 void tail_append(struct tail *tail, struct log_entry entry)
 {
-    uint64_t before = sum_behind(tail, UINT64_MAX);
-    make_room(tail);
+    uint64_t before = sum_through(tail, UINT64_MAX);
+    reserve_slot(tail);
     tail->slots[tail->head + tail->n] = (struct tail_slot){entry, before + (entry.data == NULL ? 0 : entry.data->len)};
     tail->n++;
 }
@@ -95,7 +96,7 @@ void tail_truncate(struct tail *tail, uint64_t index)
     if (slot_at(tail, index) == NULL)
         return;
     size_t keep = (size_t)(index - tail->first);
-    release(tail, tail->head + keep, tail->head + tail->n);
+    release_slots(tail, tail->head + keep, tail->head + tail->n);
     tail->n = keep;
 }
 
@@ -108,8 +109,8 @@ void tail_snapshot(struct tail *tail, uint64_t index, uint64_t term, uint64_t ke
         return;
     size_t drop = (size_t)(keep_from - tail->first);
     CHECK(drop <= tail->n);
-    tail->start_bytes = sum_behind(tail, keep_from - 1);
-    release(tail, tail->head, tail->head + drop);
+    tail->start_bytes = sum_through(tail, keep_from - 1);
+    release_slots(tail, tail->head, tail->head + drop);
     tail->head += drop;
     tail->n -= drop;
     tail->first = keep_from;
@@ -128,7 +129,7 @@ void tail_place(struct tail *tail, uint64_t index, const struct log_entry *writt
         slot->entry.offset = written->offset;
 }
 
-static void unload(struct tail_slot *slot)
+static void unload_slot(struct tail_slot *slot)
 {
     if (slot == NULL || slot->entry.type != RAFT_COMMAND)
         return;
@@ -139,13 +140,13 @@ static void unload(struct tail_slot *slot)
 void tail_unload(struct tail *tail, uint64_t upto, uint64_t keep_bytes)
 {
     for (; tail->reloaded < tail->reloaded_end && tail->reloaded <= tail->unloaded; tail->reloaded++)
-        unload(slot_at(tail, tail->reloaded));
+        unload_slot(slot_at(tail, tail->reloaded));
     tail->reloaded_end = 0;
     for (uint64_t index = tail->unloaded < tail->first ? tail->first : tail->unloaded + 1; index <= upto; index++) {
         struct tail_slot *slot = slot_at(tail, index);
         if (slot == NULL || slot->entry.offset == 0 || tail_bytes(tail, index, upto) <= keep_bytes)
             return;
-        unload(slot);
+        unload_slot(slot);
         tail->unloaded = index;
     }
 }
@@ -165,7 +166,7 @@ void tail_reload(struct tail *tail, uint64_t index, const struct log_entry *entr
         if (!tail_is_unloaded(tail, index + i))
             continue;
         struct log_entry *entry = &slot_at(tail, index + i)->entry;
-        CHECK(entries[i].term == entry->term && entries[i].data != NULL); /* committed entries never change */
+        CHECK(entries[i].term == entry->term && entries[i].data != NULL); /* Committed entries never change. */
         entry->data = blob_ref(entries[i].data);
     }
 }

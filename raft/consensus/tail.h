@@ -1,67 +1,71 @@
-/* The entries of the log, from the last snapshot (minus what is kept for slow followers) to the end.
+/* The in-memory log: the entries since the last snapshot, plus some earlier ones that are kept for slow followers.
  *
  *        first                       last
- *   [ 101 | 102 | ...        | 198 | 199 ]       base: what a snapshot says of index first - 1 or later
+ *   [ 101 | 102 | ...        | 198 | 199 ]       the snapshot covers index first - 1 or a later one
  *
- * libraft's core tracks only terms and indexes; this is where the entries themselves live, to be sent, applied and
- * compared with what the disk reports. Also keeps a running sum of sizes, so that the number of bytes between two
- * indexes is cheap to compute.
+ * libraft's core tracks only terms and indexes. The entries themselves are stored here, to be sent, applied and
+ * compared with completed disk writes. A running sum of their sizes gives the number of bytes between two indexes in
+ * constant time.
  *
- * The log grows to a quarter of the state's size, and only a follower that is far behind needs its older commands. So
- * these are *unloaded*: their term, size and place on disk stay, and `data` is NULL until they are read again. */
+ * The log grows to a quarter of the state's size, but only a follower that is far behind needs its older commands.
+ * These are therefore *unloaded*: their term, size and disk offset are kept, and `data` is NULL until they are read
+ * again. */
 #ifndef LAPSE_RAFT_CONSENSUS_TAIL_H
 #define LAPSE_RAFT_CONSENSUS_TAIL_H
 
 #include "raft/log/storage.h"
 
 struct tail {
-    uint64_t first; /* index of the first entry held, or of the next one when there is none */
+    uint64_t first; /* Index of the first entry, or of the next one if the tail is empty. */
     uint64_t snapshot_index, snapshot_term;
-    struct tail_slot *slots; /* slots[head] is `first` */
+    struct tail_slot *slots; /* slots[head] holds the entry `first`. */
     size_t head, n, capacity;
-    uint64_t start_bytes;            /* running sum right before `first` */
-    uint64_t unloaded;               /* tail_unload has looked at all up to this index */
-    uint64_t reloaded, reloaded_end; /* these have their data again; the end is not among them */
+    uint64_t start_bytes;            /* Running sum before `first`. */
+    uint64_t unloaded;               /* tail_unload has processed all entries up to this index. */
+    uint64_t reloaded, reloaded_end; /* Half-open range of the entries that were reloaded. */
 };
 
 struct tail_slot {
     struct log_entry entry;
-    uint64_t end_bytes; /* running sum including this entry */
+    uint64_t end_bytes; /* Running sum including this entry. */
 };
 
 /* Initializes an empty tail whose next index is `first` (>= 1). */
 void tail_init(struct tail *tail, uint64_t first);
 void tail_free(struct tail *tail);
 
-/* The last index held, or the snapshot's (or 0) when there are no entries. */
+/* Returns the last index. If there are no entries, returns the snapshot's index, or 0 without a snapshot. */
 uint64_t tail_last(const struct tail *tail);
-/* The entry at `index`, or NULL. Valid until the next change. */
+/* Returns the entry at `index`, or NULL. The pointer is valid until the tail is modified. */
 const struct log_entry *tail_at(const struct tail *tail, uint64_t index);
-/* Term at `index`: of an entry held, or of the snapshot's last; 0 when not known. */
+/* Returns the term of the entry or snapshot at `index`, or 0 if it is unknown. */
 uint64_t tail_term(const struct tail *tail, uint64_t index);
-/* Bytes of the payloads of entries `from` to `to`, both included; clipped to what is held. */
+/* Returns the payload size of the entries `from` to `to`, inclusive. Entries that are not held count as 0. */
 uint64_t tail_bytes(const struct tail *tail, uint64_t from, uint64_t to);
 
-/* Takes over the reference of `entry.data`. Its index is tail_last() + 1, or `first` when empty. */
+/* Appends an entry at tail_last() + 1, or at `first` if the tail is empty. It takes over the reference of
+ * `entry.data`. */
 void tail_append(struct tail *tail, struct log_entry entry);
 /* Drops the entries from `index` on. */
 void tail_truncate(struct tail *tail, uint64_t index);
-/* A snapshot now covers everything up to `index`; drops the entries before `keep_from` (<= index + 1). */
+/* Records a snapshot at `index`, and drops the entries before `keep_from`, which is at most index + 1. */
 void tail_snapshot(struct tail *tail, uint64_t index, uint64_t term, uint64_t keep_from);
-/* Drops all entries; the log starts again after a snapshot. */
+/* Drops all entries and restarts the log after a snapshot at `index`. */
 void tail_reset(struct tail *tail, uint64_t index, uint64_t term);
 
-/* The disk has `written` at `index`. Ignored unless that is the very entry held, not one that was replaced by its like. */
+/* Records the disk offset of `written` at `index`. It is ignored unless the tail still holds the same payload blob,
+ * because a replacement entry is stored elsewhere. */
 void tail_place(struct tail *tail, uint64_t index, const struct log_entry *written);
-/* Frees the data of commands up to `upto` that are on disk, except for the last `keep_bytes` of them, and of all that
- * were reloaded. The entries up to `upto` must be committed. */
+/* Frees the payloads of durable commands up to `upto`, except for the last `keep_bytes`, and of all reloaded entries.
+ * The entries up to `upto` must be committed. */
 void tail_unload(struct tail *tail, uint64_t upto, uint64_t keep_bytes);
 bool tail_is_unloaded(const struct tail *tail, uint64_t index);
-/* Gives unloaded entries their data back, with references of its own, until the next tail_unload. That call must come
- * before the next tail_reload. */
+/* Restores the payloads of unloaded entries, with new references, until the next tail_unload. It must not be called
+ * again before that. */
 void tail_reload(struct tail *tail, uint64_t index, const struct log_entry *entries, uint32_t n);
 
-/* A copy of `n` entries from `index` on, each with a reference of its own; the caller frees array and references. */
+/* Returns a copy of `n` entries from `index` on, each with a new reference. The caller releases the references and
+ * frees the array. */
 struct log_entry *tail_copy(const struct tail *tail, uint64_t index, uint32_t n);
 
 #endif

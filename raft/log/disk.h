@@ -1,9 +1,9 @@
-/* A data directory as a small set of blocking file operations: what the log and the snapshots are written with.
+/* A data directory as a small set of blocking file operations, which the log and snapshots use.
  *
- * Implementations: disk_posix.c (a real directory) and the simulator's virtual disk, which loses and tears unsynced
- * writes in a crash. Names are plain file names inside the directory. All calls return UNAVAILABLE for I/O errors,
- * RESOURCE_EXHAUSTED for a full disk, NOT_FOUND for a missing file, with a message that names the file and the
- * cause. */
+ * disk_posix.c implements a real directory. The simulator implements a virtual disk that loses and tears unsynced
+ * writes in a crash. Names are plain file names within the directory. All operations return UNAVAILABLE for an I/O
+ * error, RESOURCE_EXHAUSTED for a full disk and NOT_FOUND for a missing file, with a message that names the file and
+ * the cause. */
 #ifndef LAPSE_RAFT_LOG_DISK_H
 #define LAPSE_RAFT_LOG_DISK_H
 
@@ -13,16 +13,16 @@ struct disk;
 struct disk_file;
 
 struct disk_ops {
-    /* Opens for reading and writing; `create`: makes it if absent (0600). The new name is durable only after
-     * sync_directory. */
+    /* Opens a file for reading and writing. With `create`, a missing file is created with mode 0600. The new name is
+     * durable only after sync_directory. */
     lapse_result (*open)(struct disk *disk, const char *name, bool create, struct disk_file **file,
                          struct lapse_error *error);
     void (*close)(struct disk *disk, struct disk_file *file);
     lapse_result (*size)(struct disk *disk, struct disk_file *file, uint64_t *size, struct lapse_error *error);
-    /* The file's birth time: when the file system created it, in nanoseconds; 0: not reported. A copy has a different
-     * birth time. */
+    /* Returns the file's birth (creation) time in nanoseconds, or 0 if the file system does not report it. A copy has a
+     * different birth time. */
     lapse_result (*born)(struct disk *disk, struct disk_file *file, uint64_t *born, struct lapse_error *error);
-    /* Reads exactly `len` bytes; OUT_OF_RANGE when the file ends before. */
+    /* Reads exactly `len` bytes. Returns OUT_OF_RANGE if the file is too short. */
     lapse_result (*read)(struct disk *disk, struct disk_file *file, uint64_t offset, void *data, size_t len,
                          struct lapse_error *error);
     lapse_result (*write)(struct disk *disk, struct disk_file *file, uint64_t offset, const void *data, size_t len,
@@ -30,10 +30,11 @@ struct disk_ops {
     lapse_result (*truncate)(struct disk *disk, struct disk_file *file, uint64_t size, struct lapse_error *error);
     /* Makes the file's data durable (fdatasync). */
     lapse_result (*sync)(struct disk *disk, struct disk_file *file, struct lapse_error *error);
-    /* Reserves space so that later writes below `size` don't grow the file (posix_fallocate); zeros are read there. */
+    /* Preallocates space (posix_fallocate), so that later writes below `size` do not grow the file. The new space reads
+     * as zeros. */
     lapse_result (*reserve)(struct disk *disk, struct disk_file *file, uint64_t size, struct lapse_error *error);
     lapse_result (*rename)(struct disk *disk, const char *from, const char *to, struct lapse_error *error);
-    /* Removes the name at once; the space is freed soon after. */
+    /* Removes the name immediately. The space is freed shortly afterwards. */
     lapse_result (*unlink)(struct disk *disk, const char *name, struct lapse_error *error);
     /* Makes created, renamed and unlinked names durable. */
     lapse_result (*sync_directory)(struct disk *disk, struct lapse_error *error);
@@ -47,10 +48,11 @@ struct disk {
     const struct disk_ops *ops;
 };
 
-/* Opens an existing directory of mode 0700 owned by this user and takes an exclusive lock on it, held until destroy:
- * UNAVAILABLE when another process has it, PERMISSION_DENIED when others could read it. */
+/* Opens an existing directory and holds an exclusive lock on it until `destroy`. Returns UNAVAILABLE if another process
+ * holds the lock, and PERMISSION_DENIED unless this user owns the directory and no other user has access. */
 lapse_result disk_posix_open(const char *path, struct disk **disk, struct lapse_error *error) LAPSE_MUST_USE;
-/* Opens any directory read-only, whoever owns it, without a lock. Works also where nothing can be written. */
+/* Opens a directory read-only, without a lock and regardless of its owner. This also works on a read-only file
+ * system. */
 lapse_result disk_posix_open_readonly(const char *path, struct disk **disk, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

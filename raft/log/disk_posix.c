@@ -1,9 +1,9 @@
 /* A data directory on a real file system.
  *
- * All names are resolved relative to the directory's descriptor, which also holds the lock: two processes on one
- * directory would write one vote twice. Interrupted and short transfers are finished here; every other failure is
- * reported once and never retried, because after a failed fsync the kernel may have dropped the very pages that a
- * second one would call clean. */
+ * All names are resolved relative to the directory's descriptor. That descriptor also holds the lock, without which two
+ * processes could vote twice for one node. Interrupted and short reads and writes are continued here. Every other
+ * failure is reported and never retried, because after a failed fsync the kernel may have dropped the dirty pages, and
+ * a second fsync would report success. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -22,12 +22,12 @@
 struct disk_posix {
     struct disk base;
     int fd;
-    int open_flags; /* of its files */
+    int open_flags; /* Flags for opening its files. */
 };
 
 struct disk_file {
     int fd;
-    char name[NAME_MAX + 1]; /* for messages: what it was called when it was opened */
+    char name[NAME_MAX + 1]; /* The name with which it was opened, for messages. */
 };
 
 static struct disk_posix *posix_of(struct disk *disk)
@@ -35,7 +35,7 @@ static struct disk_posix *posix_of(struct disk *disk)
     return CONTAINER_OF(disk, struct disk_posix, base);
 }
 
-/* The one place where errno becomes a result. */
+/* Translates errno to a result. No other function here does so. */
 static lapse_result io_fail(struct lapse_error *error, const char *verb, const char *name, int cause)
 {
     char text[96];
@@ -70,7 +70,7 @@ static void posix_close(struct disk *disk, struct disk_file *file)
     (void)disk;
     if (file == NULL)
         return;
-    (void)close(file->fd); /* nothing unsynced matters at this point: durability is sync's business alone */
+    (void)close(file->fd); /* Errors are irrelevant here, because only sync guarantees durability. */
     free(file);
 }
 
@@ -90,8 +90,8 @@ static lapse_result posix_born(struct disk *disk, struct disk_file *file, uint64
     struct statx stat;
     if (statx(file->fd, "", AT_EMPTY_PATH, STATX_BTIME, &stat) != 0)
         return io_fail(error, "stat", file->name, errno);
-    bool told = (stat.stx_mask & STATX_BTIME) != 0;
-    *born = told ? (uint64_t)stat.stx_btime.tv_sec * 1000000000u + stat.stx_btime.tv_nsec : 0;
+    bool is_reported = (stat.stx_mask & STATX_BTIME) != 0;
+    *born = is_reported ? (uint64_t)stat.stx_btime.tv_sec * 1000000000u + stat.stx_btime.tv_nsec : 0;
     return lapse_ok();
 }
 
@@ -143,7 +143,7 @@ static lapse_result posix_truncate(struct disk *disk, struct disk_file *file, ui
 static lapse_result posix_sync(struct disk *disk, struct disk_file *file, struct lapse_error *error)
 {
     (void)disk;
-    /* Not repeated on any error, EINTR included: see the top of this file. */
+    /* This is not retried on any error, including EINTR. See the top of this file. */
     return fdatasync(file->fd) == 0 ? lapse_ok() : io_fail(error, "sync", file->name, errno);
 }
 
@@ -175,8 +175,8 @@ static lapse_result posix_unlink(struct disk *disk, const char *name, struct lap
     int held = openat(posix_of(disk)->fd, name, O_RDONLY | O_CLOEXEC);
     int cause = unlinkat(posix_of(disk)->fd, name, 0) == 0 ? 0 : errno;
     if (held >= 0) {
-        /* A removed file's space is freed when its last descriptor is closed. That takes about 0.4 ms for each MB, and whoever
-         * removes a snapshot is the thread that syncs the log. */
+        /* An unlinked file's space is freed when its last descriptor is closed, which takes about 0.4 ms per MB. Close
+         * it on another thread, because the thread that removes snapshots also syncs the log. */
         pthread_t thread;
         if (thread_start(&thread, run_close, (void *)(intptr_t)held) == 0)
             CHECK(pthread_detach(thread) == 0);
@@ -194,7 +194,7 @@ static lapse_result posix_sync_directory(struct disk *disk, struct lapse_error *
 static lapse_result posix_list(struct disk *disk, void (*each)(void *arg, const char *name), void *arg,
                                struct lapse_error *error)
 {
-    /* A second description of the directory: the stream's position must not be shared with the lock's descriptor. */
+    /* Open the directory again, so that the read position is not shared with the descriptor that holds the lock. */
     int fd = openat(posix_of(disk)->fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return io_fail(error, "open", "data directory", errno);
@@ -229,7 +229,7 @@ static void posix_destroy(struct disk *disk)
         return;
     struct disk_posix *posix = posix_of(disk);
     if (posix->fd >= 0)
-        (void)close(posix->fd); /* and with it the lock */
+        (void)close(posix->fd); /* This also releases the lock. */
     free(posix);
 }
 
@@ -251,7 +251,7 @@ static const struct disk_ops posix_ops = {
     .destroy = posix_destroy,
 };
 
-/* The log holds what an intruder would need to forge a vote; nobody but this user may read or write it. */
+/* Requires that only this user can access the directory, because write access would allow forging a vote. */
 static lapse_result check_private(int fd, const char *path, struct lapse_error *error)
 {
     struct stat stat;

@@ -1,11 +1,13 @@
 /* Two threads that run storage jobs and return them to the loop.
  *
- *   loop --submit--> a disk queue --thread: storage_execute--> done list --wake--> loop: done(job)
+ *   loop --submit--> disk queue --thread: storage_execute--> finished list --wake--> loop: done(job)
  *
- * A thread takes from its queue what one sync can cover: a run of adjacent APPENDs or VOTEs, or one other job. So the
- * next group gathers while one sync runs, and a job's result is never delayed by a later job. The done lists are
- * emptied on the loop only; `done` may submit and close. To close: the queues drain, each thread reports that it has
- * ended, the loop joins them (which does not block) and closes its handle; the last callback frees the memory. */
+ * A thread dequeues as much as one sync can cover: a run of adjacent APPENDs or VOTEs, or one other job. The next group
+ * thus accumulates during a sync, and a later job never delays an earlier job's result. Only the loop empties the
+ * finished lists, and `done` may submit jobs or close the threads.
+ *
+ * On close, each thread drains its queue and reports that it has exited. The loop then joins both threads, which does
+ * not block, and closes its handle, whose callback frees the memory. */
 #include "raft/log/disk_thread.h"
 
 #include <errno.h>
@@ -26,7 +28,7 @@ struct disk_queue {
     pthread_t thread;
     bool started;
     bool joined;
-    /* under owner->lock */
+    /* The following members are protected by owner->lock. */
     pthread_cond_t wake;
     struct job_queue waiting;
     struct job_queue finished;
@@ -38,10 +40,10 @@ struct disk_thread {
     disk_thread_done_cb done;
     void *arg;
     struct async_notify wake;
-    struct disk_queue queues[2]; /* by enum storage_queue */
+    struct disk_queue queues[2]; /* Indexed by enum storage_queue. */
     pthread_mutex_t lock;
-    bool stopping; /* under lock */
-    bool closing;  /* loop only: disk_thread_close was called */
+    bool stopping; /* Protected by `lock`. */
+    bool closing;  /* disk_thread_close was called. Only the loop accesses this. */
     void (*closed)(void *arg);
     void *closed_arg;
 };
@@ -60,8 +62,8 @@ static void queue_put(struct job_queue *queue, struct storage_job *first, struct
     queue->tail = &last->next;
 }
 
-/* Takes what one storage_execute shall do: the whole run of APPENDs or VOTEs at the front, or one job. */
-static struct storage_job *queue_take_run(struct job_queue *queue, struct storage_job **last)
+/* Dequeues the jobs for one storage_execute: the whole run of APPENDs or VOTEs at the front, or one other job. */
+static struct storage_job *queue_pop_run(struct job_queue *queue, struct storage_job **last)
 {
     struct storage_job *first = queue->head;
     *last = first;
@@ -81,7 +83,7 @@ static void *disk_queue_main(void *arg)
     struct disk_thread *owner = queue->owner;
     if (queue == &owner->queues[STORAGE_QUEUE_LOG]) {
         thread_set_name("disk-log");
-        thread_take_short_turns(); /* acknowledgements wait for it */
+        thread_take_short_turns(); /* Acknowledgements wait for this thread. */
     } else {
         thread_set_name("disk-snapshot");
         thread_give_way();
@@ -93,10 +95,10 @@ static void *disk_queue_main(void *arg)
         if (queue->waiting.head == NULL)
             break;
         struct storage_job *last;
-        struct storage_job *first = queue_take_run(&queue->waiting, &last);
+        struct storage_job *first = queue_pop_run(&queue->waiting, &last);
         pthread_mutex_unlock(&owner->lock);
         storage_execute(owner->log, first);
-        /* The loop is woken without the lock in our hand: it runs at once, perhaps in our place, and asks for it. */
+        /* Release the lock before waking the loop, which may preempt this thread and needs the lock immediately. */
         pthread_mutex_lock(&queue->owner->lock);
         queue_put(&queue->finished, first, last);
         pthread_mutex_unlock(&queue->owner->lock);
@@ -109,7 +111,7 @@ static void *disk_queue_main(void *arg)
     return NULL;
 }
 
-/* Hands back what a disk queue has finished; true when the disk queue has ended and nothing of it is left. */
+/* Passes a queue's finished jobs to `done`. Returns true if its thread has exited and no job remains. */
 static bool disk_queue_deliver(struct disk_thread *thread, struct disk_queue *queue)
 {
     pthread_mutex_lock(&thread->lock);
@@ -216,7 +218,7 @@ lapse_result disk_thread_start(uv_loop_t *loop, struct log *log, disk_thread_don
     }
     lapse_result result = disk_queues_start(started, error);
     if (!lapse_is_ok(result)) {
-        /* The handle belongs to the loop by now: it frees the rest when it runs next. */
+        /* The loop already owns the handle, and frees the rest in its next iteration. */
         stop_queues(started);
         for (int i = 0; i < 2; i++)
             disk_queue_join(&started->queues[i]);
@@ -234,7 +236,7 @@ void disk_thread_submit(struct disk_thread *thread, struct storage_job *job)
     pthread_mutex_lock(&thread->lock);
     queue_put(&queue->waiting, job, job);
     pthread_mutex_unlock(&thread->lock);
-    /* Not with the lock in our hand: the disk queue runs at once, perhaps in our place, and asks for it. */
+    /* Signal after unlocking, because the disk thread may preempt this one and needs the lock immediately. */
     pthread_cond_signal(&queue->wake);
 }
 

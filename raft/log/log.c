@@ -1,5 +1,4 @@
-/* Creates, opens and closes a node's log. The repairs that recovery found necessary are made here, after everything has
- * been verified. */
+/* Creates, opens and closes a node's log. Repairs are made here, after recovery has verified everything. */
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -9,7 +8,8 @@
 #include "raft/limits.h"
 #include "raft/log/log_internal.h"
 
-/* A new log's first segment holds little more than a bootstrap; the next one has the configured size. */
+/* The first segment of a new log holds little more than the bootstrap entries. Later segments have the configured
+ * size. */
 #define FIRST_SEGMENT_BYTES 1024u
 
 static lapse_result identity_write(struct disk *disk, const char *name, const struct log_identity *identity,
@@ -80,9 +80,10 @@ void log_close(struct log *log)
     free(log);
 }
 
-/* ---- format ---- */
+/* --- Formatting --------------------------------------------------------------------------------------------------- */
 
-/* An interrupted log_format left format.tmp and no identity: whatever else is there is its work, never acknowledged. */
+/* Checks that the directory holds no log. An interrupted log_format leaves format.tmp but no identity. Its segments
+ * were never acknowledged and are removed. */
 static lapse_result check_formattable(struct disk *disk, struct lapse_error *error)
 {
     struct name_list names;
@@ -189,11 +190,11 @@ lapse_result log_adopt_cluster(struct log *log, const char *cluster, struct laps
     return log_rename_cluster(log, cluster, error);
 }
 
-/* ---- open ---- */
+/* --- Opening ------------------------------------------------------------------------------------------------------ */
 
-/* Names that survived only in memory, because the process died before it synced the directory, are made durable before
- * anything that relies on them is removed. */
-static lapse_result settle_files(struct log *log, const struct recovery *recovery, struct lapse_error *error)
+/* Repairs the duplicated records and removes obsolete files. The directory is synced first, because the previous
+ * process may have died before its new names were durable, and removing older files relies on them. */
+static lapse_result repair_files(struct log *log, const struct recovery *recovery, struct lapse_error *error)
 {
     lapse_result result = log->disk->ops->sync_directory(log->disk, error);
     if (lapse_is_ok(result))
@@ -215,8 +216,9 @@ static lapse_result settle_files(struct log *log, const struct recovery *recover
     return lapse_is_ok(result) ? log->disk->ops->sync_directory(log->disk, error) : result;
 }
 
-/* Everything that was read is made durable, whoever left it unsynced: it is about to count as acknowledged. */
-static lapse_result settle_tail(struct log *log, const struct recovery *recovery, struct lapse_error *error)
+/* Syncs the tail segment. The previous process may have left entries unsynced, and they are about to count as
+ * acknowledged. */
+static lapse_result repair_tail(struct log *log, const struct recovery *recovery, struct lapse_error *error)
 {
     lapse_result result = segment_resume(log, &recovery->tail, error);
     if (lapse_is_ok(result))
@@ -228,22 +230,22 @@ static lapse_result settle_tail(struct log *log, const struct recovery *recovery
     return watermark_write(log, &watermark, error);
 }
 
-static lapse_result log_settle(struct log *log, const struct recovery *recovery, struct lapse_error *error)
+static lapse_result repair_log(struct log *log, const struct recovery *recovery, struct lapse_error *error)
 {
     struct snapshot_id snapshot = {recovery->state.snapshot.index, recovery->state.snapshot.term};
-    lapse_result result = settle_files(log, recovery, error);
+    lapse_result result = repair_files(log, recovery, error);
     if (!lapse_is_ok(result))
         return result;
     log->shared.current = snapshot;
     if (recovery->install_finish)
-        return log_restart_behind(log, snapshot, error);
+        return log_restart_after(log, snapshot, error);
     for (size_t i = 0; i < recovery->keep_segments; i++)
         segments_push(log, recovery->names.segments[i]);
-    return settle_tail(log, recovery, error);
+    return repair_tail(log, recovery, error);
 }
 
-/* Moves what recovery opened into a new log. */
-static struct log *log_from(struct recovery *recovery, const struct log_options *options)
+/* Creates a log that takes over the files that recovery has opened. */
+static struct log *log_from_recovery(struct recovery *recovery, const struct log_options *options)
 {
     struct log *log = log_new(recovery->disk);
     log->segment_bytes = options->segment_bytes == 0 ? LIMIT_SEGMENT_BYTES : options->segment_bytes;
@@ -271,8 +273,8 @@ lapse_result log_open(struct disk *disk, const struct log_options *options, stru
     struct recovery recovery = {.disk = disk, .store_options = options->store};
     lapse_result result = recovery_run(&recovery, error);
     if (lapse_is_ok(result)) {
-        opened = log_from(&recovery, options);
-        result = log_settle(opened, &recovery, error);
+        opened = log_from_recovery(&recovery, options);
+        result = repair_log(opened, &recovery, error);
     }
     if (lapse_is_ok(result)) {
         log_sample_space(opened);

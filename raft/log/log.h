@@ -1,16 +1,17 @@
-/* What a node keeps on disk: its identity, its term and vote, the log's segments, and the latest snapshot.
+/* A node's persistent state: its identity, its term and vote, the log's segments and the latest snapshot.
  *
- *   identity            cluster id, node id: written by log_format; a new epoch changes the former
- *   vote-0, vote-1      term and vote, written and synced twice (log_duplicated_record.h says why)
- *   mark-0, mark-1      how far the log was acknowledged, and any multi-step change under way; also written twice
- *   mark                the same, newer and unsynced
- *   FIRST.segment       entries, a checksum on every record; FIRST = index of its first entry, 20 digits
- *   INDEX-TERM.snapshot metadata, then the store's bytes in checksummed blocks; 20 digits each
- *   reserve.tmp         room for a full disk (log_reserve.c)
- *   *.tmp               unfinished work, removed at start
+ *   identity              cluster ID and node ID; written by log_format, and again for a new epoch
+ *   vote-0, vote-1        term and vote, in two copies (log_duplicated_record.h)
+ *   mark-0, mark-1        the last acknowledged index and any multi-step change in progress, in two copies
+ *   mark                  a more recent, unsynced acknowledged index
+ *   FIRST.segment         checksummed entries; FIRST is the index of the first one, in 20 digits
+ *   INDEX-TERM.snapshot   metadata and the store's bytes in checksummed blocks; 20 digits each
+ *   reserve.tmp           space that is set aside for a full disk (log_reserve.c)
+ *   *.tmp                 unfinished work, removed at startup
  *
- * A torn tail (an incomplete last write that was never acknowledged) is cut. Anything else that does not verify is
- * corruption: log_open fails with DATA_LOSS, naming file and offset and the remedy, and changes nothing. */
+ * A torn tail, which is an incomplete last write that was never acknowledged, is truncated. Any other verification
+ * failure is corruption. log_open then changes nothing and returns DATA_LOSS with the file, the offset and the
+ * remedy. */
 #ifndef LAPSE_RAFT_LOG_LOG_H
 #define LAPSE_RAFT_LOG_LOG_H
 
@@ -18,31 +19,32 @@
 #include "raft/log/disk.h"
 #include "raft/log/storage.h"
 
-/* How long the disk took to make entries durable, over all logs of the process. */
+/* Durations of the syncs that make entries durable, for all logs of the process. */
 extern struct histogram log_sync_times;
 
 /* Enough for "name-" and a ULID. */
 #define CLUSTER_ID_SIZE 92
 
-/* Stands in for the cluster id while a new epoch is being created (raft/replica/new_epoch.h). Such a node must not
- * start. */
+/* Placeholder for the cluster ID while a new epoch is being created (raft/replica/new_epoch.h). A node with this ID
+ * must not start. */
 #define CLUSTER_ID_UNFINISHED "unfinished"
 
 struct log_identity {
-    char cluster[CLUSTER_ID_SIZE]; /* empty: a newcomer that has not joined a cluster yet */
+    char cluster[CLUSTER_ID_SIZE]; /* Empty until the node has joined a cluster. */
     uint64_t node_id;
 };
 
-/* Makes an empty log for a node. FAILED_PRECONDITION when the directory already holds one (it is left untouched).
- * With `first` (a cluster's bootstrap) the log starts at term 1 with these entries; else it is empty at term 0. */
+/* Creates a log. With `n_first` bootstrap entries in `first`, it starts at term 1. Without entries, it is empty at term
+ * 0. Returns FAILED_PRECONDITION, and changes nothing, if the directory already contains a log. */
 lapse_result log_format(struct disk *disk, const struct log_identity *identity, const struct log_entry *first,
                         uint32_t n_first, struct lapse_error *error) LAPSE_MUST_USE;
-/* Writes the cluster id of a newcomer once it is known. Blocking; FAILED_PRECONDITION when it has another one already.
- * Touches no file of the disk queues, so it may run beside them, on one thread at a time. */
+/* Stores the cluster ID of a node that is joining. Returns FAILED_PRECONDITION if the node already has a different one.
+ * The function blocks. It accesses no file that the disk queues use, so one thread at a time may call it while they
+ * run. */
 lapse_result log_adopt_cluster(struct log *log, const char *cluster, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Changes the cluster id for a new epoch: from now on, nodes of the previous epoch refuse this node. Blocking; only for
- * a stopped node. */
+/* Changes the cluster ID for a new epoch, after which nodes of the previous epoch reject this node. The function
+ * blocks, and the node must be stopped. */
 lapse_result log_rename_cluster(struct log *log, const char *cluster, struct lapse_error *error) LAPSE_MUST_USE;
 
 struct log_state {
@@ -50,40 +52,44 @@ struct log_state {
     uint64_t term;
     uint64_t voted_for;
     bool has_snapshot;
-    struct snapshot_meta snapshot; /* the caller owns one reference */
-    struct store *store;           /* restored from the snapshot; NULL without one; the caller owns it */
-    uint64_t first_index;          /* of entries[0]; with no entries: the next index */
-    struct log_entry *entries;     /* the caller owns them, and one blob reference for each */
+    struct snapshot_meta snapshot; /* The caller owns one reference to its configuration. */
+    struct store *store;           /* Restored from the snapshot, or NULL. The caller owns it. */
+    uint64_t first_index;          /* Index of entries[0], or the next index if there are no entries. */
+    struct log_entry *entries;     /* The caller owns the array and one blob reference per entry. */
     uint32_t n_entries;
-    bool torn_tail_cut; /* for the daemon's log: what was cut where */
+    bool torn_tail_cut; /* If set, `note` describes the truncation for the daemon's log. */
     char note[LAPSE_ERROR_MESSAGE_SIZE];
 };
 
 struct log_options {
-    uint64_t segment_bytes;            /* 0: LIMIT_SEGMENT_BYTES */
-    const struct store_options *store; /* for restoring; may be NULL */
-    uint64_t reserve_bytes;            /* space kept free for revocations and expiry; 0: none */
+    uint64_t segment_bytes;            /* 0 selects LIMIT_SEGMENT_BYTES. */
+    const struct store_options *store; /* Options for the restored store, or NULL. */
+    uint64_t reserve_bytes;            /* Space reserved for revocations and expiry, or 0. */
 };
 
-/* Opens and verifies everything. FAILED_PRECONDITION when log_format never ran here. The caller still owns `disk`,
- * which must outlive the log. */
+/* Opens and verifies the log. Returns FAILED_PRECONDITION if the directory has not been formatted. The caller keeps
+ * ownership of `disk`, which must outlive the log. `options` may be NULL. */
 lapse_result log_open(struct disk *disk, const struct log_options *options, struct log **log, struct log_state *state,
                       struct lapse_error *error) LAPSE_MUST_USE;
 void log_state_free(struct log_state *state);
 void log_close(struct log *log);
 
-/* True while the free space is below the reserve: grants are refused, revocations and expiry go on. Any thread. */
+/* Returns true while the free space is below the reserve or the reserve is in use. New grants are then refused, but
+ * revocations and expiry continue. Any thread may call this function. */
 bool log_is_low_on_space(const struct log *log);
-/* Free bytes on the disk at the last check; 0: not checked yet, or there is no reserve. Any thread. */
+/* Returns the free space at the last check, or 0 before the first check or without a reserve. Any thread may call this
+ * function. */
 uint64_t log_free_bytes(const struct log *log);
-/* Checks the free space now: other writers also fill and empty the disk while the log is idle. Any thread. */
+/* Checks the free space now, because other writers can change it while the log is idle. Any thread may call this
+ * function. */
 void log_look_at_space(struct log *log);
 
 /* Returns FAILED_PRECONDITION if the directory was written by a release from 0.1 to 0.4. Reads only the identity, and
  * leaves all other faults to log_open. Call it before any other file of the directory is read or written. */
 lapse_result log_check_version(struct disk *disk, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Offline check for operators (`lapsed verify`): like log_open but visits everything and reports the first fault. */
+/* Verifies the directory like log_open, but repairs nothing, and reports the first fault. `lapsed verify` uses it
+ * offline. */
 lapse_result log_verify(struct disk *disk, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

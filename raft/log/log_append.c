@@ -1,8 +1,9 @@
-/* Writing entries: records into the tail segment, one sync for many of them, a new segment when one is full.
+/* Appends entries. Records are written to the tail segment, one sync covers many of them, and a new segment is started
+ * when the tail is full.
  *
- * A segment is made under a temporary name, reserved, given its header, synced, and only then named: so a segment that
- * has a name has a header, and no record is ever written to a file whose name a crash could take away. The one before
- * it is synced first: records of different segments are never in flight together. */
+ * A segment is created under a temporary name, preallocated, given its header and synced before it is renamed. A named
+ * segment therefore always has a header, and no record is written to a file whose name a crash could lose. The previous
+ * segment is synced first, so records of two segments are never in flight together. */
 #include "base/check.h"
 #include "base/clock.h"
 #include "raft/log/log_internal.h"
@@ -23,7 +24,7 @@ void segments_push(struct log *log, uint64_t first)
 void log_sample_space(struct log *log)
 {
     log->syncs = 0;
-    log_reserve_hold(log);
+    log_reserve_refill(log);
     log_look_at_space(log);
 }
 
@@ -36,14 +37,14 @@ void log_look_at_space(struct log *log)
     atomic_store(&log->low_on_space, bytes < log->reserve_bytes || atomic_load(&log->reserve_is_used));
 }
 
-/* Where a whole segment has no room any more it takes that of the reserve, and then becomes a smaller one, down to
- * `least` bytes: what is left of the disk is for revocations, to the end. */
-static lapse_result reserve_what_fits(struct log *log, struct disk_file *file, uint64_t least, uint64_t *size,
-                                      struct lapse_error *error)
+/* Preallocates a segment. If the disk is full, it first releases the reserve and then shrinks the segment, down to
+ * `least` bytes, so that revocations can use all remaining space. */
+static lapse_result preallocate_segment(struct log *log, struct disk_file *file, uint64_t least, uint64_t *size,
+                                        struct lapse_error *error)
 {
     const struct disk_ops *ops = log->disk->ops;
     lapse_result result = ops->reserve(log->disk, file, *size, error);
-    if (result.code == LAPSE_RESOURCE_EXHAUSTED && log_reserve_give(log, *size))
+    if (result.code == LAPSE_RESOURCE_EXHAUSTED && log_reserve_release(log, *size))
         result = ops->reserve(log->disk, file, *size, error);
     while (result.code == LAPSE_RESOURCE_EXHAUSTED && *size > least) {
         *size = *size / 2 > least ? *size / 2 : least;
@@ -54,7 +55,7 @@ static lapse_result reserve_what_fits(struct log *log, struct disk_file *file, u
     return result;
 }
 
-/* A whole new segment file under its temporary name. */
+/* Creates a complete segment file under its temporary name. */
 static lapse_result segment_prepare(struct log *log, struct slice header, uint64_t least, uint64_t *size,
                                     struct lapse_error *error)
 {
@@ -65,7 +66,7 @@ static lapse_result segment_prepare(struct log *log, struct slice header, uint64
         return result;
     result = ops->truncate(log->disk, file, 0, error);
     if (lapse_is_ok(result))
-        result = reserve_what_fits(log, file, least, size, error);
+        result = preallocate_segment(log, file, least, size, error);
     if (lapse_is_ok(result))
         result = ops->write(log->disk, file, 0, header.data, header.len, error);
     if (lapse_is_ok(result))
@@ -100,7 +101,7 @@ static void tail_attach(struct log *log, struct disk_file *file, uint64_t first,
     log->tail.synced = at->index;
 }
 
-lapse_result segment_start(struct log *log, const struct log_position *after, uint64_t room, struct lapse_error *error)
+lapse_result segment_start(struct log *log, const struct log_position *after, uint64_t space, struct lapse_error *error)
 {
     char name[LOG_NAME_SIZE];
     struct disk_file *file = NULL;
@@ -111,7 +112,7 @@ lapse_result segment_start(struct log *log, const struct log_position *after, ui
     size_t mark = frame_begin(&out);
     BODY_ENCODE(&out, disk_segment_header, &header);
     at.chain = frame_end(&out, mark, FRAME_SEGMENT, after->chain);
-    uint64_t least = out.len + room, size = least > log->segment_bytes ? least : log->segment_bytes;
+    uint64_t least = out.len + space, size = least > log->segment_bytes ? least : log->segment_bytes;
     uint64_t offset = out.len;
 
     segment_name(header.first, name);
@@ -156,13 +157,14 @@ lapse_result tail_cut(struct log *log, uint64_t keep, struct lapse_error *error)
     return result;
 }
 
-/* What is read there stays the same: zeros, whether they were written or not. */
+/* Writes zeros ahead of the records (see LOG_ZEROS_BYTES). The content does not change, because preallocated space also
+ * reads as zeros. */
 static lapse_result write_zeros_ahead(struct log *log, struct lapse_error *error)
 {
     static const uint8_t zeros[LOG_ZEROS_BYTES];
     struct log_tail *tail = &log->tail;
-    uint64_t room = tail->size - tail->offset;
-    size_t len = room < sizeof zeros ? (size_t)room : sizeof zeros;
+    uint64_t space = tail->size - tail->offset;
+    size_t len = space < sizeof zeros ? (size_t)space : sizeof zeros;
     if (tail->written >= tail->offset)
         return lapse_ok();
     tail->written = tail->offset + len;
@@ -197,13 +199,13 @@ lapse_result log_sync(struct log *log, struct lapse_error *error)
     return unsynced_watermark_write(log, error);
 }
 
-static lapse_result rotate(struct log *log, uint64_t room, struct lapse_error *error)
+static lapse_result rotate_segment(struct log *log, uint64_t space, struct lapse_error *error)
 {
     lapse_result result = log_sync(log, error);
     if (!lapse_is_ok(result))
         return result;
     struct log_position after = log->tail.at;
-    result = segment_start(log, &after, room, error);
+    result = segment_start(log, &after, space, error);
     if (!lapse_is_ok(result))
         return result;
     log_sample_space(log);
@@ -211,20 +213,20 @@ static lapse_result rotate(struct log *log, uint64_t room, struct lapse_error *e
     return watermark_write(log, &watermark, error);
 }
 
-/* Room for a record that the tail can't take: a new segment, but for an empty tail, which has the right name already,
- * more space. */
-static lapse_result make_room(struct log *log, uint64_t room, struct lapse_error *error)
+/* Provides space for a record that does not fit in the tail. It starts a new segment, unless the tail is empty and thus
+ * already has that name, in which case the tail is enlarged. */
+static lapse_result extend_log(struct log *log, uint64_t space, struct lapse_error *error)
 {
     struct log_tail *tail = &log->tail;
     if (log->segments[log->n_segments - 1] != tail->at.index + 1)
-        return rotate(log, room, error);
-    lapse_result result = log->disk->ops->reserve(log->disk, tail->file, tail->offset + room, error);
+        return rotate_segment(log, space, error);
+    lapse_result result = log->disk->ops->reserve(log->disk, tail->file, tail->offset + space, error);
     if (lapse_is_ok(result))
-        tail->size = tail->offset + room; /* durable with the record itself */
+        tail->size = tail->offset + space; /* The new size becomes durable with the record. */
     return result;
 }
 
-/* Appends the record to `pending`; returns its size and sets its checksum. */
+/* Appends the record to `pending`, sets `*checksum` and returns the record's size. */
 static size_t record_encode(struct log *log, const struct log_entry *entry, uint32_t *checksum)
 {
     struct log_tail *tail = &log->tail;
@@ -253,9 +255,10 @@ static lapse_result entry_write(struct log *log, struct log_entry *entry, struct
                           (unsigned long long)(tail->at.index + 1));
     size_t size = record_encode(log, entry, &checksum);
     if (tail->offset + size > tail->size) {
-        /* Encoded again behind the new header: it has another chain, and what it can vouch for has grown. */
+        /* Encode the record again after the new header, because its checksum chain and its `durable` index have
+         * changed. */
         tail->pending.len -= size;
-        lapse_result result = make_room(log, size + FRAME_HEADER_SIZE, error);
+        lapse_result result = extend_log(log, size + FRAME_HEADER_SIZE, error);
         if (!lapse_is_ok(result))
             return result;
         size = record_encode(log, entry, &checksum);
@@ -292,7 +295,8 @@ lapse_result log_drop_prefix(struct log *log, uint64_t keep_from, struct lapse_e
         char name[LOG_NAME_SIZE];
         segment_name(log->segments[0], name);
         result = log->disk->ops->unlink(log->disk, name, error);
-        /* One at a time, oldest first: a crash must not leave a hole that would look like a lost segment. */
+        /* Remove segments durably one at a time, oldest first, so that a crash cannot leave a gap that would appear to
+         * be a lost segment. */
         if (lapse_is_ok(result))
             result = log->disk->ops->sync_directory(log->disk, error);
         log->n_segments--;
@@ -301,7 +305,7 @@ lapse_result log_drop_prefix(struct log *log, uint64_t keep_from, struct lapse_e
     return result;
 }
 
-lapse_result log_restart_behind(struct log *log, struct snapshot_id snapshot, struct lapse_error *error)
+lapse_result log_restart_after(struct log *log, struct snapshot_id snapshot, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     for (size_t i = 0; i < log->n_segments && lapse_is_ok(result); i++) {

@@ -6,7 +6,8 @@
 #include "raft/log/backup_file.h"
 #include "raft/log/log_internal.h"
 
-static lapse_result explain(lapse_result result, const struct lapse_error *fault, struct lapse_error *error)
+static lapse_result translate_backup_error(lapse_result result, const struct lapse_error *fault,
+                                           struct lapse_error *error)
 {
     if (result.code == LAPSE_DATA_LOSS)
         return lapse_fail(error, LAPSE_DATA_LOSS,
@@ -24,7 +25,7 @@ lapse_result backup_check(struct disk *disk, const char *name, struct snapshot_m
         return result;
     result = snapshot_file_read(disk, file, name, meta, NULL, NULL, &fault);
     disk->ops->close(disk, file);
-    return explain(result, &fault, error);
+    return translate_backup_error(result, &fault, error);
 }
 
 lapse_result backup_read(struct disk *disk, const char *name, struct snapshot_meta *meta, struct store **store,
@@ -37,16 +38,16 @@ lapse_result backup_read(struct disk *disk, const char *name, struct snapshot_me
         return result;
     result = snapshot_file_restore(disk, file, name, NULL, meta, store, &fault);
     disk->ops->close(disk, file);
-    return explain(result, &fault, error);
+    return translate_backup_error(result, &fault, error);
 }
 
 lapse_result backup_open(const char *path, struct snapshot_meta *meta, struct store **store, struct lapse_error *error)
 {
     char folder[PATH_MAX] = ".";
     struct disk *disk = NULL;
-    struct stat about;
+    struct stat status;
     const char *slash = strrchr(path, '/'), *name = slash == NULL ? path : slash + 1;
-    if (stat(path, &about) == 0 && S_ISDIR(about.st_mode))
+    if (stat(path, &status) == 0 && S_ISDIR(status.st_mode))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is a directory; a backup is a file", path);
     if (strlen(path) >= sizeof folder || strlen(name) > NAME_MAX || name[0] == '\0')
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "give the path of a backup's file");

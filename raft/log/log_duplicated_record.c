@@ -47,7 +47,7 @@ static bool copy_parse(struct slice sector, struct copy *copy)
     return true;
 }
 
-/* A file that is too short counts as a bad copy; one that can't be read at all is an error. */
+/* Reads one copy. A file that is too short is an invalid copy, but an I/O failure is an error. */
 static lapse_result copy_read(struct duplicated_record *record, int which, struct copy *copy, struct lapse_error *error)
 {
     uint8_t sector[DUPLICATED_RECORD_SIZE];
@@ -60,7 +60,7 @@ static lapse_result copy_read(struct duplicated_record *record, int which, struc
     return result;
 }
 
-/* The table at the top of log_duplicated_record.h. Returns the copy that holds the value, or -1. */
+/* Implements the table in log_duplicated_record.h. Returns the copy that holds the value, or -1. */
 static int duplicated_record_choose(const struct copy copies[2], int *stale)
 {
     *stale = -1;
@@ -139,8 +139,8 @@ lapse_result duplicated_record_open(struct duplicated_record *record, struct dis
 
 lapse_result duplicated_record_repair(struct duplicated_record *record, struct lapse_error *error)
 {
-    /* What was read may have been written by a process that died before its sync: make the good copy durable before the
-     * other one is touched, or a crash now could take both. */
+    /* The previous process may have died before syncing the valid copy. Sync it before overwriting the other one, or a
+     * crash now could destroy both. */
     int good = record->stale == 0 ? 1 : 0;
     lapse_result result = record->disk->ops->sync(record->disk, record->copies[good], error);
     if (lapse_is_ok(result))

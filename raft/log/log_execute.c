@@ -1,10 +1,9 @@
-/* Runs jobs: those of the LOG queue, with group commit and poisoning after a failure. Jobs of the SNAPSHOT queue are
- * passed on.
+/* Runs the jobs of the LOG queue with group commit, and passes those of the SNAPSHOT queue to log_snapshot.c.
  *
- * A run of adjacent APPENDs is written piece by piece and synced once; a run of adjacent VOTEs needs only one write, of
- * the last vote, since none of them is answered before it is durable. A failed write or sync leaves the disk's contents
- * unknown, and after a failed fsync a second one would lie: so the log is poisoned at the first failure and does
- * nothing more. */
+ * A run of adjacent APPENDs is written in pieces and synced once. Of a run of adjacent VOTEs only the last is written,
+ * because none is acknowledged before that one is durable. A failed write or sync leaves the disk's contents unknown,
+ * and a second fsync could falsely report success. The first failure therefore *poisons* the log, which aborts all
+ * later jobs. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -71,7 +70,7 @@ static lapse_result remove_snapshot(struct log *log, struct snapshot_id old, str
     return lapse_is_ok(result) ? log->disk->ops->sync_directory(log->disk, error) : result;
 }
 
-/* Under the mutex: renames a complete temporary file to the snapshot in force. */
+/* Renames a complete temporary file, which makes it the current snapshot. The caller holds the mutex. */
 static lapse_result adopt_snapshot(struct log *log, struct snapshot_id *complete, const char *temporary,
                                    struct snapshot_id id, struct lapse_error *error)
 {
@@ -105,7 +104,7 @@ static lapse_result execute_commit(struct log *log, const struct storage_job *jo
     if (lapse_is_ok(result))
         result = adopt_snapshot(log, &log->shared.saved, NAME_SAVING_TMP, id, error);
     pthread_mutex_unlock(&log->shared.lock);
-    /* Nothing older goes before the new name is durable. */
+    /* Remove nothing before the new name is durable. */
     if (lapse_is_ok(result))
         result = log->disk->ops->sync_directory(log->disk, error);
     if (lapse_is_ok(result) && !same_snapshot(old, id))
@@ -115,8 +114,9 @@ static lapse_result execute_commit(struct log *log, const struct storage_job *jo
     return result;
 }
 
-/* The intent is durable before the rename; from the rename on, recovery finishes what it says. The mutex is held over
- * both, so that the next transfer can't begin to overwrite the file between them. */
+/* Writes the intent durably and then renames the received snapshot. After the rename, recovery can complete the
+ * installation. The caller holds the mutex across both steps, so that the next transfer cannot overwrite the file
+ * between them. */
 static lapse_result install_adopt(struct log *log, struct snapshot_id id, struct lapse_error *error)
 {
     if (!same_snapshot(log->shared.received, id))
@@ -146,11 +146,12 @@ static lapse_result execute_install(struct log *log, const struct storage_job *j
     if (lapse_is_ok(result))
         result = remove_snapshot(log, old, error);
     if (lapse_is_ok(result))
-        result = log_restart_behind(log, id, error);
+        result = log_restart_after(log, id, error);
     return result;
 }
 
-/* From one segment only. A COMMIT or INSTALL before it in the queue may have dropped the entries. */
+/* Reads entries from a single segment. An earlier COMMIT or INSTALL in the queue may have dropped them, in which case
+ * none are returned. */
 static lapse_result execute_load(struct log *log, struct storage_job *job, struct lapse_error *error)
 {
     char name[LOG_NAME_SIZE];
@@ -197,7 +198,7 @@ void storage_execute(struct log *log, struct storage_job *jobs)
     for (; jobs != NULL && storage_job_queue(jobs) == STORAGE_QUEUE_SNAPSHOT; jobs = jobs->next)
         snapshot_queue_execute(log, jobs);
     while (jobs != NULL) {
-        /* A run: jobs of one kind that one sync can cover. */
+        /* Find the run of jobs of one type that one sync can cover. */
         struct storage_job *last = jobs;
         while (last->next != NULL && last->next->type == jobs->type &&
                (jobs->type == STORAGE_APPEND || jobs->type == STORAGE_VOTE))

@@ -19,7 +19,7 @@ void snapshot_name(uint64_t index, uint64_t term, char name[LOG_NAME_SIZE])
     (void)snprintf(name, LOG_NAME_SIZE, "%020" PRIu64 "-%020" PRIu64 ".snapshot", index, term);
 }
 
-/* Exactly 20 digits of a number that fits. */
+/* Parses exactly 20 digits. Returns false if the number overflows. */
 static bool parse_number(const char *text, uint64_t *number)
 {
     uint64_t value = 0;

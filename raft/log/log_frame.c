@@ -15,7 +15,7 @@ static uint32_t get_u32(const uint8_t *at)
     return (uint32_t)at[0] | (uint32_t)at[1] << 8 | (uint32_t)at[2] << 16 | (uint32_t)at[3] << 24;
 }
 
-/* Over kind, length and previous, then over body and padding: all but the checksum itself. */
+/* Computes the checksum of the whole frame, including the padding, except for the checksum field. */
 static uint32_t frame_checksum(const uint8_t *frame, size_t size)
 {
     uLong crc = crc32(0, frame, 12);
@@ -27,7 +27,7 @@ size_t frame_begin(struct buf *out)
     static const uint8_t blank[FRAME_HEADER_SIZE];
     size_t mark = out->len;
     lapse_result result = buf_append(out, blank, sizeof blank);
-    CHECK(lapse_is_ok(result)); /* the buffers frames are built in are sized for the largest one */
+    CHECK(lapse_is_ok(result)); /* Frame buffers are sized for the largest frame. */
     return mark;
 }
 

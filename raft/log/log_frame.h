@@ -1,22 +1,23 @@
-/* The one container for bytes on disk: a frame of known kind whose damage is noticed.
+/* A frame is the typed, checksummed container of the records in log and snapshot files.
  *
- *   0      4        8          12         16            16 + length   (padded with zeros to 8)
+ *   0      4        8          12         16            16 + length   (padded with zeros to a multiple of 8)
  *   +------+--------+----------+----------+-------------+---------+
  *   | kind | length | previous | checksum | body        | padding |    all little-endian
  *   +------+--------+----------+----------+-------------+---------+
  *
- * `previous` is the checksum of the frame before it, so that frames form a chain: a frame can be verified alone, and
- * whether it is in the right place is a second, separate question. The checksum is CRC-32 over everything else. Bodies
- * are protobuf messages (proto/lapse/disk/v1/log.proto) except for snapshot blocks, which are the store's own bytes.
+ * `checksum` is the CRC-32 of all other bytes. `previous` is the checksum of the preceding frame, so frames form a
+ * chain. A frame can thus be verified on its own, and its position separately. Bodies are protobuf messages
+ * (proto/lapse/disk/v1/log.proto), except for snapshot blocks, which contain the store's bytes.
  *
- * The kinds consist of bytes that no UTF-8 text contains, so that text inside an entry can't pose as a frame. */
+ * The kinds consist of bytes that are invalid in UTF-8, so that a string inside an entry cannot be mistaken for a
+ * frame. */
 #ifndef LAPSE_RAFT_LOG_LOG_FRAME_H
 #define LAPSE_RAFT_LOG_LOG_FRAME_H
 
 #include "base/wire.h"
 
 #define FRAME_HEADER_SIZE 16u
-/* Larger bodies are refused by writer and reader; far above LIMIT_ENTRY_BYTES. */
+/* Maximum size of a body for both writers and readers. It is far above LIMIT_ENTRY_BYTES. */
 #define FRAME_BODY_MAX (16u * 1024 * 1024)
 
 enum frame_kind {
@@ -34,7 +35,7 @@ struct frame {
     uint32_t previous;
     uint32_t checksum;
     struct slice body;
-    size_t size; /* header, body and padding */
+    size_t size; /* Total size of the header, the body and the padding. */
 };
 
 static inline size_t frame_size(size_t body)
@@ -42,16 +43,16 @@ static inline size_t frame_size(size_t body)
     return (FRAME_HEADER_SIZE + body + 7) & ~(size_t)7;
 }
 
-/* Opens a frame at the end of `out`; the caller appends the body and closes it by passing the returned offset to
- * frame_end. */
+/* Begins a frame at the end of `out`. The caller appends the body and passes the returned offset to frame_end. */
 size_t frame_begin(struct buf *out);
-/* Pads and seals the frame; returns its checksum. */
+/* Pads the frame, fills in its header and returns its checksum. */
 uint32_t frame_end(struct buf *out, size_t mark, enum frame_kind kind, uint32_t previous);
 
-/* Reads only the header at the front of `bytes`. Returns the whole frame's size; 0 if it can't be a frame of that
- * kind. */
+/* Reads only the header at the front of `bytes`. Returns the size of the whole frame, or 0 if it cannot be a frame of
+ * this kind. */
 size_t frame_peek(struct slice bytes, enum frame_kind kind);
-/* Verifies the frame of that kind at the front of `bytes`; false (out untouched) when there is none. */
+/* Verifies the frame at the front of `bytes`. Returns false, and leaves `frame` unchanged, unless it is a valid frame
+ * of this kind. */
 bool frame_parse(struct slice bytes, enum frame_kind kind, struct frame *frame);
 
 #endif

@@ -1,19 +1,19 @@
-/* What the files of the log share. Nobody outside raft/log/log*.c includes this.
+/* Private declarations of the raft/log/log*.c files.
  *
  *   log.c                 open, close, format, identity
- *   log_recovery.c        reading and verifying what is on the disk
+ *   log_recovery.c        reading and verifying the directory
  *   log_execute.c         jobs of the LOG queue
  *   log_append.c          records, segments, group commit
  *   log_truncate.c        removing a suffix that a new leader's entries replace
- *   log_watermark.c       how far the log was acknowledged, intents
+ *   log_watermark.c       the acknowledged index and intents
  *   log_snapshot.c        jobs of the SNAPSHOT queue
- *   log_snapshot_file.c   the snapshot file's format
- *   log_backup.c          backups: snapshot files outside of a data directory
- *   log_duplicated_record.c, log_scan.c, log_format.c, log_frame.c   bytes
+ *   log_snapshot_file.c   the snapshot file format
+ *   log_backup.c          backups, which are snapshot files outside a data directory
+ *   log_duplicated_record.c, log_scan.c, log_format.c, log_frame.c   encodings
  *
- * Two threads work on one log: the SNAPSHOT queue owns `snapshot_queue`; both use `shared` under its mutex; some
- * members never change after log_open; the LOG queue owns the rest of struct log. The mutex is held over a rename and,
- * for INSTALL, over the write of its intent; never over the reading or writing of a snapshot. */
+ * Two threads use one log. The SNAPSHOT queue owns `snapshot_queue`, and both use `shared` under its mutex. The other
+ * members of struct log are atomic, are constant after log_open, or belong to the LOG queue. The mutex is held during a
+ * rename and while INSTALL writes its intent, but never while a snapshot is read or written. */
 #ifndef LAPSE_RAFT_LOG_LOG_INTERNAL_H
 #define LAPSE_RAFT_LOG_LOG_INTERNAL_H
 
@@ -27,58 +27,58 @@
 
 /* Free space is checked once per this many syncs, and at each rotation. */
 #define LOG_SPACE_SAMPLE_SYNCS 64u
-/* Encoded records are handed to the disk in pieces of about this size. */
+/* Encoded records are written to the disk in pieces of about this size. */
 #define LOG_WRITE_BYTES (1024u * 1024)
-/* This many bytes after the records are filled with zeros at a time. The first write to space that is only reserved
- * changes the file's metadata, which the next sync has to write, too: docs/performance.md. */
+/* Number of zeros that are written ahead of the records at a time. The first write to preallocated space changes the
+ * file's metadata, which the next sync must also write (docs/performance.md). */
 #define LOG_ZEROS_BYTES (128u * 1024)
 
 struct snapshot_id {
-    uint64_t index; /* 0: none */
+    uint64_t index; /* 0 if there is no snapshot. */
     uint64_t term;
 };
 
 struct log_shared {
     pthread_mutex_t lock;
-    struct snapshot_id current;  /* the snapshot in force: COMMIT and INSTALL set it, READ opens it */
-    struct snapshot_id saved;    /* saving.tmp is complete and synced: SAVE sets it, COMMIT takes it */
-    struct snapshot_id received; /* likewise receiving.tmp: RECEIVE sets it, INSTALL takes it */
+    struct snapshot_id current;  /* The current snapshot. COMMIT and INSTALL set it, and READ opens it. */
+    struct snapshot_id saved;    /* Set by SAVE when saving.tmp is complete and synced. COMMIT clears it. */
+    struct snapshot_id received; /* Set by RECEIVE when receiving.tmp is complete and synced. INSTALL clears it. */
 };
 
-/* A snapshot file that is read piece by piece. It stays readable when its name is gone. */
+/* A snapshot file that is read in chunks. It stays readable after it has been unlinked. */
 struct snapshot_reading {
     struct disk_file *file;
     uint64_t size;
     struct snapshot_meta meta;
 };
 
-/* The SNAPSHOT queue's own files, kept open between jobs. */
+/* The files that the SNAPSHOT queue keeps open between jobs. */
 struct snapshot_queue {
-    struct disk_file *receiving; /* also after INSTALL renamed it, until the next transfer begins */
+    struct disk_file *receiving; /* Stays open after INSTALL has renamed it, until the next transfer. */
     uint64_t received_bytes;
-    bool received_whole; /* verified up to its end */
+    bool received_whole; /* The whole file has been verified. */
     /* These two readers are independent. */
-    struct snapshot_reading sending; /* what a follower gets: the snapshot that was in force when its reading began */
+    struct snapshot_reading sending; /* For a follower: the snapshot that was current when reading began. */
     struct snapshot_reading backup;
 };
 
-/* The log's end: the segment that is written to. */
+/* The last segment, to which records are appended. */
 struct log_tail {
     struct disk_file *file;
     char name[LOG_NAME_SIZE];
-    uint64_t size;          /* reserved */
-    uint64_t offset;        /* where the next record goes, counting what waits in `pending` */
-    uint64_t written;       /* end of records and zeros: the rest is only reserved */
-    struct log_position at; /* the last record, also counting `pending` */
-    uint64_t synced;        /* entries up to here are durable */
-    struct buf pending;     /* encoded, not yet written: ends at `offset` */
+    uint64_t size;          /* Preallocated size. */
+    uint64_t offset;        /* Offset of the next record, including `pending`. */
+    uint64_t written;       /* End of the written records and zeros. The rest is only preallocated. */
+    struct log_position at; /* The last record, including `pending`. */
+    uint64_t synced;        /* Index of the last durable entry. */
+    struct buf pending;     /* Records that are encoded but not yet written. They end at `offset`. */
 };
 
 struct log {
     struct disk *disk;
     uint64_t segment_bytes;
     uint64_t reserve_bytes;
-    uint64_t reserve_held; /* how much of the reserve is held in a file */
+    uint64_t reserve_held; /* Current size of the reserve file. */
     _Atomic(bool) reserve_is_used;
     bool has_store_options;
     struct store_options store_options;
@@ -87,72 +87,73 @@ struct log {
     struct duplicated_record vote;
     struct duplicated_record watermark_record;
     struct disk_file *unsynced;
-    unsigned unsynced_watermark_slot; /* the one to write next */
+    unsigned unsynced_watermark_slot; /* The slot to write next. */
 
-    uint64_t *segments; /* first indexes, ascending; the last is the tail's */
+    uint64_t *segments; /* First index of each segment, ascending. The last segment is the tail. */
     size_t n_segments;
     size_t segments_capacity;
     struct log_tail tail;
-    unsigned syncs;            /* since free space was last checked */
-    struct lapse_error poison; /* code other than OK: a write or sync failed, and nothing is done any more */
+    unsigned syncs;            /* Number of syncs since free space was last checked. */
+    struct lapse_error poison; /* The first failure. Once it is set, all LOG jobs are aborted. */
 
     _Atomic(bool) low_on_space;
-    _Atomic(uint64_t) free_bytes; /* at the last check */
+    _Atomic(uint64_t) free_bytes; /* Free space at the last check. */
     struct log_shared shared;
     struct snapshot_queue snapshot_queue;
 };
 
-/* log_reserve.c: on the log's thread. Refills the reserve if there is room. */
-void log_reserve_hold(struct log *log);
-/* Frees `bytes` of the reserve, or what is left of it. Returns false if it is empty. */
-bool log_reserve_give(struct log *log, uint64_t bytes);
+/* log_reserve.c: refills the reserve if enough space is free. Call it on the log's thread. */
+void log_reserve_refill(struct log *log);
+/* Releases up to `bytes` of the reserve. Returns false if the reserve is empty or cannot be resized. */
+bool log_reserve_release(struct log *log, uint64_t bytes);
 
 /* log_append.c */
-/* Makes FIRST.segment, durable and empty, following `after`, with room for at least `room` bytes of records, and makes
- * it the tail. */
+/* Creates a durable, empty segment that follows `after` and has space for at least `room` bytes of records. It becomes
+ * the tail. */
 lapse_result segment_start(struct log *log, const struct log_position *after, uint64_t room,
                            struct lapse_error *error) LAPSE_MUST_USE;
-/* Opens an existing segment as the tail, its good bytes ending where `scan` says. */
+/* Opens an existing segment as the tail, positioned after the last valid record that `scan` has found. */
 lapse_result segment_resume(struct log *log, const struct segment_scan *scan, struct lapse_error *error) LAPSE_MUST_USE;
-/* Writes entries at `index` (1 .. last + 1), first removing durably the entries that are there. Durable only after
- * log_sync. Sets their offsets. */
+/* Writes entries at `index` (1 to last + 1) and sets their offsets. Existing entries from `index` on are first removed
+ * durably. The new entries are durable only after log_sync. */
 lapse_result log_append(struct log *log, uint64_t index, struct log_entry *entries, uint32_t n,
                         struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result log_sync(struct log *log, struct lapse_error *error) LAPSE_MUST_USE;
 /* Removes the segments that hold only entries below `keep_from`, but never the tail. */
 lapse_result log_drop_prefix(struct log *log, uint64_t keep_from, struct lapse_error *error) LAPSE_MUST_USE;
-/* Removes every segment and starts an empty one after the snapshot. Can be repeated; an intent must have been written
- * first. */
-lapse_result log_restart_behind(struct log *log, struct snapshot_id snapshot, struct lapse_error *error) LAPSE_MUST_USE;
-/* Removes everything after `keep` in the tail's file and fills it with zeros. */
+/* Removes every segment and starts an empty one after the snapshot. It is idempotent, and an intent must have been
+ * written first. */
+lapse_result log_restart_after(struct log *log, struct snapshot_id snapshot, struct lapse_error *error) LAPSE_MUST_USE;
+/* Durably replaces everything after the offset `keep` in the tail's file with zeros. */
 lapse_result tail_cut(struct log *log, uint64_t keep, struct lapse_error *error) LAPSE_MUST_USE;
 void segments_push(struct log *log, uint64_t first);
 void log_sample_space(struct log *log);
 
 /* log_truncate.c */
-/* Removes entries >= `index` durably; the log must hold entry `index`. */
+/* Durably removes the entries from `index` on. The log must contain the entry `index`. */
 lapse_result log_truncate(struct log *log, uint64_t index, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* log_watermark.c */
 lapse_result watermark_write(struct log *log, const struct watermark *watermark,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* The watermark of the log as it stands, without an intent. */
+/* Returns the watermark for the log's current state, without an intent. */
 struct watermark watermark_now(const struct log *log);
 lapse_result unsynced_watermark_write(struct log *log, struct lapse_error *error) LAPSE_MUST_USE;
-/* The best unsynced watermark that belongs to the watermark with `sequence`; false when there is none. */
+/* Reads the highest unsynced watermark that belongs to the watermark with `sequence`. Returns false if there is
+ * none. */
 bool unsynced_watermark_read(struct disk *disk, struct disk_file *file, uint64_t sequence,
                              struct unsynced_watermark *unsynced);
 
 /* log_snapshot_file.c */
-/* `checksum` (may be NULL): CRC-32 of the whole file. */
+/* Writes and syncs a snapshot file. `checksum`, which may be NULL, receives the CRC-32 of the whole file. */
 lapse_result snapshot_file_write(struct disk *disk, const char *name, const struct snapshot_meta *meta,
                                  struct store_view *view, uint32_t *checksum, struct lapse_error *error) LAPSE_MUST_USE;
-/* Reads a snapshot file from front to end and verifies every byte. `feed` gets the store's bytes and may be NULL.
- * `meta` (may be NULL) is set on success only; the caller owns its configuration. */
+/* snapshot_file_read reads and verifies a whole snapshot file. `feed` receives the store's bytes and may be NULL.
+ * `meta`, which may also be NULL, is set only on success, and the caller then owns its configuration. */
 typedef lapse_result (*snapshot_feed_cb)(void *arg, struct slice bytes, struct lapse_error *error);
 lapse_result snapshot_file_read(struct disk *disk, struct disk_file *file, const char *name, struct snapshot_meta *meta,
                                 snapshot_feed_cb feed, void *arg, struct lapse_error *error) LAPSE_MUST_USE;
-/* Only the metadata, from the file's first frame. */
+/* Reads only the metadata from the file's first frame. */
 lapse_result snapshot_file_meta(struct disk *disk, struct disk_file *file, const char *name, struct snapshot_meta *meta,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 /* Verifies the file and builds the store it holds. */
@@ -160,17 +161,17 @@ lapse_result snapshot_file_restore(struct disk *disk, struct disk_file *file, co
                                    const struct store_options *options, struct snapshot_meta *meta,
                                    struct store **store, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* log_snapshot.c: one job of the SNAPSHOT queue */
+/* log_snapshot.c: runs one job of the SNAPSHOT queue. */
 void snapshot_queue_execute(struct log *log, struct storage_job *job);
 void snapshot_queue_close(struct log *log);
 
 /* log_recovery.c */
 struct name_list {
-    uint64_t *segments; /* ascending */
+    uint64_t *segments; /* In ascending order. */
     size_t n_segments, segments_capacity;
-    struct snapshot_id *snapshots; /* ascending */
+    struct snapshot_id *snapshots; /* In ascending order. */
     size_t n_snapshots, snapshots_capacity;
-    bool identity, format_tmp, any; /* any: some file of ours */
+    bool identity, format_tmp, any; /* `any` is set if any file of a log exists. */
     bool temporaries[8];
 };
 
@@ -183,18 +184,18 @@ struct recovery {
     struct disk_file *unsynced;
     uint64_t acked_index, acked_term;
     struct log_state state;
-    bool install_finish;      /* the snapshot of an INSTALL intent is in place: the old log must be removed */
-    size_t keep_segments;     /* names.segments[0 .. keep) stay */
-    struct segment_scan tail; /* of the last one kept */
-    bool cut;                 /* something follows the tail's end that must be zeroed */
+    bool install_finish;      /* An INSTALL was interrupted after its rename, so the old log must be removed. */
+    size_t keep_segments;     /* Number of leading names.segments that are kept. */
+    struct segment_scan tail; /* Scan of the last segment that is kept. */
+    bool cut;                 /* Bytes after the tail's last valid record must be zeroed. */
 };
 
 lapse_result names_list(struct disk *disk, struct name_list *names, struct lapse_error *error) LAPSE_MUST_USE;
 void name_list_free(struct name_list *names);
-/* A file's whole contents, released with free(). */
+/* Reads a whole file. The caller releases `*bytes` with free. */
 lapse_result file_load(struct disk *disk, const char *name, uint8_t **bytes, size_t *len,
                        struct lapse_error *error) LAPSE_MUST_USE;
-/* Reads and verifies everything; writes nothing. */
+/* Reads and verifies the whole directory without writing anything. */
 lapse_result recovery_run(struct recovery *recovery, struct lapse_error *error) LAPSE_MUST_USE;
 void recovery_free(struct recovery *recovery);
 

@@ -2,7 +2,7 @@
 
 struct log_position log_position_found(const struct log_state *state)
 {
-    uint64_t term = state->snapshot.term, index = state->snapshot.index; /* 0 without one */
+    uint64_t term = state->snapshot.term, index = state->snapshot.index; /* Both are 0 without a snapshot. */
     if (state->n_entries > 0) {
         term = state->entries[state->n_entries - 1].term;
         index = state->first_index + state->n_entries - 1;

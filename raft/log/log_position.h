@@ -1,9 +1,9 @@
-/* How far a log reaches on its disk. The value never decreases as long as the disk keeps what was written. So whatever
- * else happens to a node, a smaller value means that its data directory is not the one that it had.
+/* The durable position of a log. It never decreases as long as the disk retains its writes, so a lower value proves
+ * that a node's data directory has lost data or was replaced.
  *
- * It consists of the node's term and the index of its last entry. The index is 0 if that entry is of an earlier term,
- * since a leader of a later term may replace entries of earlier ones. Ordered by term, then index. Pure; the simulator
- * checks this on all nodes. */
+ * A position consists of the node's term and the index of its last entry, and is ordered by term first. The index is 0
+ * if that entry has an earlier term, because a later leader may replace such entries. The functions are pure, and the
+ * simulator checks the invariant on all nodes. */
 #ifndef LAPSE_RAFT_LOG_LOG_POSITION_H
 #define LAPSE_RAFT_LOG_LOG_POSITION_H
 
@@ -18,9 +18,9 @@ static inline bool log_position_is_behind(struct log_position a, struct log_posi
     return a.term != b.term ? a.term < b.term : a.index < b.index;
 }
 
-/* Returns the position of a log as it was found at start. */
+/* Returns the position of a log at startup. */
 struct log_position log_position_found(const struct log_state *state);
-/* Advances the position by a job that the disk has finished. Returns false if it did not change. */
+/* Advances the position for a finished storage job. Returns false if the position is unchanged. */
 bool log_position_advance(struct log_position *position, const struct storage_job *job);
 
 #endif

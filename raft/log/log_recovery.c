@@ -1,12 +1,11 @@
-/* Finds out what is on the disk after a stop of any kind, and whether it can be trusted. It only reads; log.c makes the
- * repairs.
+/* Reads and verifies the data directory after a shutdown or crash. It writes nothing, because log.c makes the repairs.
  *
- * The order is: identity, vote, watermarks, the newest snapshot, then the segments in order, each continuing the
- * one before. A record that does not verify ends the log as a torn tail only if all of these hold, else the data is
- * damaged:
- *   - it is in the last segment,
- *   - no later record proves that it had been synced (log_scan.h),
- *   - its index is above every acknowledged one that watermarks and snapshot know of. */
+ * It reads the identity, the vote, the watermarks, the newest snapshot and then the segments, each of which must
+ * continue the previous one. An invalid record is treated as corruption, unless all of these conditions identify it as
+ * a torn tail:
+ * - It is in the last segment.
+ * - No later record proves that it had been synced (log_scan.h).
+ * - Its index is above every acknowledged index in the watermarks and the snapshot. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,7 +25,7 @@ static int compare_snapshots(const void *a, const void *b)
     return x->index != y->index ? compare_numbers(&x->index, &y->index) : compare_numbers(&x->term, &y->term);
 }
 
-static void *grow(void *array, size_t n, size_t *capacity, size_t size)
+static void *grow_array(void *array, size_t n, size_t *capacity, size_t size)
 {
     if (n < *capacity)
         return array;
@@ -34,16 +33,16 @@ static void *grow(void *array, size_t n, size_t *capacity, size_t size)
     return mem_realloc(array, *capacity * size);
 }
 
-static void note_name(void *arg, const char *name)
+static void classify_name(void *arg, const char *name)
 {
     struct name_list *names = arg;
     struct snapshot_id id;
     uint64_t first;
     if (segment_name_parse(name, &first)) {
-        names->segments = grow(names->segments, names->n_segments, &names->segments_capacity, sizeof first);
+        names->segments = grow_array(names->segments, names->n_segments, &names->segments_capacity, sizeof first);
         names->segments[names->n_segments++] = first;
     } else if (snapshot_name_parse(name, &id.index, &id.term)) {
-        names->snapshots = grow(names->snapshots, names->n_snapshots, &names->snapshots_capacity, sizeof id);
+        names->snapshots = grow_array(names->snapshots, names->n_snapshots, &names->snapshots_capacity, sizeof id);
         names->snapshots[names->n_snapshots++] = id;
     } else if (strcmp(name, NAME_IDENTITY) == 0) {
         names->identity = true;
@@ -51,7 +50,7 @@ static void note_name(void *arg, const char *name)
         names->format_tmp = true;
     } else if (strcmp(name, NAME_UNSYNCED_WATERMARK) != 0 && strncmp(name, "vote-", 5) != 0 &&
                strncmp(name, "mark-", 5) != 0) {
-        return; /* other rooms may keep their files beside ours; leftovers in *.tmp prove nothing */
+        return; /* Other modules may keep files here, and leftover *.tmp files do not indicate a log. */
     }
     names->any = true;
 }
@@ -59,7 +58,7 @@ static void note_name(void *arg, const char *name)
 lapse_result names_list(struct disk *disk, struct name_list *names, struct lapse_error *error)
 {
     *names = (struct name_list){0};
-    lapse_result result = disk->ops->list(disk, note_name, names, error);
+    lapse_result result = disk->ops->list(disk, classify_name, names, error);
     if (names->n_segments > 0)
         qsort(names->segments, names->n_segments, sizeof *names->segments, compare_numbers);
     if (names->n_snapshots > 0)
@@ -154,7 +153,7 @@ static lapse_result read_watermark(struct recovery *recovery, struct lapse_error
         return result;
     if (!BODY_DECODE(duplicated_record_value(&recovery->watermark_record), disk_mark, watermark))
         return log_corrupt(error, "mark-0", 0, "it is of a newer version");
-    /* Opening a file whose name was durable: when it is gone, data is. */
+    /* This file's name was made durable, so its absence indicates data loss. */
     result = recovery->disk->ops->open(recovery->disk, NAME_UNSYNCED_WATERMARK, false, &recovery->unsynced, error);
     if (result.code == LAPSE_NOT_FOUND)
         return log_corrupt(error, NAME_UNSYNCED_WATERMARK, 0, "the file is missing");
@@ -209,13 +208,13 @@ static void collect_entry(void *arg, uint64_t offset, const struct entry_record 
     struct collector *collector = arg;
     struct log_state *state = collector->state;
     CHECK(state->n_entries < UINT32_MAX);
-    state->entries = grow(state->entries, state->n_entries, &collector->capacity, sizeof *state->entries);
+    state->entries = grow_array(state->entries, state->n_entries, &collector->capacity, sizeof *state->entries);
     state->entries[state->n_entries++] = segment_entry(offset, record);
 }
 
-/* The first segment must reach back to the snapshot. */
-static lapse_result check_first(const struct recovery *recovery, const char *name, const struct segment_scan *scan,
-                                struct lapse_error *error)
+/* Checks that there is no gap between the snapshot and the first segment. */
+static lapse_result check_first_segment(const struct recovery *recovery, const char *name,
+                                        const struct segment_scan *scan, struct lapse_error *error)
 {
     uint64_t next = recovery->state.has_snapshot ? recovery->state.snapshot.index + 1 : 1;
     if (scan->header.first > next)
@@ -227,9 +226,9 @@ static lapse_result check_first(const struct recovery *recovery, const char *nam
     return lapse_ok();
 }
 
-/* A segment that is not the last must end exactly where the next one begins. */
-static lapse_result check_joint(const char *name, const struct segment_scan *before, const char *next_name,
-                                const struct segment_scan *next, struct lapse_error *error)
+/* Checks that a segment ends exactly where the next one begins. */
+static lapse_result check_continuity(const char *name, const struct segment_scan *before, const char *next_name,
+                                     const struct segment_scan *next, struct lapse_error *error)
 {
     if (!before->clean && !before->stopped)
         return log_corrupt(error, name, before->end, "entry %" PRIu64 " does not verify but a later segment exists",
@@ -259,8 +258,8 @@ static lapse_result scan_file(struct recovery *recovery, uint64_t first, const c
     return result;
 }
 
-/* The rule at the top of this file, for the last segment. */
-static lapse_result judge_tail(struct recovery *recovery, const char *name, struct lapse_error *error)
+/* Applies the rule at the top of this file to the last segment. */
+static lapse_result check_tail(struct recovery *recovery, const char *name, struct lapse_error *error)
 {
     const struct segment_scan *scan = &recovery->tail;
     uint64_t next = scan->at.index + 1;
@@ -297,7 +296,7 @@ static lapse_result check_term_at(const struct recovery *recovery, uint64_t inde
     return log_corrupt(error, name, 0, "the log's entry %" PRIu64 " is not the one that the %s knows", index, what);
 }
 
-/* A segment that was in use when the watermark was written can't have gone since. */
+/* Checks that the segment that was the tail when the watermark was written still exists. */
 static lapse_result check_marked_segment(const struct recovery *recovery, struct lapse_error *error)
 {
     char name[LOG_NAME_SIZE];
@@ -322,13 +321,13 @@ static lapse_result read_segments(struct recovery *recovery, struct lapse_error 
             break;
         if (i == 0) {
             recovery->state.first_index = recovery->tail.header.first;
-            result = check_first(recovery, name, &recovery->tail, error);
+            result = check_first_segment(recovery, name, &recovery->tail, error);
         } else {
-            result = check_joint(before_name, &before, name, &recovery->tail, error);
+            result = check_continuity(before_name, &before, name, &recovery->tail, error);
         }
         memcpy(before_name, name, sizeof name);
     }
-    return lapse_is_ok(result) ? judge_tail(recovery, name, error) : result;
+    return lapse_is_ok(result) ? check_tail(recovery, name, error) : result;
 }
 
 static lapse_result read_log(struct recovery *recovery, struct lapse_error *error)
@@ -351,7 +350,7 @@ static lapse_result read_log(struct recovery *recovery, struct lapse_error *erro
         result = check_term_at(recovery, recovery->acked_index, recovery->acked_term, "mark", error);
     if (lapse_is_ok(result) && state->has_snapshot)
         result = check_term_at(recovery, state->snapshot.index, state->snapshot.term, "snapshot", error);
-    /* A node votes in a term before it takes entries of it. */
+    /* A node persists a term before it accepts entries of that term. */
     if (lapse_is_ok(result) && recovery->tail.at.term > state->term)
         result = log_corrupt(error, "vote-0", 0, "its term is older than the log's");
     return result;

@@ -1,14 +1,14 @@
-/* Disk space that only the log can use: the file reserve.tmp, which is as large as the reserve.
+/* The reserve is disk space that only the log can use. The file reserve.tmp holds it.
  *
- *   there is room --> held, whole --a segment doesn't fit any more--> smaller by what that takes --> ... --> empty
- *                        ^                                               |
- *                        '------------- there is room again -------------'
+ *   enough free space --> full reserve --a segment does not fit--> reduced by that segment --> ... --> empty
+ *                              ^                                              |
+ *                              '------------ enough free space ---------------'
  *
- * The audit database and snapshots are on the same disk, and would use up any space that is merely free. New access is
- * refused while less space is free than the reserve's size, and while the reserve is incomplete. */
+ * The audit database and snapshots share the disk and would consume any space that is merely left free. New access is
+ * refused while the free space is below the reserve's size, and while the reserve is in use. */
 #include "raft/log/log_internal.h"
 
-static lapse_result resize(struct log *log, uint64_t bytes)
+static lapse_result resize_reserve(struct log *log, uint64_t bytes)
 {
     const struct disk_ops *ops = log->disk->ops;
     struct disk_file *file = NULL;
@@ -22,20 +22,20 @@ static lapse_result resize(struct log *log, uint64_t bytes)
     return result;
 }
 
-void log_reserve_hold(struct log *log)
+void log_reserve_refill(struct log *log)
 {
     uint64_t free_bytes, missing = log->reserve_bytes - log->reserve_held;
     if (missing == 0 || !lapse_is_ok(log->disk->ops->free_bytes(log->disk, &free_bytes, NULL)) ||
-        free_bytes < log->reserve_bytes + missing || !lapse_is_ok(resize(log, log->reserve_bytes)))
+        free_bytes < log->reserve_bytes + missing || !lapse_is_ok(resize_reserve(log, log->reserve_bytes)))
         return;
     log->reserve_held = log->reserve_bytes;
     atomic_store(&log->reserve_is_used, false);
 }
 
-bool log_reserve_give(struct log *log, uint64_t bytes)
+bool log_reserve_release(struct log *log, uint64_t bytes)
 {
     uint64_t left = log->reserve_held > bytes ? log->reserve_held - bytes : 0;
-    if (log->reserve_held == 0 || !lapse_is_ok(resize(log, left)))
+    if (log->reserve_held == 0 || !lapse_is_ok(resize_reserve(log, left)))
         return false;
     log->reserve_held = left;
     atomic_store(&log->reserve_is_used, true);

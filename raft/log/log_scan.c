@@ -2,14 +2,14 @@
 
 #include <stdlib.h>
 
-/* How much of the file is in memory at once; more if a record is larger. */
-#define PIECE (1024u * 1024)
+/* Number of bytes of the file that are buffered at a time. The buffer grows for a larger record. */
+#define BUFFER_BYTES (1024u * 1024)
 
 struct reader {
     struct disk *disk;
     struct disk_file *file;
     uint64_t size;
-    uint64_t offset; /* of what is in memory */
+    uint64_t offset; /* File offset of the buffered bytes. */
     size_t len;
     uint8_t *bytes;
     size_t capacity;
@@ -17,13 +17,14 @@ struct reader {
     struct lapse_error *error;
 };
 
-/* The file from `offset` on: at least `len` bytes if it has them, none after a fault. Valid until the next call. */
-static struct slice look(struct reader *reader, uint64_t offset, size_t len)
+/* Returns the bytes from `offset` on, at least `len` unless the file is shorter. Returns an empty slice after an I/O
+ * error. The bytes are valid until the next call. */
+static struct slice peek_bytes(struct reader *reader, uint64_t offset, size_t len)
 {
     uint64_t left = offset < reader->size ? reader->size - offset : 0;
     size_t want = left < len ? (size_t)left : len;
     if (offset < reader->offset || offset + want > reader->offset + reader->len) {
-        size_t fetch = want > PIECE ? want : left < PIECE ? (size_t)left : PIECE;
+        size_t fetch = want > BUFFER_BYTES ? want : left < BUFFER_BYTES ? (size_t)left : BUFFER_BYTES;
         if (fetch > reader->capacity) {
             free(reader->bytes);
             reader->bytes = mem_alloc(fetch);
@@ -41,14 +42,14 @@ static struct slice look(struct reader *reader, uint64_t offset, size_t len)
 
 static bool parse_at(struct reader *reader, uint64_t offset, enum frame_kind kind, struct frame *frame)
 {
-    size_t size = frame_peek(look(reader, offset, FRAME_HEADER_SIZE), kind);
-    return size != 0 && frame_parse(look(reader, offset, size), kind, frame);
+    size_t size = frame_peek(peek_bytes(reader, offset, FRAME_HEADER_SIZE), kind);
+    return size != 0 && frame_parse(peek_bytes(reader, offset, size), kind, frame);
 }
 
 static bool is_zero_from(struct reader *reader, uint64_t offset)
 {
     while (offset < reader->size) {
-        struct slice bytes = look(reader, offset, 1);
+        struct slice bytes = peek_bytes(reader, offset, 1);
         if (bytes.len == 0 || bytes.data[0] != 0 || memcmp(bytes.data, bytes.data + 1, bytes.len - 1) != 0)
             return false;
         offset += bytes.len;
@@ -67,7 +68,7 @@ static bool read_header(struct reader *reader, struct segment_scan *scan)
     return true;
 }
 
-/* Reads the record at scan->end if it is the one that must stand there. */
+/* Reads the record at scan->end. Returns false unless it is valid and continues the log. */
 static bool read_next(struct reader *reader, struct segment_scan *scan, struct frame *frame, struct entry_record *entry)
 {
     if (!parse_at(reader, scan->end, FRAME_ENTRY, frame) || !BODY_DECODE(frame->body, disk_entry_record, entry))
@@ -81,8 +82,8 @@ static bool read_next(struct reader *reader, struct segment_scan *scan, struct f
     return true;
 }
 
-/* Looks for a record behind `end` that was written when entry at.index + 1 had already been synced. Records are 8-byte
- * aligned. */
+/* Returns the offset of a record after `end` that was written when entry at.index + 1 had already been synced, or 0.
+ * Records are aligned to 8 bytes. */
 static uint64_t find_witness(struct reader *reader, const struct segment_scan *scan)
 {
     uint64_t bad = scan->at.index + 1;

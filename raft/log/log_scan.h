@@ -1,10 +1,10 @@
-/* Reads a segment's records, one piece of the file at a time, so that a node that is short of memory can start, too.
+/* Reads a segment's records through a small buffer, so that a node with little memory can still start.
  *
- * A record that does not verify may be the end of the log (space never written), a torn tail (written, not yet synced
- * when the machine stopped), or damage. The bytes alone can't tell the last two apart, since sectors of one unsynced
- * write reach the disk in any order: a good record may follow a torn one. So each record says up to which index the log
- * was already synced when it was written. A later record that verifies and says so is the witness that the bad one had
- * been synced, that is, acknowledged: then it is damage. */
+ * An invalid record is either the end of the log (never written), a torn tail (written but not synced before a crash)
+ * or corruption. Its bytes cannot distinguish the last two, because the sectors of an unsynced write reach the disk in
+ * any order, so a valid record may follow a torn one. Each record therefore stores the index up to which the log was
+ * synced when it was written. A later valid record whose index covers the invalid one is a *witness*: it proves that
+ * the invalid record had been synced and acknowledged, and is thus corrupt. */
 #ifndef LAPSE_RAFT_LOG_LOG_SCAN_H
 #define LAPSE_RAFT_LOG_LOG_SCAN_H
 
@@ -12,38 +12,38 @@
 #include "raft/log/log_format.h"
 #include "raft/log/storage.h"
 
-/* The log's position after some record: the next record must follow it. */
+/* The position after a record, which the next record must continue. */
 struct log_position {
-    uint64_t index; /* of the last entry; the next has index + 1 */
+    uint64_t index; /* Index of the last entry. */
     uint64_t term;
-    uint32_t chain; /* checksum of the last frame */
+    uint32_t chain; /* Checksum of the last frame. */
 };
 
 struct segment_scan {
     bool header_ok;
     struct segment_header header;
-    uint32_t previous;      /* the checksum that the header says came before */
-    struct log_position at; /* after the last good record */
-    uint64_t end;           /* offset after that record */
-    bool stopped;           /* stopped at `stop_at`; the rest was not read */
-    bool clean;             /* there are only zeros after `end` */
-    const char *fault;      /* damage for certain, at `end`; NULL if only the record there does not verify */
-    uint64_t witness;       /* offset of a later record that proves the one at `end` was synced; 0: none */
+    uint32_t previous;      /* The preceding frame's checksum according to the header. */
+    struct log_position at; /* Position after the last valid record. */
+    uint64_t end;           /* Offset after that record. */
+    bool stopped;           /* The scan reached `stop_at` and did not read the rest. */
+    bool clean;             /* Only zeros follow `end`. */
+    const char *fault;      /* Describes definite corruption at `end`, or is NULL. */
+    uint64_t witness;       /* Offset of a witness for the record at `end`, or 0. */
 };
 
-/* `entry` is valid until it returns. */
+/* `entry` is valid only during the callback. */
 typedef void (*segment_visit_cb)(void *arg, uint64_t offset, const struct entry_record *entry);
 
-/* Scans a whole segment. Entries with index >= `stop_at` are not looked at (UINT64_MAX: all are). `visit` may be NULL.
- * Fails only if the file can't be read: faults in its bytes are reported in `scan`. */
+/* Scans a segment up to, but excluding, the entry `stop_at`. Pass UINT64_MAX to scan all of it. `visit` may be NULL.
+ * The function fails only if the file cannot be read, and reports invalid contents in `scan`. */
 lapse_result segment_scan(struct disk *disk, const char *name, uint64_t stop_at, segment_visit_cb visit, void *arg,
                           struct segment_scan *scan, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Reads `n` entries that were synced, from `index` on, whose record is at `offset`. The caller drops their references,
- * also after a failure: `*n_read` says how many there are. DATA_LOSS: a record does not verify. */
+/* Reads `n` synced entries, starting with the entry `index`, whose record is at `offset`. The caller releases the
+ * references of `*n_read` entries, even on failure. Returns DATA_LOSS if a record is invalid. */
 lapse_result segment_read(struct disk *disk, const char *name, uint64_t offset, uint64_t index, uint32_t n,
                           struct log_entry *entries, uint32_t *n_read, struct lapse_error *error) LAPSE_MUST_USE;
-/* The entry of the record at `offset`, with a copy of its data. */
+/* Converts the record at `offset` to an entry with a copy of its data. */
 struct log_entry segment_entry(uint64_t offset, const struct entry_record *record);
 
 #endif

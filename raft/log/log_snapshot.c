@@ -1,13 +1,13 @@
-/* The SNAPSHOT queue: jobs that may take seconds and that the log does not wait for.
+/* The SNAPSHOT queue runs the jobs that may take seconds, so that the log does not wait for them.
  *
- *   SAVE      view --> saving.tmp          then COMMIT (LOG queue) renames it
- *   RECEIVE   chunks --> receiving.tmp     then INSTALL (LOG queue) renames it; RESTORE reads it before or after
- *   READ      the snapshot in force --> chunks
- *   BACKUP_.. view --> a file without a name --> chunks --> gone
+ *   SAVE      view --> saving.tmp          COMMIT (LOG queue) then renames it
+ *   RECEIVE   chunks --> receiving.tmp     INSTALL (LOG queue) then renames it; RESTORE reads it before or after
+ *   READ      current snapshot --> chunks
+ *   BACKUP_*  view --> unlinked file --> chunks
  *
- * The disk queues share only three snapshot ids in log->shared. Before a job rewrites a temporary file, it clears,
- * under the mutex, the id that marks the file as complete. A job that renames the file does so under the mutex, and
- * only if that id is set. So a file is never renamed while it is being rewritten. */
+ * The two disk queues share only three snapshot IDs in log->shared. Before a job rewrites a temporary file, it clears,
+ * under the mutex, the ID that marks the file as complete. A job renames the file only under the mutex and only if that
+ * ID is set. A file is therefore never renamed while it is being rewritten. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -45,8 +45,8 @@ static void reading_close(struct log *log, struct snapshot_reading *reading)
     *reading = (struct snapshot_reading){0};
 }
 
-/* Opens the snapshot in force. Under the mutex, so that it can't be replaced and removed between the look and the open.
- */
+/* Opens the current snapshot under the mutex, so that it cannot be replaced and removed between reading its ID and
+ * opening it. */
 static lapse_result open_current(struct log *log, struct disk_file **file, char name[LOG_NAME_SIZE],
                                  struct lapse_error *error)
 {
@@ -62,7 +62,7 @@ static lapse_result open_current(struct log *log, struct disk_file **file, char 
     return result;
 }
 
-/* What the file that was opened is. */
+/* Reads the size and the metadata of the opened file. */
 static lapse_result reading_begin(struct log *log, struct snapshot_reading *reading, const char *name,
                                   struct lapse_error *error)
 {
@@ -111,9 +111,9 @@ static lapse_result job_read(struct log *log, struct storage_job *job, struct la
     return reading_read(log, sending, LIMIT_SNAPSHOT_CHUNK, job, error);
 }
 
-/* Whether `bytes` fit, and `spared` stay free. */
-static lapse_result check_room(struct log *log, uint64_t bytes, uint64_t spared, const char *what,
-                               struct lapse_error *error)
+/* Checks that `bytes` fit on the disk with `spared` bytes left free. */
+static lapse_result check_free_space(struct log *log, uint64_t bytes, uint64_t spared, const char *what,
+                                     struct lapse_error *error)
 {
     uint64_t free_bytes = 0;
     lapse_result result = log->disk->ops->free_bytes(log->disk, &free_bytes, error);
@@ -135,13 +135,14 @@ static lapse_result backup_write(struct log *log, struct storage_job *job, struc
     return result;
 }
 
-/* Its name goes at once: however this process ends, the data directory keeps no backup. */
+/* Writes a backup and immediately unlinks it, so that the open file disappears when the process exits for any
+ * reason. */
 static lapse_result job_backup_save(struct log *log, struct storage_job *job, struct lapse_error *error)
 {
     struct lapse_error unlinking;
     reading_close(log, &log->snapshot_queue.backup);
-    /* When less is free than the reserve, the cluster refuses new access: no backup is worth that. */
-    lapse_result result = check_room(log, job->size, log->reserve_bytes, "a backup", error);
+    /* A backup must not push the free space below the reserve, because the cluster would then refuse new access. */
+    lapse_result result = check_free_space(log, job->size, log->reserve_bytes, "a backup", error);
     if (!lapse_is_ok(result))
         return result;
     result = backup_write(log, job, error);
@@ -158,7 +159,7 @@ static lapse_result receiving_begin(struct log *log, uint64_t size, struct lapse
     close_file(log, &queue->receiving);
     queue->received_bytes = 0;
     queue->received_whole = false;
-    lapse_result result = check_room(log, size, 0, "the cluster's state", error);
+    lapse_result result = check_free_space(log, size, 0, "the cluster's state", error);
     if (!lapse_is_ok(result))
         return result;
     result = log->disk->ops->open(log->disk, NAME_RECEIVING_TMP, true, &queue->receiving, error);
@@ -167,7 +168,7 @@ static lapse_result receiving_begin(struct log *log, uint64_t size, struct lapse
     return result;
 }
 
-/* Verifies every byte before the file may be installed: a bad transfer must never become this node's state. */
+/* Verifies the whole file before it can be installed, so that a corrupt transfer never becomes this node's state. */
 static lapse_result receiving_finish(struct log *log, const struct snapshot_meta *announced, struct lapse_error *error)
 {
     struct snapshot_queue *queue = &log->snapshot_queue;

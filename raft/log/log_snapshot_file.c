@@ -1,11 +1,9 @@
-/* The snapshot file: a frame with its metadata, frames with the store's bytes, and a frame that says how many those
- * were.
+/* A snapshot file consists of a metadata frame, frames with the store's bytes, and a final frame with their totals.
  *
  *   | SNAPSHOT: meta | BLOCK | BLOCK | ... | END: bytes, blocks |      nothing follows
  *
- * The chain of checksums runs through all of them, so a block that is missing, duplicated or from another file is
- * noticed as surely as a flipped bit. The same bytes travel to a follower, which verifies them in the same way before
- * it uses any of them. */
+ * The checksum chain covers all frames, so a missing, duplicated or foreign block is detected like a flipped bit. The
+ * same bytes are sent to a follower, which verifies them in the same way before it uses any of them. */
 #include <stdlib.h>
 #include <zlib.h>
 
@@ -13,7 +11,8 @@
 #include "base/limits.h"
 #include "raft/log/log_internal.h"
 
-/* Synced piece by piece: the log shares the disk, and its next sync would otherwise wait for all of it at once. */
+/* The file is synced incrementally, because the log shares the disk and its next sync would otherwise wait for the
+ * whole file. */
 #define SYNC_BYTES (8u * 1024 * 1024)
 
 struct snapshot_writer {
@@ -22,11 +21,11 @@ struct snapshot_writer {
     struct buf out;
     uint64_t offset, synced;
     uint32_t chain;
-    uint32_t checksum; /* of all bytes */
+    uint32_t checksum; /* CRC-32 of all bytes so far. */
     struct snapshot_end end;
 };
 
-/* Seals the frame begun at the front of `out` and writes it. */
+/* Finishes the frame in `out` and writes it. */
 static lapse_result writer_put(struct snapshot_writer *writer, enum frame_kind kind, struct lapse_error *error)
 {
     writer->chain = frame_end(&writer->out, 0, kind, writer->chain);
@@ -102,7 +101,7 @@ struct snapshot_reader {
     uint32_t chain;
     uint8_t *bytes;
     size_t capacity;
-    struct frame frame; /* the last one read; its body is valid until the next */
+    struct frame frame; /* The last frame read. Its body is valid until the next read. */
 };
 
 static lapse_result reader_fault(const struct snapshot_reader *reader, const char *what, struct lapse_error *error)
@@ -121,7 +120,7 @@ static lapse_result reader_fetch(struct snapshot_reader *reader, size_t len, str
     return result.code == LAPSE_OUT_OF_RANGE ? reader_fault(reader, "the snapshot is cut short", error) : result;
 }
 
-/* Reads and verifies the next frame, which must be a BLOCK, an END when `or_end`, or a SNAPSHOT at the front. */
+/* Reads and verifies the next frame, which must be of the given kind or, with `or_end`, an END frame. */
 static lapse_result reader_next(struct snapshot_reader *reader, enum frame_kind kind, bool or_end, bool *ended,
                                 struct lapse_error *error)
 {
@@ -187,7 +186,7 @@ static lapse_result read_blocks(struct snapshot_reader *reader, snapshot_feed_cb
         if (feed != NULL) {
             struct lapse_error why = {0};
             result = feed(arg, reader->frame.body, &why);
-            if (result.code == LAPSE_FAILED_PRECONDITION) /* a newer program's: nothing is wrong with it */
+            if (result.code == LAPSE_FAILED_PRECONDITION) /* The snapshot is intact but needs a newer program. */
                 return lapse_fail(error, result.code, "%s", why.message);
             if (!lapse_is_ok(result))
                 return reader_fault(reader, why.message, error);

@@ -1,18 +1,18 @@
-/* Removing a suffix that a new leader's entries replace, so that no crash brings any of it back.
+/* Removes a suffix that a new leader's entries replace, in a way that no crash can undo:
  *
- *   1. the watermark is lowered and says "entries from INDEX on are being removed" (durable)
- *   2. the segments wholly after INDEX are removed, the directory synced
- *   3. the segment with INDEX is cut to the record before it and reserved again, which zeros the rest (synced)
- *   4. the watermark says that nothing is under way (durable)
- *   5. only now are new records written
+ *   1. The watermark is lowered durably, with the intent to remove the entries from INDEX on.
+ *   2. The segments that begin after INDEX are removed, and the directory is synced.
+ *   3. The segment that contains INDEX is truncated before that record, preallocated again and synced.
+ *   4. The intent is cleared durably.
+ *   5. New records are written.
  *
- * A crash before 4 finds the intent and does 2 and 3 again. The old records are gone from the disk before the first new
- * one is written, so none can follow it; even if the disk lied about 3, the chain of checksums would reveal the old
- * records. Dropping the suffix before its replacement is durable is safe: entries that conflict with a leader's were
+ * After a crash before step 4, recovery finds the intent and repeats steps 2 and 3. The old records are gone before the
+ * first new one is written, so none can follow it. Even if the disk lost step 3, the checksum chain would expose them.
+ * Dropping the suffix before its replacement is durable is safe, because entries that conflict with a leader's were
  * never committed. */
 #include "raft/log/log_internal.h"
 
-/* The number of segments that begin at or before `index`. */
+/* Returns the number of segments that begin at or before `index`. */
 static size_t segments_through(const struct log *log, uint64_t index)
 {
     size_t n = log->n_segments;
@@ -21,7 +21,7 @@ static size_t segments_through(const struct log *log, uint64_t index)
     return n;
 }
 
-/* Finds the place right before entry `index` in the segment that holds it. */
+/* Finds the position immediately before entry `index` in its segment. */
 static lapse_result find_cut(struct log *log, uint64_t first, uint64_t index, struct segment_scan *scan,
                              struct lapse_error *error)
 {
@@ -33,7 +33,7 @@ static lapse_result find_cut(struct log *log, uint64_t first, uint64_t index, st
     return result;
 }
 
-static lapse_result drop_behind(struct log *log, size_t keep, struct lapse_error *error)
+static lapse_result drop_later_segments(struct log *log, size_t keep, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     if (log->n_segments == keep)
@@ -58,7 +58,7 @@ lapse_result log_truncate(struct log *log, uint64_t index, struct lapse_error *e
     if (index <= snapshot || keep == 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "entry %llu is part of a snapshot and can't be replaced",
                           (unsigned long long)index);
-    /* What is pending may belong to jobs that come before this one. */
+    /* Pending records may belong to earlier jobs, so sync them first. */
     lapse_result result = log_sync(log, error);
     if (lapse_is_ok(result))
         result = find_cut(log, log->segments[keep - 1], index, &scan, error);
@@ -67,7 +67,7 @@ lapse_result log_truncate(struct log *log, uint64_t index, struct lapse_error *e
     struct watermark watermark = {index - 1, scan.at.term, log->segments[keep - 1], INTENT_TRUNCATE, index, 0};
     result = watermark_write(log, &watermark, error);
     if (lapse_is_ok(result))
-        result = drop_behind(log, keep, error);
+        result = drop_later_segments(log, keep, error);
     if (lapse_is_ok(result))
         result = segment_resume(log, &scan, error);
     if (lapse_is_ok(result))

@@ -1,12 +1,14 @@
-/* Records how far the log was acknowledged, so that a shorter log is noticed. Also records intents, so that a
- * multi-step change is finished after a crash instead of being mistaken for damage.
+/* The watermark records the last acknowledged index, so that a shortened log is detected. It also records intents, so
+ * that a multi-step change is completed after a crash instead of being mistaken for corruption.
  *
- * The watermark itself is a duplicated record (log_duplicated_record.h), durable, written when a segment is started,
- * when a suffix or the whole log is removed, and at each start. Between those, each sync of entries is followed by an
- * unsynced watermark: two sectors in the file `mark`, written in turn without a sync of their own, since one more sync
- * per commit would double its time. An unsynced watermark never runs ahead of what is durable; a crash of the machine
- * may lose it, and then the watermark alone counts. An unsynced watermark belongs to one watermark by its sequence, so
- * lowering the watermark before a truncation makes all older unsynced watermarks void. */
+ * The watermark is a durable duplicated record (log_duplicated_record.h). It is written at startup, when a segment is
+ * started, and when a suffix or the whole log is removed.
+ *
+ * In between, each sync of entries is followed by an *unsynced watermark*, which alternates between two sectors of the
+ * file `mark`. It is not synced, because a second sync would double the commit latency. It is never ahead of the
+ * durable entries. If a machine crash loses it, only the durable watermark applies. An unsynced watermark carries the
+ * sequence number of its durable watermark, so lowering that before a truncation invalidates all older unsynced
+ * ones. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -56,7 +58,7 @@ bool unsynced_watermark_read(struct disk *disk, struct disk_file *file, uint64_t
         uint8_t sector[DUPLICATED_RECORD_SIZE];
         struct frame frame;
         struct unsynced_watermark read;
-        /* An unsynced watermark that can't be read is an unsynced watermark that was lost. */
+        /* Treat an unreadable slot like one that was lost in a crash. */
         if (!lapse_is_ok(disk->ops->read(disk, file, slot * DUPLICATED_RECORD_SIZE, sector, sizeof sector, NULL)))
             continue;
         if (!frame_parse(slice_of(sector, sizeof sector), FRAME_UNSYNCED_WATERMARK, &frame) ||

@@ -8,10 +8,10 @@
 
 #define SEAL "lapse-sealed "
 #define SEAL_SIZE SMALL_FILE_SEAL_SIZE
-#define CHECKED_FROM (sizeof SEAL - 1 + 8) /* the bytes after the checksum */
+#define CHECKED_FROM (sizeof SEAL - 1 + 8) /* Offset of the first byte after the checksum. */
 
 struct small_file_mode {
-    bool durable, tells_birth;
+    bool durable, stores_birth;
 };
 
 struct seal {
@@ -30,8 +30,8 @@ static struct seal seal_of(struct slice bytes, uint64_t born)
     return seal;
 }
 
-/* Takes the seal off; false: it is broken. */
-static bool unseal(struct buf *bytes, uint64_t born, enum small_file_state *state)
+/* Verifies and removes the seal. Returns false if it is invalid. */
+static bool remove_seal(struct buf *bytes, uint64_t born, enum small_file_state *state)
 {
     uint64_t sealed_born = 0;
     char text[SEAL_SIZE + 1];
@@ -76,7 +76,7 @@ lapse_result small_file_read(struct disk *disk, const char *name, struct buf *by
     disk->ops->close(disk, file);
     if (!lapse_is_ok(result))
         return result;
-    if (!unseal(bytes, born, state))
+    if (!remove_seal(bytes, born, state))
         return lapse_fail(error, LAPSE_DATA_LOSS, "%s: it is damaged", name);
     return lapse_ok();
 }
@@ -90,30 +90,30 @@ static lapse_result write_sealed(struct disk *disk, struct disk_file *file, stru
                                                 : result;
 }
 
-static lapse_result replace(struct disk *disk, const char *name, struct slice bytes, const struct small_file_mode *mode,
-                            struct lapse_error *error)
+static lapse_result replace_sealed(struct disk *disk, const char *name, struct slice bytes,
+                                   const struct small_file_mode *mode, struct lapse_error *error)
 {
     struct disk_file *file = NULL;
     uint64_t born = 0;
-    char beside[64];
-    CHECK((size_t)snprintf(beside, sizeof beside, "%s.tmp", name) < sizeof beside);
-    /* A file that a crash has left is not written over: it has an older birth. */
-    lapse_result result = disk->ops->unlink(disk, beside, error);
+    char temporary[64];
+    CHECK((size_t)snprintf(temporary, sizeof temporary, "%s.tmp", name) < sizeof temporary);
+    /* Remove any file that a crash has left instead of overwriting it, because it has an older birth time. */
+    lapse_result result = disk->ops->unlink(disk, temporary, error);
     if (lapse_is_ok(result) || result.code == LAPSE_NOT_FOUND)
-        result = disk->ops->open(disk, beside, true, &file, error);
+        result = disk->ops->open(disk, temporary, true, &file, error);
     if (!lapse_is_ok(result))
         return result;
-    if (mode->tells_birth)
+    if (mode->stores_birth)
         result = disk->ops->born(disk, file, &born, error);
     if (lapse_is_ok(result))
         result = write_sealed(disk, file, bytes, born, error);
     if (lapse_is_ok(result) && mode->durable)
         result = disk->ops->sync(disk, file, error);
     disk->ops->close(disk, file);
-    return lapse_is_ok(result) ? disk->ops->rename(disk, beside, name, error) : result;
+    return lapse_is_ok(result) ? disk->ops->rename(disk, temporary, name, error) : result;
 }
 
-static bool looks_copied(struct disk *disk, const char *name, size_t len)
+static bool appears_copied(struct disk *disk, const char *name, size_t len)
 {
     enum small_file_state state = SMALL_FILE_OWN;
     struct buf bytes;
@@ -123,12 +123,13 @@ static bool looks_copied(struct disk *disk, const char *name, size_t len)
     return lapse_is_ok(result) && state == SMALL_FILE_COPIED;
 }
 
-/* Some servers give a file that takes another one's name that one's birth, too: there nothing must be made of it. */
+/* Some file servers give a renamed file the birth time of the file that it replaces. If that happens, the file is
+ * written again without a birth time. */
 lapse_result small_file_write(struct disk *disk, const char *name, struct slice bytes, bool durable,
                               struct lapse_error *error)
 {
-    lapse_result result = replace(disk, name, bytes, &(struct small_file_mode){durable, true}, error);
-    if (!lapse_is_ok(result) || !looks_copied(disk, name, bytes.len))
+    lapse_result result = replace_sealed(disk, name, bytes, &(struct small_file_mode){durable, true}, error);
+    if (!lapse_is_ok(result) || !appears_copied(disk, name, bytes.len))
         return result;
-    return replace(disk, name, bytes, &(struct small_file_mode){durable, false}, error);
+    return replace_sealed(disk, name, bytes, &(struct small_file_mode){durable, false}, error);
 }

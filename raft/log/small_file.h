@@ -1,10 +1,10 @@
-/* A small file that is replaced as a whole, and that shows whether it was damaged or copied.
+/* A small file that is replaced atomically, with a seal that reveals damage and copying.
  *
  *   lapse-sealed CHECKSUM BORN \n | the caller's bytes          two hexadecimal numbers, of 8 and 16 digits
  *
- * The checksum is CRC-32 over all that follows it. BORN is the file's birth time, which no program can choose: a copy
- * of the file, or an older version that is put back in its place, has a different birth time. So a copy can be
- * detected. If the file system doesn't report birth times (NFS, mostly), BORN is 0 and copies go unnoticed. */
+ * CHECKSUM is the CRC-32 of everything after it. BORN is the file's birth time, which programs cannot set. A copy of
+ * the file, or an older version that is restored in its place, therefore has a different birth time. If the file system
+ * does not report birth times, as is usual with NFS, BORN is 0 and copies are not detected. */
 #ifndef LAPSE_RAFT_LOG_SMALL_FILE_H
 #define LAPSE_RAFT_LOG_SMALL_FILE_H
 
@@ -13,15 +13,15 @@
 #define SMALL_FILE_SEAL_SIZE 39u
 
 enum small_file_state {
-    SMALL_FILE_OWN,    /* intact, and the original file */
-    SMALL_FILE_COPIED, /* intact, but a copy */
+    SMALL_FILE_OWN,    /* The file is intact and is the original. */
+    SMALL_FILE_COPIED, /* The file is intact but is a copy. */
 };
 
-/* Reads the file into `bytes`, replacing its contents; its bound must leave room for the seal. NOT_FOUND: there is no
- * such file; DATA_LOSS: it is damaged, or longer than the bound; otherwise the disk's errors. */
+/* Reads the file into `bytes`, replacing its contents. The buffer's maximum size must include the seal. Returns
+ * NOT_FOUND if the file is missing, DATA_LOSS if it is damaged or too large, or the disk's error. */
 lapse_result small_file_read(struct disk *disk, const char *name, struct buf *bytes, enum small_file_state *state,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* Writes NAME.tmp, then renames it to NAME. `durable`: also syncs the file; its name is durable after
+/* Writes NAME.tmp and renames it to NAME. With `durable`, the file is also synced, and its name is durable after
  * sync_directory. */
 lapse_result small_file_write(struct disk *disk, const char *name, struct slice bytes, bool durable,
                               struct lapse_error *error) LAPSE_MUST_USE;

@@ -1,14 +1,15 @@
-/* The jobs a replica gives to its disk, and how they are done.
+/* The storage jobs that a replica submits, and their execution.
  *
- * A replica never waits for a disk. It fills a `struct storage_job`, hands it to its driver, and gets it back through
- * replica_storage_done() when it is done. In `lapsed` the driver is a pair of threads (raft/log/disk_thread.h); in the
- * simulator it runs the very same storage_execute() over a virtual disk when virtual time says so.
+ * A replica never blocks on the disk. It fills in a `struct storage_job`, passes it to its driver, and gets it back
+ * through replica_storage_done. In `lapsed`, the driver is a pair of threads (raft/log/disk_thread.h). The simulator
+ * runs the same storage_execute on a virtual disk in virtual time.
  *
- *   queue LOG       VOTE, APPEND, SNAPSHOT_COMMIT, SNAPSHOT_INSTALL, LOAD    in order; one sync for a run of appends
- *   queue SNAPSHOT  SAVE, READ, RECEIVE, RESTORE, BACKUP_...                 in order; may take seconds
+ *   queue LOG       VOTE, APPEND, SNAPSHOT_COMMIT, SNAPSHOT_INSTALL, LOAD    in order; one sync per run of appends
+ *   queue SNAPSHOT  SAVE, READ, RECEIVE, RESTORE, BACKUP_*                   in order; may take seconds
  *
- * The disk queues touch different files, so one thread each is safe. Any result other than OK from the LOG queue ends
- * the node: the disk's state is then unknown. A job is owned by whoever holds it; the submitter frees it. */
+ * The queues use different files, so each can run on its own thread. Any failure in the LOG queue stops the node,
+ * because the disk's state is then unknown. The driver owns a job while it is in progress, and the submitter frees it
+ * afterwards. */
 #ifndef LAPSE_RAFT_LOG_STORAGE_H
 #define LAPSE_RAFT_LOG_STORAGE_H
 
@@ -22,61 +23,63 @@ struct store_options;
 struct log_entry {
     uint64_t term;
     uint8_t type;
-    uint32_t offset;   /* of its record in its segment file; 0: not written here yet */
-    struct blob *data; /* shared and immutable; NULL when empty */
+    uint32_t offset;   /* Offset of its record in the segment file, or 0 until it is written. */
+    struct blob *data; /* Shared and immutable, or NULL if the entry is empty. */
 };
 
 struct snapshot_meta {
-    uint64_t index; /* of the last entry it includes */
+    uint64_t index; /* Index of the last entry that the snapshot includes. */
     uint64_t term;
     uint64_t configuration_index;
-    struct blob *configuration; /* libraft's encoding */
+    struct blob *configuration; /* In libraft's encoding. */
 };
 
-/* The most that one BACKUP_READ returns: a distant client needs few round trips. */
+/* Maximum size of one BACKUP_READ. It is large so that a distant client needs few round trips. */
 #define STORAGE_BACKUP_PIECE (1024u * 1024)
 
 enum storage_queue { STORAGE_QUEUE_LOG, STORAGE_QUEUE_SNAPSHOT };
 
 enum storage_job_type {
-    STORAGE_VOTE,             /* make (term, voted_for) durable */
-    STORAGE_APPEND,           /* make entries from `index` on durable, replacing the old ones */
-    STORAGE_SNAPSHOT_COMMIT,  /* the saved file becomes the snapshot; entries before `keep_from` may be dropped */
-    STORAGE_SNAPSHOT_INSTALL, /* the received file becomes the snapshot; the log restarts empty after meta.index */
-    STORAGE_LOAD,             /* read the entries from `index` to `upto` again, or some first ones; none if dropped */
-    STORAGE_SAVE,             /* write `view` with `meta` to the file that COMMIT renames */
-    STORAGE_READ,             /* read up to LIMIT_SNAPSHOT_CHUNK bytes of the snapshot at `offset` into `chunk` */
-    STORAGE_RECEIVE,          /* write `chunk` at `offset` of the file for INSTALL (0: a new one); `last`: verify it */
-    STORAGE_RESTORE,          /* build a store from the received, verified file */
-    STORAGE_BACKUP_SAVE,      /* write `view` with `meta` to a file that no newer snapshot replaces */
-    STORAGE_BACKUP_READ,      /* as READ, of that file, up to STORAGE_BACKUP_PIECE bytes */
-    STORAGE_BACKUP_END        /* delete that file */
+    STORAGE_VOTE,             /* Persists `term` and `voted_for`. */
+    STORAGE_APPEND,           /* Persists entries from `index` on, replacing existing ones. */
+    STORAGE_SNAPSHOT_COMMIT,  /* Makes the saved file current. Entries before `keep_from` may be dropped. */
+    STORAGE_SNAPSHOT_INSTALL, /* Makes the received file current, and restarts the log after meta.index. */
+    STORAGE_LOAD,             /* Rereads a prefix of the entries `index` to `upto`, unless they were dropped. */
+    STORAGE_SAVE,             /* Writes `view` and `meta` to the file that COMMIT renames. */
+    STORAGE_READ,             /* Reads up to LIMIT_SNAPSHOT_CHUNK bytes of the snapshot at `offset`. */
+    STORAGE_RECEIVE,          /* Writes `chunk` at `offset` (0 starts a new file). `last` verifies the file. */
+    STORAGE_RESTORE,          /* Builds a store from the received, verified file. */
+    STORAGE_BACKUP_SAVE,      /* Writes `view` and `meta` to a file that later snapshots do not replace. */
+    STORAGE_BACKUP_READ,      /* Reads up to STORAGE_BACKUP_PIECE bytes of the backup at `offset`. */
+    STORAGE_BACKUP_END        /* Deletes the backup. */
 };
 
 struct storage_job {
     enum storage_job_type type;
-    /* VOTE */
+    /* For VOTE. */
     uint64_t term;
     uint64_t voted_for;
-    /* APPEND: `entries` holds one blob reference each, owned by the job. Their offsets are set.
-     * LOAD: `offset` is that of entry `index`; `entries` comes out. */
+    /* For APPEND, the job owns one blob reference per entry, and the entries' offsets are set. For LOAD, `offset`
+     * locates the entry `index`, and `entries` is the output. */
     uint64_t index, upto;
     struct log_entry *entries;
     uint32_t n_entries;
-    /* snapshots */
-    struct snapshot_meta meta; /* in; READ: out (of the file read, so that a newer snapshot is noticed) */
+    /* For snapshot and backup jobs. */
+    struct snapshot_meta meta; /* Input. READ outputs the file's metadata, which reveals a newer snapshot. */
     uint64_t keep_from;
-    struct store_view *view; /* SAVE, BACKUP_SAVE: read on the disk queue's thread; freed by the submitter afterwards */
+    struct store_view *view; /* Read by SAVE and BACKUP_SAVE on the disk thread. The submitter frees it. */
     uint64_t offset;
-    struct blob *chunk;  /* READ: out; RECEIVE: in */
-    bool last;           /* READ: out; RECEIVE: in */
-    uint64_t size;       /* READ, BACKUP_SAVE: out, whole size of the file; BACKUP_SAVE, RECEIVE: in, at most */
-    uint32_t checksum;   /* BACKUP_SAVE: out, CRC-32 of the whole file */
-    struct store *store; /* RESTORE: out */
-    /* out */
+    struct blob *chunk; /* Output of READ, and input of RECEIVE. */
+    bool last;          /* Output of READ, and input of RECEIVE. */
+    /* Output of READ and BACKUP_SAVE: the file's size. Input of BACKUP_SAVE and RECEIVE: an upper bound of that
+     * size. */
+    uint64_t size;
+    uint32_t checksum;   /* Output of BACKUP_SAVE: the CRC-32 of the whole file. */
+    struct store *store; /* Output of RESTORE. */
+    /* Output of all jobs. */
     lapse_result result;
     struct lapse_error error;
-    /* for the submitter, untouched by the disk queues */
+    /* For use by the submitter, except for `next`, which links the jobs of a queue. */
     uint64_t tag;
     void *owner;
     int64_t submitted_us;
@@ -87,14 +90,13 @@ enum storage_queue storage_job_queue(const struct storage_job *job);
 
 struct log;
 
-/* Does the jobs of one disk queue in order and sets their results. `jobs` is a list linked by `next` (left as it is);
- * adjacent APPENDs and VOTEs are covered by as few syncs as their order allows. After a failed LOG job the later ones
- * of the list fail with ABORTED and the log refuses all further work. Blocking; call it on the disk queue's thread
- * only. */
+/* Runs the jobs of one disk queue in order and sets their results. `jobs` is a list that is linked by `next`, which is
+ * not modified. Adjacent APPENDs or VOTEs share a sync. After a LOG job has failed, all later LOG jobs fail with
+ * ABORTED. The function blocks, and must be called only on the queue's thread. */
 void storage_execute(struct log *log, struct storage_job *jobs);
 
-/* Releases what a job holds (entries, chunk, meta.configuration) and the job. Accepts NULL. View and store are the
- * submitter's. */
+/* Frees a job with its entries, chunk and meta.configuration. The submitter frees the view and the store. Accepts
+ * NULL. */
 void storage_job_free(struct storage_job *job);
 
 #endif

@@ -1,11 +1,11 @@
-/* The files are text, small, sealed, and replaced as a whole:
+/* The files are small, sealed text files (raft/log/small_file.h):
  *
  *   lapse-homes 2
  *   own 0123456789abcdef
  *   2 fedcba9876543210 7 4711 0123456789abcdef
  *
- * The last line, of which there are as many as members, has a member's id, its directory's, its position (term and
- * index), and the process that said so. */
+ * There is one line like the last for each member. It contains the node ID, the directory ID, the position (term and
+ * index), and the instance of the process that reported the position. */
 #include "raft/peers/directory_ids.h"
 
 #include <inttypes.h>
@@ -18,8 +18,8 @@
 #define NAME "homes"
 #define NAME_SPARE "homes.spare"
 #define FILE_BYTES_MAX (SMALL_FILE_SEAL_SIZE + DIRECTORY_IDS_BYTES_MAX)
-/* What one process says on two links may come in any order, but not so much later: a link on which no Hello was read for
- * 10 s is closed. */
+/* Maximum delay by which one process's reports on two links can be reordered. A link without a Hello is closed after 10
+ * s. */
 #define REORDERED_MS_MAX 15000
 
 void directory_ids_print(const struct directory_ids *ids, struct buf *text)
@@ -29,7 +29,7 @@ void directory_ids_print(const struct directory_ids *ids, struct buf *text)
         result = buf_printf(text, "%" PRIu64 " %016" PRIx64 " %" PRIu64 " %" PRIu64 " %016" PRIx64 "\n",
                             ids->known[i].node, ids->known[i].id, ids->known[i].position.term,
                             ids->known[i].position.index, ids->known[i].instance);
-    CHECK(lapse_is_ok(result)); /* the bound is the sum of all */
+    CHECK(lapse_is_ok(result)); /* The buffer is sized for the maximum number of members. */
 }
 
 /* Parses one member's line. Returns its length, or 0 if it is malformed. */
@@ -42,7 +42,7 @@ static int parse_member(const char *line, struct directory_id *member)
     return line[used] == '\n' ? used + 1 : 0;
 }
 
-static bool parse(struct slice file, struct directory_ids *ids)
+static bool parse_ids(struct slice file, struct directory_ids *ids)
 {
     char text[FILE_BYTES_MAX + 1];
     int used = 0;
@@ -58,14 +58,14 @@ static bool parse(struct slice file, struct directory_ids *ids)
     return true;
 }
 
-static lapse_result load(struct directory_ids *ids, const char *name, struct lapse_error *error)
+static lapse_result load_file(struct directory_ids *ids, const char *name, struct lapse_error *error)
 {
     struct directory_ids read = {.disk = ids->disk};
     enum small_file_state state;
     struct buf file;
     buf_init(&file, FILE_BYTES_MAX);
     lapse_result result = small_file_read(ids->disk, name, &file, &state, error);
-    if (lapse_is_ok(result) && !parse(buf_slice(&file), &read))
+    if (lapse_is_ok(result) && !parse_ids(buf_slice(&file), &read))
         result = lapse_fail(error, LAPSE_DATA_LOSS, "%s: it is damaged", name);
     buf_free(&file);
     if (!lapse_is_ok(result))
@@ -78,10 +78,10 @@ static lapse_result load(struct directory_ids *ids, const char *name, struct lap
 lapse_result directory_ids_open(struct directory_ids *ids, struct disk *disk, struct lapse_error *error)
 {
     struct directory_ids opened = {.disk = disk};
-    lapse_result first = load(&opened, NAME, error);
+    lapse_result first = load_file(&opened, NAME, error);
     lapse_result result = first;
     if (first.code == LAPSE_DATA_LOSS || first.code == LAPSE_NOT_FOUND) {
-        result = load(&opened, NAME_SPARE, error);
+        result = load_file(&opened, NAME_SPARE, error);
         opened.was_damaged = lapse_is_ok(result);
     }
     if (first.code == LAPSE_NOT_FOUND && result.code == LAPSE_NOT_FOUND)
@@ -109,7 +109,7 @@ lapse_result directory_ids_save(struct directory_ids *ids, struct lapse_error *e
     return lapse_is_ok(result) ? ids->disk->ops->sync_directory(ids->disk, error) : result;
 }
 
-static struct directory_id *find(struct directory_ids *ids, uint64_t node)
+static struct directory_id *find_member(struct directory_ids *ids, uint64_t node)
 {
     for (uint32_t i = 0; i < ids->n; i++)
         if (ids->known[i].node == node)
@@ -117,25 +117,26 @@ static struct directory_id *find(struct directory_ids *ids, uint64_t node)
     return NULL;
 }
 
-static void follow(struct directory_id *known, const struct directory_claim *claim, int64_t now_ms)
+static void update_position(struct directory_id *known, const struct directory_claim *claim, int64_t now_ms)
 {
     if (log_position_is_behind(claim->position, known->position))
         return;
     known->position = claim->position;
     known->instance = claim->instance;
-    known->said_ms = now_ms;
+    known->reported_ms = now_ms;
 }
 
-/* A process that went on from an older snapshot of its memory is the same one, and says less than before. */
-static bool was_put_back(const struct directory_id *known, const struct directory_claim *claim, int64_t now_ms)
+/* Returns true if the node's log has regressed. A process that resumes from an older memory snapshot keeps its instance
+ * but reports a lower position than before. */
+static bool was_rolled_back(const struct directory_id *known, const struct directory_claim *claim, int64_t now_ms)
 {
     if (claim->instance != known->instance)
         return log_position_is_behind(claim->found, known->position);
-    return log_position_is_behind(claim->position, known->position) && now_ms - known->said_ms > REORDERED_MS_MAX;
+    return log_position_is_behind(claim->position, known->position) && now_ms - known->reported_ms > REORDERED_MS_MAX;
 }
 
-static lapse_result note(struct directory_ids *ids, uint64_t node, const struct directory_claim *claim, int64_t now_ms,
-                         struct lapse_error *error)
+static lapse_result add_member(struct directory_ids *ids, uint64_t node, const struct directory_claim *claim,
+                               int64_t now_ms, struct lapse_error *error)
 {
     if (ids->n == LIMIT_PEERS)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "more than %u peers are known", LIMIT_PEERS);
@@ -149,7 +150,7 @@ static lapse_result note(struct directory_ids *ids, uint64_t node, const struct 
 lapse_result directory_ids_check(struct directory_ids *ids, uint64_t node, const struct directory_claim *claim,
                                  int64_t now_ms, struct lapse_error *error)
 {
-    struct directory_id *known = find(ids, node);
+    struct directory_id *known = find_member(ids, node);
     if (claim->id == 0 || (known != NULL && known->id != claim->id))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "node %" PRIu64
@@ -157,40 +158,40 @@ lapse_result directory_ids_check(struct directory_ids *ids, uint64_t node, const
                           "and acknowledged: remove it, and let a new node join under a new id",
                           node);
     if (known == NULL)
-        return note(ids, node, claim, now_ms, error);
-    if (was_put_back(known, claim, now_ms))
+        return add_member(ids, node, claim, now_ms, error);
+    if (was_rolled_back(known, claim, now_ms))
         return lapse_fail(error, LAPSE_DATA_LOSS,
                           "node %" PRIu64 "'s data directory was put back to an older state (it ended at entry %" PRIu64
                           " of term %" PRIu64 ", and had come to %" PRIu64 " of %" PRIu64
                           "): remove it, and let a new node join under a new id",
                           node, claim->found.index, claim->found.term, known->position.index, known->position.term);
-    follow(known, claim, now_ms);
+    update_position(known, claim, now_ms);
     return lapse_ok();
 }
 
 void directory_ids_follow(struct directory_ids *ids, uint64_t node, const struct directory_claim *claim, int64_t now_ms)
 {
-    struct directory_id *known = find(ids, node);
+    struct directory_id *known = find_member(ids, node);
     if (known != NULL && known->id == claim->id)
-        follow(known, claim, now_ms);
+        update_position(known, claim, now_ms);
 }
 
 void directory_ids_raise(struct directory_ids *ids, uint64_t node, struct log_position position, int64_t now_ms)
 {
-    struct directory_id *known = find(ids, node);
+    struct directory_id *known = find_member(ids, node);
     if (known == NULL || !log_position_is_behind(known->position, position))
         return;
     known->position = position;
-    known->said_ms = now_ms;
+    known->reported_ms = now_ms;
 }
 
 void directory_ids_take_positions(struct directory_ids *ids, struct slice text)
 {
     struct directory_ids other = {0};
-    if (!parse(text, &other))
+    if (!parse_ids(text, &other))
         return;
     for (uint32_t i = 0; i < other.n; i++) {
-        struct directory_id *known = find(ids, other.known[i].node);
+        struct directory_id *known = find_member(ids, other.known[i].node);
         if (known != NULL && known->id == other.known[i].id &&
             log_position_is_behind(known->position, other.known[i].position))
             *known = other.known[i];

@@ -4,7 +4,7 @@
 #include "base/wire.h"
 #include "raft/limits.h"
 
-static lapse_result written(const struct wire_writer *wire)
+static lapse_result writer_result(const struct wire_writer *wire)
 {
     return wire->failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
 }
@@ -13,7 +13,7 @@ lapse_result frame_encode(const struct message *message, struct buf *out)
 {
     struct wire_writer wire = wire_writer(out);
     message_write(&wire, message);
-    return written(&wire);
+    return writer_result(&wire);
 }
 
 lapse_result frame_decode(struct slice frame, struct message *message, struct lapse_error *error)
@@ -34,19 +34,19 @@ lapse_result message_append_add(struct buf *entries, const struct log_entry *ent
     struct wire_writer wire = wire_writer(entries);
     struct slice data = entry->data == NULL ? slice_of(NULL, 0) : blob_slice(entry->data);
     message_entry_put(&wire, FIELD_FRAME_ENTRIES, &(struct message_entry){entry->term, entry->type, data});
-    return written(&wire);
+    return writer_result(&wire);
 }
 
 lapse_result message_forward_add(struct buf *commands, struct message_command command)
 {
     struct wire_writer wire = wire_writer(commands);
     message_command_put(&wire, FIELD_FRAME_COMMANDS, &command);
-    return written(&wire);
+    return writer_result(&wire);
 }
 
 lapse_result message_refused_add(struct buf *refusals, struct message_refusal refusal)
 {
     struct wire_writer wire = wire_writer(refusals);
     message_refusal_put(&wire, FIELD_FRAME_REFUSALS, &refusal);
-    return written(&wire);
+    return writer_result(&wire);
 }

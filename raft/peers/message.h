@@ -1,24 +1,24 @@
-/* The frames that nodes send each other. Schema: proto/lapse/peer/v1/peer.proto.
+/* The frames that nodes exchange. Their schema is proto/lapse/peer/v1/peer.proto.
  *
- * Every frame has the same envelope, whatever it is about: the sender's term, its clocks, its stamp, and an echo of the
- * addressee's newest stamp. So any frame serves as evidence (raft/time/evidence.h) and as a sample of cluster time
+ * Every frame has the same envelope, with the sender's term, clocks and stamp, and an echo of the recipient's latest
+ * stamp. Any frame therefore serves as evidence of leadership (raft/time/evidence.h) and as a sample of cluster time
  * (raft/time/cluster_clock.h).
  *
- *   VOTE_REQUEST, VOTE                   elections                       candidate <-> voters
- *   APPEND, APPEND_RESULT                replication and heartbeats      leader <-> followers
- *   TIMEOUT_NOW                          hand over leadership            leader --> follower
- *   CHUNK, CHUNK_ACK                     a snapshot, piece by piece      leader <-> follower
- *   FORWARD, REFUSED                     commands for the leader         follower <-> leader
- *   READ, READ_INDEX                     where is the log's end?         follower <-> leader
- *   PROBE, PROBE_ACK                     are you still in my term?       leader <-> voters
- *   LEASE                                enforcement leases              follower <-> leader (node/leases)
- *   AUDIT                                records and heads of the audit  any <-> any (node/audit)
- *   SHORTAGE                             my memory runs short            follower --> leader
- *                                        my disk is full                 any --> any
- *   SNAPSHOT_TURN                        I wait to write one, or write   any --> any
+ *   VOTE_REQUEST, VOTE       elections                            candidate <-> voters
+ *   APPEND, APPEND_RESULT    replication and heartbeats           leader <-> followers
+ *   TIMEOUT_NOW              leadership transfer                  leader --> follower
+ *   CHUNK, CHUNK_ACK         snapshot transfer                    leader <-> follower
+ *   FORWARD, REFUSED         commands for the leader              follower <-> leader
+ *   READ, READ_INDEX         index for a linearizable read        follower <-> leader
+ *   PROBE, PROBE_ACK         confirmation of leadership           leader <-> voters
+ *   LEASE                    enforcement leases (node/leases)     follower <-> leader
+ *   AUDIT                    audit records, heads (node/audit)    any <-> any
+ *   SHORTAGE                 the sender is low on memory          follower --> leader
+ *                            the sender's disk is full            any --> any
+ *   SNAPSHOT_TURN            coordination of local snapshots      any --> any
  *
- * Frames come from authenticated nodes but are untrusted in form: frame_decode accepts what frame_encode produces
- * and nothing else, and the iterators over what it accepted can't fail. */
+ * Frames come from authenticated nodes, but their format is not trusted. frame_decode accepts only what frame_encode
+ * produces, so iterating over the lists of an accepted frame cannot fail. */
 #ifndef LAPSE_RAFT_PEERS_MESSAGE_H
 #define LAPSE_RAFT_PEERS_MESSAGE_H
 
@@ -26,15 +26,16 @@
 #include "raft/peer_codecs.h"
 #include "raft/log/storage.h"
 
-/* Far beyond any date, and small enough that sums and products by 1000 can't overflow. */
+/* Far beyond any real date, and small enough that sums and multiplication by 1000 cannot overflow. */
 #define MESSAGE_TIME_MAX (1ull << 52)
 #define MESSAGE_CONFIGURATION_MAX 4096u
-/* What a node is short of: memory (values up to REPLICA_MEMORY_SHORT of raft/replica/replica.h), or disk space. */
+/* The resource that a node lacks: memory (values up to REPLICA_MEMORY_SHORT in raft/replica/replica.h) or disk
+ * space. */
 #define MESSAGE_SHORTAGE_MEMORY 2u
 #define MESSAGE_SHORTAGE_DISK 3u
 #define MESSAGE_SHORTAGE_MAX MESSAGE_SHORTAGE_DISK
 
-/* Where a node is with a snapshot of its own (raft/replica/replica_snapshot.c). */
+/* The state of a node's local snapshot (raft/replica/replica_snapshot.c). */
 enum message_turn { MESSAGE_TURN_NONE, MESSAGE_TURN_WAITS, MESSAGE_TURN_WRITES };
 
 enum message_type {
@@ -58,21 +59,22 @@ enum message_type {
 };
 #define MESSAGE_TYPES 18u
 
-/* `leading`: the sender leads `term`. Stamps count within one life of a process; `life` is random and not 0. */
+/* `leading` means that the sender is the leader of `term`. `life` is a random, nonzero ID of the sender's process, and
+ * stamps are comparable only within one life. */
 struct message_envelope {
     uint64_t term;
     bool leading;
     uint64_t life, stamp;
-    uint64_t echo_life, echo_stamp; /* the addressee's own, as last received; 0: none yet */
-    int64_t time_us;                /* cluster time as the sender knows it; 0: it does not */
-    uint64_t time_era;              /* the era of that time (raft/time/cluster_clock.h) */
-    int64_t wall_ms;                /* the sender's wall clock */
-    int64_t upper_us;               /* cluster time has not passed this, as far as the sender knows; 0: it does not */
+    uint64_t echo_life, echo_stamp; /* The recipient's latest life and stamp that the sender has received, or 0. */
+    int64_t time_us;                /* The sender's cluster time, or 0 if it is unknown. */
+    uint64_t time_era;              /* The era of that time (raft/time/cluster_clock.h). */
+    int64_t wall_ms;                /* The sender's wall clock. */
+    int64_t upper_us;               /* The sender's upper bound of cluster time, or 0 if it is unknown. */
     uint32_t silent_members;        /* From a leader: see replica_silence.c. */
 };
 
-/* Each type's fields beyond the envelope are in a member of their own, and peer.proto explains them;
- * raft/peers/codecs.ini says which type has which. PROBE and PROBE_ACK have none. Slices borrow from the frame. */
+/* A decoded frame, whose slices are borrowed from the encoded one. Each type's own fields are in a member of the union.
+ * peer.proto documents them, and raft/peers/codecs.ini assigns them to types. PROBE and PROBE_ACK have none. */
 struct message {
     enum message_type type;
     struct message_envelope envelope;
@@ -95,13 +97,13 @@ struct message {
     };
 };
 
-/* Appends the frame to `out`. RESOURCE_EXHAUSTED past the buffer's bound. */
+/* Appends the encoded frame to `out`. Returns RESOURCE_EXHAUSTED if the buffer reaches its limit. */
 lapse_result frame_encode(const struct message *message, struct buf *out) LAPSE_MUST_USE;
-/* INVALID_ARGUMENT, saying what is wrong, unless `frame` is well-formed. */
+/* Decodes a frame. Returns INVALID_ARGUMENT if it is malformed or too large. */
 lapse_result frame_decode(struct slice frame, struct message *message, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Lists inside a frame: append to a buffer that becomes the slice of the message; message_entry_next, _command_next and
- * _refusal_next read them one by one. */
+/* These functions build the lists within a frame. Each appends one item to a buffer that later becomes a slice of the
+ * message. message_entry_next, message_command_next and message_refusal_next read the items. */
 lapse_result message_append_add(struct buf *entries, const struct log_entry *entry) LAPSE_MUST_USE;
 lapse_result message_forward_add(struct buf *commands, struct message_command command) LAPSE_MUST_USE;
 lapse_result message_refused_add(struct buf *refusals, struct message_refusal refusal) LAPSE_MUST_USE;

@@ -3,7 +3,7 @@
 #include "base/check.h"
 #include "raft/limits.h"
 
-/* A larger buffer is freed once its frame is done. */
+/* A larger buffer is freed after its frame has been processed. */
 #define KEEP_BYTES (64u * 1024)
 
 enum {
@@ -52,7 +52,7 @@ static bool is_short_text(const struct wire_field *field, size_t size)
     return field->type == WIRE_BYTES && field->bytes.len < size && slice_is_text(field->bytes, false);
 }
 
-static bool take_field(const struct wire_field *field, struct peer_hello *hello)
+static bool decode_field(const struct wire_field *field, struct peer_hello *hello)
 {
     switch (field->number) {
     case HELLO_VERSION:
@@ -104,7 +104,7 @@ static bool take_field(const struct wire_field *field, struct peer_hello *hello)
         hello->client_endpoint = field->bytes;
         return is_short_text(field, PEER_ENDPOINT_SIZE);
     default:
-        return true; /* of a newer release */
+        return true; /* Skip a field of a newer release. */
     }
 }
 
@@ -114,9 +114,9 @@ lapse_result peer_hello_decode(struct slice bytes, struct peer_hello *hello, str
     struct wire_field field;
     struct peer_hello decoded = {0};
     bool good = true;
-    /* The version comes first, so that it is read whatever follows. */
+    /* The version is the first field, so it can be read regardless of what follows. */
     while (good && wire_next(&reader, &field)) {
-        good = take_field(&field, &decoded);
+        good = decode_field(&field, &decoded);
         if (good && field.number == HELLO_VERSION && field.value != PEER_PROTOCOL_VERSION) {
             *hello = (struct peer_hello){.version = field.value};
             return lapse_ok();
@@ -165,34 +165,34 @@ static struct slice rest_of(struct slice bytes, size_t from)
     return slice_of(bytes.data + from, bytes.len - from);
 }
 
-static struct slice collect(struct peer_frame_reader *reader, struct slice bytes, size_t want)
+static struct slice buffer_input(struct peer_frame_reader *reader, struct slice bytes, size_t want)
 {
     size_t need = want - reader->partial.len;
     size_t len = bytes.len < need ? bytes.len : need;
     lapse_result result = buf_append(&reader->partial, bytes.data, len);
-    CHECK(lapse_is_ok(result)); /* want is within the bound: the header was checked */
+    CHECK(lapse_is_ok(result)); /* The header was checked, so `want` is within the limit. */
     return rest_of(bytes, len);
 }
 
-/* Continues the frame in `partial`. `*frame` is filled when it is complete. */
+/* Continues the frame in `partial`, and sets `*frame` once it is complete. */
 static lapse_result feed_partial(struct peer_frame_reader *reader, struct slice *bytes, struct slice *frame,
                                  struct lapse_error *error)
 {
     if (reader->partial.len < PEER_FRAME_HEADER)
-        *bytes = collect(reader, *bytes, PEER_FRAME_HEADER);
+        *bytes = buffer_input(reader, *bytes, PEER_FRAME_HEADER);
     if (reader->partial.len < PEER_FRAME_HEADER)
         return lapse_ok();
     uint32_t len = read_header(reader->partial.data);
     lapse_result result = check_len(reader, len, error);
     if (!lapse_is_ok(result))
         return result;
-    *bytes = collect(reader, *bytes, PEER_FRAME_HEADER + (size_t)len);
+    *bytes = buffer_input(reader, *bytes, PEER_FRAME_HEADER + (size_t)len);
     if (reader->partial.len == PEER_FRAME_HEADER + (size_t)len)
         *frame = slice_of(reader->partial.data + PEER_FRAME_HEADER, len);
     return result;
 }
 
-/* Takes a frame straight from the input if it is whole there. */
+/* Returns a frame directly from the input if it is complete there, and otherwise starts buffering it. */
 static lapse_result feed_whole(struct peer_frame_reader *reader, struct slice *bytes, struct slice *frame,
                                struct lapse_error *error)
 {
@@ -201,7 +201,7 @@ static lapse_result feed_whole(struct peer_frame_reader *reader, struct slice *b
     if (!lapse_is_ok(result))
         return result;
     if (bytes->len - PEER_FRAME_HEADER < len) {
-        *bytes = collect(reader, *bytes, PEER_FRAME_HEADER + (size_t)len);
+        *bytes = buffer_input(reader, *bytes, PEER_FRAME_HEADER + (size_t)len);
         return result;
     }
     *frame = slice_of(bytes->data + PEER_FRAME_HEADER, len);

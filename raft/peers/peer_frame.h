@@ -1,14 +1,19 @@
-/* The bytes of a peer link: frames, and the Hello that comes first. Pure; peers.c moves them.
+/* Pure functions for the framing of a peer link and for the Hello, which is its first frame. peers.c does the I/O.
  *
- *   4 bytes length (big-endian, of what follows, never 0) | payload
+ *   length of the payload (4 bytes, big-endian, never 0) | payload
  *
- * Hello is a protobuf message: 1 version, 2 cluster id, 3 node id, 4 instance (fixed64), 5 refusal (text), 6 directory
- * id (fixed64), 7 and 8 its log's position (both: raft/peers/directory_ids.h), 9 the highest feature level that the
- * node knows, 10 its release (text), 11 and 12 its log's position when the process started, 13 and 14 the newest
- * configuration that it has applied, and that one's index, 15 its client endpoint. Fields that a newer release adds are skipped here, and only
- * here: in other frames they wait for the feature level. The instance is drawn at random when a process starts: it
- * distinguishes a process that dials again from a second process with the same identity. A refusal is sent back instead
- * of an acceptance, for the other side's log. */
+ * A Hello is a protobuf message with these fields:
+ *
+ *    1 protocol version         6 directory ID (fixed64)       11, 12 log position at process start
+ *    2 cluster ID            7, 8 log position                 13, 14 latest applied configuration, its index
+ *    3 node ID                  9 highest feature level            15 client endpoint
+ *    4 instance (fixed64)      10 release                          16 login port
+ *    5 refusal
+ *
+ * Unknown fields from a newer release are skipped only in a Hello. In other frames, new fields require a new feature
+ * level. The instance is a random number per process, which distinguishes a process that reconnects from a second
+ * process with the same identity. A node that rejects a link sends the reason as the refusal, for the other node's log.
+ * raft/peers/directory_ids.h explains the directory ID and the positions. */
 #ifndef LAPSE_RAFT_PEERS_PEER_FRAME_H
 #define LAPSE_RAFT_PEERS_PEER_FRAME_H
 
@@ -17,55 +22,56 @@
 #include "raft/peers/directory_ids.h"
 
 #define PEER_PROTOCOL_VERSION 2
-#define PEER_PROTOCOL_VERSION_PREVIEW 1 /* releases 0.1 to 0.4 */
+#define PEER_PROTOCOL_VERSION_PREVIEW 1 /* The protocol of releases 0.1 to 0.4. */
 #define PEER_FRAME_HEADER 4
 #define PEER_RELEASE_SIZE 33
 #define PEER_ENDPOINT_SIZE 272
 #define PEER_REFUSAL_MAX LAPSE_ERROR_MESSAGE_SIZE
-/* Room for a configuration in a Hello, besides all other fields. Enough for nine nodes with names of 70 bytes; a longer
- * configuration is not sent. */
+/* Maximum size of the configuration in a Hello, enough for nine nodes with 70-byte names. A larger configuration is
+ * omitted. */
 #define PEER_MEMBERS_MAX 768u
-/* The refusals that a node acts on: it was removed, or is too old for the cluster's feature level. */
+/* Refusals that the receiving node compares exactly and acts on: it was removed, or it is too old for the cluster's
+ * feature level. */
 #define PEER_REFUSAL_REMOVED "your node was removed from the cluster"
 #define PEER_REFUSAL_TOO_OLD "your program doesn't know the cluster's feature level: upgrade your node"
-/* Likewise, for a node whose data directory was rolled back (directory_ids.h). */
-#define PEER_REFUSAL_PUT_BACK "your data directory was put back to an older state"
+/* The same for a node whose data directory was rolled back (directory_ids.h). */
+#define PEER_REFUSAL_ROLLED_BACK "your data directory was put back to an older state"
 
 struct peer_hello {
     uint64_t version;
-    struct slice cluster; /* empty: a newcomer */
+    struct slice cluster; /* Empty if the node has not joined a cluster yet. */
     uint64_t node;
     uint64_t instance;
-    struct slice refusal;         /* empty: accepted */
-    uint64_t directory_id;        /* of the data directory; 0: not sent */
-    struct log_position position; /* of the log in it */
-    struct log_position found;    /* the same when the process began */
-    uint64_t level;               /* the highest feature level that the node supports (proto/command/levels.h) */
-    uint64_t login_port;          /* Field 16; 0: the node has none. */
-    struct slice release;         /* for people */
-    struct slice members;         /* what raft/consensus/members.h decodes; empty: not sent */
+    struct slice refusal;         /* Empty if the link is accepted. */
+    uint64_t directory_id;        /* ID of the data directory, or 0 if it is absent. */
+    struct log_position position; /* Current position of the log. */
+    struct log_position found;    /* Position of the log when the process started. */
+    uint64_t level;               /* The highest feature level that the node supports (proto/command/levels.h). */
+    uint64_t login_port;          /* 0 if the node has none. */
+    struct slice release;         /* For display only. */
+    struct slice members;         /* Input for members_decode, or empty. */
     uint64_t members_index;
-    struct slice client_endpoint; /* "host:port"; empty: not sent */
+    struct slice client_endpoint; /* "host:port", or empty. */
 };
 
-/* Appends the message (without a frame header). Fails only at the buffer's bound. */
+/* Appends the message without a frame header. It fails only if the buffer reaches its limit. */
 lapse_result peer_hello_encode(const struct peer_hello *hello, struct buf *out) LAPSE_MUST_USE;
-/* Borrows from `bytes`. INVALID_ARGUMENT for anything but a well-formed Hello; of another version only `version` is
- * looked at and filled, since the rest may have changed. */
+/* Decodes a Hello, whose slices are borrowed from `bytes`. Returns INVALID_ARGUMENT if it is malformed. For another
+ * protocol version, only `version` is set, because the other fields may have changed. */
 lapse_result peer_hello_decode(struct slice bytes, struct peer_hello *hello, struct lapse_error *error) LAPSE_MUST_USE;
 
 void peer_frame_header(uint32_t len, uint8_t out[PEER_FRAME_HEADER]);
 
-/* Cuts a stream of bytes into frames. A frame that lies whole in the fed bytes is not copied. */
+/* Splits a byte stream into frames. A frame that arrives in one piece is not copied. */
 struct peer_frame_reader {
     struct buf partial;
-    uint32_t max; /* longest payload accepted; the callback may change it for the frames after its own */
+    uint32_t max; /* Maximum payload size. The callback may change it for subsequent frames. */
 };
 
 void peer_frame_reader_init(struct peer_frame_reader *reader, uint32_t max);
 void peer_frame_reader_free(struct peer_frame_reader *reader);
-/* Calls `on_frame` for each complete frame until it returns false; the rest is then discarded. INVALID_ARGUMENT for an
- * empty or too long frame, found by its header, before any of it is kept. */
+/* Calls `on_frame` for each complete frame. If it returns false, the remaining input is discarded. Returns
+ * INVALID_ARGUMENT if a header announces an empty or oversized frame, before any of the payload is buffered. */
 lapse_result peer_frame_reader_feed(struct peer_frame_reader *reader, struct slice bytes,
                                     bool (*on_frame)(void *arg, struct slice frame), void *arg,
                                     struct lapse_error *error) LAPSE_MUST_USE;

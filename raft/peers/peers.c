@@ -1,13 +1,14 @@
-/* Our peers, and the connections to and from them.
+/* Manages the peers and the connections to and from them.
  *
- *   peer    another node: its address, and the link that we dial and send on. Lives from peers_set to peers_remove.
- *   link    one TLS connection, dialled or accepted. Lives until its stream's on_close, which frees it.
+ * A *peer* is another node, with its address and the outgoing link on which this node sends. It exists from peers_set
+ * to peers_remove. A *link* is one outgoing or incoming TLS connection, which its stream's on_close frees.
  *
- *   link:  connecting --on_open--> greeting --Hello--> up --> ending --on_close--> gone
+ *   link:  connecting --on_open--> greeting --Hello--> up --> ending --on_close--> freed
  *                 \____________________\_______________\_____^
  *
- * A dialler says Hello first; the acceptor answers with its own, or with a refusal. A peer's retry timer runs whenever
- * it has no link. Everything happens on the loop; the owner's callbacks never run inside of the owner's calls. */
+ * The dialing side sends its Hello first. The accepting side responds with its own Hello or a refusal. A peer's retry
+ * timer runs whenever it has no outgoing link. Everything runs on the loop, and the owner's callbacks never run inside
+ * the owner's calls. */
 #include "raft/peers/peers.h"
 
 #include <stdio.h>
@@ -23,21 +24,22 @@
 #define QUEUE_MAX (32u * 1024 * 1024)
 #define RETRY_MS_MIN 4u
 #define RETRY_MS_MAX 500u
-/* A link that was up for so long is dialled again at once. */
+/* A link that was up for at least this long is redialed immediately. */
 #define STEADY_MS 100u
-/* A heartbeat is due every few milliseconds: a connection that moves nothing for so long is dead. */
+/* A connection that makes no progress for this long is considered dead, because heartbeats are sent every few
+ * milliseconds. */
 #define STALL_MS 2000u
-/* A connection that has not said Hello by then, the TLS handshake included, is closed. */
+/* Timeout for the TLS handshake and the Hello together. */
 #define HELLO_MS 10000u
 #define IDLE_CHECK_MS 1000u
 #define REFUSAL_WINDOW_MS 10000u
 
-static void dial(struct peer *peer);
+static void dial_peer(struct peer *peer);
 static void on_retry(uv_timer_t *timer);
 
-/* ---- small things ---- */
+/* --- Helpers ------------------------------------------------------------------------------------------------------ */
 
-static void release(struct peers *peers)
+static void release_peers(struct peers *peers)
 {
     CHECK(peers->alive > 0);
     if (--peers->alive > 0)
@@ -69,7 +71,7 @@ struct link *peers_find_incoming(const struct peers *peers, uint64_t id)
     return NULL;
 }
 
-/* splitmix64: jitter needs no better. */
+/* Uses splitmix64, which is sufficient for jitter. */
 static uint64_t next_random(struct peers *peers)
 {
     uint64_t z = peers->random += 0x9E3779B97F4A7C15u;
@@ -90,7 +92,7 @@ void peers_principal(const struct peers *peers, uint64_t id, char out[LIMIT_PRIN
                    (unsigned long long)id);
 }
 
-/* ---- links ---- */
+/* --- Links -------------------------------------------------------------------------------------------------------- */
 
 static struct link *link_new(struct peers *peers, struct peer *peer)
 {
@@ -112,7 +114,7 @@ static void link_free(struct link *link)
     LIST_REMOVE(link, entry);
     peer_frame_reader_free(&link->reader);
     free(link);
-    release(peers);
+    release_peers(peers);
 }
 
 void peers_link_end(struct link *link, enum lapse_code code, const char *text)
@@ -124,7 +126,7 @@ void peers_link_end(struct link *link, enum lapse_code code, const char *text)
     stream_close(link->stream, &link->why);
 }
 
-/* A peer that has just reached us can probably be reached, too. */
+/* A peer that has just connected to this node is probably reachable, so skip the backoff. */
 void peers_dial_soon(struct peers *peers, uint64_t id)
 {
     struct peer *peer = peers_find(peers, id);
@@ -134,11 +136,11 @@ void peers_dial_soon(struct peers *peers, uint64_t id)
     CHECK(uv_timer_start(&peer->retry, on_retry, 0, 0) == 0);
 }
 
-/* ---- ends and retries ---- */
+/* --- Closing and retrying ----------------------------------------------------------------------------------------- */
 
 static void on_retry(uv_timer_t *timer)
 {
-    dial(timer->data);
+    dial_peer(timer->data);
 }
 
 static void retry_later(struct peer *peer)
@@ -151,7 +153,7 @@ static void retry_later(struct peer *peer)
     CHECK(uv_timer_start(&peer->retry, on_retry, delay, 0) == 0);
 }
 
-/* A peer that stays away is reported once for each reason, not at each attempt. */
+/* Reports a closed outgoing link. A peer that stays unreachable is reported once per reason, not for each attempt. */
 static void report_outgoing(struct link *link, const struct lapse_error *why)
 {
     struct peer *peer = link->peer;
@@ -162,7 +164,7 @@ static void report_outgoing(struct link *link, const struct lapse_error *why)
     peers_report(link->peers, link->id, true, false, why);
 }
 
-/* Strangers can come and fail as often as they like: the log gets a few of them. */
+/* Reports about unknown nodes are rate-limited, because any client can cause failed connections. */
 void peers_report_incoming(const struct link *link, const struct lapse_error *why)
 {
     struct peers *peers = link->peers;
@@ -175,9 +177,10 @@ void peers_report_incoming(const struct link *link, const struct lapse_error *wh
         peers_report(peers, link->id, false, why == NULL, why);
 }
 
-/* The first attempt after a loss comes at once: it tells a process that is gone from a link that broke. Not so when the
- * link was up for a moment only, or both sides could do nothing else. */
-static void retry(struct peer *peer, bool lost)
+/* Schedules the next attempt. The first one after losing a link is immediate, because it distinguishes an exited
+ * process from a broken link. A short-lived link gets the backoff instead, or both sides could reconnect in a tight
+ * loop. */
+static void schedule_retry(struct peer *peer, bool lost)
 {
     if (lost && uv_now(peer->peers->loop) - peer->up_at >= STEADY_MS)
         CHECK(uv_timer_start(&peer->retry, on_retry, 0, 0) == 0);
@@ -185,8 +188,9 @@ static void retry(struct peer *peer, bool lost)
         retry_later(peer);
 }
 
-/* A process that lives keeps its links to us, or listens, or both. */
-static void look_whether_gone(struct peers *peers, uint64_t id)
+/* Calls on_gone if the peer's process appears to have exited. A live process has a link to this node, listens on its
+ * port, or both. */
+static void detect_exited_peer(struct peers *peers, uint64_t id)
 {
     struct peer *peer = peers_find(peers, id);
     if (peers->closing || peer == NULL || !peer->known || !peer->refused || peers_find_incoming(peers, id) != NULL)
@@ -196,8 +200,8 @@ static void look_whether_gone(struct peers *peers, uint64_t id)
         peers->handler.on_gone(peers->arg, id);
 }
 
-/* One of two links with a peer has ended: the other one is its link now. */
-static bool leave_to_other(struct link *link)
+/* If the peer has two outgoing links and `link` is one of them, makes the other one current and returns true. */
+static bool switch_to_other_link(struct link *link)
 {
     struct peer *peer = link->peer;
     if (peer == NULL || peer->next == NULL)
@@ -213,24 +217,24 @@ static void on_close(struct stream *stream, const struct lapse_error *why)
     struct link *link = stream->owner;
     const struct lapse_error *reason = link->why.code != LAPSE_OK ? &link->why : why;
     link->ending = true;
-    if (leave_to_other(link)) {
+    if (switch_to_other_link(link)) {
         link_free(link);
         return;
     }
     if (link->outgoing)
         report_outgoing(link, reason);
     else if (!link->up || peers_find_incoming(link->peers, link->id) == NULL)
-        peers_report_incoming(link, reason); /* else it connected anew: its link is up, and was reported so */
-    /* The report may have removed the peer, or closed everything. */
+        peers_report_incoming(link, reason); /* Otherwise the peer has reconnected, which was reported. */
+    /* The report's callback may have removed the peer or closed all peers. */
     struct peer *peer = link->peer;
     if (peer != NULL) {
         peer->out = NULL;
         peer->refused = tls_stream_was_refused(stream);
         if (!link->peers->closing)
-            retry(peer, link->up);
+            schedule_retry(peer, link->up);
     }
     if (link->id != 0)
-        look_whether_gone(link->peers, link->id);
+        detect_exited_peer(link->peers, link->id);
     link_free(link);
 }
 
@@ -245,7 +249,7 @@ static lapse_result connect_link(struct link *link, struct lapse_error *error)
                        link_handler, link, &link->stream, error);
 }
 
-static void dial(struct peer *peer)
+static void dial_peer(struct peer *peer)
 {
     struct peers *peers = peer->peers;
     struct lapse_error error = {0};
@@ -261,15 +265,16 @@ static void dial(struct peer *peer)
         retry_later(peer);
 }
 
-/* ---- new certificates ---- */
+/* --- Certificate renewal ------------------------------------------------------------------------------------------ */
 
 static bool can_send(const struct peer *peer)
 {
     return peer->out != NULL && peer->out->up && !peer->out->ending;
 }
 
-/* If it fails the old link stays, for as long as its certificates hold. */
-static void link_anew(struct peer *peer)
+/* Dials a replacement for the peer's outgoing link. If that fails, the old link stays up for as long as its
+ * certificates are valid. */
+static void renew_link(struct peer *peer)
 {
     struct lapse_error error;
     if (!can_send(peer) || peer->next != NULL || peer->peers->closing)
@@ -285,7 +290,7 @@ void peers_follow_renewal(struct peers *peers, uint64_t id, struct validity cert
 {
     struct peer *peer = peers_find(peers, id);
     if (peer != NULL && can_send(peer) && peer->out->certificate.until_s != certificate.until_s)
-        link_anew(peer);
+        renew_link(peer);
 }
 
 void peers_link_take_over(struct link *link)
@@ -297,7 +302,7 @@ void peers_link_take_over(struct link *link)
     peer->out = link;
     peer->next = NULL;
     old->peer = NULL;
-    old->up = false; /* its end is no news */
+    old->up = false; /* Do not report its closing. */
     peers_link_end(old, LAPSE_UNAVAILABLE, "another link has taken its place");
 }
 
@@ -323,7 +328,7 @@ static void on_idle_check(uv_timer_t *timer)
             peers_link_end(link, LAPSE_DEADLINE_EXCEEDED, "no Hello came in time");
 }
 
-/* ---- what the owner calls ---- */
+/* --- Public functions --------------------------------------------------------------------------------------------- */
 
 lapse_result peers_check_certificate(uint64_t node_id, const struct tls_identity *identity, struct lapse_error *error)
 {
@@ -384,19 +389,19 @@ lapse_result peers_start(uv_loop_t *loop, const struct peers_options *options, s
     lapse_result result = check_options(options, identity, error);
     if (!lapse_is_ok(result))
         return result;
-    struct peers *made = peers_new(loop, options, identity, handler, arg);
-    result = tls_listen(loop, options->listen_host, options->listen_port, TLS_PORT_ALONE, identity, &made->tls,
-                        on_accept, made, &made->listener, error);
+    struct peers *created = peers_new(loop, options, identity, handler, arg);
+    result = tls_listen(loop, options->listen_host, options->listen_port, TLS_PORT_ALONE, identity, &created->tls,
+                        on_accept, created, &created->listener, error);
     if (!lapse_is_ok(result)) {
-        tls_identity_unref(made->identity);
-        free(made);
+        tls_identity_unref(created->identity);
+        free(created);
         return result;
     }
-    CHECK(uv_timer_init(loop, &made->idle_check) == 0);
-    made->idle_check.data = made;
-    CHECK(uv_timer_start(&made->idle_check, on_idle_check, IDLE_CHECK_MS, IDLE_CHECK_MS) == 0);
-    made->alive = 2; /* listener and timer */
-    *peers = made;
+    CHECK(uv_timer_init(loop, &created->idle_check) == 0);
+    created->idle_check.data = created;
+    CHECK(uv_timer_start(&created->idle_check, on_idle_check, IDLE_CHECK_MS, IDLE_CHECK_MS) == 0);
+    created->alive = 2; /* The listener and the timer. */
+    *peers = created;
     return result;
 }
 
@@ -405,7 +410,7 @@ uint16_t peers_port(const struct peers *peers)
     return tls_listener_port(peers->listener);
 }
 
-/* "host:port", "[v6]:port". */
+/* Parses "host:port" or "[IPv6]:port". */
 static lapse_result parse_address(const char *address, char host[HOST_SIZE], uint16_t *port, struct lapse_error *error)
 {
     const char *colon = strrchr(address, ':');
@@ -449,7 +454,7 @@ lapse_result peers_set(struct peers *peers, uint64_t id, const char *address, st
     peer->retry_ms = 0;
     if (peer->next != NULL)
         peers_link_end(peer->next, LAPSE_CANCELLED, "the peer's address has changed");
-    if (peer->out != NULL) /* its end dials the new address */
+    if (peer->out != NULL) /* on_close then dials the new address. */
         peers_link_end(peer->out, LAPSE_CANCELLED, "the peer's address has changed");
     else
         CHECK(uv_timer_start(&peer->retry, on_retry, 0, 0) == 0);
@@ -461,10 +466,10 @@ static void on_peer_closed(uv_handle_t *handle)
     struct peer *peer = handle->data;
     struct peers *peers = peer->peers;
     free(peer);
-    release(peers);
+    release_peers(peers);
 }
 
-static void leave_removed(struct link *link)
+static void close_removed_link(struct link *link)
 {
     if (link == NULL)
         return;
@@ -475,8 +480,8 @@ static void leave_removed(struct link *link)
 static void peer_remove(struct peer *peer)
 {
     LIST_REMOVE(peer, entry);
-    leave_removed(peer->out);
-    leave_removed(peer->next);
+    close_removed_link(peer->out);
+    close_removed_link(peer->next);
     uv_close((uv_handle_t *)&peer->retry, on_peer_closed);
 }
 
@@ -542,7 +547,7 @@ void peers_set_identity(struct peers *peers, struct tls_identity *identity)
             peers_link_end(link, LAPSE_UNAUTHENTICATED, "the peer's certificate is not valid under our new identity");
     LIST_FOREACH (peer, &peers->peers, entry)
         if (renewed)
-            link_anew(peer);
+            renew_link(peer);
 }
 
 const char *peers_client_endpoint(const struct peers *peers, uint64_t id)
@@ -588,12 +593,12 @@ bool peers_is_up(const struct peers *peers, uint64_t id, bool outgoing)
 
 static void on_listener_closed(void *arg)
 {
-    release(arg);
+    release_peers(arg);
 }
 
 static void on_idle_check_closed(uv_handle_t *handle)
 {
-    release(handle->data);
+    release_peers(handle->data);
 }
 
 void peers_close(struct peers *peers, void (*closed)(void *arg), void *arg)

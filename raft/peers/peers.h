@@ -1,19 +1,21 @@
-/* The links between nodes: mutual TLS, our own frames, one connection in each direction that is wanted.
+/* The links between nodes, which carry Lapse's own frames (peer_frame.h, message.h) over mutual TLS.
  *
- * Each node dials every other node and sends on the connection that it dialled; it receives on those it accepted. So a
- * link that breaks one way breaks one way only, as in the simulator. Frames are lost when a link is down or its queue
- * is full: the replica expects that.
+ * Each node dials every other node. It sends on the connections that it has dialed and receives on those that it has
+ * accepted, so each direction can fail independently, as in the simulator. Frames are dropped while a link is down or
+ * its queue is full, which the replica tolerates.
  *
- *   4 bytes length (big-endian, of what follows) | payload (raft/peers/message.h decides what is in it)
+ * The first frame in each direction is a Hello. The connection is closed, and both sides get a reason to log, in these
+ * cases:
+ * - The peer belongs to another cluster or uses another protocol version.
+ * - The peer's release is too old for the cluster.
+ * - The peer's node ID does not match its certificate (spiffe://DOMAIN/lapse/node/ID).
+ * - Another process with the same identity is still connected. A process that reconnects replaces its own old
+ *   connection.
  *
- * The first frame each way is a Hello {protocol version, cluster id, node id, instance, directory id, feature level}
- * (peer_frame.h): another cluster, another version, a program that is too old for the cluster, or an id that the
- * certificate (spiffe://DOMAIN/lapse/node/ID) does not contain ends the connection, with a reason for the log of both
- * sides. Two live processes with one identity: the newcomer is refused while the first one's connection lives; the same
- * process dialling anew replaces its old connection. The accepting side sends nothing on a connection except another
- * Hello when its log has grown.
+ * After the first Hello, the accepting side sends only further Hellos, which report its log's position.
  *
- * One thread: the loop's. No callback runs inside of a call; the handlers may call anything here, peers_close too. */
+ * Everything runs on the loop's thread. No callback runs inside a call to these functions. Unless noted otherwise,
+ * callbacks may call any of them, including peers_close. */
 #ifndef LAPSE_RAFT_PEERS_PEERS_H
 #define LAPSE_RAFT_PEERS_PEERS_H
 
@@ -23,104 +25,106 @@
 struct peers;
 
 struct peers_handler {
-    /* A frame from node `from`, complete and within LIMIT_PEER_FRAME; borrowed. Anything but OK ends its link, with
+    /* Receives a complete frame of at most LIMIT_PEER_FRAME bytes, which is borrowed. An error closes the link with
      * that reason. */
     lapse_result (*on_frame)(void *arg, uint64_t from, struct slice frame, struct lapse_error *error);
-    /* A link's state changed; for logs, metrics and Cluster.Status. `error` is set on a loss or refusal (borrowed). An
-     * outgoing link that stays down is reported once for each reason; refused incoming ones (id 0 when not known), and
-     * those of nodes that aren't set, at most LIMIT_PEER_REFUSALS times in 10 s. An incoming link that replaces one of
-     * the same process is reported up again, without a down. */
+    /* Reports a change of a link's state, for logs, metrics and Cluster.Status. `error` is borrowed, and is set if the
+     * link was lost or refused. An outgoing link that stays down is reported once per reason. Refused incoming links,
+     * whose `id` may be 0, and links of unconfigured nodes are reported at most LIMIT_PEER_REFUSALS times per 10 s. An
+     * incoming link that replaces one of the same process is reported as up again, without a preceding down. */
     void (*on_link)(void *arg, uint64_t id, bool outgoing, bool up, const struct lapse_error *error);
-    /* A peer's process appears to be gone: both links ended (or never existed), and its machine refuses our connection
-     * to its port. Called once for each time that the peer was connected. May be NULL. */
+    /* Reports that a peer's process appears to have exited: neither link is up, and its machine refuses connections to
+     * its port. It is called once for each time that the peer was connected. May be NULL. */
     void (*on_gone)(void *arg, uint64_t id);
-    /* A peer added with peers_set reports its data directory (directory_ids.h). Any result but OK rejects the peer, and
-     * DATA_LOSS tells it that its directory was rolled back. NULL: all are accepted. May block for a small write; must
-     * not call anything here. */
+    /* Validates the data directory (directory_ids.h) of a peer that was added with peers_set. An error rejects the
+     * peer, and DATA_LOSS informs it that its directory was rolled back. If it is NULL, all are accepted. It may block
+     * for a small write, and must not call any function of this module. */
     lapse_result (*on_directory)(void *arg, uint64_t id, const struct directory_claim *claim,
                                  struct lapse_error *error);
-    /* The peer reports it again, on a link that is up. May be NULL. */
+    /* Receives later reports of the peer's directory on an established link. May be NULL. */
     void (*on_progress)(void *arg, uint64_t id, const struct directory_claim *claim);
-    /* Returns whether a node whose highest feature level is `level` is too old for the cluster. If so, it is rejected
-     * and told why. NULL: no node is too old. Must not call anything here. */
+    /* Returns true if a node whose highest feature level is `level` is too old for the cluster, which rejects it with
+     * that reason. If it is NULL, no node is too old. It must not call any function of this module. */
     bool (*is_too_old)(void *arg, uint32_t level);
-    /* Returns whether a node that was not added with peers_set was removed from the cluster. If so, it is rejected and
-     * told why. NULL: all such nodes may link with us, as newcomers do while they wait to be added. Must not call
-     * anything here. */
+    /* Returns true if a node that was not added with peers_set has been removed from the cluster, which rejects it with
+     * that reason. If it is NULL, all such nodes may connect, as joining nodes do before they are added. It must not
+     * call any function of this module. */
     bool (*was_removed)(void *arg, uint64_t id, uint64_t directory_id);
-    /* Returns the newest configuration applied here, and its index. Each Hello to a peer added with peers_set carries
-     * them, unless the slice is empty or this is NULL. Must not call anything here. */
+    /* Returns the latest locally applied configuration and its index, which each Hello to a configured peer carries
+     * unless the slice is empty. It may be NULL, and must not call any function of this module. */
     struct slice (*members)(void *arg, uint64_t *index);
-    /* Peer `by` reports its newest configuration, in a Hello on a link that is up. The bytes are unchecked. May be
-     * NULL. */
+    /* Receives the latest configuration of peer `by` from a Hello on an established link. The bytes are not validated.
+     * May be NULL. */
     void (*on_members)(void *arg, uint64_t by, uint64_t index, struct slice members);
-    /* Peer `by` rejects this node as removed or as too old; called at each attempt to dial it. May be NULL. */
+    /* Reports, for each connection attempt, that peer `by` rejects this node as removed or too old. May be NULL. */
     void (*on_turned_away)(void *arg, uint64_t by, bool removed);
-    /* Peer `by` says that our data directory was rolled back to an older state. May be NULL. */
+    /* Reports that peer `by` has detected a rollback of this node's data directory. May be NULL. */
     void (*on_put_back)(void *arg, uint64_t by);
 };
 
 struct peers_options {
     uint64_t node_id;
-    const char *cluster; /* cluster id; empty for a newcomer: it accepts the one it is told by nodes whose certificates
-                            verify */
+    /* The cluster ID. It is empty for a joining node, which accepts the ID of any node with a valid certificate. */
+    const char *cluster;
     const char *listen_host;
-    uint16_t listen_port;         /* 0: any */
-    size_t queue_max;             /* bytes a link may have queued before frames are dropped; 0: 32 MiB */
-    uint32_t retry_ms_max;        /* reconnect back-off cap; 0: 500 (starts at 4, doubles, jitter) */
-    uint64_t seed;                /* for the jitter */
-    uint16_t login_port;          /* Announced to the other nodes; 0: this node has none. */
-    uint64_t directory_id;        /* of our data directory */
-    struct log_position position; /* of our log, as it was found */
-    const char *release;          /* our version, for people; NULL: not sent */
-    const char *client_endpoint;  /* The "host:port" that we advertise to clients; NULL: not sent. */
+    uint16_t listen_port;         /* 0 selects a free port. */
+    size_t queue_max;             /* Queued bytes per link beyond which frames are dropped. 0 selects 32 MiB. */
+    uint32_t retry_ms_max;        /* Cap of the jittered reconnect backoff, which doubles from 4 ms. 0 selects 500. */
+    uint64_t seed;                /* Seed for the jitter. */
+    uint16_t login_port;          /* Announced to the other nodes, or 0 if this node has none. */
+    uint64_t directory_id;        /* ID of this node's data directory. */
+    struct log_position position; /* Position of this node's log at startup. */
+    const char *release;          /* This program's version for display, or NULL. */
+    const char *client_endpoint;  /* The "host:port" that is advertised to clients, or NULL. */
 };
 
-/* Checks that the certificate fits a node with this id. If not: FAILED_PRECONDITION, with a message that names the
- * certificate it needs. */
+/* Checks that the certificate belongs to the node with this ID. Returns FAILED_PRECONDITION with a message that names
+ * the required principal. */
 lapse_result peers_check_certificate(uint64_t node_id, const struct tls_identity *identity,
                                      struct lapse_error *error) LAPSE_MUST_USE;
-/* `identity` must be that of this node's id: FAILED_PRECONDITION otherwise. UNAVAILABLE when the port can't be
- * bound. */
+/* Starts listening. Returns FAILED_PRECONDITION if `identity` does not belong to this node's ID, and UNAVAILABLE if the
+ * port cannot be bound. */
 lapse_result peers_start(uv_loop_t *loop, const struct peers_options *options, struct tls_identity *identity,
                          const struct peers_handler *handler, void *arg, struct peers **peers,
                          struct lapse_error *error) LAPSE_MUST_USE;
 uint16_t peers_port(const struct peers *peers);
-/* Sets (or moves) a peer's address "host:port"; dials it from now on. Our own id is ignored. */
+/* Adds a peer or changes its address ("host:port"), and starts dialing it. This node's own ID is ignored. */
 lapse_result peers_set(struct peers *peers, uint64_t id, const char *address, struct lapse_error *error) LAPSE_MUST_USE;
 void peers_remove(struct peers *peers, uint64_t id);
-/* Queues one frame of 1 to LIMIT_PEER_FRAME bytes (copied); dropped and counted when the link is down or full. Frames
- * of one loop iteration leave together. */
+/* Queues a copy of a frame of 1 to LIMIT_PEER_FRAME bytes. The frame is dropped and counted if the link is down or
+ * full. The frames of one loop iteration are sent together. */
 void peers_send(struct peers *peers, uint64_t to, struct slice frame);
-/* Sets our log's position on disk, which each Hello carries from now on. Call it before sending anything else that
- * reveals the position. */
+/* Sets the durable log position that later Hellos carry. Call it before sending anything else that reveals the
+ * position. */
 void peers_set_position(struct peers *peers, struct log_position position);
-/* Sends the position to all nodes that are linked with us. */
+/* Sends the position to all nodes that have a link to this node. */
 void peers_tell_position(struct peers *peers);
-/* Returns the number of frames to `id` that were dropped since peers_set; 0 for an unknown peer. */
+/* Returns the number of frames to `id` that were dropped since peers_set, or 0 for an unknown peer. */
 uint64_t peers_dropped(const struct peers *peers, uint64_t id);
-/* The newcomer has learned its cluster id; links with another cluster end. */
+/* Sets the cluster ID of a joining node, and closes the links to nodes of other clusters. */
 void peers_set_cluster(struct peers *peers, const char *cluster);
-/* For a reload: ends the links whose peer is not valid under the new identity. If our certificate was renewed, new
- * links replace the others, so that every peer sees the new certificate and no link ends when the old one expires. */
+/* Applies a reloaded identity, and closes the links whose peer is not valid under it. If this node's certificate was
+ * renewed, the other links are replaced, so that every peer sees the new certificate and no link closes when the old
+ * one expires. */
 void peers_set_identity(struct peers *peers, struct tls_identity *identity);
-/* Returns the login port that `id` announced last, or our own. Returns 0 if it has none or has not connected yet. */
+/* Returns the login port that node `id`, which may be this node, announced last. Returns 0 if it has none or has not
+ * connected yet. */
 uint16_t peers_login_port(const struct peers *peers, uint64_t id);
 bool peers_is_up(const struct peers *peers, uint64_t id, bool outgoing);
-/* Gets the validity of the certificate that `id` presented last, or of our own. Returns false if there was no link with
- * it yet. */
+/* Gets the validity of the certificate that node `id`, which may be this node, presented last. Returns false if it has
+ * not connected yet. */
 bool peers_certificate(const struct peers *peers, uint64_t id, struct validity *certificate);
-/* What `id` last reported about its program. peers_program() returns false if there was no link with it yet. */
+/* What a node last reported about its program. peers_program returns false if the node has not connected yet. */
 struct peer_program {
-    uint32_t level; /* the highest feature level that it knows */
+    uint32_t level; /* The highest feature level that it supports. */
     const char *release;
 };
 bool peers_program(const struct peers *peers, uint64_t id, struct peer_program *program);
-/* Returns the client endpoint that node `id` has advertised last, or our own. It is "" before the first link with that
- * node, and is valid until the loop continues. */
+/* Returns the client endpoint that node `id`, which may be this node, advertised last, or "" if it has not connected
+ * yet. The string is valid until control returns to the loop. */
 const char *peers_client_endpoint(const struct peers *peers, uint64_t id);
 const struct tls_identity *peers_identity(const struct peers *peers);
-/* Closes all; `closed` from the loop; no callbacks afterwards. */
+/* Closes all links and the listener. The loop later calls `closed`, and no other callback runs. */
 void peers_close(struct peers *peers, void (*closed)(void *arg), void *arg);
 
 #endif

@@ -1,4 +1,5 @@
-/* The protocol on a link: a Hello each way, with the checks by which one side rejects the other, then frames. */
+/* The protocol on a link: the exchange of Hellos, the checks by which either side rejects the other, and the frames
+ * that follow. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -8,7 +9,7 @@
 #include "raft/limits.h"
 #include "raft/peers/peers_internal.h"
 
-static void link_up(struct link *link)
+static void mark_link_up(struct link *link)
 {
     link->up = true;
     struct peer *peer = peers_find(link->peers, link->id);
@@ -35,7 +36,7 @@ static void link_up(struct link *link)
 bool peers_link_write(struct link *link, struct slice payload)
 {
     uint8_t header[PEER_FRAME_HEADER];
-    /* Both or none: half a frame would be the end of the link. */
+    /* Queue both the header and the payload, or neither, because a partial frame would corrupt the stream. */
     if (stream_pending(link->stream) + sizeof header + payload.len > link->peers->queue_max)
         return false;
     peer_frame_header((uint32_t)payload.len, header);
@@ -70,14 +71,14 @@ void peers_link_hello(struct link *link, const char *refusal)
     buf_init(&bytes, LIMIT_PEER_HELLO);
     lapse_result result = peer_hello_encode(&hello, &bytes);
     CHECK(lapse_is_ok(result));
-    (void)peers_link_write(link, buf_slice(&bytes)); /* cannot be sent: the stream is ending and says so itself */
+    (void)peers_link_write(link, buf_slice(&bytes)); /* On failure, the stream is already closing and reports why. */
     buf_free(&bytes);
 }
 
-/* Turns an incoming link away, and tells the other side why. */
-static void refuse(struct link *link, const struct lapse_error *why)
+/* Rejects an incoming link and sends the reason to the other side. */
+static void reject_incoming(struct link *link, const struct lapse_error *why)
 {
-    peers_link_hello(link, why->code == LAPSE_DATA_LOSS ? PEER_REFUSAL_PUT_BACK : why->message);
+    peers_link_hello(link, why->code == LAPSE_DATA_LOSS ? PEER_REFUSAL_ROLLED_BACK : why->message);
     link->ending = true;
     link->why = *why;
     stream_close(link->stream, NULL);
@@ -107,8 +108,8 @@ static lapse_result check_hello(const struct link *link, const struct peer_hello
     return lapse_ok();
 }
 
-/* One live process per identity. The same process dialling again has lost its old link, whatever we believe. */
-static lapse_result check_single(struct link *link, const struct peer_hello *hello, struct lapse_error *error)
+/* Allows only one live process per identity. If the same process reconnects, its old link is dead and is closed. */
+static lapse_result check_single_process(struct link *link, const struct peer_hello *hello, struct lapse_error *error)
 {
     struct link *first = peers_find_incoming(link->peers, link->id);
     if (link->id == link->peers->node_id)
@@ -123,8 +124,9 @@ static lapse_result check_single(struct link *link, const struct peer_hello *hel
     return lapse_ok();
 }
 
-/* A node that was not added with peers_set is a newcomer, or was removed. */
-static lapse_result check_stranger(const struct link *link, const struct peer_hello *hello, struct lapse_error *error)
+/* Checks a node that was not added with peers_set, which is either joining or was removed. */
+static lapse_result check_unconfigured_node(const struct link *link, const struct peer_hello *hello,
+                                            struct lapse_error *error)
 {
     const struct peers *peers = link->peers;
     if (peers->handler.was_removed == NULL || !peers->handler.was_removed(peers->arg, link->id, hello->directory_id))
@@ -144,14 +146,15 @@ static lapse_result check_directory(const struct link *link, const struct peer_h
     if (peers->closing)
         return lapse_ok();
     if (peers_find(peers, link->id) == NULL)
-        return check_stranger(link, hello, error);
+        return check_unconfigured_node(link, hello, error);
     if (peers->handler.on_directory == NULL)
         return lapse_ok();
     return peers->handler.on_directory(peers->arg, link->id, &claim, error);
 }
 
-/* Also of one that is turned away: whoever upgrades the cluster wants to know. */
-static void note_program(const struct link *link, const struct peer_hello *hello)
+/* Records the peer's release and feature level, even if it is then rejected, because operators need them during an
+ * upgrade. */
+static void record_program(const struct link *link, const struct peer_hello *hello)
 {
     struct peer *peer = peers_find(link->peers, link->id);
     if (peer == NULL || hello->node != link->id)
@@ -174,8 +177,9 @@ static lapse_result check_level(const struct link *link, const struct peer_hello
                       (unsigned long long)link->id);
 }
 
-/* Ends an outgoing link that can't be used. */
-static void leave(struct link *link, const struct peer_hello *hello, const struct lapse_error *why)
+/* Closes an outgoing link whose Hello failed a check or contained a refusal, and reports refusals that require
+ * action. */
+static void close_outgoing(struct link *link, const struct peer_hello *hello, const struct lapse_error *why)
 {
     const struct peers *peers = link->peers;
     bool removed = slice_equal(hello->refusal, slice_str(PEER_REFUSAL_REMOVED));
@@ -186,36 +190,36 @@ static void leave(struct link *link, const struct peer_hello *hello, const struc
         return;
     if ((removed || too_old) && handler->on_turned_away != NULL)
         handler->on_turned_away(peers->arg, link->id, removed);
-    if (slice_equal(hello->refusal, slice_str(PEER_REFUSAL_PUT_BACK)) && handler->on_put_back != NULL)
+    if (slice_equal(hello->refusal, slice_str(PEER_REFUSAL_ROLLED_BACK)) && handler->on_put_back != NULL)
         handler->on_put_back(peers->arg, link->id);
 }
 
-static void take_members(const struct link *link, const struct peer_hello *hello)
+static void report_members(const struct link *link, const struct peer_hello *hello)
 {
     const struct peers *peers = link->peers;
     if (hello->members.len > 0 && peers->handler.on_members != NULL && !peers->closing)
         peers->handler.on_members(peers->arg, link->id, hello->members_index, hello->members);
 }
 
-static void take_hello(struct link *link, struct slice frame)
+static void handle_hello(struct link *link, struct slice frame)
 {
     struct peer_hello hello = {0};
     struct lapse_error error = {0};
     lapse_result result = peer_hello_decode(frame, &hello, &error);
     if (lapse_is_ok(result))
         result = check_hello(link, &hello, &error);
-    note_program(link, &hello);
+    record_program(link, &hello);
     if (lapse_is_ok(result))
         result = check_level(link, &hello, &error);
     if (lapse_is_ok(result))
         result = check_directory(link, &hello, &error);
     if (lapse_is_ok(result) && !link->outgoing)
-        result = check_single(link, &hello, &error);
+        result = check_single_process(link, &hello, &error);
     if (!lapse_is_ok(result)) {
         if (link->outgoing)
-            leave(link, &hello, &error);
+            close_outgoing(link, &hello, &error);
         else
-            refuse(link, &error);
+            reject_incoming(link, &error);
         return;
     }
     link->instance = hello.instance;
@@ -225,12 +229,12 @@ static void take_hello(struct link *link, struct slice frame)
     struct peer *peer = peers_find(link->peers, link->id);
     if (peer != NULL)
         CHECK(slice_to_cstr(hello.client_endpoint, peer->client_endpoint, sizeof peer->client_endpoint));
-    link_up(link);
-    take_members(link, &hello);
+    mark_link_up(link);
+    report_members(link, &hello);
 }
 
-/* On the connection that is ours to send on the other side says only how far it has come. */
-static void take_progress(struct link *link, struct slice frame)
+/* Handles a frame on an established outgoing link, where the peer may send only Hellos with its progress. */
+static void handle_progress(struct link *link, struct slice frame)
 {
     const struct peers *peers = link->peers;
     struct peer_hello hello = {0};
@@ -241,16 +245,16 @@ static void take_progress(struct link *link, struct slice frame)
     const struct directory_claim claim = claim_of(&hello);
     if (peers->handler.on_progress != NULL && !peers->closing)
         peers->handler.on_progress(peers->arg, link->id, &claim);
-    take_members(link, &hello);
+    report_members(link, &hello);
 }
 
 static bool on_frame(void *arg, struct slice frame)
 {
     struct link *link = arg;
     if (!link->up) {
-        take_hello(link, frame);
+        handle_hello(link, frame);
     } else if (link->outgoing) {
-        take_progress(link, frame);
+        handle_progress(link, frame);
     } else {
         const struct peers *peers = link->peers;
         struct lapse_error error;
@@ -271,7 +275,7 @@ void peers_link_data(struct stream *stream, struct slice bytes)
         peers_link_end(link, error.code, error.message);
 }
 
-/* The id in "spiffe://DOMAIN/lapse/node/ID", spelled as we spell it; 0: there is none. */
+/* Returns the ID in "spiffe://DOMAIN/lapse/node/ID", or 0 unless the principal has exactly that canonical form. */
 static uint64_t node_of_principal(const struct peers *peers, const char *principal)
 {
     char spelled[LIMIT_PRINCIPAL + 1];

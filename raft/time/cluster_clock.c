@@ -5,18 +5,21 @@
 #include "base/minmax.h"
 
 #define BUCKET_US 1000000
-/* A voter's estimate is taken over for this long; drift makes it wrong by 1 % of that at most. */
-#define VOICE_FRESH_US 5000000
-/* By how much a time may be late that is taken over: see "Taking over". */
-#define VAGUE_US 100000
-/* Between far nodes it may be half of the round trip, and this; but no round trip takes longer than that. */
-#define FAR_US 20000
+/* Maximum age of a voter's estimate that a new leader uses. Drift adds an error of at most 1 % of this. */
+#define ESTIMATE_AGE_US_MAX 5000000
+/* Maximum uncertainty of an estimate that a new leader adopts. See "Change of leader" in cluster_clock.h. */
+#define UNCERTAINTY_US_MAX 100000
+/* Between distant nodes, the uncertainty may be half of the round trip plus this margin. Round trips are capped at
+ * ROUND_TRIP_US_MAX. */
+#define DISTANT_MARGIN_US 20000
 #define ROUND_TRIP_US_MAX 500000
-#define DRIFT_PARTS 100 /* one part in 100: the drift bound of DESIGN's section 6 */
-/* Wall clocks that lie so little behind what was applied are right: cluster time has run ahead of them. */
-#define BEHIND_US 10000000
-/* No entry was ever stamped by a clock: nothing can be prolonged, and nothing tells what the wall clocks may say. */
-#define FIRST_US 1000000
+#define DRIFT_PARTS 100 /* Clocks drift by at most one part in 100. */
+/* Wall clocks that are at most this far behind the applied time are considered correct, because cluster time may have
+ * run ahead. */
+#define WALL_LAG_US_MAX 10000000
+/* A time up to this value means that no entry has been stamped by a clock. No grant can then be extended, and there is
+ * no reference for checking the wall clocks. */
+#define UNSTAMPED_US 1000000
 
 static const struct clock_bounds no_bounds = {CLOCK_NONE, CLOCK_NONE, CLOCK_NONE};
 
@@ -26,7 +29,7 @@ void cluster_clock_init(struct cluster_clock *clock)
         .offset = CLOCK_NONE, .current = no_bounds, .previous = no_bounds, .ceiling_us = CLOCK_NONE};
 }
 
-static struct clock_voice *voice_of(struct cluster_clock *clock, uint64_t id)
+static struct clock_voice *get_or_add_source(struct cluster_clock *clock, uint64_t id)
 {
     struct clock_voice *oldest = &clock->voices[0];
     for (uint32_t i = 0; i < clock->n_voices; i++) {
@@ -35,10 +38,10 @@ static struct clock_voice *voice_of(struct cluster_clock *clock, uint64_t id)
         if (clock->voices[i].heard_us < oldest->heard_us)
             oldest = &clock->voices[i];
     }
-    struct clock_voice *voice = clock->n_voices < LIMIT_PEERS ? &clock->voices[clock->n_voices++] : oldest;
-    *voice = (struct clock_voice){
+    struct clock_voice *source = clock->n_voices < LIMIT_PEERS ? &clock->voices[clock->n_voices++] : oldest;
+    *source = (struct clock_voice){
         .id = id, .lower = CLOCK_NONE, .upper = CLOCK_NONE, .wall = CLOCK_NONE, .warned_us = CLOCK_NONE};
-    return voice;
+    return source;
 }
 
 static int64_t min_known(int64_t a, int64_t b)
@@ -50,7 +53,7 @@ static int64_t min_known(int64_t a, int64_t b)
 static bool has_jumped(const struct cluster_clock *clock, int64_t lower)
 {
     int64_t upper = min_known(clock->current.upper, clock->previous.upper);
-    return upper != CLOCK_NONE && lower > upper + VAGUE_US;
+    return upper != CLOCK_NONE && lower > upper + UNCERTAINTY_US_MAX;
 }
 
 /* Returns the ceiling that follows from cluster time being at most `time_us` at `boot_us`. The added microseconds
@@ -77,12 +80,13 @@ static void update_ceiling(struct cluster_clock *clock, const struct clock_sampl
     clock->ceiling_term = sample->term;
 }
 
-static void hear_leader(struct cluster_clock *clock, const struct clock_sample *sample, int64_t boot_us)
+static void observe_leader(struct cluster_clock *clock, const struct clock_sample *sample, int64_t boot_us)
 {
     bool in_doubt = sample->upper_us == 0;
     if (sample->era < clock->era)
         return;
-    /* When a doubt ends cluster time may jump ahead of what it could not pass before. */
+    /* Discard the old bounds, because cluster time may jump past them when a new era begins or an unverified time is
+     * corrected. */
     if (sample->era > clock->era || in_doubt != clock->in_doubt) {
         clock->era = sample->era;
         clock->in_doubt = in_doubt;
@@ -105,7 +109,8 @@ static void hear_leader(struct cluster_clock *clock, const struct clock_sample *
     clock->current.newest_us = boot_us;
 }
 
-/* What the network's delay can't explain: their clock was read between `echo_us` and now. */
+/* Returns the difference between the wall clocks that network delay cannot explain. The sender read its clock between
+ * `echo_us` and now. */
 static int64_t wall_difference(const struct clock_sample *sample, int64_t boot_us, int64_t wall_us)
 {
     int64_t ahead = sample->wall_us - wall_us;
@@ -115,25 +120,26 @@ static int64_t wall_difference(const struct clock_sample *sample, int64_t boot_u
     return behind < 0 ? behind : 0;
 }
 
-/* It was read between `echo_us` and now. Of a frame that was held up the earlier moment counts: early, never late. */
+/* Returns the offset of the sender's wall clock, which it read between `echo_us` and now. For a delayed frame the
+ * earlier moment is assumed, so that deadlines come early rather than late. */
 static int64_t wall_offset(const struct clock_sample *sample, int64_t boot_us)
 {
-    bool vague = boot_us - sample->echo_us > VAGUE_US;
-    return sample->wall_us - (vague ? sample->echo_us : boot_us);
+    bool is_delayed = boot_us - sample->echo_us > UNCERTAINTY_US_MAX;
+    return sample->wall_us - (is_delayed ? sample->echo_us : boot_us);
 }
 
 int64_t cluster_clock_observe(struct cluster_clock *clock, const struct clock_sample *sample, int64_t boot_us,
                               int64_t wall_us)
 {
-    struct clock_voice *voice = voice_of(clock, sample->from);
-    voice->heard_us = boot_us;
-    voice->lower = sample->time_us > 0 ? sample->time_us - boot_us : CLOCK_NONE;
-    voice->upper = sample->upper_us > 0 && sample->echo_us > 0 ? sample->upper_us - sample->echo_us : CLOCK_NONE;
-    voice->era = sample->era;
+    struct clock_voice *source = get_or_add_source(clock, sample->from);
+    source->heard_us = boot_us;
+    source->lower = sample->time_us > 0 ? sample->time_us - boot_us : CLOCK_NONE;
+    source->upper = sample->upper_us > 0 && sample->echo_us > 0 ? sample->upper_us - sample->echo_us : CLOCK_NONE;
+    source->era = sample->era;
     if (sample->wall_us > 0 && sample->echo_us > 0)
-        voice->wall = wall_offset(sample, boot_us);
+        source->wall = wall_offset(sample, boot_us);
     if (sample->from_leader && sample->time_us > 0 && !clock->leading)
-        hear_leader(clock, sample, boot_us);
+        observe_leader(clock, sample, boot_us);
     return sample->wall_us > 0 ? wall_difference(sample, boot_us, wall_us) : 0;
 }
 
@@ -144,9 +150,9 @@ void cluster_clock_applied(struct cluster_clock *clock, int64_t time_ms, int64_t
         clock->offset = max_i64(clock->offset, clock->floor_us - boot_us);
 }
 
-/* An offset after `passed_us` more, of which cluster time before `until_us` took twice as long. Order is kept: what was a
- * bound remains one. */
-static int64_t slowed(int64_t offset, int64_t until_us, int64_t boot_us, int64_t passed_us)
+/* Returns an offset after `passed_us` have elapsed, during which cluster time before `until_us` ran at half speed. The
+ * function is monotonic, so a bound remains a bound. */
+static int64_t slow_offset(int64_t offset, int64_t until_us, int64_t boot_us, int64_t passed_us)
 {
     int64_t before_us = boot_us - passed_us + offset;
     if (offset == CLOCK_NONE || before_us >= until_us)
@@ -157,24 +163,24 @@ static int64_t slowed(int64_t offset, int64_t until_us, int64_t boot_us, int64_t
 
 static void slow_bounds(struct clock_bounds *bounds, int64_t until_us, int64_t boot_us, int64_t passed_us)
 {
-    bounds->lower = slowed(bounds->lower, until_us, boot_us, passed_us);
-    bounds->upper = slowed(bounds->upper, until_us, boot_us, passed_us);
+    bounds->lower = slow_offset(bounds->lower, until_us, boot_us, passed_us);
+    bounds->upper = slow_offset(bounds->upper, until_us, boot_us, passed_us);
 }
 
 void cluster_clock_slow(struct cluster_clock *clock, int64_t until_ms, int64_t boot_us)
 {
-    /* Halves must not get lost. */
+    /* Consume an even number of microseconds, so that halving loses nothing. */
     int64_t passed_us = (boot_us - clock->paced_us) & ~1ll, until_us = until_ms * 1000;
     bool runs_slow = until_ms != 0 && clock->paced_us != 0;
     clock->paced_us = runs_slow ? clock->paced_us + passed_us : boot_us;
     if (!runs_slow || passed_us <= 0)
         return;
-    clock->offset = slowed(clock->offset, until_us, boot_us, passed_us);
+    clock->offset = slow_offset(clock->offset, until_us, boot_us, passed_us);
     slow_bounds(&clock->current, until_us, boot_us, passed_us);
     slow_bounds(&clock->previous, until_us, boot_us, passed_us);
     for (uint32_t i = 0; i < clock->n_voices; i++) {
-        clock->voices[i].lower = slowed(clock->voices[i].lower, until_us, boot_us, passed_us);
-        clock->voices[i].upper = slowed(clock->voices[i].upper, until_us, boot_us, passed_us);
+        clock->voices[i].lower = slow_offset(clock->voices[i].lower, until_us, boot_us, passed_us);
+        clock->voices[i].upper = slow_offset(clock->voices[i].upper, until_us, boot_us, passed_us);
     }
 }
 
@@ -196,7 +202,7 @@ void cluster_clock_begin_leading(struct cluster_clock *clock, uint64_t term, int
 
 void cluster_clock_end_leading(struct cluster_clock *clock, int64_t boot_us)
 {
-    /* What we were sure of as the leader is the best lower bound there is, until the next leader speaks. */
+    /* The leader's own time remains the best lower bound until a frame from the next leader arrives. */
     if (clock->leading && clock->offset != CLOCK_NONE) {
         clock->previous = no_bounds;
         clock->current = (struct clock_bounds){clock->offset, clock->offset, boot_us};
@@ -208,7 +214,7 @@ void cluster_clock_end_leading(struct cluster_clock *clock, int64_t boot_us)
     clock->offset = CLOCK_NONE;
 }
 
-static const struct clock_voice *voice_heard(const struct cluster_clock *clock, uint64_t id)
+static const struct clock_voice *find_source(const struct cluster_clock *clock, uint64_t id)
 {
     for (uint32_t i = 0; i < clock->n_voices; i++) {
         if (clock->voices[i].id == id)
@@ -217,7 +223,7 @@ static const struct clock_voice *voice_heard(const struct cluster_clock *clock, 
     return NULL;
 }
 
-/* What ourselves and the voters know together: the bounds of the latest era, and that era. */
+/* Combines the bounds of this node and the voters for the latest era, and returns that era. */
 static uint64_t common_bounds(const struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us,
                               int64_t *lower, int64_t *upper)
 {
@@ -225,20 +231,21 @@ static uint64_t common_bounds(const struct cluster_clock *clock, const struct cl
     *lower = lower_offset(clock);
     *upper = min_known(clock->current.upper, clock->previous.upper);
     for (uint32_t i = 0; i < voters->n; i++) {
-        const struct clock_voice *voice = voice_heard(clock, voters->ids[i]);
-        if (voice == NULL || voice->lower == CLOCK_NONE || boot_us - voice->heard_us > VOICE_FRESH_US ||
-            voice->era < era)
+        const struct clock_voice *source = find_source(clock, voters->ids[i]);
+        if (source == NULL || source->lower == CLOCK_NONE || boot_us - source->heard_us > ESTIMATE_AGE_US_MAX ||
+            source->era < era)
             continue;
-        if (voice->era > era)
+        if (source->era > era)
             *lower = *upper = CLOCK_NONE;
-        era = voice->era;
-        *lower = max_i64(*lower, voice->lower);
-        *upper = min_known(*upper, voice->upper);
+        era = source->era;
+        *lower = max_i64(*lower, source->lower);
+        *upper = min_known(*upper, source->upper);
     }
     return era;
 }
 
-/* CLOCK_NONE: nobody can tell. A lower bound alone may be of any time ago, but cluster time has come so far. */
+/* Returns the estimated offset of cluster time, or CLOCK_NONE if no voter has an estimate. A lower bound alone may be
+ * arbitrarily old, so it only raises the floor. */
 static int64_t running_estimate(struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us,
                                 uint64_t *era)
 {
@@ -249,20 +256,21 @@ static int64_t running_estimate(struct cluster_clock *clock, const struct clock_
     clock->floor_us = max_i64(clock->floor_us, boot_us + lower);
     if (upper == CLOCK_NONE)
         return CLOCK_NONE;
-    int64_t way_us = min_i64(clock->round_trip_us, ROUND_TRIP_US_MAX) / 2;
-    int64_t likely = lower + min_i64(way_us, (upper - lower) / 2);
-    return upper - likely <= max_i64(VAGUE_US, way_us + FAR_US) ? likely : upper;
+    int64_t one_way_us = min_i64(clock->round_trip_us, ROUND_TRIP_US_MAX) / 2;
+    int64_t likely = lower + min_i64(one_way_us, (upper - lower) / 2);
+    return upper - likely <= max_i64(UNCERTAINTY_US_MAX, one_way_us + DISTANT_MARGIN_US) ? likely : upper;
 }
 
-/* The wall clocks' offsets of the voters heard from, ours included, in ascending order. */
+/* Writes the known wall clock offsets of the voters, including this node's, in ascending order, and returns their
+ * number. */
 static uint32_t wall_offsets(const struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us,
                              int64_t sorted[LIMIT_PEERS])
 {
     int64_t own = voters->wall_us > 0 ? voters->wall_us - boot_us : CLOCK_NONE;
     uint32_t count = 0;
     for (uint32_t i = 0; i < voters->n; i++) {
-        const struct clock_voice *voice = voice_heard(clock, voters->ids[i]);
-        int64_t offset = voters->ids[i] == voters->self ? own : voice != NULL ? voice->wall : CLOCK_NONE;
+        const struct clock_voice *source = find_source(clock, voters->ids[i]);
+        int64_t offset = voters->ids[i] == voters->self ? own : source != NULL ? source->wall : CLOCK_NONE;
         if (offset == CLOCK_NONE)
             continue;
         uint32_t at = count++;
@@ -291,23 +299,23 @@ enum clock_walls cluster_clock_ask_walls(const struct cluster_clock *clock, cons
     if (2 * count <= voters->n)
         return CLOCK_WALLS_UNKNOWN;
     *time_us = boot_us + sorted[count / 2];
-    if (from_us <= FIRST_US)
+    if (from_us <= UNSTAMPED_US)
         return CLOCK_WALLS_RIGHT;
-    if (*time_us < from_us - BEHIND_US)
+    if (*time_us < from_us - WALL_LAG_US_MAX)
         return CLOCK_WALLS_BEHIND;
     return *time_us > from_us + CLOCK_GAP_US_MAX ? CLOCK_WALLS_AHEAD : CLOCK_WALLS_RIGHT;
 }
 
-/* Nobody can tell. */
-static bool start_cold(struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us,
-                       int64_t grace_us)
+/* Establishes the time from the wall clocks when no voter has an estimate. Returns false if it must wait longer. */
+static bool establish_cold(struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us,
+                           int64_t grace_us)
 {
     int64_t sorted[LIMIT_PEERS], time_us = 0;
     bool all = wall_offsets(clock, voters, boot_us, sorted) == voters->n;
     if (!all && boot_us - clock->led_since_us < grace_us)
         return false;
     bool is_right = cluster_clock_ask_walls(clock, voters, boot_us, &time_us) == CLOCK_WALLS_RIGHT;
-    if (!is_right && clock->floor_us <= FIRST_US)
+    if (!is_right && clock->floor_us <= UNSTAMPED_US)
         return false;
     clock->in_doubt = !is_right;
     clock->offset = (is_right ? max_i64(time_us, clock->floor_us) : clock->floor_us) - boot_us;
@@ -324,7 +332,7 @@ bool cluster_clock_establish(struct cluster_clock *clock, const struct clock_vot
         return true;
     int64_t offset = running_estimate(clock, voters, boot_us, &era);
     if (offset == CLOCK_NONE)
-        return start_cold(clock, voters, boot_us, grace_us);
+        return establish_cold(clock, voters, boot_us, grace_us);
     clock->era = era;
     clock->offset = max_i64(offset, clock->floor_us - boot_us);
     return true;

@@ -1,17 +1,17 @@
-/* Cluster time: one clock for all deadlines, carried by the leader and handed on at each change of leader.
+/* Cluster time is the single clock for all deadlines. The leader maintains it, and each new leader continues it.
  *
- *   leader:    cluster time = its boot clock + an offset that never changes during its term
- *   follower:  cluster time is between two bounds, from the leader's frames
+ *   leader:    cluster time = boot clock + an offset that is established at the start of its term
+ *   follower:  cluster time is between two bounds, which are derived from the leader's frames
  *
- * Every frame from the leader carries its cluster time T and echoes the newest stamp e (our own boot time) that it had
- * from us when it wrote the frame. We get it at r. Since T was read after e and before r:
+ * Bounds. Every frame from the leader carries its cluster time T and echoes the latest stamp e (the follower's boot
+ * time) that it had received. The follower receives the frame at r. T was read after e and before r, so:
  *
  *   cluster time at r >= T                    -> lower offset = T - r     (too small by the frame's delay)
  *   cluster time at r <= T + (r - e)          -> upper offset = T - e
  *
- * A follower keeps the best bounds from the last one to two seconds of frames (in two alternating buckets). Old bounds
- * are dropped because clocks drift, and only when newer ones arrive: a follower that hears nothing keeps counting at
- * the pace of its own clock. These bounds are estimates for a change of leader, and they ignore drift.
+ * A follower keeps the best bounds from the last one to two seconds of frames, in two alternating buckets. Old bounds
+ * are dropped because clocks drift, but only when newer ones arrive. A follower without contact keeps counting at the
+ * rate of its own clock. These bounds ignore drift and serve as estimates for a change of leader.
  *
  * The ceiling. Deadlines are checked against an upper bound that allows for drift (base/drift.h):
  *
@@ -21,45 +21,47 @@
  * valid through a partition or a restart of any length. It is replaced when cluster time may have stepped forward,
  * which is the case with a new leader, or when a frame carries a time above the line.
  *
- * Taking over. A new leader goes on from the greatest lower bound that it or any voter it has recently heard from has.
- * It can't run ahead of the old leader's clock by more than drift; it is behind by the shortest delay from the old
- * leader to any of them. Half of the shortest round trip to the old leader is about that much, and is added: so cluster
- * time neither falls behind nor runs ahead with each change of leader, however far apart the nodes are. Every elected
- * leader has just heard from a majority (votes carry the estimate, too), so a node whose clock stood still (a paused
- * virtual machine) is corrected by the nodes that voted for it. Wall clocks play no part. All known bounds may be vague
- * (frames that waited in a paused process say too little). That is the case when the smallest upper bound is more than
- * 100 ms above the time computed this way (between distant nodes: half of a round trip plus 20 ms). The leader then
- * continues from the upper bound: deadlines come early, never late. A lower bound without an upper one isn't an
- * estimate. It comes from a frame that echoes none of our stamps, so its delay is unknown, and it only shows that
- * cluster time has reached that value.
+ * Change of leader. A new leader continues from the greatest lower bound of itself and the voters that it has recently
+ * been in contact with. That bound cannot be ahead of the old leader's clock by more than drift. It is behind by the
+ * shortest delay from the old leader to any of these nodes, so half of the shortest round trip to the old leader is
+ * added. Changes of leader thus cause no systematic error, regardless of the distance between nodes. Every elected
+ * leader has just received votes, which carry estimates, from a majority. A node whose clock had stopped, as in a
+ * paused virtual machine, is therefore corrected by its voters. Wall clocks are not used.
  *
- * Eras. A cold start (below) begins a new era, named by the term of its leader; a leader that takes over keeps the era.
- * Each estimate belongs to one, and one of a later era replaces all earlier ones, greater or not: a node that was cut
- * off may hold the time of a leader that the cluster never followed. Within an era bounds of different leaders are
- * comparable. Every use of a leader's time (an entry committed, a read answered) needed a majority that had this time
- * from that leader's frames; the next leader hears from one of these. Times that were committed bound it from below in
- * any case: a leader establishes its time only when it has applied everything committed before its term.
+ * All known bounds may be imprecise, for example if frames were queued in a paused process. That is the case when the
+ * smallest upper bound exceeds the computed time by more than 100 ms or, between distant nodes, half of a round trip
+ * plus 20 ms. The leader then continues from the upper bound, so that deadlines come early and never late. A lower
+ * bound without an upper bound is not an estimate. It comes from a frame that echoes no stamp and has an unknown delay,
+ * so it shows only that cluster time has reached that value.
  *
- * A restart within the same boot goes on from what the node knew before (struct clock_memory): its boot clock has kept
- * counting, whichever nodes were down. Wall clocks play no part there, either.
+ * Eras. A cold start begins a new era, which is named after its leader's term. Later leaders keep the era. Each
+ * estimate belongs to an era and replaces all estimates of earlier eras, even greater ones, because a partitioned node
+ * may hold the time of a leader that the cluster never followed. Within an era, bounds from different leaders are
+ * comparable. Every use of a leader's time, such as a commit or a read, required a majority that had received this
+ * time, and the next leader is in contact with one of those nodes. Committed times are a lower bound in any case,
+ * because a leader establishes its time only after applying everything that was committed before its term.
  *
- * A cold start. When no voter has an estimate, all machines have been rebooted, and nobody knows how long they were
- * down: the wall clocks are asked, once. A voter reports its own once it may be synchronized
- * (raft/replica/replica_clock.c). The median of a majority's (of all, if they answer within the grace period) becomes
- * cluster time, the later of the middle two when their number is even: a single wrong clock can then neither prolong a
- * grant nor, among three, end all of them. It is never before the greatest time ever applied. If that median is
- * implausible, or too few voters report, time continues from the greatest time applied and is `in doubt`;
- * replica_clock.c handles that, too. Such a time is sent and stored without an upper bound. If the doubt ends and the
- * node that knew the right time disappears at once, the others still have the old time: the next leader must then ask
- * the wall clocks again rather than continue from it.
+ * Restart. A process that restarts within the same boot continues from its saved bounds (struct clock_memory), because
+ * the boot clock has kept counting regardless of which nodes were down. Wall clocks are not used.
  *
- * Slowing. Cluster time can't go back, so when it is ahead of real time it runs at half speed until an agreed moment,
- * on all nodes. Anything that assumes that it runs at full speed (enforcement points, a node that hears nothing) sees
- * deadlines early.
+ * Cold start. If no voter has an estimate, all machines have been rebooted and the downtime is unknown. Only then are
+ * the wall clocks used. A voter reports its wall clock once that may be synchronized (raft/replica/replica_clock.c).
+ * Cluster time becomes the median of all voters' wall clocks, or of a majority's after the grace period. With an even
+ * number, the later of the middle two is used. A single wrong clock can therefore neither extend a grant nor, among
+ * three voters, expire all grants. The result is never before the greatest time that was applied.
  *
- * Monotonic: what the leader stamps never decreases, and store_apply clamps it again.
+ * Unverified time. If that median is implausible or too few voters report one, time continues from the greatest applied
+ * time and is *unverified* (`in_doubt`), which replica_clock.c handles. Such a time is sent and stored without an upper
+ * bound. If the time is corrected and the leader fails immediately afterwards, the other nodes still have the old time.
+ * The missing bound forces the next leader to use the wall clocks again instead of continuing from it.
  *
- * Pure: time goes in as an argument. Times are microseconds; offsets are cluster time minus our boot clock. */
+ * Slowing. Cluster time cannot move backward. If it is ahead of real time, it runs at half speed on all nodes until an
+ * agreed moment. Components that assume full speed, such as enforcement points and partitioned nodes, see deadlines
+ * early.
+ *
+ * The times that the leader stamps never decrease, and store_apply clamps them again. The functions are pure and
+ * receive the time as an argument. Times are in microseconds, and an offset is cluster time minus the local boot
+ * clock. */
 #ifndef LAPSE_RAFT_TIME_CLUSTER_CLOCK_H
 #define LAPSE_RAFT_TIME_CLUSTER_CLOCK_H
 
@@ -69,34 +71,34 @@
 #define CLOCK_NONE INT64_MIN
 
 struct clock_bounds {
-    int64_t lower, upper; /* greatest lower and smallest upper offset; CLOCK_NONE when not known */
-    int64_t newest_us;    /* boot time of the newest sample */
+    int64_t lower, upper; /* Greatest lower and smallest upper offset, or CLOCK_NONE. */
+    int64_t newest_us;    /* Boot time of the latest sample. */
 };
 
 struct clock_voice {
     uint64_t id;
     int64_t heard_us;
-    int64_t lower;     /* offset by its own estimate; CLOCK_NONE: it has none */
-    int64_t upper;     /* offset that cluster time can't pass by its own account; CLOCK_NONE: not known */
-    uint64_t era;      /* of that estimate */
-    int64_t wall;      /* offset of its wall clock to our boot clock, CLOCK_NONE: not known */
-    int64_t warned_us; /* about its wall clock */
+    int64_t lower;     /* Offset according to the node's own estimate, or CLOCK_NONE. */
+    int64_t upper;     /* Offset according to the node's upper bound, or CLOCK_NONE. */
+    uint64_t era;      /* Era of that estimate. */
+    int64_t wall;      /* The node's wall clock minus the local boot clock, or CLOCK_NONE. */
+    int64_t warned_us; /* Time of the last warning about the node's wall clock. */
 };
 
 struct cluster_clock {
     bool leading;
-    int64_t offset; /* while leading; CLOCK_NONE: not established yet */
+    int64_t offset; /* The leader's offset, or CLOCK_NONE until it is established. */
     uint64_t led_term;
     int64_t led_since_us;
-    int64_t floor_us; /* the greatest time applied or stamped */
-    bool in_doubt;    /* nobody knows how far behind that time, or the time from the leader, is */
-    uint64_t era;     /* of the bounds, or of our own time while leading */
+    int64_t floor_us; /* The greatest time that was applied or stamped. */
+    bool in_doubt;    /* The time is unverified: it may be behind by an unknown amount. */
+    uint64_t era;     /* Era of the bounds or, on the leader, of its own time. */
     struct clock_bounds current, previous;
     int64_t ceiling_us;    /* The ceiling's value at boot time 0, or CLOCK_NONE. */
     uint64_t ceiling_term; /* The term of the leader that the ceiling is from. */
-    int64_t bucket_us;     /* when `current` began */
-    int64_t round_trip_us; /* to the leader that the bounds are from; 0: not known */
-    int64_t paced_us;      /* boot time up to which the offsets have been slowed */
+    int64_t bucket_us;     /* Boot time at which `current` began. */
+    int64_t round_trip_us; /* Round trip to the leader that the bounds are from, or 0. */
+    int64_t paced_us;      /* Boot time up to which the offsets have been slowed. */
     struct clock_voice voices[LIMIT_PEERS];
     uint32_t n_voices;
 };
@@ -106,32 +108,34 @@ void cluster_clock_init(struct cluster_clock *clock);
 /* Cluster time relative to the boot clock. It stays valid across a restart of the process, but not across a reboot. */
 struct clock_memory {
     uint64_t era;
-    int64_t lower, upper; /* offsets; `upper` may be CLOCK_NONE */
+    int64_t lower, upper; /* Offsets. `upper` may be CLOCK_NONE. */
     int64_t ceiling_us;   /* The ceiling's value at boot time 0, or CLOCK_NONE. */
 };
-/* Returns false if cluster time is not known. */
+/* Exports the state for cluster_clock_remember. Returns false if cluster time is unknown. */
 bool cluster_clock_memory(const struct cluster_clock *clock, int64_t boot_us, struct clock_memory *memory);
-/* Continues from `memory`. Call it before anything is observed. */
+/* Continues from `memory`. Call it before cluster_clock_observe. */
 void cluster_clock_remember(struct cluster_clock *clock, const struct clock_memory *memory, int64_t boot_us);
 
-/* What a frame said. `from_leader`: by the leader of our term. `time_us` 0: it knows no time. `echo_us` 0: no echo. */
+/* The clock fields of a received frame. `from_leader` means that the leader of the current term sent it. `time_us` is 0
+ * if the sender has no cluster time, and `echo_us` is 0 if the frame echoes no stamp. */
 struct clock_sample {
     uint64_t from;
     bool from_leader;
-    uint64_t era; /* that the time belongs to */
+    uint64_t era; /* Era of `time_us`. */
     int64_t time_us;
     int64_t wall_us;
     int64_t echo_us;
-    int64_t upper_us;      /* the sender's upper bound of cluster time; 0: not known, or, from a leader, in doubt */
-    int64_t round_trip_us; /* to the sender and back, at best; 0: not known */
+    int64_t upper_us;      /* The sender's upper bound. 0 means unknown or, from a leader, unverified. */
+    int64_t round_trip_us; /* Shortest round trip to the sender, or 0 if it is unknown. */
     uint64_t term;         /* The sender's Raft term. */
 };
-/* Returns by how much the sender's wall clock surely differs from ours, in microseconds (positive: it is ahead). */
+/* Records a sample. Returns the amount by which the sender's wall clock certainly differs from the local one, in
+ * microseconds. It is positive if the sender's clock is ahead. */
 int64_t cluster_clock_observe(struct cluster_clock *clock, const struct clock_sample *sample, int64_t boot_us,
                               int64_t wall_us);
 
-/* An entry with this time was applied, or a store with it restored. A leader that was behind continues from that time:
- * an operator, or the wall clocks, set it after a cold start. */
+/* Records that an entry with this time was applied, or that a store with this time was restored. A leader that is
+ * behind advances to it, which happens when an operator or the wall clocks set the time after a cold start. */
 void cluster_clock_applied(struct cluster_clock *clock, int64_t time_ms, int64_t boot_us);
 /* Cluster time runs at half speed while it is before `until_ms`. Call this before each reading of the clock that must
  * be exact. */
@@ -139,18 +143,18 @@ void cluster_clock_slow(struct cluster_clock *clock, int64_t until_ms, int64_t b
 
 void cluster_clock_begin_leading(struct cluster_clock *clock, uint64_t term, int64_t boot_us);
 void cluster_clock_end_leading(struct cluster_clock *clock, int64_t boot_us);
-/* The voters that are asked for the time. */
+/* The voters whose clocks are consulted. */
 struct clock_voters {
     uint64_t self;
-    const uint64_t *ids; /* ourselves included if we vote */
+    const uint64_t *ids; /* Includes this node if it is a voter. */
     uint32_t n;
-    int64_t wall_us; /* our own wall clock; 0: it may not be set yet */
+    int64_t wall_us; /* The local wall clock, or 0 if it may not be set yet. */
 };
-/* cluster_clock_ask_walls() writes the time by a majority's wall clocks to `time_us`, unless it returns UNKNOWN. That
- * time can't be right if it is before the last time applied, or more than CLOCK_GAP_US_MAX after it. */
+/* cluster_clock_ask_walls writes the median of a majority's wall clocks to `time_us`, unless it returns UNKNOWN. That
+ * time is implausible if it is more than 10 s before the latest known cluster time, or more than this gap after it. */
 #define CLOCK_GAP_US_MAX (24ll * 3600 * 1000000)
 enum clock_walls {
-    CLOCK_WALLS_UNKNOWN, /* too few voters report one */
+    CLOCK_WALLS_UNKNOWN, /* Too few voters report a wall clock. */
     CLOCK_WALLS_BEHIND,
     CLOCK_WALLS_AHEAD,
     CLOCK_WALLS_RIGHT
@@ -160,29 +164,32 @@ bool cluster_clock_median_wall(const struct cluster_clock *clock, const struct c
                                int64_t *wall_us);
 enum clock_walls cluster_clock_ask_walls(const struct cluster_clock *clock, const struct clock_voters *voters,
                                          int64_t boot_us, int64_t *time_us);
-/* While leading, once all that was committed before the term is applied: tries to establish the time. True once it is.
- * Waits `grace_us` for voters beyond a majority before it resorts to wall clocks. */
+/* Tries to establish the leader's time, and returns true once it is established. Call it only after everything that was
+ * committed before the term has been applied. Before resorting to the wall clocks of only a majority, it waits
+ * `grace_us` for the other voters. */
 bool cluster_clock_establish(struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us,
                              int64_t grace_us);
-/* The same while the store says that time is in doubt: goes on from the latest time that is known, and asks no wall
- * clocks. */
+/* Establishes the leader's time while the store records that time is unverified. It continues from the latest known
+ * time and does not use the wall clocks. */
 void cluster_clock_go_on_in_doubt(struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us);
-/* While leading: a command that sets the time was applied. `offset`: that time relative to our boot clock, or
- * CLOCK_NONE. */
+/* Marks the leader's time as verified after a command that sets the time was applied. `offset` is the offset of that
+ * time, or CLOCK_NONE. */
 void cluster_clock_end_doubt(struct cluster_clock *clock, int64_t offset);
 
-/* The leader's cluster time, or a follower's lower bound of it; 0 when not known. */
+/* Returns the leader's cluster time or a follower's lower bound of it, or 0 if it is unknown. */
 int64_t cluster_clock_now(const struct cluster_clock *clock, int64_t boot_us);
-/* The era that cluster_clock_now belongs to. */
+/* Returns the era of cluster_clock_now. */
 uint64_t cluster_clock_era(const struct cluster_clock *clock);
-/* Returns an upper bound of cluster time; the leader's own time when leading; 0 when not known. */
+/* Returns an upper bound of cluster time, which on the leader is its own time, or 0 if it is unknown. */
 int64_t cluster_clock_upper(const struct cluster_clock *clock, int64_t boot_us);
 /* Returns the latest time that a new leader should continue from, or 0 if it is not known. Unlike cluster_clock_upper,
  * it does not grow by 2 % of a restart's downtime, which would put cluster time ahead permanently. */
 int64_t cluster_clock_upper_estimate(const struct cluster_clock *clock, int64_t boot_us);
-/* The time for the next entry, in milliseconds: never decreases. Only while leading and established. */
+/* Returns the time for the next entry in milliseconds, which never decreases. Only a leader with an established time
+ * may call it. */
 int64_t cluster_clock_stamp_ms(struct cluster_clock *clock, int64_t boot_us);
-/* The boot time at which cluster_clock_stamp_ms will reach `time_ms`; INT64_MAX when not established. */
+/* Returns the boot time at which cluster_clock_stamp_ms will reach `time_ms`, or INT64_MAX if the time is not
+ * established. */
 int64_t cluster_clock_when(const struct cluster_clock *clock, int64_t time_ms);
 
 #endif

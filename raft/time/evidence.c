@@ -42,7 +42,7 @@ uint64_t evidence_since(const struct evidence *evidence, uint64_t self)
 
 uint64_t evidence_since_asked(const struct evidence *evidence, uint64_t self, uint64_t asker)
 {
-    /* The majority's oldest member decides: the (n/2 + 1)-th newest stamp. */
+    /* The result is the oldest stamp of the most recent majority, which is the (n/2 + 1)-th newest. */
     uint64_t sorted[LIMIT_PEERS];
     for (uint32_t i = 0; i < evidence->n; i++) {
         uint64_t stamp = evidence->voters[i] == self || evidence->voters[i] == asker ? UINT64_MAX : evidence->stamps[i];

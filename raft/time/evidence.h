@@ -1,14 +1,14 @@
-/* Proof that a majority was still in the leader's term, and since when.
+/* Tracks the latest time at which a majority was provably still in the leader's term.
  *
- * Every frame carries its sender's stamp (its own boot time, strictly increasing) and echoes the newest stamp that it
- * has had from the addressee. A frame from voter v in term T that echoes stamp s says: "after you sent s, I was in term
- * T". So the evidence is as old as the moment at which the leader *sent* s, however long the network kept either frame.
+ * Every frame carries its sender's stamp, a strictly increasing boot time, and echoes the latest stamp that it has
+ * received from the recipient. A frame from voter v in term T that echoes stamp s proves that v was in term T after the
+ * leader sent s. The evidence thus dates from when the leader *sent* s, regardless of network delays.
  *
- * With such frames from a majority (itself included) about stamps >= t, no leader of a later term can have been elected
- * before t: one of that majority would have had to vote for it, and would not have been in T afterwards. Reads rest on
- * this: a read that begins at t may be answered from the commit index as of t once evidence_since() >= t.
+ * If a majority, including the leader, has echoed stamps of at least t, no leader of a later term can have been elected
+ * before t. One node of that majority would have had to vote for it, and would not have been in T afterwards.
+ * Linearizable reads rely on this: a read that begins at t may use the commit index as of t once evidence_since() >= t.
  *
- * Stamps of one leader, compared with each other only. Pure; no clock. */
+ * All stamps are from one leader and are compared only with each other. The functions are pure. */
 #ifndef LAPSE_RAFT_TIME_EVIDENCE_H
 #define LAPSE_RAFT_TIME_EVIDENCE_H
 
@@ -17,20 +17,21 @@
 
 struct evidence {
     uint64_t voters[LIMIT_PEERS];
-    uint64_t stamps[LIMIT_PEERS]; /* 0: nothing yet */
+    uint64_t stamps[LIMIT_PEERS]; /* The latest stamp that each voter has echoed, or 0. */
     uint32_t n;
 };
 
-/* Sets who votes (ids, ourselves included if we do). What is known of voters that stay is kept. */
+/* Sets the voters, including this node if it is one. The stamps of existing voters are kept. */
 void evidence_set_voters(struct evidence *evidence, const uint64_t *voters, uint32_t n);
-/* Forgets everything heard: a new term. */
+/* Clears all stamps, for a new term. */
 void evidence_reset(struct evidence *evidence);
-/* `voter` was in our term after we had sent `stamp`. Nodes that are not voters are ignored. */
+/* Records that `voter` was in the leader's term after the leader had sent `stamp`. Non-voters are ignored. */
 void evidence_add(struct evidence *evidence, uint64_t voter, uint64_t stamp);
-/* Returns the newest t such that a majority was in our term after t; `self` always counts. 0 if there is no such t. */
+/* Returns the latest t such that a majority was in the leader's term after t, or 0 if there is none. `self` always
+ * counts if it is a voter. */
 uint64_t evidence_since(const struct evidence *evidence, uint64_t self);
-/* The same, for the reads that `asker` has asked about in our term: it was in that term after they began, so it counts
- * like `self`, if it votes. UINT64_MAX: these two are a majority. */
+/* Like evidence_since, for reads that node `asker` has requested in this term. That node was in the term after the
+ * reads began, so it counts like `self`. Returns UINT64_MAX if these two form a majority. */
 uint64_t evidence_since_asked(const struct evidence *evidence, uint64_t self, uint64_t asker);
 
 #endif

@@ -3,12 +3,12 @@
 #include "base/check.h"
 #include "base/limits.h"
 
-/* How long a slice may take: while clients write, and while none does. */
+/* Target duration of a slice while clients are writing, and otherwise. */
 #define BUSY_SLICE_US 1000
-#define CALM_SLICE_US 3000
-/* Whoever wrote so recently may write again. */
+#define IDLE_SLICE_US 3000
+/* Clients count as writing for this long after their last write. */
 #define BUSY_US (100ll * 1000)
-/* Below it the cost of an entry counts for more than what is in it. */
+/* Below this size, the fixed cost of an entry outweighs that of its content. */
 #define SLICE_MIN 100u
 
 #define ADVANCE_PRESSURE 25u
@@ -16,7 +16,7 @@
 #define ADVANCE_PAUSE_US_MAX (200ll * 1000)
 #define COMMANDS_PRESSURE 50u
 #define COMMANDS_PAUSE_US 1000ll
-#define ENDS_PRESSURE 75u
+#define REVOCATIONS_PRESSURE 75u
 
 void throttle_init(struct throttle *throttle)
 {
@@ -39,10 +39,10 @@ void throttle_took_commands(struct throttle *throttle, int64_t now_us)
 {
     throttle->written_us = now_us;
     throttle->commands_us = now_us + pause_us(throttle->pressure, COMMANDS_PRESSURE, COMMANDS_PAUSE_US, INT64_MAX);
-    throttle->ends_us = now_us + pause_us(throttle->pressure, ENDS_PRESSURE, COMMANDS_PAUSE_US, INT64_MAX);
+    throttle->ends_us = now_us + pause_us(throttle->pressure, REVOCATIONS_PRESSURE, COMMANDS_PAUSE_US, INT64_MAX);
 }
 
-/* At most twice or half of what it was: one measurement may be chance. */
+/* Returns the next slice size. It changes by at most a factor of two, because one measurement may be noise. */
 static uint32_t next_slice(uint32_t slice, int64_t took_us, int64_t goal_us)
 {
     int64_t next = took_us > 0 ? slice * goal_us / took_us : INT64_MAX;
@@ -54,7 +54,7 @@ void throttle_advanced(struct throttle *throttle, int64_t now_us, int64_t took_u
 {
     bool busy = throttle->written_us != INT64_MIN && now_us - throttle->written_us < BUSY_US;
     if (full)
-        throttle->slice = next_slice(throttle->slice, took_us, busy ? BUSY_SLICE_US : CALM_SLICE_US);
+        throttle->slice = next_slice(throttle->slice, took_us, busy ? BUSY_SLICE_US : IDLE_SLICE_US);
     throttle->advance_us =
         now_us + pause_us(throttle->pressure, ADVANCE_PRESSURE, ADVANCE_PAUSE_US, ADVANCE_PAUSE_US_MAX);
 }

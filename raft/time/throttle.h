@@ -1,20 +1,21 @@
-/* Paces a leader, so that background work does not delay callers for long.
+/* Paces a leader, so that background work does not delay clients for long.
  *
- * Deadlines that have passed end in slices, one ADVANCE each. A write that comes meanwhile waits for the slice that is
- * being applied, on the leader and on the followers that must acknowledge it. So a slice is limited by time, not by the
- * number of deadlines that fit: about one millisecond while clients write, otherwise three.
+ * Expired deadlines are processed in slices of one ADVANCE command each. A concurrent write must wait for the current
+ * slice, on the leader and on the followers that acknowledge it. A slice is therefore limited by its duration: about
+ * one millisecond while clients are writing, and three otherwise.
  *
- * Data derived from the log (the audit database) may fall behind, and records for which it has no more room would be
- * missing on all nodes at once. Its pressure slows the leader down, deadlines first:
+ * The audit database is derived from the log and may fall behind. If its queue overflowed, records would be missing on
+ * all nodes at once. Its backpressure therefore slows the leader, beginning with deadlines:
  *
- *   pressure            0 ........ 25 .............. 50 ................... 75 ............ 100 %
- *   deadlines           at once    a growing pause after each slice, 5 ms per percent, at most 200 ms
- *   commands            at once    at once           a growing pause after each batch, at most 50 ms
- *   what ends access    at once    at once           at once                likewise, at most 25 ms
+ *   pressure             0 ........ 25 .............. 50 ................... 75 ............ 100 %
+ *   deadlines            no delay   a pause after each slice, 5 ms per percent, at most 200 ms
+ *   commands             no delay   no delay          a growing pause after each batch, at most 50 ms
+ *   ending access        no delay   no delay          no delay               likewise, at most 25 ms
  *
- * It never stops: if the database can't be written at all, records go missing rather than revocations.
+ * The leader never stops completely. If the database cannot be written at all, audit records are lost rather than
+ * revocations.
  *
- * Pure: time goes in as an argument. */
+ * The functions are pure and receive the time as an argument. */
 #ifndef LAPSE_RAFT_TIME_THROTTLE_H
 #define LAPSE_RAFT_TIME_THROTTLE_H
 
@@ -22,20 +23,21 @@
 #include <stdint.h>
 
 struct throttle {
-    uint32_t slice;      /* deadlines that the next ADVANCE may end */
-    uint32_t pressure;   /* percent */
-    int64_t written_us;  /* when clients' commands were last taken */
-    int64_t advance_us;  /* no ADVANCE before */
-    int64_t commands_us; /* no commands before, */
-    int64_t ends_us;     /* except those that end access, which aren't taken before this */
+    uint32_t slice;      /* Maximum number of deadlines for the next ADVANCE. */
+    uint32_t pressure;   /* In percent. */
+    int64_t written_us;  /* Time at which client commands were last appended. */
+    int64_t advance_us;  /* Earliest time for the next ADVANCE. */
+    int64_t commands_us; /* Earliest time for the next commands that do not end access. */
+    int64_t ends_us;     /* Earliest time for the next commands that end access. */
 };
 
 void throttle_init(struct throttle *throttle);
-/* 0 to 100. */
+/* Sets the backpressure, from 0 to 100. */
 void throttle_set_pressure(struct throttle *throttle, uint32_t percent);
-/* Notes that clients' commands went into the log. */
+/* Records that client commands were appended to the log. */
 void throttle_took_commands(struct throttle *throttle, int64_t now_us);
-/* Notes that applying an ADVANCE took `took_us`. `full`: more deadlines had passed than it could end. */
+/* Records that applying an ADVANCE took `took_us`. `full` means that more deadlines had expired than it could
+ * process. */
 void throttle_advanced(struct throttle *throttle, int64_t now_us, int64_t took_us, bool full);
 
 #endif
