@@ -290,12 +290,11 @@ static lapse_result check_libraft(struct lapse_error *error)
     bool is_tested = raft_step(&raft, &event, &update) == 0 && update.entries.batch == &entry;
     raft_free(entry.batch);
     raft_close(&raft, NULL);
-    return is_tested
-               ? lapse_ok()
-               : lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                            "this machine's libraft isn't the %d.%d.%d that Lapse was tested with: install Debian's "
-                            "package libraft0 of that version",
-                            RAFT_VERSION_MAJOR, RAFT_VERSION_MINOR, RAFT_VERSION_RELEASE);
+    return is_tested ? lapse_ok()
+                     : lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                                  "the installed libraft is not the version %d.%d.%d that Lapse was tested with; "
+                                  "install that version of Debian's package libraft0",
+                                  RAFT_VERSION_MAJOR, RAFT_VERSION_MINOR, RAFT_VERSION_RELEASE);
 }
 
 static struct raft_entry *build_start_entries(const struct log_state *state)
@@ -446,10 +445,12 @@ void consensus_reload(struct consensus *core, uint64_t index, const struct log_e
 static lapse_result translate_submit_error(struct consensus *core, int rv, struct lapse_error *error)
 {
     if (rv == RAFT_CANTCHANGE)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "another change of members is under way; try again later");
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "another membership change is in progress; try again later");
     if (rv == RAFT_NOTLEADER)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "this node is not the leader, or is handing over");
-    return consensus_fail_internal(core, "own entries", rv, error);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "this node is not the leader, or is transferring leadership");
+    return consensus_fail_internal(core, "submitted entries", rv, error);
 }
 
 lapse_result consensus_submit(struct consensus *core, int64_t now_ms, struct log_entry *entries, uint32_t n,
@@ -486,13 +487,15 @@ lapse_result consensus_submit(struct consensus *core, int64_t now_ms, struct log
 lapse_result consensus_transfer(struct consensus *core, int64_t now_ms, uint64_t to, struct lapse_error *error)
 {
     if (!consensus_can_submit(core))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "this node is not the leader, or is handing over already");
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "this node is not the leader, or is already transferring leadership");
     struct raft_event event = {.type = RAFT_TRANSFER, .transfer.server_id = to};
     struct raft_update update;
     int rv = consensus_step(core, now_ms, &event, &update);
     if (rv == RAFT_NOTFOUND || rv == RAFT_BADID)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "there is no such other voter to hand over to");
-    return rv == 0 ? lapse_ok() : consensus_fail_internal(core, "a transfer", rv, error);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "cannot transfer leadership: there is no other voter that qualifies");
+    return rv == 0 ? lapse_ok() : consensus_fail_internal(core, "a leadership transfer", rv, error);
 }
 
 lapse_result consensus_catch_up(struct consensus *core, int64_t now_ms, uint64_t id, struct lapse_error *error)
@@ -500,7 +503,7 @@ lapse_result consensus_catch_up(struct consensus *core, int64_t now_ms, uint64_t
     const struct replica_member *member = members_find(&core->members, id);
     if (!consensus_can_submit(core) || consensus_change_pending(core))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "this node is not the leader, or another change of members is under way");
+                          "this node is not the leader, or another membership change is in progress");
     if (member == NULL || member->role == REPLICA_VOTER || id == core->options.node_id)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "node %llu is not a member that could become a voter",
                           (unsigned long long)id);
@@ -511,7 +514,7 @@ lapse_result consensus_catch_up(struct consensus *core, int64_t now_ms, uint64_t
 
 _Static_assert((int)CONSENSUS_CATCH_UP_NONE == RAFT_CATCH_UP_NONE &&
                    (int)CONSENSUS_CATCH_UP_FINISHED == RAFT_CATCH_UP_FINISHED,
-               "the states of catching up are libraft's");
+               "the catch-up states must match libraft's");
 
 enum consensus_catch_up consensus_catch_up_status(const struct consensus *core, uint64_t id)
 {

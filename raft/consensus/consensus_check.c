@@ -19,8 +19,8 @@ lapse_result consensus_check_state(const struct log_state *state, struct lapse_e
     bool first_is_change = state->has_snapshot || state->n_entries == 0 || state->entries[0].type == RAFT_CHANGE;
     if (!connected || !first_is_change || term > state->term)
         return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "term, snapshot and log do not fit together (term %llu, snapshot %llu, first entry %llu, %u "
-                          "entries); this node must not vote with them: let it rejoin empty",
+                          "the term, snapshot and log are inconsistent (term %llu, snapshot %llu, first entry %llu, %u "
+                          "entries); this node must not vote with this data, so let it rejoin empty",
                           (unsigned long long)state->term, (unsigned long long)covered,
                           (unsigned long long)state->first_index, state->n_entries);
     return lapse_ok();
@@ -70,7 +70,7 @@ lapse_result consensus_check_append(const struct message *message, uint64_t from
     }
     return possible ? lapse_ok()
                     : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                                 "node %llu sent entries behind index %llu that no leader of term %llu could have",
+                                 "node %llu sent entries after index %llu that no leader of term %llu could have",
                                  (unsigned long long)from, (unsigned long long)message->append.index,
                                  (unsigned long long)leader_term);
 }

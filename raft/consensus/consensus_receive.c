@@ -137,7 +137,7 @@ static lapse_result receive_timeout_now(struct consensus *core, int64_t now_ms, 
                                    .timeout_now = {.term = message->envelope.term,
                                                    .last_log_index = message->timeout_now.index,
                                                    .last_log_term = message->timeout_now.index_term}};
-    return consensus_deliver(core, now_ms, &timeout, &update, "a transfer of leadership", error);
+    return consensus_deliver(core, now_ms, &timeout, &update, "a leadership transfer", error);
 }
 
 lapse_result consensus_check_terms(const struct consensus *core, int64_t wall_ms, uint64_t from,
@@ -149,12 +149,12 @@ lapse_result consensus_check_terms(const struct consensus *core, int64_t wall_ms
                       : core->led_term == term        ? core->led_by
                                                       : 0;
     if (!consensus_term_is_possible(wall_ms, message))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "node %llu speaks of a term that no election led to",
-                          (unsigned long long)from);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "node %llu sent a term that is too high to result from elections", (unsigned long long)from);
     if (message->envelope.leading && message->envelope.term == term && leader != 0 && leader != from)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "node %llu says that it leads term %llu, which node %llu leads", (unsigned long long)from,
-                          (unsigned long long)term, (unsigned long long)leader);
+                          "node %llu claims that it leads term %llu, but the leader of that term is node %llu",
+                          (unsigned long long)from, (unsigned long long)term, (unsigned long long)leader);
     return lapse_ok();
 }
 
@@ -207,7 +207,7 @@ static lapse_result append_step(struct consensus *core, int64_t now_ms, const st
     core->step_entries = append->entries;
     core->step_content = append->content;
     struct raft_update update;
-    result = consensus_deliver(core, now_ms, &message, &update, "entries of the leader", error);
+    result = consensus_deliver(core, now_ms, &message, &update, "entries from the leader", error);
     if (update.flags & RAFT_UPDATE_ENTRIES)
         raft_free(batch);
     return result;
@@ -311,8 +311,8 @@ static lapse_result receive_append(struct consensus *core, int64_t now_ms, uint6
     }
     if (is_impossible_append(core, message))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "node %llu leads term %llu without having what is committed, or with more than a leader may "
-                          "have that isn't",
+                          "node %llu, the leader of term %llu, sent entries that conflict with committed ones or "
+                          "exceed the limit of uncommitted bytes",
                           (unsigned long long)from, (unsigned long long)message->envelope.term);
     core->led_term = message->envelope.term;
     core->led_by = from;

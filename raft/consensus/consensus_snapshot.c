@@ -15,7 +15,7 @@ lapse_result consensus_snapshot_offered(struct consensus *core, int64_t now_ms, 
     if (consensus_leader(core) != from && term == consensus_term(core))
         return lapse_ok(); /* The sender is not the known leader of this term. */
     if (meta->index <= core->commit && tail_term(&core->tail, meta->index) != meta->term)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the snapshot of node %llu contradicts what is committed",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the snapshot from node %llu conflicts with committed entries",
                           (unsigned long long)from);
     struct raft_message message = {
         .type = RAFT_INSTALL_SNAPSHOT,
@@ -63,7 +63,7 @@ lapse_result consensus_snapshot_taken(struct consensus *core, int64_t now_ms, co
     struct raft_update update;
     lapse_result result = consensus_load_metadata(meta, &event.snapshot.metadata, error);
     if (lapse_is_ok(result))
-        result = consensus_run(core, now_ms, &event, &update, "a snapshot taken", error);
+        result = consensus_run(core, now_ms, &event, &update, "a local snapshot", error);
     if (lapse_is_ok(result))
         tail_snapshot(&core->tail, meta->index, meta->term, keep_from);
     return result;

@@ -10,7 +10,7 @@
 
 _Static_assert((int)REPLICA_STANDBY == (int)RAFT_STANDBY && (int)REPLICA_VOTER == (int)RAFT_VOTER &&
                    (int)REPLICA_SPARE == (int)RAFT_SPARE,
-               "roles are libraft's");
+               "the roles must match libraft's");
 
 struct cursor {
     const uint8_t *at, *end;
@@ -124,16 +124,16 @@ lapse_result members_add(struct members *members, const struct replica_member *m
     size_t len = strlen(member->address);
     if (member->id == 0 || len == 0 || len > MEMBER_ADDRESS_MAX || !slice_is_text(slice_str(member->address), false))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "a member needs an id above 0 and an address \"host:port\" of at most %u bytes",
+                          "invalid member: it needs an id above 0 and an address \"host:port\" of at most %u bytes",
                           MEMBER_ADDRESS_MAX);
     for (uint32_t i = 0; i < members->n; i++) {
         if (members->list[i].id == member->id || strcmp(members->list[i].address, member->address) == 0)
-            return lapse_fail(error, LAPSE_ALREADY_EXISTS, "node %llu at %s is a member already",
+            return lapse_fail(error, LAPSE_ALREADY_EXISTS, "node %llu at %s is already a member",
                               (unsigned long long)members->list[i].id, members->list[i].address);
     }
     if (members->n == LIMIT_PEERS)
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "a cluster has at most %u members; remove one first",
-                          LIMIT_PEERS);
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                          "cannot add the member: a cluster has at most %u members; remove one first", LIMIT_PEERS);
     uint32_t i = members->n++;
     memcpy(members->addresses[i], member->address, len + 1);
     members->list[i] = *member;

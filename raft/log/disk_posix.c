@@ -107,7 +107,7 @@ static lapse_result posix_read(struct disk *disk, struct disk_file *file, uint64
         if (n < 0)
             return io_fail(error, "read", file->name, errno);
         if (n == 0)
-            return lapse_fail(error, LAPSE_OUT_OF_RANGE, "%s: ends at byte %llu", file->name,
+            return lapse_fail(error, LAPSE_OUT_OF_RANGE, "%s: unexpected end of file at byte %llu", file->name,
                               (unsigned long long)(offset + done));
         done += (size_t)n;
     }
@@ -258,13 +258,13 @@ static lapse_result check_private(int fd, const char *path, struct lapse_error *
     if (fstat(fd, &stat) != 0)
         return io_fail(error, "stat", path, errno);
     if (stat.st_uid != geteuid())
-        return lapse_fail(
-            error, LAPSE_PERMISSION_DENIED,
-            "%s belongs to another user: run this as its owner (runuser -u USER -- lapsed ...), or chown it "
-            "if it should be yours",
-            path);
+        return lapse_fail(error, LAPSE_PERMISSION_DENIED,
+                          "%s belongs to another user; run the command as its owner (runuser -u USER -- lapsed ...), "
+                          "or change the owner with chown",
+                          path);
     if ((stat.st_mode & 077) != 0)
-        return lapse_fail(error, LAPSE_PERMISSION_DENIED, "%s is open to other users: chmod 0700 it", path);
+        return lapse_fail(error, LAPSE_PERMISSION_DENIED,
+                          "%s is accessible to other users; restrict it with chmod 0700", path);
     return lapse_ok();
 }
 
@@ -277,7 +277,7 @@ static lapse_result lock_directory(int fd, const char *path, struct lapse_error 
     if (rc == 0)
         return lapse_ok();
     if (errno == EWOULDBLOCK)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s is in use by another process: stop that one first", path);
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s is in use by another process; stop that process first", path);
     return io_fail(error, "lock", path, errno);
 }
 

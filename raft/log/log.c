@@ -92,7 +92,7 @@ static lapse_result check_formattable(struct disk *disk, struct lapse_error *err
     if (lapse_is_ok(result) && (names.identity || (names.any && !names.format_tmp)))
         result =
             lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                       "the data directory already holds a log: start lapsed with it, or choose an empty directory");
+                       "the data directory already contains a log; start lapsed with it, or choose an empty directory");
     for (size_t i = 0; lapse_is_ok(result) && i < names.n_segments; i++) {
         segment_name(names.segments[i], name);
         result = disk->ops->unlink(disk, name, error);
@@ -182,7 +182,8 @@ lapse_result log_adopt_cluster(struct log *log, const char *cluster, struct laps
     struct log_identity identity = log->identity;
     if (cluster[0] == '\0' || !slice_is_text(slice_str(cluster), false) ||
         !slice_to_cstr(slice_str(cluster), identity.cluster, sizeof identity.cluster))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a cluster id is text of 1 to %d bytes", CLUSTER_ID_SIZE - 1);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid cluster id: it must have 1 to %d bytes of text",
+                          CLUSTER_ID_SIZE - 1);
     if (strcmp(log->identity.cluster, cluster) == 0)
         return lapse_ok();
     if (log->identity.cluster[0] != '\0')

@@ -251,7 +251,7 @@ static lapse_result entry_write(struct log *log, struct log_entry *entry, struct
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "entry of %u bytes is too large for the log",
                           entry->data->len);
     if (entry->term < tail->at.term)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "entry %llu would turn the log's term back",
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "entry %llu has a lower term than the previous entry",
                           (unsigned long long)(tail->at.index + 1));
     size_t size = record_encode(log, entry, &checksum);
     if (tail->offset + size > tail->size) {
@@ -279,7 +279,7 @@ lapse_result log_append(struct log *log, uint64_t index, struct log_entry *entri
     if (n == 0)
         return result;
     if (index == 0 || index > last + 1)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "entry %llu would leave a gap behind entry %llu",
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "entry %llu would leave a gap after entry %llu",
                           (unsigned long long)index, (unsigned long long)last);
     if (index <= last)
         result = log_truncate(log, index, error);

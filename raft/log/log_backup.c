@@ -10,9 +10,10 @@ static lapse_result translate_backup_error(lapse_result result, const struct lap
                                            struct lapse_error *error)
 {
     if (result.code == LAPSE_DATA_LOSS)
-        return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "%s; this is not a backup, or it is damaged: use another one, and take a new one if you can",
-                          fault->message);
+        return lapse_fail(
+            error, LAPSE_DATA_LOSS,
+            "%s; the file is damaged or is not a backup. Use another one, and create a new backup if you can",
+            fault->message);
     return lapse_is_ok(result) ? result : lapse_fail(error, result.code, "%s", fault->message);
 }
 
@@ -50,7 +51,7 @@ lapse_result backup_open(const char *path, struct snapshot_meta *meta, struct st
     if (stat(path, &status) == 0 && S_ISDIR(status.st_mode))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is a directory; a backup is a file", path);
     if (strlen(path) >= sizeof folder || strlen(name) > NAME_MAX || name[0] == '\0')
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "give the path of a backup's file");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid backup path: specify the path of a backup file");
     if (slash != NULL)
         (void)snprintf(folder, sizeof folder, "%.*s", (int)(name - path), path);
     lapse_result result = disk_posix_open_readonly(folder, &disk, error);

@@ -91,7 +91,7 @@ static lapse_result duplicated_record_read(struct duplicated_record *record, str
     if (chosen < 0) {
         duplicated_record_copy_name(record, copies[0].valid ? 1 : 0, name, sizeof name);
         return log_corrupt(error, name, 0, "%s",
-                           copies[0].valid ? "it contradicts the other copy" : "neither copy verifies");
+                           copies[0].valid ? "it contradicts the other copy" : "both copies are damaged");
     }
     record->sequence = copies[chosen].sequence;
     record->value_len = copies[chosen].len;

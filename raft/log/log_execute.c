@@ -90,8 +90,8 @@ static lapse_result check_commit(const struct log *log, struct snapshot_id id, s
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "no snapshot of entry %" PRIu64 " has been saved",
                           id.index);
     if (id.index < log->shared.current.index || id.index > log->tail.at.index)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "a snapshot of entry %" PRIu64 " does not fit the log",
-                          id.index);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "the snapshot of entry %" PRIu64 " is outside the range of the log", id.index);
     return lapse_ok();
 }
 
@@ -123,7 +123,8 @@ static lapse_result install_adopt(struct log *log, struct snapshot_id id, struct
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "no snapshot of entry %" PRIu64 " has been received",
                           id.index);
     if (id.index <= log->shared.current.index)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the snapshot of entry %" PRIu64 " is not newer", id.index);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "the snapshot of entry %" PRIu64 " is not newer than the current one", id.index);
     struct watermark watermark = watermark_now(log);
     watermark.intent = INTENT_INSTALL;
     watermark.intent_index = id.index;

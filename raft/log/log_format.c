@@ -112,7 +112,7 @@ lapse_result log_fault(struct lapse_error *error, const char *name, uint64_t off
 lapse_result log_fault_of_node(struct lapse_error *error, const struct lapse_error *fault)
 {
     return lapse_fail(error, LAPSE_DATA_LOSS,
-                      "%s; this node must not vote with this data: stop it, move the directory away, and let it rejoin "
+                      "%s; this node must not vote with this data. Stop it, move the directory away, and let it rejoin "
                       "empty under a new id (lapsed join)",
                       fault->message);
 }

@@ -116,7 +116,7 @@ static lapse_result read_identity(struct recovery *recovery, struct lapse_error 
     struct frame frame;
     if (!recovery->names.identity && (recovery->names.format_tmp || !recovery->names.any))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "the data directory is empty: run lapsed init for a new cluster, or lapsed join");
+                          "the data directory is empty; run lapsed init for a new cluster, or lapsed join");
     if (!recovery->names.identity)
         return log_corrupt(error, NAME_IDENTITY, 0, "the file is missing");
     lapse_result result = file_load(recovery->disk, NAME_IDENTITY, &bytes, &len, error);
@@ -126,7 +126,7 @@ static lapse_result read_identity(struct recovery *recovery, struct lapse_error 
     if (is_intact)
         result = log_reject_preview(frame.body, "the data directory", error);
     if (lapse_is_ok(result) && !(is_intact && identity_decode(frame.body, &recovery->state.identity)))
-        result = log_corrupt(error, NAME_IDENTITY, 0, "it does not verify or is of a newer version");
+        result = log_corrupt(error, NAME_IDENTITY, 0, "it is damaged or has a newer format");
     free(bytes);
     return result;
 }
@@ -138,7 +138,7 @@ static lapse_result read_vote(struct recovery *recovery, struct lapse_error *err
     if (!lapse_is_ok(result))
         return result;
     if (!BODY_DECODE(duplicated_record_value(&recovery->vote), disk_vote, &vote))
-        return log_corrupt(error, "vote-0", 0, "it is of a newer version");
+        return log_corrupt(error, "vote-0", 0, "it has a newer format");
     recovery->state.term = vote.term;
     recovery->state.voted_for = vote.voted_for;
     return result;
@@ -152,7 +152,7 @@ static lapse_result read_watermark(struct recovery *recovery, struct lapse_error
     if (!lapse_is_ok(result))
         return result;
     if (!BODY_DECODE(duplicated_record_value(&recovery->watermark_record), disk_mark, watermark))
-        return log_corrupt(error, "mark-0", 0, "it is of a newer version");
+        return log_corrupt(error, "mark-0", 0, "it has a newer format");
     /* This file's name was made durable, so its absence indicates data loss. */
     result = recovery->disk->ops->open(recovery->disk, NAME_UNSYNCED_WATERMARK, false, &recovery->unsynced, error);
     if (result.code == LAPSE_NOT_FOUND)
@@ -191,7 +191,7 @@ static lapse_result read_snapshot(struct recovery *recovery, struct lapse_error 
         return lapse_fail(error, result.code, "%s", fault.message);
     state->has_snapshot = true;
     if (state->snapshot.index != newest.index || state->snapshot.term != newest.term)
-        return log_corrupt(error, name, 0, "it holds a snapshot of another entry");
+        return log_corrupt(error, name, 0, "its index or term does not match its name");
     recovery->install_finish = recovery->watermark.intent == INTENT_INSTALL &&
                                recovery->watermark.intent_index == newest.index &&
                                recovery->watermark.intent_term == newest.term;
@@ -231,7 +231,7 @@ static lapse_result check_continuity(const char *name, const struct segment_scan
                                      const struct segment_scan *next, struct lapse_error *error)
 {
     if (!before->clean && !before->stopped)
-        return log_corrupt(error, name, before->end, "entry %" PRIu64 " does not verify but a later segment exists",
+        return log_corrupt(error, name, before->end, "entry %" PRIu64 " is damaged, but a later segment exists",
                            before->at.index + 1);
     if (next->header.first > before->at.index + 1)
         return log_corrupt(error, name, before->end, "entries %" PRIu64 " to %" PRIu64 " are missing",
@@ -250,9 +250,9 @@ static lapse_result scan_file(struct recovery *recovery, uint64_t first, const c
     if (!lapse_is_ok(result))
         return result;
     if (!scan->header_ok)
-        return log_corrupt(error, name, 0, "the segment's header does not verify");
+        return log_corrupt(error, name, 0, "the segment's header is damaged");
     if (scan->header.first != first)
-        return log_corrupt(error, name, 0, "it is the segment of entry %" PRIu64, scan->header.first);
+        return log_corrupt(error, name, 0, "according to its header, it starts at entry %" PRIu64, scan->header.first);
     if (scan->fault != NULL)
         return log_corrupt(error, name, scan->end, "entry %" PRIu64 ": %s", scan->at.index + 1, scan->fault);
     return result;
@@ -268,18 +268,19 @@ static lapse_result check_tail(struct recovery *recovery, const char *name, stru
         return lapse_ok();
     }
     if (scan->witness != 0)
-        return log_corrupt(error, name, scan->end, "entry %" PRIu64 " does not verify but a later one does", next);
+        return log_corrupt(error, name, scan->end, "entry %" PRIu64 " is damaged, but a later one is intact", next);
     if (!scan->clean && next <= recovery->acked_index)
-        return log_corrupt(error, name, scan->end, "entry %" PRIu64 " was acknowledged but does not verify", next);
+        return log_corrupt(error, name, scan->end, "entry %" PRIu64 " was acknowledged but is damaged", next);
     if (next <= recovery->acked_index)
-        return log_corrupt(error, name, scan->end, "less log than was acknowledged (entry %" PRIu64 " of %" PRIu64 ")",
-                           scan->at.index, recovery->acked_index);
+        return log_corrupt(error, name, scan->end,
+                           "the log ends at entry %" PRIu64 ", but entry %" PRIu64 " was acknowledged", scan->at.index,
+                           recovery->acked_index);
     if (!scan->clean) {
         recovery->cut = true;
         recovery->state.torn_tail_cut = true;
         (void)snprintf(recovery->state.note, sizeof recovery->state.note,
-                       "%s: cut an incomplete last write at byte %" PRIu64 ", behind entry %" PRIu64, name, scan->end,
-                       scan->at.index);
+                       "%s: truncated an incomplete last write at byte %" PRIu64 ", after entry %" PRIu64, name,
+                       scan->end, scan->at.index);
     }
     return lapse_ok();
 }
@@ -293,7 +294,7 @@ static lapse_result check_term_at(const struct recovery *recovery, uint64_t inde
         return lapse_ok();
     char name[LOG_NAME_SIZE];
     segment_name(recovery->tail.header.first, name);
-    return log_corrupt(error, name, 0, "the log's entry %" PRIu64 " is not the one that the %s knows", index, what);
+    return log_corrupt(error, name, 0, "the term of entry %" PRIu64 " differs from that in the %s", index, what);
 }
 
 /* Checks that the segment that was the tail when the watermark was written still exists. */

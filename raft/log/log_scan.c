@@ -76,7 +76,7 @@ static bool read_next(struct reader *reader, struct segment_scan *scan, struct f
     if (frame->previous != scan->at.chain || entry->index != scan->at.index + 1)
         return false;
     if (entry->term < scan->at.term) {
-        scan->fault = "the term goes backwards";
+        scan->fault = "the term is lower than that of the previous entry";
         return false;
     }
     return true;
@@ -168,6 +168,6 @@ lapse_result segment_read(struct disk *disk, const char *name, uint64_t offset, 
     disk->ops->close(disk, reader.file);
     free(reader.bytes);
     if (lapse_is_ok(reader.result) && *n_read < n)
-        return log_corrupt(error, name, offset, "a record that was written does not verify");
+        return log_corrupt(error, name, offset, "a previously written record is damaged");
     return reader.result;
 }

@@ -78,7 +78,8 @@ static lapse_result reading_read(struct log *log, struct snapshot_reading *readi
                                  struct lapse_error *error)
 {
     if (reading->file == NULL || job->offset >= reading->size)
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "no snapshot byte %" PRIu64 ": begin at 0", job->offset);
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE,
+                          "cannot read the snapshot at byte %" PRIu64 "; restart at offset 0", job->offset);
     uint64_t left = reading->size - job->offset;
     size_t len = left < max ? (size_t)left : max;
     uint8_t *bytes = mem_alloc(len);
@@ -119,8 +120,9 @@ static lapse_result check_free_space(struct log *log, uint64_t bytes, uint64_t s
     lapse_result result = log->disk->ops->free_bytes(log->disk, &free_bytes, error);
     if (!lapse_is_ok(result) || (free_bytes >= spared && free_bytes - spared >= bytes))
         return result;
-    return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "this node's disk has no room for %s of up to %" PRIu64 " MB%s",
-                      what, bytes / 1000000 + 1, spared > 0 ? ": make some, or ask another node" : ": make some");
+    return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                      "this node's disk has too little free space for %s of up to %" PRIu64 " MB%s", what,
+                      bytes / 1000000 + 1, spared > 0 ? "; free some space, or use another node" : "; free some space");
 }
 
 static lapse_result backup_write(struct log *log, struct storage_job *job, struct lapse_error *error)
@@ -176,13 +178,15 @@ static lapse_result receiving_finish(struct log *log, const struct snapshot_meta
     struct lapse_error why = {0};
     lapse_result result = snapshot_file_read(log->disk, queue->receiving, NAME_RECEIVING_TMP, &meta, NULL, NULL, &why);
     if (result.code == LAPSE_DATA_LOSS)
-        return lapse_fail(error, LAPSE_DATA_LOSS, "the snapshot received does not verify: ask the leader for it again");
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "the snapshot that was received is damaged; the leader must send it again");
     if (!lapse_is_ok(result))
         return lapse_fail(error, result.code, "%s", why.message);
     blob_unref(meta.configuration);
     if (announced->index != 0 && (announced->index != meta.index || announced->term != meta.term))
         return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "the snapshot received is of entry %" PRIu64 ", not %" PRIu64 ": ask the leader for it again",
+                          "the snapshot that was received is of entry %" PRIu64 ", not %" PRIu64
+                          "; the leader must send it again",
                           meta.index, announced->index);
     result = log->disk->ops->sync(log->disk, queue->receiving, error);
     if (!lapse_is_ok(result))

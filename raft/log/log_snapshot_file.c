@@ -47,7 +47,7 @@ static lapse_result write_blocks(struct snapshot_writer *writer, struct store_vi
         size_t mark = frame_begin(&writer->out);
         result = store_view_read(view, LIMIT_SNAPSHOT_CHUNK, &writer->out, &done);
         if (!lapse_is_ok(result))
-            return lapse_fail(error, result.code, "the store's snapshot can't be encoded");
+            return lapse_fail(error, result.code, "cannot encode the store's snapshot");
         uint64_t bytes = writer->out.len - mark - FRAME_HEADER_SIZE;
         writer->end.bytes += bytes;
         writer->end.blocks++;
@@ -117,7 +117,7 @@ static lapse_result reader_fetch(struct snapshot_reader *reader, size_t len, str
     }
     lapse_result result =
         reader->disk->ops->read(reader->disk, reader->file, reader->offset, reader->bytes, len, error);
-    return result.code == LAPSE_OUT_OF_RANGE ? reader_fault(reader, "the snapshot is cut short", error) : result;
+    return result.code == LAPSE_OUT_OF_RANGE ? reader_fault(reader, "the snapshot is truncated", error) : result;
 }
 
 /* Reads and verifies the next frame, which must be of the given kind or, with `or_end`, an END frame. */
@@ -139,7 +139,7 @@ static lapse_result reader_next(struct snapshot_reader *reader, enum frame_kind 
         return result;
     if (!frame_parse(slice_of(reader->bytes, size), *ended ? FRAME_END : kind, &reader->frame) ||
         reader->frame.previous != reader->chain)
-        return reader_fault(reader, "a block does not verify", error);
+        return reader_fault(reader, "a block is damaged", error);
     reader->chain = reader->frame.checksum;
     return lapse_ok();
 }
@@ -165,10 +165,10 @@ static lapse_result read_end(struct snapshot_reader *reader, const struct snapsh
     struct snapshot_end end;
     if (!BODY_DECODE(reader->frame.body, disk_snapshot_end, &end) || end.bytes != seen->bytes ||
         end.blocks != seen->blocks)
-        return reader_fault(reader, "its blocks are not those that were written", error);
+        return reader_fault(reader, "the number or size of its blocks does not match its last frame", error);
     reader->offset += reader->frame.size;
     if (reader->offset != reader->size)
-        return reader_fault(reader, "something follows the snapshot's end", error);
+        return reader_fault(reader, "unexpected data follows the end of the snapshot", error);
     return lapse_ok();
 }
 

@@ -29,7 +29,7 @@ static lapse_result find_cut(struct log *log, uint64_t first, uint64_t index, st
     segment_name(first, name);
     lapse_result result = segment_scan(log->disk, name, index, NULL, NULL, scan, error);
     if (lapse_is_ok(result) && !(scan->header_ok && scan->stopped))
-        result = log_corrupt(error, name, scan->end, "a record that was written does not verify");
+        result = log_corrupt(error, name, scan->end, "a previously written record is damaged");
     return result;
 }
 
@@ -56,7 +56,7 @@ lapse_result log_truncate(struct log *log, uint64_t index, struct lapse_error *e
     pthread_mutex_unlock(&log->shared.lock);
     size_t keep = segments_through(log, index);
     if (index <= snapshot || keep == 0)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "entry %llu is part of a snapshot and can't be replaced",
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot replace entry %llu: it is part of a snapshot",
                           (unsigned long long)index);
     /* Pending records may belong to earlier jobs, so sync them first. */
     lapse_result result = log_sync(log, error);

@@ -18,7 +18,8 @@ struct seal {
     char text[SEAL_SIZE + 1];
 };
 
-_Static_assert(SEAL_SIZE == sizeof SEAL - 1 + 8 + 1 + 16 + 1, "the text, two numbers, a space and a newline");
+_Static_assert(SEAL_SIZE == sizeof SEAL - 1 + 8 + 1 + 16 + 1,
+               "a seal is the prefix, two numbers, a space and a newline");
 
 static struct seal seal_of(struct slice bytes, uint64_t born)
 {
@@ -54,7 +55,8 @@ static lapse_result read_whole(struct disk *disk, struct disk_file *file, struct
     lapse_result result = disk->ops->size(disk, file, &size, error);
     buf_clear(bytes);
     if (lapse_is_ok(result) && !lapse_is_ok(buf_reserve(bytes, (size_t)size)))
-        result = lapse_fail(error, LAPSE_DATA_LOSS, "it has %" PRIu64 " bytes, more than were ever written", size);
+        result = lapse_fail(error, LAPSE_DATA_LOSS,
+                            "the file has %" PRIu64 " bytes, which is more than its maximum size", size);
     if (lapse_is_ok(result) && size > 0)
         result = disk->ops->read(disk, file, 0, bytes->data, (size_t)size, error);
     if (lapse_is_ok(result))

@@ -88,8 +88,8 @@ lapse_result directory_ids_open(struct directory_ids *ids, struct disk *disk, st
         result = lapse_ok();
     else if (result.code == LAPSE_DATA_LOSS || result.code == LAPSE_NOT_FOUND)
         result = lapse_fail(error, LAPSE_DATA_LOSS,
-                            NAME ": it is damaged, and there is no whole " NAME_SPARE
-                                 ": replace this node by a new one, under a new id (lapsed join)");
+                            NAME ": it is damaged, and there is no intact " NAME_SPARE
+                                 "; replace this node with a new one under a new id (lapsed join)");
     if (lapse_is_ok(result))
         *ids = opened;
     return result;
@@ -153,17 +153,17 @@ lapse_result directory_ids_check(struct directory_ids *ids, uint64_t node, const
     struct directory_id *known = find_member(ids, node);
     if (claim->id == 0 || (known != NULL && known->id != claim->id))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "node %" PRIu64
-                          " has another data directory than before, and has forgotten what it voted for "
-                          "and acknowledged: remove it, and let a new node join under a new id",
+                          "node %" PRIu64 " has a different data directory than before and has lost its votes and "
+                                          "acknowledged entries; remove it, and let a new node join under a new id",
                           node);
     if (known == NULL)
         return add_member(ids, node, claim, now_ms, error);
     if (was_rolled_back(known, claim, now_ms))
         return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "node %" PRIu64 "'s data directory was put back to an older state (it ended at entry %" PRIu64
-                          " of term %" PRIu64 ", and had come to %" PRIu64 " of %" PRIu64
-                          "): remove it, and let a new node join under a new id",
+                          "node %" PRIu64
+                          "'s data directory was rolled back to an older state (it ends at entry %" PRIu64
+                          " of term %" PRIu64 ", but had reached entry %" PRIu64 " of term %" PRIu64
+                          "); remove it, and let a new node join under a new id",
                           node, claim->found.index, claim->found.term, known->position.index, known->position.term);
     update_position(known, claim, now_ms);
     return lapse_ok();

@@ -20,7 +20,7 @@ lapse_result frame_decode(struct slice frame, struct message *message, struct la
 {
     struct message read = {0};
     if (frame.len > LIMIT_PEER_FRAME)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a frame of %zu bytes passes the limit of %u", frame.len,
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a frame of %zu bytes exceeds the limit of %u", frame.len,
                           LIMIT_PEER_FRAME);
     if (!message_read(frame, &read))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a frame of type %d and %zu bytes is malformed", read.type,

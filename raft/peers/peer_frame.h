@@ -33,9 +33,9 @@
 /* Refusals that the receiving node compares exactly and acts on: it was removed, or it is too old for the cluster's
  * feature level. */
 #define PEER_REFUSAL_REMOVED "your node was removed from the cluster"
-#define PEER_REFUSAL_TOO_OLD "your program doesn't know the cluster's feature level: upgrade your node"
+#define PEER_REFUSAL_TOO_OLD "your release does not support the cluster's feature level; upgrade your node"
 /* The same for a node whose data directory was rolled back (directory_ids.h). */
-#define PEER_REFUSAL_ROLLED_BACK "your data directory was put back to an older state"
+#define PEER_REFUSAL_ROLLED_BACK "your data directory was rolled back to an older state"
 
 struct peer_hello {
     uint64_t version;

@@ -303,7 +303,7 @@ void peers_link_take_over(struct link *link)
     peer->next = NULL;
     old->peer = NULL;
     old->up = false; /* Do not report its closing. */
-    peers_link_end(old, LAPSE_UNAVAILABLE, "another link has taken its place");
+    peers_link_end(old, LAPSE_UNAVAILABLE, "a new link has replaced this one");
 }
 
 static bool on_accept(void *arg, struct stream *stream, const char *address)
@@ -325,7 +325,7 @@ static void on_idle_check(uv_timer_t *timer)
     struct link *link;
     LIST_FOREACH (link, &peers->links, entry)
         if (!link->up && !link->ending && link->stream != NULL && now - link->born > HELLO_MS)
-            peers_link_end(link, LAPSE_DEADLINE_EXCEEDED, "no Hello came in time");
+            peers_link_end(link, LAPSE_DEADLINE_EXCEEDED, "timed out waiting for the peer's Hello");
 }
 
 /* --- Public functions --------------------------------------------------------------------------------------------- */
@@ -338,7 +338,7 @@ lapse_result peers_check_certificate(uint64_t node_id, const struct tls_identity
     if (strcmp(wanted, tls_identity_principal(identity)) == 0)
         return lapse_ok();
     return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                      "the certificate is for %s, but this is node %llu: it needs one for %s",
+                      "the certificate is for %s, but this is node %llu, which needs a certificate for %s",
                       tls_identity_principal(identity), (unsigned long long)node_id, wanted);
 }
 
@@ -346,9 +346,9 @@ static lapse_result check_options(const struct peers_options *options, struct tl
                                   struct lapse_error *error)
 {
     if (options->node_id == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a node's id is a number from 1");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid node id: it must be at least 1");
     if (options->cluster != NULL && strlen(options->cluster) >= CLUSTER_ID_SIZE)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a cluster id has at most %d bytes", CLUSTER_ID_SIZE - 1);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the cluster id is longer than %d bytes", CLUSTER_ID_SIZE - 1);
     return peers_check_certificate(options->node_id, identity, error);
 }
 
@@ -420,7 +420,7 @@ static lapse_result parse_address(const char *address, char host[HOST_SIZE], uin
     if (name.len > 2 && name.data[0] == '[' && name.data[name.len - 1] == ']')
         name = slice_of(name.data + 1, name.len - 2);
     if (number == 0 || number > 65535 || *end != '\0' || name.len == 0 || !slice_to_cstr(name, host, HOST_SIZE))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is not an address: write host:port", address);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is not an address; use host:port", address);
     *port = (uint16_t)number;
     return lapse_ok();
 }
@@ -530,7 +530,8 @@ void peers_set_cluster(struct peers *peers, const char *cluster)
     CHECK(slice_to_cstr(slice_str(cluster), peers->cluster, sizeof peers->cluster));
     LIST_FOREACH (link, &peers->links, entry)
         if (link->up && link->cluster[0] != '\0' && strcmp(link->cluster, cluster) != 0)
-            peers_link_end(link, LAPSE_FAILED_PRECONDITION, "the peer is of another cluster than the one we joined");
+            peers_link_end(link, LAPSE_FAILED_PRECONDITION,
+                           "the peer belongs to another cluster than the one that this node joined");
 }
 
 void peers_set_identity(struct peers *peers, struct tls_identity *identity)
@@ -544,7 +545,8 @@ void peers_set_identity(struct peers *peers, struct tls_identity *identity)
     tls_listener_set_identity(peers->listener, identity);
     LIST_FOREACH (link, &peers->links, entry)
         if (link->up && !link->ending && !tls_stream_still_valid(link->stream, identity))
-            peers_link_end(link, LAPSE_UNAUTHENTICATED, "the peer's certificate is not valid under our new identity");
+            peers_link_end(link, LAPSE_UNAUTHENTICATED,
+                           "the peer's certificate is not valid under the reloaded TLS configuration");
     LIST_FOREACH (peer, &peers->peers, entry)
         if (renewed)
             renew_link(peer);

@@ -44,7 +44,7 @@ bool peers_link_write(struct link *link, struct slice payload)
         return false;
     if (lapse_is_ok(stream_write(link->stream, payload)))
         return true;
-    peers_link_end(link, LAPSE_INTERNAL, "half a frame could be queued");
+    peers_link_end(link, LAPSE_INTERNAL, "only part of a frame could be queued");
     return false;
 }
 
@@ -94,16 +94,18 @@ static lapse_result check_hello(const struct link *link, const struct peer_hello
                           wanted);
     if (hello->version != PEER_PROTOCOL_VERSION)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "version %llu of the peer protocol meets our %d: upgrade one node at a time, and all of them",
+                          "the peer uses version %llu of the peer protocol, but this node uses version %d; upgrade all "
+                          "nodes, one at a time",
                           (unsigned long long)hello->version, PEER_PROTOCOL_VERSION);
     if (hello->refusal.len > 0)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "node %llu refused us: %.*s", wanted,
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "node %llu refused the connection: %.*s", wanted,
                           (int)hello->refusal.len, (const char *)hello->refusal.data);
     if (hello->node != link->id)
-        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "says it is node %llu, but its certificate is node %llu's",
-                          node, wanted);
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED,
+                          "the peer claims to be node %llu, but its certificate is for node %llu", node, wanted);
     if (hello->cluster.len > 0 && peers->cluster[0] != '\0' && !slice_equal(hello->cluster, slice_str(peers->cluster)))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "node %llu is of the cluster %.*s, we are of %s", node,
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "node %llu belongs to cluster %.*s, but this node belongs to cluster %s", node,
                           (int)hello->cluster.len, (const char *)hello->cluster.data, peers->cluster);
     return lapse_ok();
 }
@@ -113,14 +115,15 @@ static lapse_result check_single_process(struct link *link, const struct peer_he
 {
     struct link *first = peers_find_incoming(link->peers, link->id);
     if (link->id == link->peers->node_id)
-        return lapse_fail(error, LAPSE_ALREADY_EXISTS, "node %llu is this very node: two processes have its identity",
+        return lapse_fail(error, LAPSE_ALREADY_EXISTS,
+                          "the peer claims this node's id %llu: two processes have its identity; stop one of them",
                           (unsigned long long)link->id);
     if (first == NULL)
         return lapse_ok();
     if (first->instance != hello->instance)
-        return lapse_fail(error, LAPSE_ALREADY_EXISTS, "another process is connected as node %llu: stop one of the two",
+        return lapse_fail(error, LAPSE_ALREADY_EXISTS, "another process is connected as node %llu; stop one of the two",
                           (unsigned long long)link->id);
-    peers_link_end(first, LAPSE_UNAVAILABLE, "the peer connected anew");
+    peers_link_end(first, LAPSE_UNAVAILABLE, "the peer reconnected");
     return lapse_ok();
 }
 
@@ -173,7 +176,7 @@ static lapse_result check_level(const struct link *link, const struct peer_hello
     if (!link->outgoing)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, PEER_REFUSAL_TOO_OLD);
     return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                      "node %llu doesn't know the cluster's feature level: upgrade that node",
+                      "node %llu does not support the cluster's feature level; upgrade that node",
                       (unsigned long long)link->id);
 }
 
@@ -239,7 +242,8 @@ static void handle_progress(struct link *link, struct slice frame)
     const struct peers *peers = link->peers;
     struct peer_hello hello = {0};
     if (!lapse_is_ok(peer_hello_decode(frame, &hello, NULL)) || hello.instance != link->instance) {
-        peers_link_end(link, LAPSE_INVALID_ARGUMENT, "sent a frame on the connection that is ours to send on");
+        peers_link_end(link, LAPSE_INVALID_ARGUMENT,
+                       "the peer sent an unexpected frame on this node's outgoing connection");
         return;
     }
     const struct directory_claim claim = claim_of(&hello);

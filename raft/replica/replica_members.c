@@ -35,7 +35,8 @@ static lapse_result check_change(const struct replica *replica, struct lapse_err
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "this node is not the leader, or became it just now; ask the leader");
     if (consensus_change_pending(replica->core) || replica->promoting != 0)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "another change of members is under way; try again later");
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "another membership change is in progress; try again later");
     return lapse_ok();
 }
 

@@ -81,7 +81,7 @@ class Copies(unittest.TestCase):
         self.comes_back(node)
         for name in files:
             self.assertRegex(node.log(), f'damaged.*"{name}"')
-        self.assertNotIn("another data directory", "".join(n.log() for n in self.cluster.nodes))
+        self.assertNotIn("different data directory", "".join(n.log() for n in self.cluster.nodes))
         self.cluster.assert_one_history()
 
 

@@ -115,7 +115,7 @@ expect 73 'is not empty' init --node-id 1 --data-dir "$dir/5"
 hold 'what was there is untouched' grep -q precious "$dir/5/file"
 expect 74 "can't be made" init --node-id 1 --data-dir "$dir/no/such/parent"
 mkdir "$dir/6" && chmod 755 "$dir/6"
-expect 77 'open to other users' init --node-id 1 --data-dir "$dir/6"
+expect 77 'accessible to other users' init --node-id 1 --data-dir "$dir/6"
 hold 'data is for nobody else' test -z "$(find "$dir/1" -perm /077)"
 members=1=127.0.0.1:7401,2=127.0.0.1:7411
 expect 0 'warning: 2 members' init --node-id 1 --data-dir "$dir/7"
@@ -202,11 +202,11 @@ expect 0 'no fault found' "$lapsed" verify --data-dir "$dir/dev/data"
 conf=(--config "$dir/dev/lapsed.conf" --listen-client 127.0.0.1:0 --listen-peer 127.0.0.1:0 --listen-http 127.0.0.1:0)
 expect 0 'the configuration is right' "$lapsed" "${conf[@]}" --check-config
 expect 0 'is still empty: run lapsed init' "$lapsed" "${conf[@]}" --data-dir "$dir/empty" --check-config
-expect 78 'it needs one for spiffe://' "$lapsed" "${conf[@]}" --node-id 2 --check-config
+expect 78 'which needs a certificate for spiffe://' "$lapsed" "${conf[@]}" --node-id 2 --check-config
 expect 78 'run lapsed init' "$lapsed" "${conf[@]}" --data-dir "$dir/empty"
 expect 78 'belongs to node 1' "$lapsed" "${conf[@]}" --node-id 2
 expect 78 'node.pem' "$lapsed" "${conf[@]}" --tls-certificate "$dir/node.pem"
-expect 77 'open to other users' "$lapsed" "${conf[@]}" --data-dir "$dir/6"
+expect 77 'accessible to other users' "$lapsed" "${conf[@]}" --data-dir "$dir/6"
 expect 74 'listen.http' "$lapsed" "${conf[@]:0:6}" --listen-http 192.0.2.1:7402
 segment=$(find "$dir/dev/data" -name '*.segment' | sort | head -n 1)
 printf 'XXXX' | dd of="$segment" bs=1 seek=64 conv=notrunc status=none

@@ -17,7 +17,7 @@ class Membership(unittest.TestCase):
                 return True
             except grpc.RpcError as error:
                 later = error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
-                if not later and "another change of members is under way" not in error.details():
+                if not later and "another membership change is in progress" not in error.details():
                     raise
                 return False
         eventually(method, attempt)

@@ -82,7 +82,7 @@ class Restore(unittest.TestCase):
             cluster.lapse("operator", "cluster", "add-node", "2", f"127.0.0.1:{second.peer_port}")
             eventually("node 2 votes", lambda: [n.role for n in cluster.status(first).nodes] == ["voter", "voter"])
             eventually("node 2 is ready", second.is_ready)
-            eventually("the old node is turned away", lambda: "is of the cluster" in old.log())
+            eventually("the old node is turned away", lambda: "belongs to cluster" in old.log())
             self.check(cluster, second, True)
             old.kill()
             second.kill()

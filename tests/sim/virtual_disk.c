@@ -379,7 +379,7 @@ static lapse_result virtual_read(struct disk *base, struct disk_file *file, uint
     if (disk_of(base)->stopped)
         return fault(error, file->name);
     if (offset + len > content->size)
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "%s: ends at byte %llu", file->name,
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "%s: unexpected end of file at byte %llu", file->name,
                           (unsigned long long)content->size);
     uint64_t held = content->len > offset ? content->len - offset : 0;
     if (held > len)

@@ -49,7 +49,7 @@ static void expect_damaged(const struct place *place, const char *how, size_t at
     expect_eq(result.code, LAPSE_DATA_LOSS, "%s %zu: %s", how, at, error.message);
     expect(store == NULL && meta.configuration == NULL);
     expect_not_null(strstr(error.message, "a.backup at byte"), "%s", error.message);
-    expect_not_null(strstr(error.message, "use another one"), "%s", error.message);
+    expect_not_null(strstr(error.message, "Use another one"), "%s", error.message);
 }
 
 Test(backup_file, is_restored_from_a_folder_of_others_that_cannot_be_written)

@@ -205,7 +205,7 @@ Test(libraft_release, one_with_other_rules_for_memory_is_refused_with_what_to_do
     expect(lapse_is_ok(consensus_start(core, 1000, &state, &error)), "%s", error.message);
     copies = true;
     expect_eq(consensus_start(core, 1000, &state, &error).code, LAPSE_FAILED_PRECONDITION);
-    expect_not_null(strstr(error.message, "isn't the 0.22.1 that Lapse was tested with: install "));
+    expect_not_null(strstr(error.message, "is not the version 0.22.1 that Lapse was tested with; install "));
     consensus_free(core);
 }
 

@@ -293,7 +293,7 @@ Test(log_damage, less_log_than_was_acknowledged_is_refused)
     char name[LOG_NAME_SIZE];
     lose_last_entry(&node, false, name);
     expect_eq(node_open(&node).code, LAPSE_DATA_LOSS);
-    expect_not_null(strstr(node.error.message, "less log than was acknowledged"), "%s", node.error.message);
+    expect_not_null(strstr(node.error.message, "the log ends at entry"), "%s", node.error.message);
     expect(names(&node, name), "%s", node.error.message);
     node_free(&node);
 }

@@ -451,10 +451,11 @@ Test(peers, another_cluster_is_refused_and_told_why)
     start(2, "lab-2");
     set_peer(&nodes[1], &nodes[2], 2);
     RUN_UNTIL(nodes[1].downs > 0 && nodes[2].downs > 0);
-    expect_not_null(strstr(nodes[2].last_error.message, "is of the cluster lab-1, we are of lab-2"), "%s",
-                    nodes[2].last_error.message);
-    expect_not_null(strstr(nodes[1].last_error.message, "refused us: node 1 is of the cluster lab-1"), "%s",
-                    nodes[1].last_error.message);
+    expect_not_null(
+        strstr(nodes[2].last_error.message, "belongs to cluster lab-1, but this node belongs to cluster lab-2"), "%s",
+        nodes[2].last_error.message);
+    expect_not_null(strstr(nodes[1].last_error.message, "refused the connection: node 1 belongs to cluster lab-1"),
+                    "%s", nodes[1].last_error.message);
     expect_eq(nodes[1].ups + nodes[2].ups, 0);
 }
 
@@ -610,7 +611,7 @@ Test(peers, a_hello_with_an_id_that_the_certificate_does_not_bear_is_refused)
     rogue_connect(&rogue, "n2");
     hello.node = 3;
     rogue_hello(&rogue, hello);
-    expect_turned_away(&rogue, "says it is node 3, but its certificate is node 2's");
+    expect_turned_away(&rogue, "claims to be node 3, but its certificate is for node 2");
 }
 
 Test(peers, another_protocol_version_is_refused)
