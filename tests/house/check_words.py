@@ -1,0 +1,82 @@
+#!/usr/bin/python3
+"""Usage: check_words.py [PATH...]
+
+Checks that documents, comments, messages and identifiers use standard technical terms instead of retired words.
+Without arguments, it checks every tracked file outside PENDING. With arguments, it checks those files and directories."""
+
+import pathlib
+import re
+import subprocess
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+# Regular expressions for retired words, and their replacements.
+RETIRED = {
+    r"anew": "again, restart, from scratch",
+    r"mend(s|ed|ing)?": "fix",
+    r"doors?": "enforcement point, probe target, listener",
+    r"knock(s|ed|ing)?": "access attempt",
+    r"strangers?": "unauthenticated connection",
+    r"crowds?": "reconnect burst",
+    r"patience": "timeout, backoff",
+    r"wait(s|ed|ing)?( \w+){0,2} out": "wait until its lease expires",
+    r"(lets?|letting|gets?|got)( \w+)? in(?=[.,;:]| (by|any|again|there|before|without|at|until|and|while|now))": "admit, allow",
+    r"(goes|go|going|went) on(?= *[.,;:(]| (after|until|at|under|with|while|\w+ing))": "continue",
+    r"(its|their|whose|\w+'s) word(?! (is|of|for|order|list))": "report, confirmation",
+    r"(for|so) so long|so (long|many|much) (it|the|a|as are)": "the name of the quantity: maximum, timeout",
+    r"(?<=[.:;*] )(?-i:Who) (has|is|asks|leaves|wants|comes|takes|knows|can|may|holds|works|gets)\b[^.?|\n]{3,80}"
+    r"(,| (is|are|gets|has|loses|can|may|works))": "a user who",
+    r"any more": "no longer",
+    r"small letters": "lower case",
+    r"processor time": "CPU time",
+    r"for good": "permanently",
+    r"under way|at work": "in progress",
+    r"a text(?! (file|editor|format|string|form))|texts": "string",
+}
+# Correct uses: for each file, the phrases in which a match is accepted. A phrase that no longer occurs is an error.
+ALLOWED: dict[str, list[str]] = {}
+# Files and directories that have not been rewritten yet. Entries may only be removed.
+PENDING = ["CHANGELOG.md", "CONTRIBUTING.md", "README.md", "SECURITY.md", "bench", "client", "debian", "dist", "docs", "node", "proto",
+           "raft/replica", "scripts", "store", "tests"]
+PATTERNS = {re.compile(rf"\b(?:{words})(?!\w)", re.I): replacement for words, replacement in RETIRED.items()}
+
+
+def find_matches(name):
+    """Yields an error for each retired word in a file, and for each of its ALLOWED phrases that is unused."""
+    try:
+        original = (ROOT / name).read_text(encoding="utf-8")
+    except (UnicodeDecodeError, FileNotFoundError):
+        return
+    text = original
+    for phrase in ALLOWED.get(name, []):
+        if phrase not in text:
+            yield f'{name}: "{phrase}" no longer occurs; remove it from ALLOWED'
+        text = text.replace(phrase, "#" * len(phrase))
+    # Underscores become spaces, so that the words of identifiers are checked.
+    text = text.replace("_", " ")
+    for pattern, replacement in PATTERNS.items():
+        for match in pattern.finditer(text):
+            line = text.count("\n", 0, match.start()) + 1
+            yield f'{name}:{line}: "{original[match.start():match.end()]}" is retired; use instead: {replacement}'
+
+
+def list_files(*pathspecs):
+    listing = subprocess.run(["git", "ls-files", "-z", "--", *pathspecs], cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True)
+    return [name for name in listing.stdout.split("\0") if name and ROOT / name != pathlib.Path(__file__).resolve()]
+
+
+def main():
+    if not (ROOT / ".git").exists():
+        print(f"skipped: {ROOT} is not a git checkout")
+        sys.exit(77)
+    names = list_files(*sys.argv[1:] or [f":!{path}" for path in PENDING])
+    errors = [error for name in names for error in find_matches(name)]
+    if not names:
+        errors.append("no tracked file matches; specify paths relative to the repository's root")
+    if errors:
+        sys.exit("\n".join(errors))
+    print(f"{len(names)} files contain no retired word")
+
+
+if __name__ == "__main__":
+    main()
