@@ -5,7 +5,7 @@
 #include "base/wire.h"
 #include "raft/replica/limits.h"
 
-/* An item's own fields: tags, lengths, node and sequence. */
+/* Maximum size of an item without its command: tags, lengths, the node and the sequence number. */
 #define ITEM_OVERHEAD 40u
 #define ENTRY_BYTES_MAX (LIMIT_ENTRY_BYTES + LIMIT_COMMAND_BYTES + ITEM_OVERHEAD)
 

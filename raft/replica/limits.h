@@ -9,11 +9,11 @@
 #define LIMIT_ENTRY_BYTES (1024u * 1024)
 /* Maximum size of the forwarded commands that are queued in each of two lanes (raft/replica/replica_batch.c). */
 #define LIMIT_FORWARDED_BYTES (64u * 1024 * 1024)
-/* The part of the leader's log that it has not applied yet. Beyond this size only commands that end access are added.
- * It holds about 500 commands, 10 ms of work, and allows 10,000 a second where a commit takes 50 ms. */
+/* Size of the leader's unapplied log beyond which only commands that end access are appended. It holds about 500
+ * commands (10 ms of work), which allows 10,000 commands per second if a commit takes 50 ms. */
 #define LIMIT_OTHERS_AHEAD_BYTES (128u * 1024)
-/* A snapshot that waits for the audit database keeps the log from being cut. It waits until the log has grown by this
- * many times raft.snapshot-bytes; then it proceeds, and the audit has a gap. */
+/* Maximum growth of the log, as a multiple of raft.snapshot-bytes, while a snapshot waits for the audit database to
+ * catch up. Beyond it the log is compacted anyway, which leaves a gap in the audit log. */
 #define LIMIT_LOG_HELD_SNAPSHOTS 3u
 
 #endif

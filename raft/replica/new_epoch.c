@@ -11,8 +11,8 @@
 #include "raft/replica/entry.h"
 #include "store/operations/command_validate.h"
 
-/* Runs one job now, and frees it. */
-static lapse_result execute(struct log *log, struct storage_job *job, struct lapse_error *error)
+/* Runs one job synchronously and frees it. */
+static lapse_result execute_job(struct log *log, struct storage_job *job, struct lapse_error *error)
 {
     storage_execute(log, job);
     lapse_result result = job->result;
@@ -29,7 +29,7 @@ static struct storage_job *job_new(enum storage_job_type type)
     return job;
 }
 
-/* --- a backup becomes the snapshot of an empty node, as if a leader had sent it --- */
+/* --- Installing a backup on an empty node, like a snapshot from a leader ------------------------------------------ */
 
 static lapse_result receive_piece(struct log *log, struct disk *from, struct disk_file *file, uint64_t offset,
                                   uint64_t size, struct lapse_error *error)
@@ -42,13 +42,13 @@ static lapse_result receive_piece(struct log *log, struct disk *from, struct dis
         job->offset = offset;
         job->chunk = blob_new(slice_of(bytes, len));
         job->last = offset + len == size;
-        result = execute(log, job, error);
+        result = execute_job(log, job, error);
     }
     free(bytes);
     return result;
 }
 
-static lapse_result receive(struct log *log, struct disk *from, const char *name, struct lapse_error *error)
+static lapse_result copy_backup(struct log *log, struct disk *from, const char *name, struct lapse_error *error)
 {
     struct disk_file *file = NULL;
     uint64_t size = 0;
@@ -69,23 +69,23 @@ lapse_result epoch_install(struct disk *disk, uint64_t node_id, struct disk *fro
     struct snapshot_meta meta = {0};
     struct log *log = NULL;
     struct log_state state = {0};
-    /* Before anything is written: whether it is a backup at all. */
+    /* Verify the backup before writing anything. */
     lapse_result result = backup_check(from, name, &meta, error);
     if (lapse_is_ok(result))
         result = log_format(disk, &identity, NULL, 0, error);
     if (lapse_is_ok(result))
         result = log_open(disk, NULL, &log, &state, error);
     if (lapse_is_ok(result))
-        result = receive(log, from, name, error);
-    if (lapse_is_ok(result)) { /* a node is never behind its snapshot's term */
+        result = copy_backup(log, from, name, error);
+    if (lapse_is_ok(result)) { /* A node's term is never below that of its snapshot. */
         struct storage_job *job = job_new(STORAGE_VOTE);
         job->term = meta.term;
-        result = execute(log, job, error);
+        result = execute_job(log, job, error);
     }
     if (lapse_is_ok(result)) {
         struct storage_job *job = job_new(STORAGE_SNAPSHOT_INSTALL);
         job->meta = (struct snapshot_meta){.index = meta.index, .term = meta.term};
-        result = execute(log, job, error);
+        result = execute_job(log, job, error);
     }
     blob_unref(meta.configuration);
     log_state_free(&state);
@@ -93,7 +93,7 @@ lapse_result epoch_install(struct disk *disk, uint64_t node_id, struct disk *fro
     return result;
 }
 
-/* --- what a stopped node has --- */
+/* --- Loading the state of a stopped node -------------------------------------------------------------------------- */
 
 static lapse_result apply_entry(struct store *store, uint64_t index, const struct log_entry *entry,
                                 struct lapse_error *error)
@@ -143,9 +143,9 @@ void epoch_base_close(struct epoch_base *base)
     *base = (struct epoch_base){0};
 }
 
-/* --- the new epoch --- */
+/* --- Beginning the new epoch -------------------------------------------------------------------------------------- */
 
-/* Its newest configuration. */
+/* Returns the newest configuration in the log or its snapshot. */
 static struct blob *configuration_of(const struct log_state *state)
 {
     for (uint32_t i = state->n_entries; i > 0; i--)
@@ -154,8 +154,8 @@ static struct blob *configuration_of(const struct log_state *state)
     return state->snapshot.configuration;
 }
 
-static lapse_result make_alone(const struct epoch_base *base, const char *address, struct members *alone,
-                               struct lapse_error *error)
+static lapse_result build_sole_configuration(const struct epoch_base *base, const char *address, struct members *alone,
+                                             struct lapse_error *error)
 {
     struct members before;
     const struct blob *configuration = configuration_of(&base->state);
@@ -172,8 +172,8 @@ static lapse_result make_alone(const struct epoch_base *base, const char *addres
                        error);
 }
 
-static struct blob *make_command(const struct epoch_base *base, const struct new_epoch *plan, struct slice served,
-                                 uint64_t epoch)
+static struct blob *build_epoch_entry(const struct epoch_base *base, const struct new_epoch *plan, struct slice served,
+                                      uint64_t epoch)
 {
     const struct command command = {.type = COMMAND_BEGIN_EPOCH,
                                     .epoch = epoch,
@@ -184,14 +184,14 @@ static struct blob *make_command(const struct epoch_base *base, const struct new
     struct buf bytes;
     buf_init(&bytes, LIMIT_COMMAND_BYTES);
     CHECK(lapse_is_ok(command_validate(&command, NULL)) && lapse_is_ok(command_encode(&command, &bytes)));
-    entry_begin(&writer, store_time_ms(base->store)); /* what time it is, is found out by whoever leads */
+    entry_begin(&writer, store_time_ms(base->store)); /* The next leader establishes the current time. */
     bool added = entry_add(&writer, (struct entry_item){0, 0, buf_slice(&bytes)});
     CHECK(added);
     buf_free(&bytes);
     return entry_take(&writer);
 }
 
-/* A term that the survivor can't have voted in. */
+/* Appends the new configuration and the command in a new term, in which this node cannot have voted. */
 static lapse_result append(struct epoch_base *base, const struct members *alone, struct blob *command,
                            struct lapse_error *error)
 {
@@ -203,9 +203,9 @@ static lapse_result append(struct epoch_base *base, const struct members *alone,
     append->n_entries = 2;
     append->entries[0] = (struct log_entry){.term = vote->term, .type = RAFT_CHANGE, .data = members_encode(alone)};
     append->entries[1] = (struct log_entry){.term = vote->term, .type = RAFT_COMMAND, .data = command};
-    lapse_result result = execute(base->log, vote, error);
+    lapse_result result = execute_job(base->log, vote, error);
     if (lapse_is_ok(result))
-        return execute(base->log, append, error);
+        return execute_job(base->log, append, error);
     storage_job_free(append);
     return result;
 }
@@ -216,19 +216,20 @@ lapse_result epoch_begin(struct epoch_base *base, const struct new_epoch *plan, 
     struct members alone;
     struct slice name = store_cluster(base->store);
     uint64_t epoch = epoch_after(store_epoch(base->store), plan->wall_ms, plan->random);
-    char room[LIMIT_PRINCIPAL];
+    char buffer[LIMIT_PRINCIPAL];
     struct slice served = {0};
-    lapse_result result = make_alone(base, plan->address, &alone, error);
+    lapse_result result = build_sole_configuration(base, plan->address, &alone, error);
     if (lapse_is_ok(result) && plan->served != NULL)
         result = principal_canonical(slice_str(plan->served), own_domains_list(store_own_domains(base->store)),
-                                     "operator", room, &served, error);
+                                     "operator", buffer, &served, error);
     if (!lapse_is_ok(result))
         return result;
     int n = snprintf(cluster, CLUSTER_ID_SIZE, "%.*s.%" PRIx64, (int)name.len, (const char *)name.data, epoch);
     CHECK(n > 0 && n < CLUSTER_ID_SIZE);
-    /* Interrupted anywhere, it doesn't start: neither as a node of the cluster before, nor without the end of all grants. */
+    /* If this is interrupted, the placeholder ID prevents the node from starting, whether as a member of the old
+     * cluster or with its grants still active. */
     result = log_rename_cluster(base->log, CLUSTER_ID_UNFINISHED, error);
     if (lapse_is_ok(result))
-        result = append(base, &alone, make_command(base, plan, served, epoch), error);
+        result = append(base, &alone, build_epoch_entry(base, plan, served, epoch), error);
     return lapse_is_ok(result) ? log_rename_cluster(base->log, cluster, error) : result;
 }

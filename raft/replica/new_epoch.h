@@ -12,7 +12,7 @@
 #include "raft/log/log.h"
 #include "store/store.h"
 
-/* What a stopped node has: everything in its log, committed or not. */
+/* The state of a stopped node, including all entries of its log, whether committed or not. */
 struct epoch_base {
     struct log *log;
     struct log_state state;
@@ -20,24 +20,26 @@ struct epoch_base {
 };
 
 struct new_epoch {
-    const char *address; /* of this node's peer port, as others will reach it; NULL: as it was */
-    uint32_t random;     /* makes the epoch's number differ from that of any other restore */
-    int64_t wall_ms;     /* likewise, and higher than that of an earlier one */
-    /* The SPIFFE ID of a new operator, who alone is served until the cluster is open; NULL: every operator is
-     * served. */
+    const char *address; /* Address at which other nodes reach this node's peer port, or NULL to keep it. */
+    uint32_t random;     /* Makes the epoch number differ from that of any other restore. */
+    int64_t wall_ms;     /* Makes the epoch number higher than that of an earlier restore. */
+    /* SPIFFE ID of a new operator, who is the only caller that is served until the cluster is opened. With NULL, all
+     * operators are served. */
     const char *served;
-    bool keep_grants;   /* else all of them end */
-    const char *reason; /* why the grants end */
+    bool keep_grants;   /* If false, all grants are revoked. */
+    const char *reason; /* The reason that is recorded for those revocations. */
 };
 
-/* Puts a backup (a file of the disk `from`) into an empty data directory. FAILED_PRECONDITION when it isn't empty. */
+/* Installs the backup `name` from the disk `from` in an empty data directory. Returns FAILED_PRECONDITION if the
+ * directory already contains a log. */
 lapse_result epoch_install(struct disk *disk, uint64_t node_id, struct disk *from, const char *name,
                            struct lapse_error *error) LAPSE_MUST_USE;
-/* Reads everything, and keeps the node's log open until epoch_base_close(). Errors as for log_open(). */
+/* Loads the node's state and keeps its log open until epoch_base_close. It fails like log_open, and also if an entry
+ * cannot be applied or the node has never joined a cluster. */
 lapse_result epoch_base_open(struct disk *disk, struct epoch_base *base, struct lapse_error *error) LAPSE_MUST_USE;
 void epoch_base_close(struct epoch_base *base);
-/* Begins the new epoch; `cluster` gets the id by which other nodes join. When it fails, or the machine dies, it can be
- * repeated. */
+/* Begins the new epoch. `cluster` receives the cluster ID with which other nodes join. It can be retried after a
+ * failure or a crash. */
 lapse_result epoch_begin(struct epoch_base *base, const struct new_epoch *plan, char cluster[CLUSTER_ID_SIZE],
                          struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -4,17 +4,17 @@
 
 #include "base/check.h"
 
-/* Writing the vote takes milliseconds; a node sends far less than this in that time. */
+/* Far more than a node sends during the few milliseconds that persisting a vote takes. */
 #define OUTBOX_BYTES_MAX (64u * 1024 * 1024)
 
 struct outbox_frame {
     struct outbox_frame *next;
     uint64_t to;
-    uint64_t barrier; /* leaves once so many have passed */
+    uint64_t barrier; /* The frame is sent once this many barriers have been passed. */
     struct buf bytes;
 };
 
-static void pop(struct outbox *outbox)
+static void pop_frame(struct outbox *outbox)
 {
     struct outbox_frame *frame = outbox->first;
     outbox->first = frame->next;
@@ -29,7 +29,7 @@ static void pop(struct outbox *outbox)
 void outbox_free(struct outbox *outbox)
 {
     while (outbox->first != NULL)
-        pop(outbox);
+        pop_frame(outbox);
 }
 
 void outbox_push(struct outbox *outbox, uint64_t to, struct buf *frame)
@@ -65,6 +65,6 @@ void outbox_drain(struct outbox *outbox, void (*send)(void *arg, uint64_t to, st
 {
     while (outbox->first != NULL && outbox->first->barrier <= outbox->passed) {
         send(arg, outbox->first->to, buf_slice(&outbox->first->bytes));
-        pop(outbox);
+        pop_frame(outbox);
     }
 }

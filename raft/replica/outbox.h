@@ -1,9 +1,9 @@
-/* Outgoing frames, in order. Some of them wait for a disk write.
+/* An ordered queue of outgoing frames, some of which wait for a disk write.
  *
- *   push --> [ f1 f2 | f3 f4 ] --> drain      |: term or vote that must be durable before f3 may leave
+ *   push --> [ f1 f2 | f3 f4 ] --> drain      |: a term or vote that must be durable before f3 is sent
  *
- * A node that answers with a term or a vote which it could forget in a crash could vote twice. So every new term or
- * vote raises a barrier: whatever is pushed afterwards, related or not, waits until that write is done. */
+ * A node that revealed a term or vote and then lost it in a crash could vote twice. Every new term or vote therefore
+ * raises a barrier. All frames that are pushed afterwards, related or not, wait until that write is durable. */
 #ifndef LAPSE_RAFT_REPLICA_OUTBOX_H
 #define LAPSE_RAFT_REPLICA_OUTBOX_H
 
@@ -13,23 +13,24 @@ struct outbox_frame;
 
 struct outbox {
     struct outbox_frame *first, *last;
-    uint64_t raised, passed; /* barriers */
+    uint64_t raised, passed; /* Numbers of barriers. */
     uint32_t n;
     size_t bytes;
 };
 
 void outbox_free(struct outbox *outbox);
-/* Takes over the buffer's memory. The frame is dropped if the outbox is full: the peers' protocol expects loss. */
+/* Queues a frame and takes over the buffer's memory. The frame is dropped if the outbox is full, which the peer
+ * protocol tolerates. */
 void outbox_push(struct outbox *outbox, uint64_t to, struct buf *frame);
 void outbox_raise(struct outbox *outbox);
-/* The oldest barrier's write is done. */
+/* Passes the oldest barrier, whose write has completed. */
 void outbox_pass(struct outbox *outbox);
-/* Whether what is pushed now has to wait. */
+/* Returns true if a frame that is pushed now would have to wait. */
 static inline bool outbox_is_held(const struct outbox *outbox)
 {
     return outbox->raised != outbox->passed;
 }
-/* Hands out what no barrier holds, in order. */
+/* Passes all frames that no barrier blocks to `send`, in order. */
 void outbox_drain(struct outbox *outbox, void (*send)(void *arg, uint64_t to, struct slice frame), void *arg);
 
 #endif

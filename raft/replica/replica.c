@@ -1,11 +1,11 @@
-/* One node's part in the cluster: how the parts in replica_internal.h are put together.
+/* The replica's entry points, which connect the parts that replica_internal.h lists.
  *
- *   receive, tick, storage_done   feed consensus and the parts; each only records what is to be done
+ *   receive, tick, storage_done   pass input to consensus and the parts, which record the work to do
  *   flush                         apply -> read -> finish -> lead (batch, expire) or follow (forward)
  *                                 -> announce -> snapshot -> send
  *
- * All state changes go through replica_watch: it compares state, leader and term with what they were, after every call
- * into consensus, and is the only place where leading begins and ends. */
+ * replica_watch runs after every call into consensus and compares the state, leader and term with their previous
+ * values. It is the only place where leadership begins and ends. */
 #include "raft/replica/limits.h"
 #include "raft/replica/replica_internal.h"
 
@@ -19,22 +19,23 @@
 #define DEFAULT_SNAPSHOT_BYTES (64ull * 1024 * 1024)
 #define DEFAULT_SNAPSHOT_ENTRIES 500000ull
 #define DEFAULT_TRAILING_ENTRIES 8192ull
-/* Two seconds of writes at full load: a follower that hesitates costs no read. */
+/* Two seconds of writes at full load, so that a briefly delayed follower causes no disk reads. */
 #define DEFAULT_LOADED_BYTES (8ull * 1024 * 1024)
 #define DEFAULT_CLOCK_SKEW_MS 500u
 #define DEFAULT_WAITING 65536u
-/* Between far nodes a lost frame holds up all behind it for a round trip, leases too: fewer of them get lost. */
-#define HEARTBEATS_MAX 60u /* in an election timeout */
-/* A disk that others keep busy, or that a provider slows down, takes a second or two at worst; the kernel gives up on
- * one that doesn't answer after 30 s and more. To take a busy one for a hanging one costs a change of leader. */
+/* Maximum number of heartbeats per election timeout. Between distant nodes, a lost packet delays all later frames,
+ * including lease renewals, by a round trip, and fewer frames mean fewer losses. */
+#define HEARTBEATS_MAX 60u
+/* A contended or throttled disk takes one or two seconds at worst, and the kernel times out an unresponsive one after
+ * at least 30 s. Mistaking a busy disk for a hung one costs a change of leader. */
 #define DEFAULT_DISK_HANGS_MS 5000u
-/* An election's length where neither writing nor the way takes any time. */
+/* Duration of an election, excluding disk writes and network latency. */
 #define ELECTION_MS 12
-/* A round trip that counts beside all else. */
-#define FAR_US (20ll * 1000)
+/* A node counts as distant from this round-trip time on. */
+#define DISTANT_ROUND_TRIP_US (20ll * 1000)
 
-/* splitmix64: spreads a seed over ids that must differ from those of earlier lives. */
-static uint64_t mix(uint64_t x)
+/* The splitmix64 mixer, which derives IDs that must differ from those of earlier processes. */
+static uint64_t mix_bits(uint64_t x)
 {
     x += 0x9E3779B97F4A7C15ull;
     x = (x ^ x >> 30) * 0xBF58476D1CE4E5B9ull;
@@ -75,15 +76,15 @@ struct replica *replica_new(const struct replica_options *options, const struct 
     replica->observer = *observer;
     replica->arg = arg;
     replica_clock_read(replica);
-    /* A life must differ from the one before, also when the seed does not: both clocks go in. */
-    uint64_t birth =
-        mix(options->seed ^ mix((uint64_t)replica->now.boot_us) ^ mix((uint64_t)replica->now.wall_ms << 1));
+    /* Mix in both clocks, so that `life` differs from the previous process's even with the same seed. */
+    uint64_t birth = mix_bits(options->seed ^ mix_bits((uint64_t)replica->now.boot_us) ^
+                              mix_bits((uint64_t)replica->now.wall_ms << 1));
     replica->life = birth | 1;
-    replica->writes.next_sequence = mix(birth);
+    replica->writes.next_sequence = mix_bits(birth);
     struct consensus_options consensus = {.node_id = replica->options.node_id,
                                           .election_timeout_ms = replica->options.election_timeout_ms,
                                           .heartbeat_ms = replica->options.heartbeat_ms,
-                                          .seed = mix(options->seed ^ options->node_id)};
+                                          .seed = mix_bits(options->seed ^ options->node_id)};
     replica->core = consensus_new(&consensus, &replica_effects, replica);
     cluster_clock_init(&replica->clock);
     if (options->clock != NULL)
@@ -92,7 +93,7 @@ struct replica *replica_new(const struct replica_options *options, const struct 
     throttle_init(&replica->throttle);
     replica_writes_init(replica);
     replica->reads.due_us = INT64_MAX;
-    replica->reads.next_round = replica->life >> 1; /* answers to an earlier life's questions must not fit */
+    replica->reads.next_round = replica->life >> 1; /* Responses to an earlier process's reads must not match. */
     return replica;
 }
 
@@ -123,7 +124,7 @@ lapse_result replica_start(struct replica *replica, struct log_state *state, str
     return lapse_ok();
 }
 
-static void end_waiting(struct replica *replica, const char *why)
+static void fail_waiting(struct replica *replica, const char *why)
 {
     replica_writes_end(replica, why);
     replica_reads_stop(replica);
@@ -131,12 +132,12 @@ static void end_waiting(struct replica *replica, const char *why)
 
 void replica_end_waiting(struct replica *replica)
 {
-    end_waiting(replica, "no quorum answered in time");
+    fail_waiting(replica, "no quorum answered in time");
 }
 
 void replica_finish(struct replica *replica)
 {
-    end_waiting(replica, "this node has stopped");
+    fail_waiting(replica, "this node has stopped");
     replica_reads_finish(replica);
     replica_writes_finish(replica);
 }
@@ -160,7 +161,7 @@ void replica_free(struct replica *replica)
     free(replica);
 }
 
-/* --- Faults --- */
+/* --- Faults ------------------------------------------------------------------------------------------------------- */
 
 void replica_stop(struct replica *replica, const struct lapse_error *error)
 {
@@ -170,7 +171,7 @@ void replica_stop(struct replica *replica, const struct lapse_error *error)
     replica->why_stopped = *error;
     replica->state = REPLICA_STOPPED;
     replica->leader = 0;
-    end_waiting(replica, "this node has stopped");
+    fail_waiting(replica, "this node has stopped");
     if (replica->observer.on_leadership != NULL)
         replica->observer.on_leadership(replica->arg, REPLICA_STOPPED, 0, replica->term);
     if (replica->observer.on_fatal != NULL)
@@ -190,7 +191,7 @@ void replica_warn(struct replica *replica, const struct lapse_error *error)
         replica->observer.on_warning(replica->arg, error);
 }
 
-/* --- Leadership --- */
+/* --- Leadership --------------------------------------------------------------------------------------------------- */
 
 bool replica_is_ready(const struct replica *replica)
 {
@@ -200,7 +201,7 @@ bool replica_is_ready(const struct replica *replica)
 
 static void begin_leading(struct replica *replica)
 {
-    /* libraft submits a no-op by itself when it finds uncommitted entries. */
+    /* libraft submits a no-op itself if there are uncommitted entries. */
     const struct tail *tail = consensus_tail(replica->core);
     uint64_t last = tail_last(tail);
     const struct log_entry *entry = tail_at(tail, last);
@@ -238,7 +239,7 @@ void replica_watch(struct replica *replica)
         replica->observer.on_leadership(replica->arg, state, leader, term);
 }
 
-/* --- The driver's entry points --- */
+/* --- Entry points for the driver ---------------------------------------------------------------------------------- */
 
 int64_t replica_deadline_us(const struct replica *replica, int64_t timeout_ms)
 {
@@ -261,8 +262,8 @@ int64_t replica_next_due_us(struct replica *replica)
     return min_i64(due, replica_sending_due_us(replica));
 }
 
-/* An election takes two writes of a vote, one after the other, and two round trips; and the nodes have other work. Only
- * asked for again once one of these, or the voters, changed. */
+/* Estimates the duration of an election: two consecutive vote writes and two round trips, plus a margin for the nodes'
+ * other work. It is recomputed only after the disk latency, a round trip or the voters have changed. */
 static void estimate_elections(struct replica *replica)
 {
     uint64_t voters[LIMIT_PEERS];
@@ -280,8 +281,8 @@ static void estimate_elections(struct replica *replica)
                                   (uint32_t)(ELECTION_MS + disks_ms + 2 * replica->round_trip_us / 1000));
 }
 
-/* `asked`: by another node, for our vote. */
-static void give_silent_leader_up(struct replica *replica, bool asked)
+/* Abandons the leader if it has been silent for too long. `asked` means that another node has requested a vote. */
+static void abandon_silent_leader(struct replica *replica, bool asked)
 {
     int64_t now_ms = replica_now_ms(replica);
     uint64_t leader = consensus_silent_leader(replica->core, now_ms, asked);
@@ -296,7 +297,7 @@ void replica_tick(struct replica *replica)
         return;
     replica_clock_read(replica);
     estimate_elections(replica);
-    give_silent_leader_up(replica, false);
+    abandon_silent_leader(replica, false);
     lapse_result result = consensus_tick(replica->core, replica_now_ms(replica), &error);
     if (!replica_survived(replica, result, &error))
         return;
@@ -316,7 +317,7 @@ static lapse_result receive_for_consensus(struct replica *replica, uint64_t from
         replica->state == REPLICA_LEADER && message->envelope.term == replica->term)
         sender_rejected(&replica->sender, from, message->append_result.rejected, consensus_match(replica->core, from));
     if (message->type == MESSAGE_VOTE_REQUEST)
-        give_silent_leader_up(replica, true);
+        abandon_silent_leader(replica, true);
     lapse_result result = consensus_receive(replica->core, replica_now_ms(replica), from, message, error);
     if (result.code == LAPSE_INVALID_ARGUMENT)
         return result;
@@ -328,8 +329,8 @@ static lapse_result receive_for_consensus(struct replica *replica, uint64_t from
     return lapse_ok();
 }
 
-/* Entries are read before they are written: one that can't be applied would stop this node now, and at each start. Those
- * in front of it are taken. */
+/* Validates entries before they are written, because an entry that cannot be applied would stop this node now and at
+ * every restart. The entries before the first invalid one are accepted. */
 static lapse_result receive_entries(struct replica *replica, uint64_t from, const struct message *message,
                                     struct lapse_error *error)
 {
@@ -350,8 +351,8 @@ static lapse_result receive_entries(struct replica *replica, uint64_t from, cons
     return lapse_is_ok(result) ? known : result;
 }
 
-static lapse_result dispatch(struct replica *replica, uint64_t from, const struct message *message,
-                             struct lapse_error *error)
+static lapse_result dispatch_message(struct replica *replica, uint64_t from, const struct message *message,
+                                     struct lapse_error *error)
 {
     switch (message->type) {
     case MESSAGE_APPEND:
@@ -385,7 +386,7 @@ static lapse_result dispatch(struct replica *replica, uint64_t from, const struc
             replica_send(replica, from, &(struct message){.type = MESSAGE_PROBE_ACK});
         break;
     case MESSAGE_PROBE_ACK:
-        break; /* its envelope has said everything */
+        break; /* Only its envelope matters. */
     case MESSAGE_LEASE:
         replica_lease_received(replica, from, message);
         break;
@@ -416,14 +417,14 @@ lapse_result replica_receive(struct replica *replica, uint64_t from, struct slic
     lapse_result result = frame_decode(frame, &message, error);
     if (lapse_is_ok(result))
         result = consensus_check_terms(replica->core, replica->now.wall_ms, from, &message, error);
-    if (lapse_is_ok(result) && !(replica_clock_believes(replica, message.envelope.time_us / 1000) &&
-                                 replica_clock_believes(replica, message.envelope.upper_us / 1000)))
+    if (lapse_is_ok(result) && !(replica_clock_is_plausible(replica, message.envelope.time_us / 1000) &&
+                                 replica_clock_is_plausible(replica, message.envelope.upper_us / 1000)))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, REPLICA_TIME_IMPOSSIBLE);
     if (!lapse_is_ok(result))
         return result;
     replica_observe(replica, from, &message);
     consensus_heard(replica->core, replica_now_ms(replica), from);
-    return dispatch(replica, from, &message, error);
+    return dispatch_message(replica, from, &message, error);
 }
 
 void replica_storage_done(struct replica *replica, struct storage_job *job)
@@ -475,11 +476,12 @@ void replica_peer_gone(struct replica *replica, uint64_t id)
         replica_watch(replica);
 }
 
-/* It may live, and its next connection may be up again in three round trips. So long takes an election, too; and a majority
- * must have lost it. Near nodes know within a millisecond, since they are refused. */
+/* The node may be alive and reconnect within three round trips. An election takes about as long, and succeeds only if a
+ * majority has lost contact. Nearby nodes need no such guess, because a refused connection shows within a millisecond
+ * whether the process has exited. */
 void replica_peer_lost(struct replica *replica, uint64_t id)
 {
-    if (replica_round_trip_us(replica, id) >= FAR_US)
+    if (replica_round_trip_us(replica, id) >= DISTANT_ROUND_TRIP_US)
         replica_peer_gone(replica, id);
 }
 
@@ -495,15 +497,15 @@ void replica_flush(struct replica *replica)
         return;
     replica_clock_read(replica);
     if (!replica->stopped) {
-        replica_disk_look(replica);
-        replica_space_look(replica);
-        replica_prefer_look(replica);
+        replica_disk_check(replica);
+        replica_space_check(replica);
+        replica_prefer_check(replica);
         replica_silence_update(replica);
         replica_apply(replica);
         replica_lease_flush(replica);
         replica_reads_flush(replica);
     }
-    replica_reads_finish(replica); /* first: some of them are about writes */
+    replica_reads_finish(replica); /* Finish reads first, because some of them recheck writes. */
     replica_writes_finish(replica);
     if (replica->stopped)
         return;
@@ -517,7 +519,7 @@ void replica_flush(struct replica *replica)
         outbox_drain(&replica->outbox, send_frame, replica);
 }
 
-/* --- What is known --- */
+/* --- Status ------------------------------------------------------------------------------------------------------- */
 
 const struct store *replica_store(const struct replica *replica)
 {

@@ -1,4 +1,4 @@
-/* Applies committed entries to the store. This is the only caller of store_apply.
+/* Applies committed entries to the store of a running replica.
  *
  * It applies one slice at a time, so that catching up after a restart never blocks the loop. */
 #include "raft/replica/replica_internal.h"
@@ -8,22 +8,22 @@
 #include "base/check.h"
 #include "proto/command/levels.h"
 
-/* Commands and the events that they lead to: less than a millisecond, with what listens to them. Frames of peers wait
- * for no longer than that: a follower that is behind must still acknowledge what comes. */
+/* Maximum number of commands plus events in one slice, which takes less than a millisecond including the observers.
+ * Frames from peers wait no longer than that, so a lagging follower keeps acknowledging new entries. */
 #define SLICE_WORK 256u
 #define SLICE_BYTES (4u * 1024 * 1024)
 
-static int64_t boot_us(const struct replica *replica)
+static int64_t read_boot_us(const struct replica *replica)
 {
     struct replica_time now;
     replica->io.clock(replica->arg, &now);
     return now.boot_us;
 }
 
-/* The log verifies, so an unreadable command is not damaged: a newer program wrote it. Mostly that shows here already,
- * where the level rises. */
-static lapse_result decode(uint64_t index, const struct entry_item *item, struct command *command,
-                           struct lapse_error *error)
+/* Decodes a command. The log's checksums are valid, so an undecodable command is not corrupt but comes from a newer
+ * release. Usually the command that raises the feature level reveals this first. */
+static lapse_result decode_command(uint64_t index, const struct entry_item *item, struct command *command,
+                                   struct lapse_error *error)
 {
     if (!lapse_is_ok(command_decode(item->command, command)))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
@@ -46,11 +46,11 @@ lapse_result replica_can_apply(const struct replica *replica, uint64_t index, co
     lapse_result result = entry_open(entry->data, &batch, error);
     int64_t time_ms = lapse_is_ok(result) ? batch.time_ms : 0;
     while (lapse_is_ok(result) && entry_item_next(&batch.items, &item)) {
-        result = decode(index, &item, &command, error);
+        result = decode_command(index, &item, &command, error);
         if (lapse_is_ok(result) && command.type == COMMAND_SET_TIME && command.until_ms > time_ms)
             time_ms = command.until_ms;
     }
-    if (lapse_is_ok(result) && replica_clock_believes(replica, time_ms))
+    if (lapse_is_ok(result) && replica_clock_is_plausible(replica, time_ms))
         return result;
     if (lapse_is_ok(result))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, REPLICA_TIME_IMPOSSIBLE);
@@ -65,8 +65,8 @@ static lapse_result apply_item(struct replica *replica, uint64_t index, const st
     struct command command;
     struct store_outcome outcome;
     bool own_advance = item->node == 0 && item->sequence == replica->term;
-    int64_t since_us = own_advance ? boot_us(replica) : 0;
-    lapse_result result = decode(index, item, &command, error);
+    int64_t since_us = own_advance ? read_boot_us(replica) : 0;
+    lapse_result result = decode_command(index, item, &command, error);
     if (!lapse_is_ok(result))
         return result;
     store_apply(replica->store, &command, time_ms, replica->observer.on_event, replica->arg, &outcome);
@@ -77,8 +77,8 @@ static lapse_result apply_item(struct replica *replica, uint64_t index, const st
     if (item->node == replica->options.node_id) {
         replica_write_applied(replica, item->sequence, &outcome);
     } else if (own_advance) {
-        /* The one ADVANCE that this leader has in the log. */
-        int64_t now_us = boot_us(replica);
+        /* This is the leader's only ADVANCE in the log. */
+        int64_t now_us = read_boot_us(replica);
         replica->batch.advancing = false;
         throttle_advanced(&replica->throttle, now_us, now_us - since_us,
                           store_next_due_ms(replica->store) <= store_time_ms(replica->store));
@@ -108,7 +108,7 @@ void replica_apply(struct replica *replica)
     uint32_t work = 0;
     size_t bytes = 0;
     replica->more_to_apply = false;
-    /* While a snapshot is being installed the commit index is ahead of what we hold. */
+    /* While a snapshot is being installed, the commit index is ahead of the tail. */
     while (!replica->stopped && !consensus_installing(replica->core) &&
            replica->applied < consensus_commit(replica->core)) {
         uint64_t index = replica->applied + 1;
@@ -119,9 +119,9 @@ void replica_apply(struct replica *replica)
             return;
         }
         bytes += entry->data == NULL ? 0 : entry->data->len;
-        /* Whoever is called back while this entry is applied must already find it counted. */
+        /* Callbacks that run during this entry must already see it as applied. */
         replica->applied = index;
-        lapse_result result = lapse_ok(); /* of a barrier: that it is applied is all it says */
+        lapse_result result = lapse_ok(); /* A barrier entry needs no work. */
         if (entry->type == RAFT_COMMAND)
             result = apply_commands(replica, index, entry, &work, &error);
         else if (entry->type == RAFT_CHANGE)

@@ -1,11 +1,11 @@
-/* A backup: the state of one moment in a file of its own. So a newer snapshot doesn't disturb its reader, however slow,
- * and it doesn't touch the log.
+/* A backup writes the state of one revision to a separate file. A newer snapshot therefore cannot disturb its reader,
+ * however slow that is, and the log is unaffected.
  *
- *   IDLE --somebody waits, and nothing else is frozen or arrives--> SAVING --> OPEN: pieces are read
- *     ^                                                               |          |
- *     '-------- END is done -------- ENDING <------ replica_backup_end, a fault -'
+ *   IDLE --requested, and no snapshot is being written or received--> SAVING --> OPEN: chunks are read
+ *     ^                                                                 |          |
+ *     '-------- END completes -------- ENDING <------ replica_backup_end ----------'
  *
- * The disk queue does its jobs in order: jobs that come back while ENDING are discarded. */
+ * The disk queue runs its jobs in order. Jobs that complete in the state ENDING are discarded. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"
@@ -37,7 +37,7 @@ void replica_backup_flush(struct replica *replica)
     struct storage_job *job = replica_job(STORAGE_BACKUP_SAVE);
     job->meta = replica_snapshot_meta(replica);
     job->view = replica->view;
-    job->size = backup->counts.bytes; /* memory takes more than the file will */
+    job->size = backup->counts.bytes; /* An upper bound, because the file is smaller than the state in memory. */
     replica->backup.state = BACKUP_SAVING;
     replica->io.storage(replica->arg, job);
 }

@@ -320,7 +320,7 @@ void replica_batch_flush(struct replica *replica)
         if (!replica->stopped)
             replica->term_entry = tail_last(consensus_tail(replica->core));
     }
-    replica_clock_look(replica);
+    replica_clock_check(replica);
     if (!may_batch(replica))
         return;
     int64_t time_ms = cluster_clock_stamp_ms(&replica->clock, replica->now.boot_us);

@@ -1,29 +1,29 @@
-/* Finds cluster time when no node knows it, because all machines of the cluster were rebooted.
+/* Recovers cluster time after all machines of the cluster have been rebooted.
  *
- * The wall clocks are used then. Each voter reports its own when the kernel says that it is synchronized, or when it
- * has had enough time to synchronize: many virtual machines never say so. The majority's time is taken if it is
- * plausible (raft/time/cluster_clock.h). Else cluster time is in doubt:
+ * The wall clocks are used in that case. A voter reports its wall clock once the kernel marks it as synchronized, or
+ * once it has had enough time to synchronize, because many virtual machines never set that flag. The majority's time is
+ * adopted if it is plausible (raft/time/cluster_clock.h). Otherwise cluster time is unverified:
  *
- *   cold start --the wall clocks can be right--> known <--------------------------------.
- *        '------they can't, or aren't set-----> DOUBT_TIME: nobody is let in            |
- *                                                  '--they are right, or an operator says what time it is: SET_TIME
+ *   cold start --plausible wall clocks----------> verified <------------------------------------.
+ *        '------implausible or unset clocks-----> DOUBT_TIME: all access is denied              |
+ *                                                   '--the clocks or an operator set the time: SET_TIME
  *
- * Meanwhile cluster time runs on from the last entry. Revocations, locks and all other writes go on; but no grant
- * allows access, since its deadline may have passed. The store keeps the doubt, so that it outlives this leader; the
- * time itself must not outlive the doubt, so nobody can take it over as known. Why:
- * docs/decisions/0032-time-after-a-reboot.md. */
+ * While it is unverified, cluster time continues from the last entry. Revocations, locks and all other writes still
+ * work, but no grant allows access, because its deadline may have passed. The store records this state, so that it
+ * survives a change of leader. The unverified time is never advertised as known, so that no later leader can adopt it
+ * as verified. See docs/decisions/0032-time-after-a-reboot.md. */
 #include <raft.h>
 
 #include "base/check.h"
 #include "raft/replica/replica_internal.h"
 
-/* A machine has set its clock so long after its start, or nobody sets it. */
+/* Uptime after which a machine has either set its clock or never will. */
 #define SET_AFTER_US (60ll * 1000000)
 #define WARN_EVERY_US (60ll * 1000000)
-#define LOOK_EVERY_US 100000
-/* Whoever runs reads the clock more often. */
-#define STOP_US 100000
-/* The year 2080: thirty before the first time that no frame can bear. */
+#define RECHECK_INTERVAL_US 100000
+/* A running process reads the clock more often than this, so a longer gap means that it was paused. */
+#define PAUSE_THRESHOLD_US 100000
+/* The year 2080, which is thirty years before the latest time that a frame can carry. */
 #define TIME_MS_MAX 3471292800000ll
 #define AHEAD_MS_MAX (366ll * 24 * 3600 * 1000)
 
@@ -31,7 +31,7 @@ void replica_clock_read(struct replica *replica)
 {
     int64_t before_us = replica->now.boot_us;
     replica->io.clock(replica->arg, &replica->now);
-    if (replica->now.boot_us - before_us > STOP_US)
+    if (replica->now.boot_us - before_us > PAUSE_THRESHOLD_US)
         replica->awake_us = replica->now.boot_us;
     if (replica->store != NULL)
         cluster_clock_slow(&replica->clock, store_cluster_time(replica->store)->slow_until_ms, replica->now.boot_us);
@@ -39,14 +39,14 @@ void replica_clock_read(struct replica *replica)
 
 int64_t replica_wall_ms(const struct replica *replica)
 {
-    /* Where nothing was written yet there is nothing that a wrong clock could prolong. */
-    bool counts = replica->now.wall_is_set || replica->now.boot_us >= SET_AFTER_US || replica->is_first_life;
-    return counts ? replica->now.wall_ms : 0;
+    /* In a new cluster, there is no grant that a wrong clock could extend. */
+    bool is_usable = replica->now.wall_is_set || replica->now.boot_us >= SET_AFTER_US || replica->is_first_life;
+    return is_usable ? replica->now.wall_ms : 0;
 }
 
-bool replica_clock_believes(const struct replica *replica, int64_t time_ms)
+bool replica_clock_is_plausible(const struct replica *replica, int64_t time_ms)
 {
-    /* No clock of ours can be held against it that nobody keeps right. */
+    /* An unsynchronized local clock is no reference, so only a fixed limit applies then. */
     return time_ms <= (replica->now.wall_is_set ? replica->now.wall_ms + AHEAD_MS_MAX : TIME_MS_MAX);
 }
 
@@ -56,7 +56,7 @@ bool replica_knows_time(const struct replica *replica)
            (!replica->clock.in_doubt || store_cluster_time(replica->store)->unverified);
 }
 
-static void propose(struct replica *replica, const struct command *command)
+static void propose_time_command(struct replica *replica, const struct command *command)
 {
     struct entry_writer writer;
     entry_begin(&writer, cluster_clock_stamp_ms(&replica->clock, replica->now.boot_us));
@@ -66,12 +66,12 @@ static void propose(struct replica *replica, const struct command *command)
     replica_batch_submit(replica, &entry, 1);
 }
 
-static void warn(struct replica *replica, enum clock_walls walls, int64_t gap_s)
+static void warn_unverified_time(struct replica *replica, enum clock_walls walls, int64_t gap_s)
 {
     struct lapse_error error;
-    if (replica->doubt_warned_us != 0 && replica->now.boot_us - replica->doubt_warned_us < WARN_EVERY_US)
+    if (replica->unverified_warned_us != 0 && replica->now.boot_us - replica->unverified_warned_us < WARN_EVERY_US)
         return;
-    replica->doubt_warned_us = replica->now.boot_us;
+    replica->unverified_warned_us = replica->now.boot_us;
     if (walls == CLOCK_WALLS_UNKNOWN)
         (void)lapse_fail(&error, LAPSE_FAILED_PRECONDITION,
                          "all nodes' machines were started anew, and their clocks are not set yet: nobody is let in "
@@ -85,16 +85,16 @@ static void warn(struct replica *replica, enum clock_walls walls, int64_t gap_s)
     replica_warn(replica, &error);
 }
 
-static void settle(struct replica *replica, const struct clock_voters *voters)
+static void try_verify_time(struct replica *replica, const struct clock_voters *voters)
 {
     int64_t time_us = 0, reached_us = cluster_clock_now(&replica->clock, replica->now.boot_us);
     enum clock_walls walls = cluster_clock_ask_walls(&replica->clock, voters, replica->now.boot_us, &time_us);
     if (walls != CLOCK_WALLS_RIGHT) {
-        warn(replica, walls, (time_us - reached_us) / 1000000);
+        warn_unverified_time(replica, walls, (time_us - reached_us) / 1000000);
         return;
     }
     replica->batch.right_offset = time_us - replica->now.boot_us;
-    propose(replica, &(struct command){.type = COMMAND_SET_TIME, .until_ms = time_us / 1000});
+    propose_time_command(replica, &(struct command){.type = COMMAND_SET_TIME, .until_ms = time_us / 1000});
 }
 
 static struct clock_voters voters_of(const struct replica *replica, uint64_t ids[LIMIT_PEERS])
@@ -114,7 +114,7 @@ lapse_result replica_clock_admits(const struct replica *replica, int64_t time_ms
         return lapse_fail(error, LAPSE_UNAVAILABLE, "this node doesn't lead: ask node %llu",
                           (unsigned long long)replica->leader);
     struct clock_voters voters = voters_of(replica, ids);
-    int64_t wall_us = replica->now.wall_ms * 1000; /* it may not be set yet, but there is no other */
+    int64_t wall_us = replica->now.wall_ms * 1000; /* It may be unsynchronized, but it is the only fallback. */
     (void)cluster_clock_median_wall(&replica->clock, &voters, replica->now.boot_us, &wall_us);
     int64_t ahead_ms = time_ms - wall_us / 1000;
     if (ahead_ms >= -CLOCK_GAP_US_MAX / 1000 && ahead_ms <= CLOCK_GAP_US_MAX / 1000)
@@ -125,8 +125,9 @@ lapse_result replica_clock_admits(const struct replica *replica, int64_t time_ms
                       (long long)(ahead_ms < 0 ? -ahead_ms : ahead_ms) / 1000, ahead_ms < 0 ? "behind" : "ahead of");
 }
 
-/* Not before everything committed in earlier terms is applied: cluster time must not begin behind any of it. */
-void replica_clock_look(struct replica *replica)
+/* Waits until everything that earlier terms committed is applied, because cluster time must not begin before any of
+ * those entries. */
+void replica_clock_check(struct replica *replica)
 {
     uint64_t ids[LIMIT_PEERS];
     if (replica->term_entry == 0 || replica->applied < replica->term_entry || replica->batch.setting_time ||
@@ -138,15 +139,15 @@ void replica_clock_look(struct replica *replica)
     struct clock_voters voters = voters_of(replica, ids);
     if (in_doubt) {
         cluster_clock_go_on_in_doubt(&replica->clock, &voters, replica->now.boot_us);
-        settle(replica, &voters);
+        try_verify_time(replica, &voters);
     } else if (cluster_clock_establish(&replica->clock, &voters, replica->now.boot_us,
                                        replica->options.election_timeout_ms * 1000ll) &&
                replica->clock.in_doubt) {
-        propose(replica, &(struct command){.type = COMMAND_DOUBT_TIME});
+        propose_time_command(replica, &(struct command){.type = COMMAND_DOUBT_TIME});
     }
 }
 
-/* What we proposed was the time then. It has run on since, for as long as it took to commit that. */
+/* For a time that this leader proposed, the saved offset accounts for the time that the commit took. */
 void replica_clock_set(struct replica *replica, bool by_us)
 {
     replica->batch.setting_time = false;
@@ -157,5 +158,5 @@ void replica_clock_set(struct replica *replica, bool by_us)
 int64_t replica_clock_due_us(const struct replica *replica)
 {
     bool waits = replica->state == REPLICA_LEADER && store_cluster_time(replica->store)->unverified;
-    return waits ? replica->now.boot_us + LOOK_EVERY_US : INT64_MAX;
+    return waits ? replica->now.boot_us + RECHECK_INTERVAL_US : INT64_MAX;
 }

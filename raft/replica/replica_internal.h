@@ -1,22 +1,25 @@
-/* The inside of a replica, shared by the replica_*.c files only.
+/* Private declarations of the replica's files.
  *
  *   replica.c           lifecycle, the driver's entry points, leadership
  *   replica_welcome.c   which nodes' frames are accepted
- *   replica_link.c      frames: envelope, replication, barriers
- *   replica_log.c       what consensus wants on disk, and what the disk reports
- *   replica_disk.c      whether that disk hangs
- *   replica_apply.c     committed entries into the store
- *   replica_batch.c     the leader: commands into entries, expiry
- *   replica_write.c     writes that wait, on any node
- *   replica_read.c      reads that wait, on any node; the leader's rounds
- *   replica_lease.c     lease frames, and what leases rest on
- *   replica_memory.c    which voter's memory runs short
- *   replica_space.c     which nodes' disks are full
- *   replica_snapshot.c  taking snapshots, one node after the other
- *   replica_prefer.c    handing over to a node that operators prefer
+ *   replica_link.c      envelopes, round trips, replication
+ *   replica_log.c       storage jobs for consensus, and their results
+ *   replica_disk.c      detection of a hung disk
+ *   replica_apply.c     applying committed entries to the store
+ *   replica_batch.c     the leader: batching commands into entries, expiry
+ *   replica_write.c     waiting writes, on any node
+ *   replica_read.c      waiting reads, on any node, and the leader's confirmation rounds
+ *   replica_clock.c     cluster time after a reboot of all machines
+ *   replica_lease.c     lease and audit frames, and the evidence for leases
+ *   replica_memory.c    memory shortages of voters
+ *   replica_space.c     full disks
+ *   replica_silence.c   members that do not respond to the leader
+ *   replica_snapshot.c  local snapshots, one node at a time
+ *   replica_prefer.c    transferring leadership to a preferred node
  *   replica_backup.c    backups
- *   replica_members.c   membership, transfer of leadership, bootstrap
- *   transfer_send.c, transfer_receive.c   snapshots from node to node */
+ *   replica_members.c   membership, leadership transfer, bootstrap
+ *   transfer_send.c, transfer_receive.c   snapshot transfer between nodes
+ */
 #ifndef LAPSE_RAFT_REPLICA_REPLICA_INTERNAL_H
 #define LAPSE_RAFT_REPLICA_REPLICA_INTERNAL_H
 
@@ -31,48 +34,49 @@
 #include "raft/time/evidence.h"
 #include "raft/time/throttle.h"
 
-/* The first entries must be the same on every node that begins with them, so nothing in them may come from a clock: the
- * first command has the earliest possible time, and the leader's clock takes over with the second. */
+/* The bootstrap entries must be identical on every founding node, so they cannot depend on a clock. They have the
+ * earliest possible time, and later entries use the leader's clock. */
 #define BOOTSTRAP_TIME_MS 1
 #define BOOTSTRAP_ENTRIES 2u
 
-/* Other nodes that we remember the stamps of: members, and some that no longer are. */
+/* Maximum number of other nodes that are tracked: the members and some former members. */
 #define PEERS_MAX (2 * LIMIT_PEERS)
 
 struct peer {
     uint64_t id;
-    uint64_t life, stamp; /* the newest heard from it */
+    uint64_t life, stamp; /* From its latest frame. */
     int64_t heard_us;
-    int64_t unanswered_us;      /* When the first frame since `heard_us` that expects a response was sent; 0: none. */
-    int64_t warned_us;          /* about its wall clock; INT64_MIN: never */
-    int64_t trips_us[2];        /* the shortest round trip of this window, and of the one before; 0: none */
-    int64_t window_us;          /* when this one began */
-    uint64_t asked;             /* the stamp of an unanswered frame that it answers at once; 0: none is in flight */
-    int64_t full_us;            /* when it last reported a full disk; 0: never */
-    uint64_t acked, acked_term; /* our last acknowledgement to it; term 0: none, or a refusal */
-    int64_t repeated_us;        /* when we last sent it one that said the same as the one before */
-    enum message_turn turn;     /* what it last said about its snapshot, */
-    int64_t turn_us;            /* and when */
-    uint64_t fit_life;          /* its life at the last look (replica_prefer.c) */
-    uint32_t fit_looks;         /* how many looks in a row found it fit to lead */
+    int64_t unanswered_us; /* When the first frame since `heard_us` that expects a response was sent; 0: none. */
+    int64_t warned_us;     /* Time of the last warning about its wall clock, or INT64_MIN. */
+    int64_t trips_us[2];   /* Shortest round trip in the current and the previous window, or 0. */
+    int64_t window_us;     /* Start of the current window. */
+    uint64_t asked;        /* Stamp of the outstanding frame that measures a round trip, or 0. */
+    int64_t full_us;       /* Time at which it last reported a full disk, or 0. */
+    /* The last acknowledgement sent to it. The term is 0 if there is none or after a rejection. */
+    uint64_t acked, acked_term;
+    int64_t repeated_us;    /* Time at which an identical acknowledgement was last resent. */
+    enum message_turn turn; /* Its last reported snapshot state. */
+    int64_t turn_us;        /* Time of that report. */
+    uint64_t fit_life;      /* Its `life` at the last check (replica_prefer.c). */
+    uint32_t fit_checks;    /* Number of consecutive checks that found it fit to lead. */
 };
 
-/* Commands that end access never wait behind commands that grant it: on their way into the log they have their own
- * lane, with its own capacity. No order is promised between two commands that are under way at the same time. */
+/* Commands that end access have their own lane to the log, with its own capacity, so they never wait behind commands
+ * that grant access. The order of two concurrent commands is not guaranteed. */
 enum lane { LANE_ENDS, LANE_OTHERS, LANES };
 
-/* A write's stages; each is a list.
+/* The stages of a write, each of which has a list. UNSENT has one list per lane.
  *
- *   DOUBTED: would change nothing according to the local store. A quorum read checks that the store is current.
- *      | \--so it is--> FINISHED
+ *   RECHECKING: it would change nothing according to the local store, which a quorum read must confirm
+ *      | \--confirmed--> FINISHED
  *      v       dispatched                 applied
  *   UNSENT ---------------> SENT ---------------------> (done)
  *      ^                      |
- *      '----------------------'  lost: new leader, refused, no answer (only with a request key once it may be in a log)
- *   any --deadline, refusal, stop--> FINISHED --flush--> (done)
+ *      '----------------------'  new leader, refusal or timeout (needs a request key if it may be in a log)
  *
- * UNSENT has two lists, one for each lane. */
-enum write_stage { WRITE_DOUBTED, WRITE_UNSENT, WRITE_SENT = WRITE_UNSENT + LANES, WRITE_FINISHED, WRITE_STAGES };
+ *   any stage --deadline, refusal, stop--> FINISHED --flush--> (done)
+ */
+enum write_stage { WRITE_RECHECKING, WRITE_UNSENT, WRITE_SENT = WRITE_UNSENT + LANES, WRITE_FINISHED, WRITE_STAGES };
 
 struct write_list {
     struct replica_write *first, *last;
@@ -81,20 +85,21 @@ struct write_list {
 
 struct writes {
     struct write_list lists[WRITE_STAGES];
-    struct replica_write **buckets; /* by sequence */
-    uint32_t n_buckets;             /* a power of two */
-    uint32_t waiting[LANES];        /* not FINISHED */
+    struct replica_write **buckets; /* Hash table by sequence number. */
+    uint32_t n_buckets;             /* A power of two. */
+    uint32_t waiting[LANES];        /* Number of writes that are not FINISHED. */
     uint64_t next_sequence;
-    int64_t due_us;              /* no deadline or resend before */
-    uint64_t sent_to, sent_term; /* the leader to which the SENT writes went */
+    int64_t due_us;              /* No deadline or resend is due before this time. */
+    uint64_t sent_to, sent_term; /* The leader, and its term, to which the SENT writes went. */
 };
 
-/* A read's stages.
+/* The stages of a read.
  *
- *           asked (a READ frame, or a round here)     index known          applied
+ *         READ frame sent, or round started          index known          applied
  *   NEW -----------------------------------> ASKED -----------> APPLYING ----------> FINISHED --> (done)
  *    ^                                         |
- *    '-----------------------------------------'  new leader, round lost */
+ *    '-----------------------------------------'  the leader changes
+ */
 enum read_stage { READ_NEW, READ_ASKED, READ_APPLYING, READ_FINISHED, READ_STAGES };
 
 struct read_list {
@@ -102,7 +107,7 @@ struct read_list {
     uint32_t n;
 };
 
-/* A follower's read request, which the leader answers as soon as a majority has confirmed its term. */
+/* A follower's read request, to which the leader responds once a majority has confirmed its term. */
 struct remote_read {
     uint64_t from, sequence;
 };
@@ -112,18 +117,18 @@ struct reads {
     struct read_list lists[READ_STAGES];
     int64_t due_us;
     uint64_t next_round;
-    int64_t asked_us; /* when the newest question was sent */
-    /* The leader's round: one at a time; reads that arrive meanwhile wait for the next. */
+    int64_t asked_us; /* Time at which the latest READ frame was sent. */
+    /* The leader runs one round at a time. Reads that arrive during it wait for the next. */
     bool round_running;
     uint64_t round;
-    uint64_t round_stamp; /* evidence of a majority at or after this stamp confirms it */
+    uint64_t round_stamp; /* Evidence from a majority at or after this stamp confirms the round. */
     uint64_t round_index;
     int64_t probed_us;
-    struct remote_read remote[2][REMOTE_READS_MAX]; /* [0]: in the round; [1]: waiting for the next */
+    struct remote_read remote[2][REMOTE_READS_MAX]; /* [0] is in the current round, and [1] waits for the next. */
     uint32_t n_remote[2];
 };
 
-/* A command that came from another node. */
+/* A command that another node has forwarded. */
 struct forwarded {
     struct forwarded *next;
     uint64_t node, sequence;
@@ -139,54 +144,55 @@ struct forwarded_list {
 
 struct batch {
     struct forwarded_list lanes[LANES];
-    bool advancing;       /* an ADVANCE of this term is in the log, not applied yet */
-    bool setting_time;    /* likewise SET_TIME or DOUBT_TIME */
-    int64_t right_offset; /* of cluster time to our boot clock, by that SET_TIME */
+    bool advancing;       /* An unapplied ADVANCE of this term is in the log. */
+    bool setting_time;    /* An unapplied SET_TIME or DOUBT_TIME is in the log. */
+    int64_t right_offset; /* The offset of cluster time that this SET_TIME establishes. */
 };
 
-/* What a node last reported about its memory; `until_us` 0: no report, or it has enough. */
+/* A node's last report about its memory. `until_us` is 0 if it has enough or has not reported. */
 struct shortage {
     uint64_t node, bytes_max;
     int64_t until_us;
     enum replica_memory memory;
 };
 
-/* Writes of the log that the disk has not finished. */
+/* Tracks the log writes that the disk has not completed. */
 struct disk_watch {
     uint32_t unfinished;
-    int64_t stalled_us; /* time since the disk finished a write, or got the first one */
-    int64_t looked_us;
-    int64_t retry_us; /* no attempt to hand over before */
+    int64_t stalled_us; /* Time since a write last completed, or since the disk stopped being idle. */
+    int64_t checked_us;
+    int64_t retry_us; /* Earliest time for the next leadership transfer. */
 };
 
 struct prefer {
-    int64_t looked_us;
-    uint64_t commit; /* at that look */
+    int64_t checked_us;
+    uint64_t commit; /* The commit index at that check. */
     bool upgrading;
-    int64_t tried_us, pause_us; /* the last attempt to hand over, and how long none follows; 0: there was none */
-    int64_t tried_for_ms;       /* `set_ms` of the preference at that attempt */
-    /* The last leader that asked this node to take over; `giver` 0: none, or it doesn't matter any more. */
+    int64_t tried_us, pause_us; /* Time of the last transfer attempt and the backoff after it, or 0. */
+    int64_t tried_for_ms;       /* `set_ms` of the preference at that attempt. */
+    /* The last leader that transferred leadership to this node. `giver` is 0 if there is none or it is no longer
+     * relevant. */
     uint64_t giver, giver_life;
-    int64_t given_us, given_ms; /* boot time, cluster time */
+    int64_t given_us, given_ms; /* Time of that transfer, in boot time and cluster time. */
 };
 
 struct backup {
-    struct replica_backup *owner; /* the reader, which may still be waiting; NULL: none */
+    struct replica_backup *owner; /* The reader, which may still be waiting for saving to begin, or NULL. */
     enum { BACKUP_IDLE, BACKUP_SAVING, BACKUP_OPEN, BACKUP_ENDING } state;
 };
 
-/* The nodes named by a node that knows a newer configuration than ours, or by the operator. */
+/* A set of nodes that the operator, or a node with a newer configuration, has listed. */
 struct naming {
     uint64_t by;
-    uint64_t index; /* of that configuration */
+    uint64_t index; /* Index of that configuration. */
     uint64_t ids[LIMIT_PEERS];
     uint32_t n;
 };
 
-/* Lease frames to ourselves. */
+/* Lease frames from this node to itself. */
 struct loopback {
     struct outbox frames;
-    uint64_t term; /* in which all of them were sent */
+    uint64_t term; /* The term in which all of them were sent. */
 };
 
 struct replica {
@@ -199,42 +205,42 @@ struct replica {
     struct cluster_clock clock;
     struct evidence evidence;
     struct sender sender;
-    bool loading; /* a LOAD is under way: one at a time, since the log's syncs wait behind it */
+    bool loading; /* A LOAD is in progress. Only one runs at a time, because it delays the log's syncs. */
     struct outbox outbox;
     struct peer peers[PEERS_MAX];
     uint32_t n_peers;
-    int64_t measured_us; /* when round trips were last measured; 0: never */
-    int64_t awake_us;    /* this process has run without a pause since then */
+    int64_t measured_us; /* Time at which round trips were last measured, or 0. */
+    int64_t awake_us;    /* This process has run without a pause since this time. */
     uint64_t life, stamp;
-    int64_t stamp_ahead_us; /* how far a stamp of ours has ever been ahead of the clock */
+    int64_t stamp_ahead_us; /* The most by which a stamp has ever been ahead of the clock. */
     struct replica_time now;
 
     bool started, stopped, low_on_space;
     struct lapse_error why_stopped;
 
-    /* As last told to the observer. */
+    /* The values that were last reported to the observer. */
     enum replica_state state;
     uint64_t leader, term;
     uint64_t elections;
-    int64_t disk_us;            /* the slowest of the latest writes to the log */
-    int64_t round_trip_us;      /* to the furthest voter; 0: not known */
-    bool election_is_estimated; /* from the disk's time, the round trips and the voters as they are now */
+    int64_t disk_us;            /* Decaying maximum of the latency of log writes. */
+    int64_t round_trip_us;      /* Round trip to the most distant voter, or 0. */
+    bool election_is_estimated; /* The estimate reflects the current disk latency, round trips and voters. */
     struct disk_watch disk;
     struct {
         uint32_t members; /* Bit i is set if the member at position i does not respond to the leader. */
         uint64_t term;    /* The term of that leader. */
     } silent;
-    int64_t space_retry_us; /* no attempt to hand over for a full disk before */
+    int64_t space_retry_us; /* Earliest time for the next transfer because of a full disk. */
     struct prefer prefer;
 
-    /* The leader's start: its own term's first entry must be applied before it reads or expires anything. */
-    uint64_t term_entry; /* index; 0: not submitted yet */
+    /* A leader must apply the first entry of its term before it serves reads or expires anything. */
+    uint64_t term_entry; /* Index of that entry, or 0 until it is submitted. */
     int64_t leading_since_us;
 
     uint64_t applied;
-    struct blob *configuration; /* the newest one applied */
+    struct blob *configuration; /* The latest applied configuration. */
     uint64_t configuration_index;
-    struct naming joined, namings[LIMIT_PEERS]; /* by the operator, by other nodes */
+    struct naming joined, namings[LIMIT_PEERS]; /* Nodes listed by the operator, and by other nodes. */
     bool more_to_apply;
 
     struct writes writes;
@@ -244,81 +250,82 @@ struct replica {
     struct loopback loopback;
     struct shortage shortages[LIMIT_PEERS];
 
-    bool taking;              /* SAVE, then COMMIT */
-    struct storage_job *held; /* the COMMIT, while observer.may_drop says no; NULL: none */
-    uint64_t held_revision;   /* of the view that was saved last */
-    struct store_view *view;  /* being written, as a snapshot or as a backup */
+    bool taking;              /* A local snapshot is between SAVE and the end of COMMIT. */
+    struct storage_job *held; /* The COMMIT job while observer.may_drop defers it, or NULL. */
+    uint64_t held_revision;   /* Revision of the view that was saved last. */
+    struct store_view *view;  /* The view that is being written as a snapshot or a backup. */
     struct backup backup;
-    uint64_t state_bytes; /* that the store held at the last snapshot of our own */
+    uint64_t state_bytes; /* Size of the store at the last local snapshot. */
     int64_t snapshot_retry_us;
-    enum message_turn turn; /* as the other nodes were last told */
-    int64_t turn_since_us, turn_told_us;
+    enum message_turn turn; /* The state that was last sent to the other nodes. */
+    int64_t turn_since_us, turn_sent_us;
     uint64_t snapshots_taken, snapshots_installed;
     struct transfer_send sending;
     struct transfer_receive receiving;
 
-    bool is_first_life;      /* this process started from the state that `lapsed init` or `join` left */
-    int64_t doubt_warned_us; /* about wall clocks after a cold start; 0: never */
+    bool is_first_life;           /* This process started from the state that `lapsed init` or `join` created. */
+    int64_t unverified_warned_us; /* Time of the last warning about unverified time, or 0. */
 
-    uint64_t promoting; /* the spare that is catching up to become a voter; 0: none */
+    uint64_t promoting; /* The spare that is catching up to become a voter, or 0. */
 };
 
 /* --- replica.c --- */
-/* Returns the deadline of a write or a read that begins now: at most LIMIT_MAJORITY_MS away. */
+/* Returns the deadline of a write or read that begins now, which is at most LIMIT_MAJORITY_MS away. */
 int64_t replica_deadline_us(const struct replica *replica, int64_t timeout_ms);
-/* Stops permanently: tells the driver once, and ends waiting operations at the next flush. */
+/* Stops the replica permanently and notifies the driver once. Waiting operations fail in the next flush. */
 void replica_stop(struct replica *replica, const struct lapse_error *error);
-/* Stops unless `result` is OK; returns whether it was. */
+/* Stops the replica unless `result` is OK. Returns true if it is still running. */
 bool replica_survived(struct replica *replica, lapse_result result, const struct lapse_error *error);
 void replica_warn(struct replica *replica, const struct lapse_error *error);
-/* Notices what a step changed: state, leader, term. After every call into consensus. */
+/* Handles changes of the state, the leader and the term. Call it after every call into consensus. */
 void replica_watch(struct replica *replica);
-int64_t replica_now_ms(const struct replica *replica); /* boot time, for consensus */
+int64_t replica_now_ms(const struct replica *replica); /* Returns the boot time, for consensus. */
 
 /* --- replica_welcome.c --- */
-/* The configuration at `index` is applied: takes a reference. */
+/* Records that the configuration at `index` is applied, and acquires a reference to it. */
 void replica_set_configuration(struct replica *replica, struct blob *configuration, uint64_t index);
 
 /* --- replica_link.c --- */
 extern const struct consensus_effects replica_effects;
 void replica_send(struct replica *replica, uint64_t to, struct message *message);
 uint64_t replica_next_stamp(struct replica *replica);
-/* Returns a time on our boot clock that had surely passed when the sender sent this frame; 0: not known. */
+/* Returns a local boot time that had certainly passed when the frame was sent, or 0 if none is known. */
 int64_t replica_echo_us(const struct replica *replica, const struct message_envelope *envelope);
 void replica_observe(struct replica *replica, uint64_t from, const struct message *message);
 void replica_pump(struct replica *replica, uint64_t to);
 /* Sends a follower the entries that were read from disk for it. */
 void replica_loaded(struct replica *replica, const struct storage_job *job);
 void replica_announce_commit(struct replica *replica);
-/* A round trip to `id`, in microseconds: the shortest recent one, at most a second; 0: not known. */
+/* Returns the shortest recent round trip to `id`, capped at one second, or 0 if it is unknown. */
 int64_t replica_round_trip_us(const struct replica *replica, uint64_t id);
-/* Measures the round trip to all members from time to time. */
+/* Periodically sends probes to measure the round trip to all members. */
 void replica_measure(struct replica *replica);
 
 /* --- replica_silence.c --- */
 /* On the leader, determines the silent members and announces a change. */
 void replica_silence_update(struct replica *replica);
 
-/* --- replica_log.c; what takes a `void *replica` is called by consensus, which knows no `struct replica` --- */
+/* replica_log.c. Functions that take a `void *replica` are effects of consensus, which does not know the type. */
 void replica_persist_vote(void *replica, uint64_t term, uint64_t voted_for);
 void replica_persist_entries(void *replica, uint64_t index);
 struct storage_job *replica_job(enum storage_job_type type);
-/* A copy with references of its own. */
+/* Returns a copy with its own reference to the configuration. */
 struct snapshot_meta replica_meta_copy(const struct snapshot_meta *meta);
 void replica_meta_free(struct snapshot_meta *meta);
-/* Leaves applied entries to the disk, except for the newest. */
+/* Frees the payloads of applied entries, except for the most recent ones. */
 void replica_unload(struct replica *replica);
 void replica_log_done(struct replica *replica, struct storage_job *job);
 
 /* --- replica_disk.c --- */
 bool replica_disk_hangs(const struct replica *replica);
-/* Called with every flush: a leader whose disk hangs hands over. */
-void replica_disk_look(struct replica *replica);
+/* Transfers leadership if the disk is hung. It is called in every flush. */
+void replica_disk_check(struct replica *replica);
 
 /* --- replica_apply.c --- */
-/* Applies what is committed, a slice at a time. */
+/* Applies the next slice of committed entries. */
 void replica_apply(struct replica *replica);
-/* INVALID_ARGUMENT: this program can't read the entry that a leader wants to have at `index`. */
+/* Validates an entry that the leader has sent for `index`. Returns INVALID_ARGUMENT if this release cannot decode it or
+ * its time is implausible. */
 lapse_result replica_can_apply(const struct replica *replica, uint64_t index, const struct message_entry *entry,
                                struct lapse_error *error) LAPSE_MUST_USE;
 
@@ -327,44 +334,46 @@ void replica_batch_forwarded(struct replica *replica, uint64_t from, const struc
 void replica_batch_flush(struct replica *replica);
 void replica_batch_clear(struct replica *replica);
 void replica_batch_submit(struct replica *replica, struct log_entry *entries, uint32_t n);
-/* A command of the cluster itself. */
+/* Adds a command that the cluster itself issues. */
 void replica_batch_add_own(struct entry_writer *writer, const struct command *command, uint64_t sequence);
 int64_t replica_batch_due_us(const struct replica *replica);
 enum lane replica_lane_of(const struct replica *replica, const struct command *command);
-/* RESOURCE_EXHAUSTED for commands that create access while the disk or a voter's memory is low. */
+/* Returns RESOURCE_EXHAUSTED for a command that creates access while disk space or a voter's memory is low. */
 lapse_result replica_admits(const struct replica *replica, struct slice command,
                             struct lapse_error *error) LAPSE_MUST_USE;
 
 /* --- replica_clock.c --- */
-/* Reads the clocks; called on each call from the driver. */
+/* Reads the clocks. It is called at each entry from the driver. */
 void replica_clock_read(struct replica *replica);
-/* Our wall clock as we report it to others; 0: it may not be synchronized yet. */
+/* Returns the wall clock to report to other nodes, or 0 if it may not be synchronized yet. */
 int64_t replica_wall_ms(const struct replica *replica);
-/* Whether the cluster time that another node reports is plausible. Cluster time never goes back, so a false value would
- * be permanent. */
-bool replica_clock_believes(const struct replica *replica, int64_t time_ms);
+/* Returns true if the cluster time that another node reports is plausible. Cluster time never moves backward, so
+ * accepting a false value would be permanent. */
+bool replica_clock_is_plausible(const struct replica *replica, int64_t time_ms);
 #define REPLICA_TIME_IMPOSSIBLE "it says that cluster time is more than a year ahead of this node's clock"
-/* For a leader: whether cluster time is established, and if it is in doubt, the store says so, too. */
+/* Returns true if the leader's time is established and, in case it is unverified, the store also records that. */
 bool replica_knows_time(const struct replica *replica);
-/* Called with every flush of a leader. While cluster time is in doubt, it keeps checking the wall clocks. */
-void replica_clock_look(struct replica *replica);
-/* A SET_TIME or DOUBT_TIME was applied; `by_us`: the cluster itself issued it. */
+/* Establishes the leader's time, and keeps checking the wall clocks while it is unverified. It is called in every flush
+ * of a leader. */
+void replica_clock_check(struct replica *replica);
+/* Handles an applied SET_TIME or DOUBT_TIME. `by_us` means that the cluster itself issued it. */
 void replica_clock_set(struct replica *replica, bool by_us);
 int64_t replica_clock_due_us(const struct replica *replica);
-/* Checks that a caller may set the time to `time_ms`: only on the leader, and at most a day away from the nodes' wall
- * clocks. A cluster whose time is far off can't be corrected, since cluster time never goes backwards. */
+/* Checks that a caller may set the time to `time_ms`. This node must be the leader, and the time must be within a day
+ * of the nodes' wall clocks. A time far in the future could not be corrected, because cluster time never moves
+ * backward. */
 lapse_result replica_clock_admits(const struct replica *replica, int64_t time_ms,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 
 /* --- replica_write.c --- */
 void replica_writes_init(struct replica *replica);
 void replica_writes_free(struct replica *replica);
-/* Returns the next write to send; NULL if none is waiting. */
+/* Returns the next write to send, or NULL. */
 struct replica_write *replica_write_unsent(const struct replica *replica);
-/* Queues sent writes again, or ends them, since they may have been lost. */
+/* Requeues or fails all sent writes, because they may have been lost. */
 void replica_writes_lost(struct replica *replica);
 void replica_writes_leader_changed(struct replica *replica);
-/* Aborts the writes that had to happen under our leadership or not at all. */
+/* Aborts the unsent `leader_only` writes after this node has lost leadership. */
 void replica_writes_abort_leader_only(struct replica *replica);
 void replica_write_refused(struct replica *replica, uint64_t from, const struct message *message);
 void replica_write_applied(struct replica *replica, uint64_t sequence, const struct store_outcome *outcome);
@@ -372,7 +381,7 @@ void replica_write_sent(struct replica *replica, struct replica_write *write);
 void replica_writes_forward(struct replica *replica);
 void replica_writes_expire(struct replica *replica);
 void replica_writes_end(struct replica *replica, const char *why);
-/* Calls `done` of those that are finished. */
+/* Calls `done` of the finished writes. */
 void replica_writes_finish(struct replica *replica);
 int64_t replica_writes_due_us(const struct replica *replica);
 
@@ -392,28 +401,28 @@ void replica_lease_flush(struct replica *replica);
 
 /* --- replica_memory.c --- */
 void replica_shortage_received(struct replica *replica, uint64_t from, const struct message *message);
-/* Checks a command that creates access. */
+/* Returns RESOURCE_EXHAUSTED if a memory shortage forbids `command`, which creates access. */
 lapse_result replica_memory_admits(const struct replica *replica, const struct command *command,
                                    struct lapse_error *error) LAPSE_MUST_USE;
 
 /* --- replica_space.c --- */
-/* RESOURCE_EXHAUSTED: commands that create access have to wait. */
+/* Returns RESOURCE_EXHAUSTED if a lack of disk space forbids commands that create access. */
 lapse_result replica_space_admits(const struct replica *replica, struct lapse_error *error) LAPSE_MUST_USE;
-/* Called with every flush: a leader whose disk is full hands over. */
-void replica_space_look(struct replica *replica);
-/* Whether the disk of this node was full not long ago, so that it isn't handed leadership. */
+/* Transfers leadership if this node's disk is full. It is called in every flush. */
+void replica_space_check(struct replica *replica);
+/* Returns true if the peer's disk was recently full, which disqualifies it as a transfer target. */
 bool replica_space_was_full(const struct replica *replica, const struct peer *peer);
 
 /* --- replica_prefer.c --- */
-/* A leader has asked this node to take over. */
+/* Records that the leader is transferring leadership to this node. */
 void replica_prefer_given(struct replica *replica, uint64_t from, const struct message *message);
-/* Called with every flush: a leader hands over to a better node. */
-void replica_prefer_look(struct replica *replica);
-/* For a leader: the best of the other preferred nodes that is fit to lead; 0: none. */
+/* Transfers leadership to a node of a better rank, if there is a fit one. It is called in every flush. */
+void replica_prefer_check(struct replica *replica);
+/* On the leader, returns the best-ranked other preferred node that is fit to lead, or 0. */
 uint64_t replica_prefer_successor(const struct replica *replica);
 
 /* --- replica_backup.c --- */
-/* Begins the waiting backup, if it can. */
+/* Starts saving a requested backup, if that is possible now. */
 void replica_backup_flush(struct replica *replica);
 void replica_backup_done(struct replica *replica, struct storage_job *job);
 
@@ -424,9 +433,9 @@ void replica_snapshot_maybe_take(struct replica *replica);
 void replica_snapshot_turn_received(struct replica *replica, uint64_t from, const struct message *message);
 void replica_snapshot_saved(struct replica *replica, struct storage_job *job);
 void replica_snapshot_committed(struct replica *replica, struct storage_job *job);
-/* A snapshot from the leader is arriving: abandons ours if it is still held back. */
-void replica_snapshot_give_way(struct replica *replica);
-/* Replaces our store with a restored one. */
+/* Abandons a local snapshot whose COMMIT is still deferred, because a snapshot from the leader is arriving. */
+void replica_snapshot_abandon(struct replica *replica);
+/* Replaces the store with one that was restored from a snapshot. */
 void replica_swap_store(struct replica *replica, struct store *store, const struct snapshot_meta *meta);
 
 /* --- transfer_send.c, transfer_receive.c --- */

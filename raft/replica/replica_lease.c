@@ -1,11 +1,10 @@
-/* Lease frames, and what leases rest on; and audit frames, which only pass through (node/audit/audit_frame.h says what
- * is in them).
+/* Transports lease frames and audit frames, and provides the evidence of leadership that leases rely on.
  *
- * node/leases defines the content of lease frames; this file only adds their term. A frame of another term is dropped
- * at either end, so that both sides of a lease always refer to the same term.
+ * node/leases defines the content of lease frames, and node/audit/audit_frame.h that of audit frames. A lease frame of
+ * another term is dropped, so that both sides of a lease always refer to the same term.
  *
- * A leader is also a node with enforcement points: frames to ourselves take the same way as all others, except for the
- * network. */
+ * The leader also serves enforcement points, so it sends lease frames to itself. They take the same path as all others,
+ * except for the network. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"
@@ -42,7 +41,7 @@ void replica_send_audit(struct replica *replica, uint64_t to, struct slice frame
     replica_send(replica, to, &message);
 }
 
-static void deliver(struct replica *replica, uint64_t from, uint64_t life, uint64_t term, struct slice frame)
+static void deliver_lease(struct replica *replica, uint64_t from, uint64_t life, uint64_t term, struct slice frame)
 {
     if (term == replica->term && frame.len > 0 && replica->observer.on_lease != NULL)
         replica->observer.on_lease(replica->arg, from, life, term, frame);
@@ -50,22 +49,22 @@ static void deliver(struct replica *replica, uint64_t from, uint64_t life, uint6
 
 void replica_lease_received(struct replica *replica, uint64_t from, const struct message *message)
 {
-    deliver(replica, from, message->envelope.life, message->envelope.term, message->lease.data);
+    deliver_lease(replica, from, message->envelope.life, message->envelope.term, message->lease.data);
 }
 
-static void come_back(void *arg, uint64_t to, struct slice frame)
+static void deliver_loopback(void *arg, uint64_t to, struct slice frame)
 {
     struct replica *replica = arg;
-    deliver(replica, to, replica->life, replica->term, frame);
+    deliver_lease(replica, to, replica->life, replica->term, frame);
 }
 
 void replica_lease_flush(struct replica *replica)
 {
-    /* What the frames cause to be sent to ourselves comes back with the flush after this one. */
+    /* Frames that the callbacks send to this node are delivered in the next flush. */
     struct loopback due = replica->loopback;
     replica->loopback = (struct loopback){0};
     if (due.term == replica->term && !replica->stopped)
-        outbox_drain(&due.frames, come_back, replica);
+        outbox_drain(&due.frames, deliver_loopback, replica);
     outbox_free(&due.frames);
 }
 
@@ -83,8 +82,8 @@ int64_t replica_evidence_us(const struct replica *replica)
     uint64_t since = evidence_since(&replica->evidence, replica->options.node_id);
     if (since == 0)
         return INT64_MIN;
-    /* Stamps increase strictly, so many frames at once run ahead of the clock: none left later than its stamp less
-     * that. */
+    /* Stamps are strictly increasing, so a burst of frames pushes them ahead of the clock. Subtract the maximum lead,
+     * which gives a time that is no later than the frame's real send time. */
     int64_t at_us = since == UINT64_MAX ? now.boot_us : (int64_t)since - replica->stamp_ahead_us;
     return at_us < now.boot_us ? at_us : now.boot_us;
 }

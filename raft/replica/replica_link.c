@@ -1,7 +1,7 @@
-/* Frames: the envelope that describes their sender, and which entries go to which follower.
+/* Fills in and evaluates the envelopes of frames, measures round trips, and sends entries to followers.
  *
- * The envelope is filled when a frame is made, not when it leaves: if a barrier holds it back, it only describes an
- * older moment, which all its readers assume anyway. */
+ * An envelope is filled in when the frame is built, not when it is sent. If a barrier delays the frame, the envelope
+ * describes an earlier moment, which all receivers must assume anyway. */
 #include "raft/limits.h"
 #include "raft/replica/replica_internal.h"
 
@@ -9,16 +9,16 @@
 
 #define WARN_EVERY_US (60ll * 1000 * 1000)
 #define MEASURE_EVERY_US (1000ll * 1000)
-/* An answer may have waited for a disk, or behind what was lost: of all that come in that time the shortest counts. */
+/* A response may be delayed by a disk or by packet loss, so the shortest round trip within this window is used. */
 #define WINDOW_US (10 * MEASURE_EVERY_US)
-/* An acknowledgement is repeated at most so often: half the usual heartbeat. */
+/* Minimum interval between identical acknowledgements, which is half of the default heartbeat interval. */
 #define REPEAT_US (5ll * 1000)
-/* Nobody is further away: half around the world, by way of a satellite. */
+/* Upper bound of a real round trip, even around the world by satellite. */
 #define ROUND_TRIP_US_MAX (1000ll * 1000)
 
-/* --- Envelopes --- */
+/* --- Envelopes ---------------------------------------------------------------------------------------------------- */
 
-static struct peer *peer_of(struct replica *replica, uint64_t id)
+static struct peer *get_or_add_peer(struct replica *replica, uint64_t id)
 {
     struct peer *oldest = &replica->peers[0];
     for (uint32_t i = 0; i < replica->n_peers; i++) {
@@ -43,7 +43,7 @@ uint64_t replica_next_stamp(struct replica *replica)
     return replica->stamp;
 }
 
-/* Without waiting for its disk, that is. */
+/* Returns true if the recipient responds to the frame without waiting for its disk. */
 static bool is_answered_at_once(const struct message *message)
 {
     return message->type == MESSAGE_PROBE || (message->type == MESSAGE_APPEND && message->append.entries.len == 0);
@@ -51,11 +51,11 @@ static bool is_answered_at_once(const struct message *message)
 
 void replica_send(struct replica *replica, uint64_t to, struct message *message)
 {
-    struct peer *peer = peer_of(replica, to);
+    struct peer *peer = get_or_add_peer(replica, to);
     bool leads = consensus_state(replica->core) == REPLICA_LEADER;
-    /* A leader's frame says what cluster time *is*. In the step in which it was elected its clock is still a follower's,
-     * which says only what cluster time has reached: that must not go out under a leader's name. Nor must a time in doubt
-     * before that is committed. */
+    /* Receivers treat a leader's time as exact. In the step in which a node is elected, its clock still holds a
+     * follower's lower bound, which must not be sent as the leader's time. An unverified time must not be sent before
+     * that state is committed, either. */
     bool knows_time = !leads || (replica->clock.leading && replica_knows_time(replica));
     message->envelope = (struct message_envelope){
         .term = consensus_term(replica->core),
@@ -67,12 +67,12 @@ void replica_send(struct replica *replica, uint64_t to, struct message *message)
         .time_us = knows_time ? cluster_clock_now(&replica->clock, replica->now.boot_us) : 0,
         .time_era = cluster_clock_era(&replica->clock),
         .wall_ms = replica_wall_ms(replica),
-        /* Without an upper bound nobody takes the time over as known: so is one in doubt. */
+        /* Send an unverified time without an upper bound, so that no node adopts it as known. */
         .upper_us = replica->clock.in_doubt ? 0 : cluster_clock_upper_estimate(&replica->clock, replica->now.boot_us),
         .silent_members = leads && replica->silent.term == consensus_term(replica->core) ? replica->silent.members : 0,
     };
-    /* A follower expects the leader's next heartbeat. If it is elected, it then knows at once that the old leader is
-     * silent. */
+    /* A follower expects the leader's next heartbeat. If it is elected instead, it can immediately report the old
+     * leader as silent. */
     if (peer->unanswered_us == 0 && (leads || to == consensus_leader(replica->core)))
         peer->unanswered_us = replica->now.boot_us;
     if (peer->asked == 0 && is_answered_at_once(message))
@@ -110,8 +110,9 @@ static void check_wall_clock(struct replica *replica, struct peer *peer, int64_t
     replica_warn(replica, &error);
 }
 
-/* The first frame that echoes the stamp is the answer: later ones may have waited for a disk. */
-static void tell_round_trip(struct replica *replica, struct peer *peer, int64_t echo_us, int64_t trip_us)
+/* Reports a round trip to the observer. Only the first frame that echoes the stamp counts, because later ones may have
+ * waited for a disk. */
+static void report_round_trip(struct replica *replica, struct peer *peer, int64_t echo_us, int64_t trip_us)
 {
     if (peer->asked == 0 || (uint64_t)echo_us < peer->asked)
         return;
@@ -120,7 +121,7 @@ static void tell_round_trip(struct replica *replica, struct peer *peer, int64_t 
     peer->asked = 0;
 }
 
-static void note_round_trip(struct replica *replica, struct peer *peer, const struct message *message)
+static void record_round_trip(struct replica *replica, struct peer *peer, const struct message *message)
 {
     int64_t now_us = replica->now.boot_us, echo_us = replica_echo_us(replica, &message->envelope);
     int64_t trip_us = now_us > echo_us ? now_us - echo_us : 1;
@@ -128,7 +129,7 @@ static void note_round_trip(struct replica *replica, struct peer *peer, const st
         message->type == MESSAGE_PROBE_ACK || message->type == MESSAGE_APPEND_RESULT || message->type == MESSAGE_VOTE;
     if (!is_answer || echo_us == 0 || echo_us < replica->awake_us)
         return;
-    tell_round_trip(replica, peer, echo_us, trip_us);
+    report_round_trip(replica, peer, echo_us, trip_us);
     if (peer->trips_us[0] == 0 || now_us - peer->window_us >= WINDOW_US) {
         peer->trips_us[1] = peer->trips_us[0];
         peer->trips_us[0] = trip_us;
@@ -141,7 +142,7 @@ static void note_round_trip(struct replica *replica, struct peer *peer, const st
 void replica_observe(struct replica *replica, uint64_t from, const struct message *message)
 {
     const struct message_envelope *envelope = &message->envelope;
-    struct peer *peer = peer_of(replica, from);
+    struct peer *peer = get_or_add_peer(replica, from);
     uint64_t term = consensus_term(replica->core);
     peer->heard_us = replica->now.boot_us;
     peer->unanswered_us = 0;
@@ -153,7 +154,7 @@ void replica_observe(struct replica *replica, uint64_t from, const struct messag
         peer->life = envelope->life;
         peer->stamp = envelope->stamp;
     }
-    note_round_trip(replica, peer, message);
+    record_round_trip(replica, peer, message);
     struct clock_sample sample = {.from = from,
                                   .from_leader = envelope->leading && envelope->term >= term,
                                   .era = envelope->time_era,
@@ -170,9 +171,8 @@ void replica_observe(struct replica *replica, uint64_t from, const struct messag
         evidence_add(&replica->evidence, from, envelope->echo_stamp);
 }
 
-/* --- Distances ---
- *
- * Elections need them when the leader is gone, between nodes that have had nothing to say to one another. */
+/* Round trips are measured between all members, because an election needs them between followers, which otherwise
+ * exchange no frames. */
 
 int64_t replica_round_trip_us(const struct replica *replica, uint64_t id)
 {
@@ -191,7 +191,7 @@ void replica_measure(struct replica *replica)
     const struct members *members = consensus_members(replica->core);
     bool is_early = replica->measured_us != 0 && replica->now.boot_us - replica->measured_us < MEASURE_EVERY_US;
     if (is_early || members_find(members, replica->options.node_id) == NULL)
-        return; /* a removed node sends nothing more */
+        return; /* A removed node sends no probes. */
     replica->measured_us = replica->now.boot_us;
     for (uint32_t i = 0; i < members->n; i++) {
         struct message probe = {.type = MESSAGE_PROBE};
@@ -200,7 +200,7 @@ void replica_measure(struct replica *replica)
     }
 }
 
-/* --- Entries for followers --- */
+/* --- Entries for followers ---------------------------------------------------------------------------------------- */
 
 static void send_piece(struct replica *replica, uint64_t to, const struct sender_piece *piece)
 {
@@ -231,10 +231,10 @@ void replica_pump(struct replica *replica, uint64_t to)
         send_piece(replica, to, &piece);
     uint64_t index, upto;
     if (replica->loading || !sender_waits_for(&replica->sender, to, &index, &upto))
-        return; /* if another follower's entries are being read, the next heartbeat asks again */
-    int64_t heard_us = peer_of(replica, to)->heard_us;
+        return; /* If another follower's entries are being loaded, the next heartbeat retries. */
+    int64_t heard_us = get_or_add_peer(replica, to)->heard_us;
     if (heard_us == 0 || replica->now.boot_us - heard_us > ROUND_TRIP_US_MAX)
-        return; /* it is down: the same entries would be read again and again */
+        return; /* The follower is down, so the same entries would be loaded repeatedly. */
     struct storage_job *job = replica_job(STORAGE_LOAD);
     job->index = index;
     job->upto = upto;
@@ -266,7 +266,7 @@ void replica_announce_commit(struct replica *replica)
     }
 }
 
-/* --- What consensus asks for --- */
+/* --- Effects of consensus ----------------------------------------------------------------------------------------- */
 
 static void on_replicate(void *arg, uint64_t to, uint64_t index, uint64_t index_term, uint64_t upto)
 {
@@ -279,14 +279,15 @@ static void on_replicate(void *arg, uint64_t to, uint64_t index, uint64_t index_
     replica_pump(replica, to);
 }
 
-/* libraft also answers the empty APPEND that announces each commit. Such an answer shows only that we are there, and
- * costs both nodes as much as any other frame: one now and then is enough. While the disk writes, all are sent: its
- * acknowledgement would pass for the answer, and spoil the leader's measure of round trips. */
-static bool is_needless(struct replica *replica, uint64_t to, const struct message *message)
+/* Returns true for a duplicate acknowledgement that can be dropped. libraft also responds to the empty APPEND that
+ * announces each commit. Such a response only shows liveness but costs as much as any frame, so an occasional one is
+ * enough. All are sent while a disk write is pending, because the leader would otherwise take that write's
+ * acknowledgement as the response and overestimate the round trip. */
+static bool is_redundant_ack(struct replica *replica, uint64_t to, const struct message *message)
 {
     if (message->type != MESSAGE_APPEND_RESULT)
         return false;
-    struct peer *peer = peer_of(replica, to);
+    struct peer *peer = get_or_add_peer(replica, to);
     uint64_t term = consensus_term(replica->core);
     if (message->append_result.rejected > 0 || term != peer->acked_term ||
         message->append_result.index != peer->acked) {
@@ -302,7 +303,7 @@ static bool is_needless(struct replica *replica, uint64_t to, const struct messa
 
 static void on_send(void *arg, uint64_t to, struct message *message)
 {
-    if (!is_needless(arg, to, message))
+    if (!is_redundant_ack(arg, to, message))
         replica_send(arg, to, message);
 }
 

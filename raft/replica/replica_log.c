@@ -1,4 +1,4 @@
-/* Turns the writes that consensus asks for into storage jobs, and handles their results. */
+/* Converts the writes that consensus requests to storage jobs, and handles their results. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"
@@ -24,18 +24,19 @@ void replica_meta_free(struct snapshot_meta *meta)
     *meta = (struct snapshot_meta){0};
 }
 
-static void submit(struct replica *replica, struct storage_job *job)
+static void submit_job(struct replica *replica, struct storage_job *job)
 {
     job->submitted_us = replica->now.boot_us;
     if (replica->disk.unfinished++ == 0) {
         replica->disk.stalled_us = 0;
-        replica->disk.looked_us = replica->now.boot_us;
+        replica->disk.checked_us = replica->now.boot_us;
     }
     replica->io.storage(replica->arg, job);
 }
 
-/* A slow write counts at once and is forgotten over the next dozens. */
-static void note_duration(struct replica *replica, const struct storage_job *job)
+/* Updates the disk latency estimate. A slow write raises it immediately, and it decays over the next few dozen
+ * writes. */
+static void record_write_latency(struct replica *replica, const struct storage_job *job)
 {
     int64_t took_us = replica->now.boot_us - job->submitted_us;
     CHECK(replica->disk.unfinished > 0);
@@ -54,7 +55,7 @@ void replica_persist_vote(void *arg, uint64_t term, uint64_t voted_for)
     job->term = term;
     job->voted_for = voted_for;
     outbox_raise(&replica->outbox);
-    submit(replica, job);
+    submit_job(replica, job);
 }
 
 void replica_persist_entries(void *arg, uint64_t index)
@@ -67,7 +68,7 @@ void replica_persist_entries(void *arg, uint64_t index)
     job->index = index;
     job->n_entries = (uint32_t)n;
     job->entries = tail_copy(tail, index, job->n_entries);
-    submit(replica, job);
+    submit_job(replica, job);
 }
 
 void replica_unload(struct replica *replica)
@@ -79,16 +80,16 @@ void replica_log_done(struct replica *replica, struct storage_job *job)
 {
     struct lapse_error error;
     lapse_result result;
-    /* After a failed write nobody knows what the disk holds. */
+    /* After a failed write, the disk's contents are unknown. */
     if (!replica_survived(replica, job->result, &job->error))
         return;
     switch (job->type) {
     case STORAGE_VOTE:
-        note_duration(replica, job);
+        record_write_latency(replica, job);
         outbox_pass(&replica->outbox);
         break;
     case STORAGE_APPEND:
-        note_duration(replica, job);
+        record_write_latency(replica, job);
         result = consensus_persisted(replica->core, replica_now_ms(replica), job->index, job->entries, job->n_entries,
                                      &error);
         if (replica_survived(replica, result, &error))

@@ -1,12 +1,12 @@
-/* Membership, handing over leadership, and the first entries of a cluster.
+/* Membership changes, leadership transfer and a cluster's bootstrap entries.
  *
- *   add:      a spare, which gets no log yet
- *   promote:  the log is sent to it; once it has caught up it becomes a voter
- *   move:     a member has another address
- *   remove:   any member, the leader too (it steps down when that is committed)
+ *   add       adds a spare, which does not receive the log yet
+ *   promote   sends the log to a spare and makes it a voter once it has caught up
+ *   move      changes a member's address
+ *   remove    removes any member; a leader steps down once its removal is committed
  *
- * One change at a time, and only by a leader that has applied an entry of its own term: a leader that does not know yet
- * what is committed could otherwise propose a change from a configuration that was never agreed upon. */
+ * Only one change may be in progress, and only a leader that has applied an entry of its own term may start one.
+ * Otherwise it could derive a change from a configuration that was never committed. */
 #include "raft/replica/replica_internal.h"
 
 #include <raft.h>
@@ -40,8 +40,8 @@ static lapse_result check_change(const struct replica *replica, struct lapse_err
     return lapse_ok();
 }
 
-/* Ends the node on faults of consensus; refusals are the caller's. */
-static lapse_result outcome(struct replica *replica, lapse_result result, const struct lapse_error *error)
+/* Stops the node on an internal error of consensus. Other errors are only returned to the caller. */
+static lapse_result handle_result(struct replica *replica, lapse_result result, const struct lapse_error *error)
 {
     if (result.code == LAPSE_INTERNAL)
         replica_stop(replica, error);
@@ -57,7 +57,7 @@ static lapse_result submit_members(struct replica *replica, const struct members
     lapse_result result = consensus_submit(replica->core, replica_now_ms(replica), &entry, 1, &local);
     if (!lapse_is_ok(result) && error != NULL)
         *error = local;
-    return outcome(replica, result, &local);
+    return handle_result(replica, result, &local);
 }
 
 lapse_result replica_add(struct replica *replica, uint64_t id, const char *address, struct lapse_error *error)
@@ -97,7 +97,7 @@ lapse_result replica_promote(struct replica *replica, uint64_t id, struct lapse_
         replica->promoting = id;
     else if (error != NULL)
         *error = local;
-    return outcome(replica, result, &local);
+    return handle_result(replica, result, &local);
 }
 
 lapse_result replica_remove(struct replica *replica, uint64_t id, struct lapse_error *error)
@@ -117,7 +117,7 @@ lapse_result replica_remove(struct replica *replica, uint64_t id, struct lapse_e
     return submit_members(replica, &members, error);
 }
 
-/* The spare has caught up: it becomes a voter. */
+/* Makes the spare, which has caught up, a voter. */
 static void finish_promotion(struct replica *replica)
 {
     struct members members;
@@ -166,20 +166,20 @@ lapse_result replica_transfer(struct replica *replica, uint64_t to, struct lapse
     lapse_result result = consensus_transfer(replica->core, replica_now_ms(replica), to, &local);
     if (!lapse_is_ok(result) && error != NULL)
         *error = local;
-    return outcome(replica, result, &local);
+    return handle_result(replica, result, &local);
 }
 
-/* --- Bootstrap --- */
+/* --- Bootstrap ---------------------------------------------------------------------------------------------------- */
 
 #define BOOTSTRAP_EPOCH 1
 
-static lapse_result first_commands(const char *cluster, const char *first_operator, struct slice recovery_key,
-                                   struct slice policy, struct blob **payload, struct lapse_error *error)
+static lapse_result build_bootstrap_entry(const char *cluster, const char *first_operator, struct slice recovery_key,
+                                          struct slice policy, struct blob **payload, struct lapse_error *error)
 {
     struct slice domain = principal_trust_domain(slice_str(first_operator)), member;
-    char room[LIMIT_PRINCIPAL];
+    char buffer[LIMIT_PRINCIPAL];
     lapse_result result =
-        principal_canonical(slice_str(first_operator), domain, "the first operator", room, &member, error);
+        principal_canonical(slice_str(first_operator), domain, "the first operator", buffer, &member, error);
     if (!lapse_is_ok(result))
         return result;
     const struct command commands[] = {
@@ -191,7 +191,7 @@ static lapse_result first_commands(const char *cluster, const char *first_operat
          .member = member,
          .roles = ROLE_OPERATOR,
          .recovery_key = recovery_key},
-        /* INIT makes the list of own domains, at revision 1. */
+        /* INIT creates the list of local domains at revision 1. */
         {.type = COMMAND_APPLY_POLICY, .principal = member, .names = domain.len > 0 ? 1 : 0, .value = policy}};
     const size_t n = policy.len > 0 ? 2 : 1;
     for (size_t i = 0; i < n && lapse_is_ok(result); i++)
@@ -227,7 +227,7 @@ lapse_result replica_bootstrap(const struct replica_member *members, uint32_t n,
     if (lapse_is_ok(result) && members_voters(&first, voters) == 0)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a cluster needs at least one voter");
     if (lapse_is_ok(result))
-        result = first_commands(cluster, first_operator, recovery_key, policy, &payload, error);
+        result = build_bootstrap_entry(cluster, first_operator, recovery_key, policy, &payload, error);
     if (!lapse_is_ok(result))
         return result;
     entries[0] = (struct log_entry){.term = 1, .type = RAFT_CHANGE, .data = members_encode(&first)};

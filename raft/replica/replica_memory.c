@@ -1,10 +1,10 @@
-/* When one voter runs short of memory, the leader refuses commands before they enter the log. All nodes hold the same
- * state, so a command for which one node has no room would crash that node, and a majority of such nodes would stop the
- * cluster.
+/* When any voter runs low on memory, the leader refuses commands that create access before they enter the log. All
+ * nodes hold the same state, so a command that does not fit would crash that node, and a majority of such nodes would
+ * stop the cluster.
  *
- *   each node: how much is left? --every 100 ms while it is little--> SHORTAGE --> leader: what makes new access?
+ *   each node --every 100 ms while memory is low--> SHORTAGE --> leader: refuses commands that create access
  *
- * A report is valid for one second: a node that is gone blocks nobody, and "enough" needs no frame. */
+ * A report expires after one second. A failed node therefore blocks nothing, and recovery needs no frame. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"
@@ -13,7 +13,7 @@
 
 _Static_assert(REPLICA_MEMORY_SHORT == MESSAGE_SHORTAGE_MEMORY, "frames say the same");
 
-static struct shortage *place_for(struct replica *replica, uint64_t node)
+static struct shortage *find_shortage_slot(struct replica *replica, uint64_t node)
 {
     struct shortage *oldest = &replica->shortages[0];
     for (uint32_t i = 0; i < ARRAY_LEN(replica->shortages); i++) {
@@ -25,10 +25,10 @@ static struct shortage *place_for(struct replica *replica, uint64_t node)
     return oldest;
 }
 
-static void note(struct replica *replica, uint64_t node, enum replica_memory memory, uint64_t bytes_max)
+static void record_shortage(struct replica *replica, uint64_t node, enum replica_memory memory, uint64_t bytes_max)
 {
     int64_t until_us = memory == REPLICA_MEMORY_ENOUGH ? 0 : replica->now.boot_us + SHORTAGE_US;
-    *place_for(replica, node) =
+    *find_shortage_slot(replica, node) =
         (struct shortage){.node = node, .memory = memory, .bytes_max = bytes_max, .until_us = until_us};
 }
 
@@ -38,7 +38,7 @@ void replica_set_memory(struct replica *replica, enum replica_memory memory, uin
     if (!replica->started || replica->stopped)
         return;
     replica->io.clock(replica->arg, &replica->now);
-    note(replica, replica->options.node_id, memory, bytes_max);
+    record_shortage(replica, replica->options.node_id, memory, bytes_max);
     if (memory != REPLICA_MEMORY_ENOUGH && replica->leader != 0 && replica->leader != replica->options.node_id)
         replica_send(replica, replica->leader, &message);
 }
@@ -46,40 +46,43 @@ void replica_set_memory(struct replica *replica, enum replica_memory memory, uin
 void replica_shortage_received(struct replica *replica, uint64_t from, const struct message *message)
 {
     if (message->shortage.shortage != MESSAGE_SHORTAGE_DISK)
-        note(replica, from, (enum replica_memory)message->shortage.shortage, message->shortage.size);
+        record_shortage(replica, from, (enum replica_memory)message->shortage.shortage, message->shortage.size);
     for (uint32_t i = 0; i < replica->n_peers && message->shortage.shortage == MESSAGE_SHORTAGE_DISK; i++)
         if (replica->peers[i].id == from)
             replica->peers[i].full_us = replica->now.boot_us;
 }
 
-/* Of those who vote: a newcomer that is too small must not stop the cluster. */
+/* Returns the most severe shortage among the voters, or NULL. Non-voters are ignored, so that an undersized new member
+ * cannot block the cluster. */
 static const struct shortage *worst(const struct replica *replica)
 {
     const struct shortage *worst = NULL;
     for (uint32_t i = 0; i < ARRAY_LEN(replica->shortages); i++) {
-        const struct shortage *one = &replica->shortages[i];
-        const struct replica_member *member =
-            one->until_us > replica->now.boot_us ? members_find(consensus_members(replica->core), one->node) : NULL;
-        if (member != NULL && member->role == REPLICA_VOTER && (worst == NULL || one->memory > worst->memory))
-            worst = one;
+        const struct shortage *shortage_entry = &replica->shortages[i];
+        const struct replica_member *member = shortage_entry->until_us > replica->now.boot_us
+                                                  ? members_find(consensus_members(replica->core), shortage_entry->node)
+                                                  : NULL;
+        if (member != NULL && member->role == REPLICA_VOTER &&
+            (worst == NULL || shortage_entry->memory > worst->memory))
+            worst = shortage_entry;
     }
     return worst;
 }
 
 uint64_t replica_short_of_memory(const struct replica *replica)
 {
-    const struct shortage *one = worst(replica);
-    return one == NULL ? 0 : one->node;
+    const struct shortage *shortage_entry = worst(replica);
+    return shortage_entry == NULL ? 0 : shortage_entry->node;
 }
 
 lapse_result replica_memory_admits(const struct replica *replica, const struct command *command,
                                    struct lapse_error *error)
 {
-    const struct shortage *one = worst(replica);
-    if (one == NULL)
+    const struct shortage *shortage_entry = worst(replica);
+    if (shortage_entry == NULL)
         return lapse_ok();
-    unsigned long long node = one->node, mib = one->bytes_max >> 20;
-    if (one->memory == REPLICA_MEMORY_SHORT)
+    unsigned long long node = shortage_entry->node, mib = shortage_entry->bytes_max >> 20;
+    if (shortage_entry->memory == REPLICA_MEMORY_SHORT)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
                           "node %llu is short of memory (it may use %llu MiB): only what ends or denies access is "
                           "accepted until grants have ended or it has more",

@@ -4,25 +4,26 @@
  *              READ_INDEX <--'                                      |
  *              wait until applied                                   wait until applied
  *
- * A round notes the commit index and asks all voters to prove that they are still in this term. When a majority has
- * done so *after* the round began (raft/time/evidence.h), nobody else can have committed anything before it began, so a
- * node that has applied up to that index has seen everything acknowledged before. Rounds don't overlap; a read that
- * arrives meanwhile joins the next.
+ * A *round* records the commit index and probes all voters. Once a majority has proved that it was in this term *after*
+ * the round began (raft/time/evidence.h), no other leader can have committed anything before that moment. A node that
+ * has applied the recorded index has thus seen every write that was acknowledged earlier. Rounds do not overlap, and a
+ * read that arrives during one joins the next.
  *
- * A follower's question is such a proof itself, for the reads that it asks about: it was made after they began, and says
- * the term. Of three voters the follower and the leader are a majority, so the leader answers at once, with its commit
- * index of a moment after the question came. Of five, one more voter's proof is enough.
+ * A follower's READ is itself such a proof for the reads that it covers, because it was sent after they began and
+ * carries the term. With three voters, the follower and the leader are a majority, so the leader responds immediately
+ * with its current commit index. With five, one more voter's proof is enough.
  *
- * The answer's time: the leader's cluster time, plus all the time since we asked. Never less than cluster time now. */
+ * The time of a read is the leader's cluster time plus all time since the request was sent, so it is never below the
+ * current cluster time. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"
 #include "base/drift.h"
 
-#define PROBE_AGAIN_US (50ll * 1000)
-#define ASK_AGAIN_US (100ll * 1000)
+#define PROBE_RETRY_US (50ll * 1000)
+#define READ_RETRY_US (100ll * 1000)
 
-/* --- Lists --- */
+/* --- Lists -------------------------------------------------------------------------------------------------------- */
 
 static void unlink_read(struct reads *reads, struct replica_read *read)
 {
@@ -43,13 +44,13 @@ static void link_last(struct reads *reads, struct replica_read *read, enum read_
     list->n++;
 }
 
-static void move(struct reads *reads, struct replica_read *read, enum read_stage stage)
+static void move_read(struct reads *reads, struct replica_read *read, enum read_stage stage)
 {
     unlink_read(reads, read);
     link_last(reads, read, stage);
 }
 
-/* --- Taking and ending --- */
+/* --- Starting and finishing --------------------------------------------------------------------------------------- */
 
 void replica_read(struct replica *replica, struct replica_read *read, int64_t timeout_ms)
 {
@@ -73,10 +74,10 @@ void replica_cancel_read(struct replica *replica, struct replica_read *read)
     unlink_read(&replica->reads, read);
 }
 
-static void give_up(struct reads *reads, struct replica_read *read)
+static void fail_read(struct reads *reads, struct replica_read *read)
 {
     read->result = lapse_failed(LAPSE_UNAVAILABLE);
-    move(reads, read, READ_FINISHED);
+    move_read(reads, read, READ_FINISHED);
 }
 
 void replica_reads_stop(struct replica *replica)
@@ -84,12 +85,12 @@ void replica_reads_stop(struct replica *replica)
     struct reads *reads = &replica->reads;
     for (int stage = READ_NEW; stage <= READ_APPLYING; stage++) {
         while (reads->lists[stage].first != NULL)
-            give_up(reads, reads->lists[stage].first);
+            fail_read(reads, reads->lists[stage].first);
     }
 }
 
-/* An upper bound of cluster time now, from what the leader said and how long ago it can have been at most. */
-static int64_t time_of(const struct replica *replica, const struct replica_read *read)
+/* Returns an upper bound of the current cluster time, from the leader's time and the maximum age of that time. */
+static int64_t compute_read_time(const struct replica *replica, const struct replica_read *read)
 {
     int64_t age = replica->now.boot_us - read->leader_stamp_us;
     int64_t time_us = read->leader_time_us + drift_most_us(age);
@@ -104,26 +105,26 @@ void replica_reads_finish(struct replica *replica)
     for (struct replica_read *read = reads->lists[READ_APPLYING].first; read != NULL; read = next) {
         next = read->next;
         if (read->index <= replica->applied && read->end <= replica->applied)
-            move(reads, read, READ_FINISHED);
+            move_read(reads, read, READ_FINISHED);
     }
     for (uint32_t n = reads->lists[READ_FINISHED].n; n > 0 && reads->lists[READ_FINISHED].first != NULL; n--) {
         struct replica_read *read = reads->lists[READ_FINISHED].first;
         unlink_read(reads, read);
-        read->done(read, read->result, lapse_is_ok(read->result) ? time_of(replica, read) : 0);
+        read->done(read, read->result, lapse_is_ok(read->result) ? compute_read_time(replica, read) : 0);
     }
 }
 
-static void index_known(struct replica *replica, struct replica_read *read, uint64_t index, uint64_t end,
-                        int64_t time_us, int64_t stamp_us)
+static void set_read_index(struct replica *replica, struct replica_read *read, uint64_t index, uint64_t end,
+                           int64_t time_us, int64_t stamp_us)
 {
     read->index = index;
     read->end = read->whole_log ? end : 0;
     read->leader_time_us = time_us;
     read->leader_stamp_us = stamp_us;
-    move(&replica->reads, read, READ_APPLYING);
+    move_read(&replica->reads, read, READ_APPLYING);
 }
 
-/* --- The leader's rounds --- */
+/* --- The leader's rounds ------------------------------------------------------------------------------------------ */
 
 static void probe_voters(struct replica *replica)
 {
@@ -142,7 +143,7 @@ static void begin_round(struct replica *replica)
     struct reads *reads = &replica->reads;
     reads->round_running = true;
     reads->round = ++reads->next_round;
-    /* Frames made from now on have later stamps; those made before prove nothing about reads that have come since. */
+    /* Only frames that are built from now on, which have later stamps, can confirm the reads of this round. */
     reads->round_stamp = replica_next_stamp(replica);
     reads->round_index = consensus_commit(replica->core);
     memcpy(reads->remote[0], reads->remote[1], sizeof reads->remote[0]);
@@ -150,24 +151,25 @@ static void begin_round(struct replica *replica)
     reads->n_remote[1] = 0;
     while (reads->lists[READ_NEW].first != NULL) {
         reads->lists[READ_NEW].first->round = reads->round;
-        move(reads, reads->lists[READ_NEW].first, READ_ASKED);
+        move_read(reads, reads->lists[READ_NEW].first, READ_ASKED);
     }
     probe_voters(replica);
 }
 
-/* Answers those of `n` followers for whom a majority was in this term after `stamp`; returns how many are left. */
-static uint32_t answer_followers(struct replica *replica, struct remote_read *remote, uint32_t n, uint64_t stamp,
-                                 uint64_t index)
+/* Responds to those of the `n` follower reads for which a majority was in this term after `stamp`. Returns the number
+ * that remain. */
+static uint32_t respond_to_followers(struct replica *replica, struct remote_read *remote, uint32_t n, uint64_t stamp,
+                                     uint64_t index)
 {
     uint64_t end = tail_last(consensus_tail(replica->core));
-    /* A command that came just before the question is not in the log yet: it waits for the next entry. */
+    /* A command that was forwarded just before the READ is not in the log yet, so include the next entry. */
     end += replica->batch.lanes[LANE_ENDS].n + replica->batch.lanes[LANE_OTHERS].n > 0;
     uint32_t left = 0;
     for (uint32_t i = 0; i < n; i++) {
-        struct message answer = {.type = MESSAGE_READ_INDEX,
-                                 .read_index = {.sequence = remote[i].sequence, .index = index, .end = end}};
+        struct message response = {.type = MESSAGE_READ_INDEX,
+                                   .read_index = {.sequence = remote[i].sequence, .index = index, .end = end}};
         if (evidence_since_asked(&replica->evidence, replica->options.node_id, remote[i].from) >= stamp)
-            replica_send(replica, remote[i].from, &answer);
+            replica_send(replica, remote[i].from, &response);
         else
             remote[left++] = remote[i];
     }
@@ -183,20 +185,20 @@ static void end_round(struct replica *replica)
     reads->round_running = false;
     for (struct replica_read *read = reads->lists[READ_ASKED].first; read != NULL; read = next) {
         next = read->next;
-        index_known(replica, read, reads->round_index, end, time_us, replica->now.boot_us);
+        set_read_index(replica, read, reads->round_index, end, time_us, replica->now.boot_us);
     }
 }
 
-static void lead_rounds(struct replica *replica)
+static void run_rounds(struct replica *replica)
 {
     struct reads *reads = &replica->reads;
     if (replica_is_ready(replica))
-        reads->n_remote[1] = answer_followers(replica, reads->remote[1], reads->n_remote[1], UINT64_MAX,
-                                              consensus_commit(replica->core));
+        reads->n_remote[1] = respond_to_followers(replica, reads->remote[1], reads->n_remote[1], UINT64_MAX,
+                                                  consensus_commit(replica->core));
     for (;;) {
         if (reads->round_running) {
-            reads->n_remote[0] =
-                answer_followers(replica, reads->remote[0], reads->n_remote[0], reads->round_stamp, reads->round_index);
+            reads->n_remote[0] = respond_to_followers(replica, reads->remote[0], reads->n_remote[0], reads->round_stamp,
+                                                      reads->round_index);
             bool own_wait = reads->lists[READ_ASKED].n > 0 &&
                             evidence_since(&replica->evidence, replica->options.node_id) < reads->round_stamp;
             if (own_wait || reads->n_remote[0] > 0)
@@ -207,7 +209,7 @@ static void lead_rounds(struct replica *replica)
             return;
         begin_round(replica);
     }
-    if (replica->now.boot_us - reads->probed_us >= PROBE_AGAIN_US)
+    if (replica->now.boot_us - reads->probed_us >= PROBE_RETRY_US)
         probe_voters(replica);
 }
 
@@ -215,8 +217,8 @@ void replica_reads_asked(struct replica *replica, uint64_t from, const struct me
 {
     struct reads *reads = &replica->reads;
     if (replica->state != REPLICA_LEADER || message->envelope.term != replica->term)
-        return; /* it asks again when it hears of the leader and its term */
-    /* A later question of the same node covers its earlier ones. */
+        return; /* The follower retries once it has learned the leader and the term. */
+    /* A later request from the same node covers its earlier ones. */
     for (uint32_t i = 0; i < reads->n_remote[1]; i++) {
         if (reads->remote[1][i].from != from)
             continue;
@@ -228,7 +230,7 @@ void replica_reads_asked(struct replica *replica, uint64_t from, const struct me
         reads->remote[1][reads->n_remote[1]++] = (struct remote_read){from, message->read.sequence};
 }
 
-/* --- The follower's questions --- */
+/* --- The follower's requests -------------------------------------------------------------------------------------- */
 
 void replica_reads_answered(struct replica *replica, uint64_t from, const struct message *message)
 {
@@ -237,16 +239,16 @@ void replica_reads_answered(struct replica *replica, uint64_t from, const struct
     int64_t echo_us = replica_echo_us(replica, &message->envelope);
     if (replica->leader != from || message->envelope.time_us == 0 || echo_us == 0)
         return;
-    /* An answer to a question covers everything that was asked with it or before it. */
+    /* A response covers all reads of its own and of earlier requests. */
     for (struct replica_read *read = reads->lists[READ_ASKED].first; read != NULL; read = next) {
         next = read->next;
         if (read->round <= message->read_index.sequence && message->read_index.sequence <= reads->next_round)
-            index_known(replica, read, message->read_index.index, message->read_index.end, message->envelope.time_us,
-                        echo_us);
+            set_read_index(replica, read, message->read_index.index, message->read_index.end, message->envelope.time_us,
+                           echo_us);
     }
 }
 
-/* --- Both --- */
+/* --- Leaders and followers ---------------------------------------------------------------------------------------- */
 
 void replica_reads_leader_changed(struct replica *replica)
 {
@@ -254,32 +256,33 @@ void replica_reads_leader_changed(struct replica *replica)
     reads->round_running = false;
     reads->n_remote[0] = reads->n_remote[1] = 0;
     while (reads->lists[READ_ASKED].first != NULL)
-        move(reads, reads->lists[READ_ASKED].first, READ_NEW);
-    /* What the old leader had not committed may never come: the new one is asked how much there is. */
+        move_read(reads, reads->lists[READ_ASKED].first, READ_NEW);
+    /* The old leader's uncommitted entries may never be committed, so request the end of the log from the new
+     * leader. */
     struct replica_read *next;
     for (struct replica_read *read = reads->lists[READ_APPLYING].first; read != NULL; read = next) {
         next = read->next;
         if (read->end > replica->applied)
-            move(reads, read, READ_NEW);
+            move_read(reads, read, READ_NEW);
     }
 }
 
 void replica_reads_flush(struct replica *replica)
 {
     if (replica->state == REPLICA_LEADER) {
-        lead_rounds(replica);
+        run_rounds(replica);
         return;
     }
     struct reads *reads = &replica->reads;
-    bool again = reads->lists[READ_ASKED].n > 0 && replica->now.boot_us - reads->asked_us >= ASK_AGAIN_US;
+    bool again = reads->lists[READ_ASKED].n > 0 && replica->now.boot_us - reads->asked_us >= READ_RETRY_US;
     if (replica->leader != 0 && (reads->lists[READ_NEW].n > 0 || again)) {
-        struct message question = {.type = MESSAGE_READ, .read.sequence = ++reads->next_round};
+        struct message request = {.type = MESSAGE_READ, .read.sequence = ++reads->next_round};
         while (reads->lists[READ_NEW].first != NULL) {
-            reads->lists[READ_NEW].first->round = question.read.sequence;
-            move(reads, reads->lists[READ_NEW].first, READ_ASKED);
+            reads->lists[READ_NEW].first->round = request.read.sequence;
+            move_read(reads, reads->lists[READ_NEW].first, READ_ASKED);
         }
         reads->asked_us = replica->now.boot_us;
-        replica_send(replica, replica->leader, &question);
+        replica_send(replica, replica->leader, &request);
     }
 }
 
@@ -290,7 +293,7 @@ static void expire_list(struct replica *replica, enum read_stage stage)
     for (struct replica_read *read = reads->lists[stage].first; read != NULL; read = next) {
         next = read->next;
         if (read->deadline_us <= replica->now.boot_us)
-            give_up(reads, read);
+            fail_read(reads, read);
         else if (read->deadline_us < reads->due_us)
             reads->due_us = read->deadline_us;
     }
@@ -316,8 +319,8 @@ int64_t replica_reads_due_us(const struct replica *replica)
         return 0;
     int64_t again = INT64_MAX;
     if (leads && reads->round_running)
-        again = reads->probed_us + PROBE_AGAIN_US;
+        again = reads->probed_us + PROBE_RETRY_US;
     else if (!leads && replica->leader != 0 && reads->lists[READ_ASKED].n > 0)
-        again = reads->asked_us + ASK_AGAIN_US;
+        again = reads->asked_us + READ_RETRY_US;
     return again < due ? again : due;
 }

@@ -1,14 +1,14 @@
-/* Our own snapshots: the store is frozen (which is cheap) and written beside the log. That file then becomes the
- * snapshot, and the log that it covers is dropped.
+/* Local snapshots. The store is frozen, which is cheap, and written to a file while the log continues. That file then
+ * becomes the current snapshot, and the entries that it covers are dropped.
  *
- *   enough applied --> [waits for its turn] --> freeze, SAVE --> [held until the driver lets the log go] --> COMMIT
- *     --> consensus forgets, the tail is trimmed
+ *   threshold reached --> [wait for its turn] --> freeze, SAVE --> [deferred until observer.may_drop] --> COMMIT
+ *     --> consensus and the tail drop the entries
  *
  * All nodes have the same log, so their snapshots fall due together. They take turns, so that a majority always has its
- * disk and processors free for commits (docs/decisions/0080-snapshots-take-turns.md). Nothing but speed depends on that.
+ * disk and CPUs available for commits (docs/decisions/0080-snapshots-take-turns.md). This affects only performance.
  *
- * No snapshot is taken while one from the leader is arriving, and none is accepted from the leader while ours is being
- * taken: the two would disagree about the log. */
+ * A local snapshot and a snapshot from the leader are never in progress together, because they would make conflicting
+ * changes to the log. */
 #include "raft/replica/limits.h"
 #include "raft/replica/replica_internal.h"
 
@@ -16,16 +16,16 @@
 
 #define RETRY_US (10ll * 1000 * 1000)
 
-/* The whole state is written each time: the larger it is, the longer the log may get. To read that log again takes a
- * restart about half as long as to read the state. */
+/* Each snapshot writes the whole state, so the log may grow to this fraction of the state's size. Replaying that log at
+ * startup takes about half as long as loading the state. */
 #define STATE_PER_LOG 4u
 
-/* A node that waits or writes says so again and again: one that has died is soon forgotten. */
-#define TURN_TELL_US (100ll * 1000)
+/* A node repeats its state while it waits or writes, so that the state of a failed node soon expires. */
+#define TURN_REPEAT_US (100ll * 1000)
 #define TURN_VALID_US (1000ll * 1000)
-/* What the loops of two nodes may add to a round trip. */
+/* Margin that the event loops of two nodes may add to a round trip. */
 #define TURN_LISTEN_US (20ll * 1000)
-/* With a log of this size, in percent of that at which a snapshot is due, a node waits for nobody. */
+/* Log size, as a percentage of the snapshot threshold, at which a node stops waiting for its turn. */
 #define OVERDUE_PERCENT 150u
 
 static uint64_t due_bytes(const struct replica *replica)
@@ -43,7 +43,7 @@ static bool is_due(const struct replica *replica, uint64_t percent)
             tail_bytes(tail, since + 1, replica->applied) * 100 / percent >= due_bytes(replica));
 }
 
-/* --- Turns --- */
+/* --- Turns -------------------------------------------------------------------------------------------------------- */
 
 void replica_snapshot_turn_received(struct replica *replica, uint64_t from, const struct message *message)
 {
@@ -61,15 +61,15 @@ static bool takes_turns(const struct replica *replica)
     return members->n > 1 && members_find(members, replica->options.node_id) != NULL;
 }
 
-static void tell_turn(struct replica *replica, enum message_turn turn)
+static void announce_turn(struct replica *replica, enum message_turn turn)
 {
     int64_t now_us = replica->now.boot_us;
     if (turn != replica->turn)
         replica->turn_since_us = now_us;
-    else if (turn == MESSAGE_TURN_NONE || now_us - replica->turn_told_us < TURN_TELL_US)
+    else if (turn == MESSAGE_TURN_NONE || now_us - replica->turn_sent_us < TURN_REPEAT_US)
         return;
     replica->turn = turn;
-    replica->turn_told_us = now_us;
+    replica->turn_sent_us = now_us;
     const struct members *members = consensus_members(replica->core);
     for (uint32_t i = 0; i < members->n && takes_turns(replica); i++) {
         struct message message = {.type = MESSAGE_SNAPSHOT_TURN, .snapshot_turn.turn = turn};
@@ -78,8 +78,9 @@ static void tell_turn(struct replica *replica, enum message_turn turn)
     }
 }
 
-/* A node first says that it waits, and listens for a round trip. By then it has heard of each node that began without
- * having heard of it. Of those that wait, the smallest id goes first. */
+/* Returns true if this node may write its snapshot now. It first announces that it is waiting and listens for one round
+ * trip, after which it knows every node that started without having received the announcement. Among waiting nodes, the
+ * lowest ID goes first. */
 static bool has_turn(const struct replica *replica)
 {
     int64_t now_us = replica->now.boot_us;
@@ -98,9 +99,10 @@ static bool has_turn(const struct replica *replica)
     return true;
 }
 
-/* --- Taking one --- */
+/* --- Taking a snapshot -------------------------------------------------------------------------------------------- */
 
-/* What is derived from the log must be safe before the log goes, but not at the price of the disk. */
+/* Returns true if the log may be compacted. Data that is derived from the log must be durable first, unless waiting
+ * would let the log fill the disk. */
 static bool may_drop(const struct replica *replica)
 {
     const struct tail *tail = consensus_tail(replica->core);
@@ -109,18 +111,18 @@ static bool may_drop(const struct replica *replica)
                due_bytes(replica) + LIMIT_LOG_HELD_SNAPSHOTS * replica->options.snapshot_bytes;
 }
 
-static void let_go(struct replica *replica)
+static void submit_held_commit(struct replica *replica)
 {
     if (replica->stopped || replica->held == NULL || !may_drop(replica))
         return;
     struct storage_job *job = replica->held;
     replica->held = NULL;
-    /* As it is now: followers may have come nearer. */
+    /* Compute this only now, when the job is submitted. */
     job->keep_from = consensus_keep_from(replica->core, job->meta.index, replica->options.trailing_entries);
     replica->io.storage(replica->arg, job);
 }
 
-void replica_snapshot_give_way(struct replica *replica)
+void replica_snapshot_abandon(struct replica *replica)
 {
     if (replica->held == NULL)
         return;
@@ -138,7 +140,7 @@ struct snapshot_meta replica_snapshot_meta(const struct replica *replica)
                                   .configuration = blob_ref(replica->configuration)};
 }
 
-static void take(struct replica *replica)
+static void start_snapshot(struct replica *replica)
 {
     replica->view = store_freeze(replica->store);
     if (replica->view == NULL)
@@ -156,16 +158,18 @@ static void take(struct replica *replica)
 
 void replica_snapshot_maybe_take(struct replica *replica)
 {
-    let_go(replica);
+    submit_held_commit(replica);
     if (replica->stopped)
         return;
     bool wants = !replica->taking && replica->view == NULL && replica->configuration != NULL &&
                  !replica_receiving_busy(replica) && !consensus_installing(replica->core) &&
                  replica->now.boot_us >= replica->snapshot_retry_us && is_due(replica, 100);
     if (wants && has_turn(replica))
-        take(replica);
-    /* A backup waits for nobody, but it costs as much: the others wait for it. */
-    tell_turn(replica, replica->view != NULL ? MESSAGE_TURN_WRITES : wants ? MESSAGE_TURN_WAITS : MESSAGE_TURN_NONE);
+        start_snapshot(replica);
+    /* A backup does not wait for a turn, but it costs as much as a snapshot, so other nodes wait for it. */
+    announce_turn(replica, replica->view != NULL ? MESSAGE_TURN_WRITES
+                           : wants               ? MESSAGE_TURN_WAITS
+                                                 : MESSAGE_TURN_NONE);
 }
 
 void replica_snapshot_saved(struct replica *replica, struct storage_job *saved)
@@ -182,7 +186,7 @@ void replica_snapshot_saved(struct replica *replica, struct storage_job *saved)
     struct storage_job *job = replica_job(STORAGE_SNAPSHOT_COMMIT);
     job->meta = replica_meta_copy(&saved->meta);
     replica->held = job;
-    let_go(replica);
+    submit_held_commit(replica);
 }
 
 void replica_snapshot_committed(struct replica *replica, struct storage_job *job)
@@ -206,6 +210,7 @@ void replica_swap_store(struct replica *replica, struct store *store, const stru
     cluster_clock_applied(&replica->clock, store_time_ms(store), replica->now.boot_us);
     if (replica->observer.on_store_replaced != NULL)
         replica->observer.on_store_replaced(replica->arg);
-    /* The entries with our commands may lie inside the snapshot, and will never be seen here. */
+    /* The entries with this node's commands may be inside the snapshot, in which case they are never applied
+     * individually. */
     replica_writes_lost(replica);
 }

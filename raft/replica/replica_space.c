@@ -1,29 +1,30 @@
-/* Full disks. Commands that create access need a majority with room; commands that end access may use the remaining
- * space.
+/* Handles full disks. Commands that create access need a majority with free space. Commands that end access may use the
+ * remaining space.
  *
- *   each node: is its reserve touched? --every 100 ms while it is--> SHORTAGE --> all members
+ *   each node --every 100 ms while it is low on space--> SHORTAGE --> all members
  *
- *   the leader knows of   a majority with room, itself in it       it accepts everything
- *                         a majority with room, without itself     likewise, and hands over to one that has room
- *                         no such majority                         it refuses new access, and names the full nodes
+ * The leader's behavior depends on these reports:
+ * - If a majority that includes the leader has space, it accepts all commands.
+ * - If a majority without the leader has space, it accepts all commands and transfers leadership to one of those nodes.
+ * - Otherwise, it refuses new access and names the full nodes.
  *
- * A report is valid for one second, so "there is room again" needs no frame. While one node's disk is full, a member
- * that has long been silent also counts as having no room: the full node is then needed for each change, and its space
- * has to last.
+ * A report expires after one second, so recovery needs no frame. While any node's disk is full, a member that has long
+ * been silent also counts as having no space, because the full node is then needed for every commit and its space must
+ * last.
  *
- * Leadership does not bounce between two nearly full nodes: a node is not handed leadership for ten minutes after its
- * disk was full. */
+ * To keep leadership from bouncing between two nearly full nodes, a node is not a transfer target for ten minutes after
+ * its disk was full. */
 #include "raft/replica/replica_internal.h"
 
 #include <stdio.h>
 
 #include "base/check.h"
 
-#define WORD_US (1000ll * 1000)
-/* A node that is started anew is back before that. */
+#define REPORT_VALID_US (1000ll * 1000)
+/* A node that is restarted returns within this time. */
 #define SILENCE_US (10ll * 1000 * 1000)
-#define FULL_LATELY_US (600ll * 1000 * 1000)
-/* An attempt to hand over that comes to nothing costs callers an election timeout. */
+#define RECENTLY_FULL_US (600ll * 1000 * 1000)
+/* A failed transfer blocks clients for an election timeout. */
 #define RETRY_US (10ll * 1000 * 1000)
 
 void replica_set_low_on_space(struct replica *replica, bool low)
@@ -40,7 +41,7 @@ void replica_set_low_on_space(struct replica *replica, bool low)
     }
 }
 
-/* Of a member that was never heard: all zero. */
+/* Returns a copy of the peer's state, which is zeroed if no frame has arrived from it. */
 static struct peer peer_of(const struct replica *replica, uint64_t id)
 {
     for (uint32_t i = 0; i < replica->n_peers; i++)
@@ -49,83 +50,84 @@ static struct peer peer_of(const struct replica *replica, uint64_t id)
     return (struct peer){.id = id};
 }
 
-/* --- What makes new access --- */
+/* --- Admission of commands ---------------------------------------------------------------------------------------- */
 
-enum room { HAS_ROOM, IS_FULL, IS_SILENT };
+enum space_state { HAS_SPACE, IS_FULL, IS_SILENT };
 
-static enum room room_of(const struct replica *replica, uint64_t id)
+static enum space_state get_space_state(const struct replica *replica, uint64_t id)
 {
     if (id == replica->options.node_id)
-        return replica->low_on_space ? IS_FULL : HAS_ROOM;
+        return replica->low_on_space ? IS_FULL : HAS_SPACE;
     const struct peer peer = peer_of(replica, id);
-    if (peer.full_us != 0 && replica->now.boot_us - peer.full_us < WORD_US)
+    if (peer.full_us != 0 && replica->now.boot_us - peer.full_us < REPORT_VALID_US)
         return IS_FULL;
-    /* Only a leader hears from everybody, once it leads. */
+    /* Only the leader receives frames from all members, and only since it was elected. */
     int64_t heard_us = peer.heard_us > replica->leading_since_us ? peer.heard_us : replica->leading_since_us;
-    return replica->state == REPLICA_LEADER && replica->now.boot_us - heard_us >= SILENCE_US ? IS_SILENT : HAS_ROOM;
+    return replica->state == REPLICA_LEADER && replica->now.boot_us - heard_us >= SILENCE_US ? IS_SILENT : HAS_SPACE;
 }
 
-/* With each write: no more than counting. */
+/* Returns true if new access must be refused. It runs for every write, so it only counts. */
 static bool is_refused(const struct replica *replica)
 {
     const struct members *members = consensus_members(replica->core);
-    uint32_t n = 0, n_room = 0, n_full = 0;
+    uint32_t n = 0, n_with_space = 0, n_full = 0;
     for (uint32_t i = 0; i < members->n; i++) {
         if (members->list[i].role != REPLICA_VOTER)
             continue;
-        enum room room = room_of(replica, members->list[i].id);
+        enum space_state space_state = get_space_state(replica, members->list[i].id);
         n++;
-        n_room += room == HAS_ROOM;
-        n_full += room == IS_FULL;
+        n_with_space += space_state == HAS_SPACE;
+        n_full += space_state == IS_FULL;
     }
-    return n_full > 0 && 2 * n_room <= n;
+    return n_full > 0 && 2 * n_with_space <= n;
 }
 
-bool replica_short_of_space(const struct replica *replica, char *who, size_t size)
+bool replica_short_of_space(const struct replica *replica, char *nodes, size_t size)
 {
     const struct members *members = consensus_members(replica->core);
     size_t len = 0;
-    who[0] = '\0';
+    nodes[0] = '\0';
     if (!is_refused(replica))
         return false;
     for (uint32_t i = 0; i < members->n && len < size; i++) {
-        enum room room = room_of(replica, members->list[i].id);
-        if (members->list[i].role != REPLICA_VOTER || room == HAS_ROOM)
+        enum space_state space_state = get_space_state(replica, members->list[i].id);
+        if (members->list[i].role != REPLICA_VOTER || space_state == HAS_SPACE)
             continue;
-        len += (size_t)snprintf(who + len, size - len, "%snode %llu %s", len == 0 ? "" : ", ",
+        len += (size_t)snprintf(nodes + len, size - len, "%snode %llu %s", len == 0 ? "" : ", ",
                                 (unsigned long long)members->list[i].id,
-                                room == IS_FULL ? "is low on disk space" : "doesn't answer");
+                                space_state == IS_FULL ? "is low on disk space" : "doesn't answer");
     }
     return true;
 }
 
 lapse_result replica_space_admits(const struct replica *replica, struct lapse_error *error)
 {
-    char who[REPLICA_SPACE_SIZE];
+    char nodes[REPLICA_SPACE_SIZE];
     if (replica->state != REPLICA_LEADER || !is_refused(replica))
         return lapse_ok();
-    (void)replica_short_of_space(replica, who, sizeof who);
+    (void)replica_short_of_space(replica, nodes, sizeof nodes);
     return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                      "%s: only what ends or denies access is accepted until there is more room", who);
+                      "%s: only what ends or denies access is accepted until there is more room", nodes);
 }
 
-/* --- Who leads --- */
+/* --- Leadership --------------------------------------------------------------------------------------------------- */
 
 bool replica_space_was_full(const struct replica *replica, const struct peer *peer)
 {
-    return peer->full_us != 0 && replica->now.boot_us - peer->full_us < FULL_LATELY_US;
+    return peer->full_us != 0 && replica->now.boot_us - peer->full_us < RECENTLY_FULL_US;
 }
 
-/* The voter with room that has the most of the log; 0: none. */
-static uint64_t successor(const struct replica *replica)
+/* Returns the responsive voter with free space and the longest log, or 0. */
+static uint64_t find_successor(const struct replica *replica)
 {
     const struct members *members = consensus_members(replica->core);
     uint64_t best = 0, most = 0;
     for (uint32_t i = 0; i < members->n; i++) {
         const struct peer peer = peer_of(replica, members->list[i].id);
         uint64_t match = consensus_match(replica->core, peer.id);
-        bool answers = peer.id != replica->options.node_id && replica->now.boot_us - peer.heard_us < WORD_US;
-        if (members->list[i].role != REPLICA_VOTER || !answers || replica_space_was_full(replica, &peer) ||
+        bool is_responsive =
+            peer.id != replica->options.node_id && replica->now.boot_us - peer.heard_us < REPORT_VALID_US;
+        if (members->list[i].role != REPLICA_VOTER || !is_responsive || replica_space_was_full(replica, &peer) ||
             match <= most)
             continue;
         best = peer.id;
@@ -134,16 +136,16 @@ static uint64_t successor(const struct replica *replica)
     return best;
 }
 
-void replica_space_look(struct replica *replica)
+void replica_space_check(struct replica *replica)
 {
     int64_t now_us = replica->now.boot_us;
-    /* All who are full have said so by then. */
-    bool may_know = replica->state == REPLICA_LEADER && now_us - replica->leading_since_us >= WORD_US;
-    if (!replica->low_on_space || !may_know || now_us < replica->space_retry_us || is_refused(replica))
+    /* All nodes with a full disk have reported within this time. */
+    bool has_reports = replica->state == REPLICA_LEADER && now_us - replica->leading_since_us >= REPORT_VALID_US;
+    if (!replica->low_on_space || !has_reports || now_us < replica->space_retry_us || is_refused(replica))
         return;
-    uint64_t to = successor(replica);
+    uint64_t to = find_successor(replica);
     replica->space_retry_us = now_us + RETRY_US;
-    /* Refused while it hands over already: somebody has asked it to. */
+    /* This fails if a transfer is already in progress, which is harmless. */
     lapse_result begun = to == 0 ? lapse_ok() : replica_transfer(replica, to, NULL);
     (void)begun;
 }

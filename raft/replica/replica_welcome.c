@@ -1,18 +1,17 @@
-/* Decides which nodes' frames are accepted. A certificate proves that a peer is node 7, not that node 7 belongs to this
- * cluster. These nodes are accepted ("welcome"):
+/* Decides which nodes' frames are accepted. A certificate proves that a peer is node 7, but not that node 7 belongs to
+ * this cluster. The following nodes are accepted ("welcome"):
+ * - Members of the current or the last committed configuration.
+ * - Nodes that the operator lists. A joining node has no configuration yet, and after a long absence all members that a
+ *   node knew may be gone.
+ * - Nodes in a newer configuration that one of the above reports. They have joined while this node was away.
  *
- *   - members: of the configuration in force, and of the last one that is committed;
- *   - nodes that the operator names: a newcomer has no configuration yet, and after a long absence all members that it
- *     knew may be gone;
- *   - nodes named by one of the above that knows a newer configuration than ours: they have joined while we were away.
- *
- * A node's id is never used again: once a node was removed, no earlier report makes it welcome, and its own reports
- * about others no longer count. */
+ * Node IDs are never reused. After a node has been removed, no earlier report makes it welcome, and its own reports are
+ * ignored. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"
 
-static bool names(const struct naming *naming, uint64_t id)
+static bool contains_node(const struct naming *naming, uint64_t id)
 {
     for (uint32_t i = 0; i < naming->n; i++)
         if (naming->ids[i] == id)
@@ -20,13 +19,13 @@ static bool names(const struct naming *naming, uint64_t id)
     return false;
 }
 
-/* Those whose word counts: anybody else could name themselves. */
+/* Returns true if the node's reports are trusted. Any other node could report itself as a member. */
 static bool is_known(const struct replica *replica, uint64_t id)
 {
-    return consensus_is_member(replica->core, id) || names(&replica->joined, id);
+    return consensus_is_member(replica->core, id) || contains_node(&replica->joined, id);
 }
 
-static bool counts(const struct replica *replica, const struct naming *naming)
+static bool is_valid_report(const struct replica *replica, const struct naming *naming)
 {
     return naming->index > replica->configuration_index && is_known(replica, naming->by);
 }
@@ -36,12 +35,12 @@ bool replica_is_welcome(const struct replica *replica, uint64_t id)
     if (is_known(replica, id))
         return true;
     for (uint32_t i = 0; i < ARRAY_LEN(replica->namings); i++)
-        if (counts(replica, &replica->namings[i]) && names(&replica->namings[i], id))
+        if (is_valid_report(replica, &replica->namings[i]) && contains_node(&replica->namings[i], id))
             return true;
     return false;
 }
 
-/* The one that `by` has, or a free one; NULL: as many as can be members have told of others already. */
+/* Returns the slot for the report of node `by`, a free slot, or NULL if all slots hold valid reports. */
 static struct naming *naming_of(struct replica *replica, uint64_t by)
 {
     struct naming *free = NULL;
@@ -49,13 +48,13 @@ static struct naming *naming_of(struct replica *replica, uint64_t by)
         struct naming *naming = &replica->namings[i];
         if (naming->by == by)
             return naming;
-        if (!counts(replica, naming))
+        if (!is_valid_report(replica, naming))
             free = naming;
     }
     return free;
 }
 
-static void name(struct naming *naming, uint64_t by, uint64_t index, const struct members *members)
+static void set_naming(struct naming *naming, uint64_t by, uint64_t index, const struct members *members)
 {
     *naming = (struct naming){.by = by, .index = index, .n = members->n};
     for (uint32_t i = 0; i < members->n; i++)
@@ -64,18 +63,19 @@ static void name(struct naming *naming, uint64_t by, uint64_t index, const struc
 
 bool replica_told_members(struct replica *replica, uint64_t by, uint64_t index, const struct members *members)
 {
-    bool is_news = index > replica->configuration_index && is_known(replica, by);
-    struct naming *naming = is_news ? naming_of(replica, by) : NULL;
+    bool is_newer = index > replica->configuration_index && is_known(replica, by);
+    struct naming *naming = is_newer ? naming_of(replica, by) : NULL;
     if (naming != NULL)
-        name(naming, by, index, members);
+        set_naming(naming, by, index, members);
     return naming != NULL;
 }
 
-/* Members need nobody's word, and would still have it once they are removed. */
+/* Current members are omitted from the list. They do not need it, and it would keep them welcome after their
+ * removal. */
 void replica_join(struct replica *replica, const struct members *members)
 {
     struct naming *joined = &replica->joined;
-    name(joined, replica->options.node_id, 0, members);
+    set_naming(joined, replica->options.node_id, 0, members);
     for (uint32_t i = 0; i < joined->n;)
         if (consensus_is_member(replica->core, joined->ids[i]))
             joined->ids[i] = joined->ids[--joined->n];
@@ -94,13 +94,13 @@ void replica_set_configuration(struct replica *replica, struct blob *configurati
     struct members members;
     struct blob *old = replica->configuration;
     lapse_result result = members_decode(blob_slice(configuration), &members, NULL);
-    CHECK(lapse_is_ok(result)); /* consensus takes no other */
+    CHECK(lapse_is_ok(result)); /* Consensus accepts only valid configurations. */
     replica->configuration = blob_ref(configuration);
     replica->configuration_index = index;
-    /* One of those whom the operator named is a member now, and says who the others are: some may have been removed before
-     * this node joined, of which a snapshot says nothing. */
+    /* Once a listed node is a member, the configuration replaces the operator's list. Other listed nodes may have been
+     * removed before this node joined, which a snapshot would not reveal. */
     for (uint32_t i = 0; i < members.n; i++)
-        if (names(&replica->joined, members.list[i].id))
+        if (contains_node(&replica->joined, members.list[i].id))
             replica->joined.n = 0;
     blob_unref(old);
 }

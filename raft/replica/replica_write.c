@@ -1,16 +1,17 @@
-/* Writes that wait on the node that took them. See enum write_stage for their stages.
+/* Writes that wait on the node that accepted them. enum write_stage shows their stages.
  *
- * A command that would change nothing stays out of the log: on a full disk, the log's space is for revocations. Such a
- * command is checked twice. First, on arrival, against the local store. Then, if that refuses it (or knows its request
- * key), again when the store is known to be current. The second answer is as good as one from the log: it holds for a
- * moment between request and answer, and covers everything that was in the leader's log then, including an earlier
- * attempt of the same command.
+ * A command that would change nothing stays out of the log, because the space of a nearly full disk is reserved for
+ * revocations. Such a command is checked twice. It is first checked against the local store on arrival. If that would
+ * refuse it or knows its request key, it is checked again once a quorum read has confirmed that the store is current.
+ * The second result is as valid as one from the log. It holds at a moment between the request and the response, and it
+ * covers the leader's whole log at that moment, including any earlier attempt of the same command.
  *
- * The rule that makes it safe to send again: a write with a request key may be in the log twice, since the store
- * carries it out once. That holds while it remembers the key, so no write is worked on for longer than
- * LIMIT_MAJORITY_MS. One without a key is sent again only when every earlier attempt was refused. If the first of two
- * attempts is refused, the second may still take effect, so the caller gets an answer only when that one is decided,
- * too. */
+ * Resending is safe under these rules:
+ * - A write with a request key may be in the log twice, because the store executes it only once. That holds only while
+ *   the store remembers the key, so no write is retried for longer than LIMIT_MAJORITY_MS.
+ * - A write without a key is resent only if every earlier attempt was refused.
+ * - If the first of two attempts is refused, the second may still take effect, so the caller gets a result only once
+ *   that one is decided, too. */
 #include "raft/limits.h"
 #include "raft/replica/limits.h"
 #include "raft/replica/replica_internal.h"
@@ -20,15 +21,15 @@
 #include "base/check.h"
 #include "proto/command/levels.h"
 
-/* Most commands fit. */
+/* Large enough for most commands. */
 #define USUAL_COMMAND_BYTES 512u
-/* And three round trips: to the leader, to a majority, and one for what was lost. */
+/* Base resend timeout. Three round trips are added: to the leader, to a majority, and one for packet loss. */
 #define RESEND_US (200ll * 1000)
 #define RESEND_DOUBLINGS 4u
-/* A node that refuses because it is not the leader will not become the leader at once. */
+/* A node that refuses a write because it is not the leader will not become the leader immediately. */
 #define REFUSED_RETRY_US (20ll * 1000)
 
-/* --- Lists and lookup --- */
+/* --- Lists and lookup --------------------------------------------------------------------------------------------- */
 
 static void unlink_write(struct writes *writes, struct replica_write *write)
 {
@@ -60,7 +61,7 @@ static void link_first(struct writes *writes, struct replica_write *write, enum 
     list->n++;
 }
 
-static enum write_stage unsent(const struct replica_write *write)
+static enum write_stage unsent_stage(const struct replica_write *write)
 {
     return (enum write_stage)(WRITE_UNSENT + write->lane);
 }
@@ -70,7 +71,7 @@ static struct replica_write **bucket_of(struct writes *writes, uint64_t sequence
     return &writes->buckets[sequence & (writes->n_buckets - 1)];
 }
 
-static void remember(struct writes *writes, struct replica_write *write)
+static void register_write(struct writes *writes, struct replica_write *write)
 {
     write->sequence = writes->next_sequence++;
     struct replica_write **bucket = bucket_of(writes, write->sequence);
@@ -79,7 +80,7 @@ static void remember(struct writes *writes, struct replica_write *write)
     writes->waiting[write->lane]++;
 }
 
-static void forget(struct writes *writes, struct replica_write *write)
+static void unregister_write(struct writes *writes, struct replica_write *write)
 {
     struct replica_write **at = bucket_of(writes, write->sequence);
     while (*at != write)
@@ -88,7 +89,7 @@ static void forget(struct writes *writes, struct replica_write *write)
     writes->waiting[write->lane]--;
 }
 
-static struct replica_write *find(struct writes *writes, uint64_t sequence)
+static struct replica_write *find_write(struct writes *writes, uint64_t sequence)
 {
     struct replica_write *write = *bucket_of(writes, sequence);
     while (write != NULL && write->sequence != sequence)
@@ -112,33 +113,33 @@ void replica_writes_free(struct replica *replica)
     replica->writes.buckets = NULL;
 }
 
-/* --- Taking and ending --- */
+/* --- Starting and finishing --------------------------------------------------------------------------------------- */
 
-static void due_by(struct writes *writes, int64_t due_us)
+static void schedule_by(struct writes *writes, int64_t due_us)
 {
     if (due_us < writes->due_us)
         writes->due_us = due_us;
 }
 
-/* Takes a write off everything; it is the caller's again once `done` was called. */
-static void finish(struct writes *writes, struct replica_write *write)
+/* Moves a write to FINISHED. The caller regains its memory when `done` is called. */
+static void finish_write(struct writes *writes, struct replica_write *write)
 {
-    forget(writes, write);
+    unregister_write(writes, write);
     unlink_write(writes, write);
     link_last(writes, write, WRITE_FINISHED);
 }
 
-static void end_unfinished(struct writes *writes, struct replica_write *write, const char *why)
+static void fail_write(struct writes *writes, struct replica_write *write, const char *why)
 {
     if (write->attempts == 0)
         (void)lapse_fail(&write->outcome.error, LAPSE_UNAVAILABLE, "%s; nothing was done", why);
     else
         (void)lapse_fail(&write->outcome.error, LAPSE_UNKNOWN,
                          "%s; it may have happened or may still happen: ask again with the same request id", why);
-    finish(writes, write);
+    finish_write(writes, write);
 }
 
-/* --- What would change nothing --- */
+/* --- Commands that would change nothing --------------------------------------------------------------------------- */
 
 static lapse_result check_level(const struct replica *replica, const struct replica_write *write,
                                 struct lapse_error *error)
@@ -154,8 +155,8 @@ static bool would_change(struct replica *replica, struct replica_write *write, c
     return store_would_change(replica->store, command, time_us / 1000, &write->outcome);
 }
 
-/* The leader's own time, not the upper bound that reads have: no command that comes later is stamped with an earlier
- * one, so what is over now is over for all. */
+/* Rechecks a command once the store is current. It uses the leader's own time instead of the read's upper bound. No
+ * later command is stamped with an earlier time, so whatever has expired at that time has expired for all of them. */
 static void on_current(struct replica_read *read, lapse_result result, int64_t time_ms)
 {
     struct replica *replica = read->owner;
@@ -164,27 +165,28 @@ static void on_current(struct replica_read *read, lapse_result result, int64_t t
     (void)time_ms;
     CHECK(lapse_is_ok(command_decode(buf_slice(&write->command), &command)));
     if (!lapse_is_ok(result)) {
-        end_unfinished(&replica->writes, write, "no quorum answered in time");
+        fail_write(&replica->writes, write, "no quorum answered in time");
     } else if (would_change(replica, write, &command, read->leader_time_us)) {
         unlink_write(&replica->writes, write);
-        link_last(&replica->writes, write, unsent(write));
-        due_by(&replica->writes, write->deadline_us);
+        link_last(&replica->writes, write, unsent_stage(write));
+        schedule_by(&replica->writes, write->deadline_us);
     } else {
-        finish(&replica->writes, write);
+        finish_write(&replica->writes, write);
     }
 }
 
-static void doubt(struct replica *replica, struct replica_write *write)
+static void begin_recheck(struct replica *replica, struct replica_write *write)
 {
     int64_t left_ms = (write->deadline_us - replica->now.boot_us) / 1000;
-    link_last(&replica->writes, write, WRITE_DOUBTED);
+    link_last(&replica->writes, write, WRITE_RECHECKING);
     write->read = (struct replica_read){.done = on_current, .owner = replica, .whole_log = true};
     replica_read(replica, &write->read, left_ms > 0 ? left_ms : 1);
 }
 
-/* `write->command` holds the bytes, unless `encoded` says that there was no room. */
-static lapse_result take(struct replica *replica, struct replica_write *write, lapse_result encoded,
-                         struct command *command)
+/* Decodes the command in write->command and decides whether to accept it. `encoded` is an error if the command was too
+ * large. */
+static lapse_result admit_write(struct replica *replica, struct replica_write *write, lapse_result encoded,
+                                struct command *command)
 {
     struct lapse_error *error = &write->outcome.error;
     if (!lapse_is_ok(encoded))
@@ -202,14 +204,15 @@ static lapse_result take(struct replica *replica, struct replica_write *write, l
         return lapse_fail(error, LAPSE_UNAVAILABLE, "this node has stopped: %.200s", replica->why_stopped.message);
     if (write->leader_only && replica->state != REPLICA_LEADER)
         return lapse_fail(error, LAPSE_ABORTED, "this node does not lead");
-    /* The leader's own are few, and evidence of revocations: a flood of callers must not hold them up. */
+    /* The leader's own writes are few and record evidence of revocations, so a flood of client writes must not block
+     * them. */
     if (!write->leader_only && replica->writes.waiting[write->lane] >= replica->options.waiting_max)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%u writes are waiting on this node; try again later",
                           replica->options.waiting_max);
     return replica_admits(replica, buf_slice(&write->command), error);
 }
 
-static void begin(struct replica *replica, struct replica_write *write, lapse_result encoded, int64_t timeout_ms)
+static void begin_write(struct replica *replica, struct replica_write *write, lapse_result encoded, int64_t timeout_ms)
 {
     struct writes *writes = &replica->writes;
     struct command command;
@@ -220,25 +223,25 @@ static void begin(struct replica *replica, struct replica_write *write, lapse_re
     write->attempts = 0;
     write->has_key = command_has_key(buf_slice(&write->command));
     write->outcome = (struct store_outcome){.revision = store_revision(replica->store)};
-    lapse_result taken = take(replica, write, encoded, &command);
-    /* With a key it is asked below, where a store that lags behind has no last word. */
-    if (lapse_is_ok(taken) && !write->has_key)
-        taken = check_level(replica, write, &write->outcome.error);
-    if (!lapse_is_ok(taken)) {
+    lapse_result admitted = admit_write(replica, write, encoded, &command);
+    /* For a write with a key, would_change checks the level, so that a lagging store cannot cause a final refusal. */
+    if (lapse_is_ok(admitted) && !write->has_key)
+        admitted = check_level(replica, write, &write->outcome.error);
+    if (!lapse_is_ok(admitted)) {
         link_last(writes, write, WRITE_FINISHED);
         return;
     }
-    remember(writes, write);
+    register_write(writes, write);
     if (write->has_key &&
         !would_change(replica, write, &command, cluster_clock_upper(&replica->clock, replica->now.boot_us))) {
-        doubt(replica, write);
+        begin_recheck(replica, write);
         return;
     }
-    link_last(writes, write, unsent(write));
-    due_by(writes, write->deadline_us);
+    link_last(writes, write, unsent_stage(write));
+    schedule_by(writes, write->deadline_us);
 }
 
-static void make_room(struct replica_write *write)
+static void init_command_buffer(struct replica_write *write)
 {
     buf_init(&write->command, LIMIT_COMMAND_BYTES);
     lapse_result reserved = buf_reserve(&write->command, USUAL_COMMAND_BYTES);
@@ -248,22 +251,22 @@ static void make_room(struct replica_write *write)
 void replica_write(struct replica *replica, struct replica_write *write, const struct command *command,
                    int64_t timeout_ms)
 {
-    make_room(write);
-    begin(replica, write, command_encode(command, &write->command), timeout_ms);
+    init_command_buffer(write);
+    begin_write(replica, write, command_encode(command, &write->command), timeout_ms);
 }
 
 void replica_write_encoded(struct replica *replica, struct replica_write *write, struct slice command,
                            int64_t timeout_ms)
 {
-    make_room(write);
-    begin(replica, write, buf_append(&write->command, command.data, command.len), timeout_ms);
+    init_command_buffer(write);
+    begin_write(replica, write, buf_append(&write->command, command.data, command.len), timeout_ms);
 }
 
 void replica_cancel_write(struct replica *replica, struct replica_write *write)
 {
     if (write->stage != WRITE_FINISHED)
-        forget(&replica->writes, write);
-    if (write->stage == WRITE_DOUBTED)
+        unregister_write(&replica->writes, write);
+    if (write->stage == WRITE_RECHECKING)
         replica_cancel_read(replica, &write->read);
     unlink_write(&replica->writes, write);
     buf_free(&write->command);
@@ -272,7 +275,7 @@ void replica_cancel_write(struct replica *replica, struct replica_write *write)
 void replica_writes_finish(struct replica *replica)
 {
     struct write_list *finished = &replica->writes.lists[WRITE_FINISHED];
-    /* Those that a callback adds are called next time. */
+    /* Writes that finish during a callback are handled in the next flush. */
     for (uint32_t n = finished->n; n > 0 && finished->first != NULL; n--) {
         struct replica_write *write = finished->first;
         unlink_write(&replica->writes, write);
@@ -286,31 +289,31 @@ void replica_writes_end(struct replica *replica, const char *why)
     struct writes *writes = &replica->writes;
     for (int stage = WRITE_UNSENT; stage <= WRITE_SENT; stage++) {
         while (writes->lists[stage].first != NULL)
-            end_unfinished(writes, writes->lists[stage].first, why);
+            fail_write(writes, writes->lists[stage].first, why);
     }
 }
 
 void replica_write_applied(struct replica *replica, uint64_t sequence, const struct store_outcome *outcome)
 {
-    struct replica_write *write = find(&replica->writes, sequence);
+    struct replica_write *write = find_write(&replica->writes, sequence);
     bool refused = outcome->error.code != LAPSE_OK;
-    if (write == NULL || (refused && write->stage == WRITE_DOUBTED))
+    if (write == NULL || (refused && write->stage == WRITE_RECHECKING))
         return;
     if (refused && write->attempts > 1) {
         unlink_write(&replica->writes, write);
-        doubt(replica, write);
+        begin_recheck(replica, write);
         return;
     }
-    if (write->stage == WRITE_DOUBTED)
+    if (write->stage == WRITE_RECHECKING)
         replica_cancel_read(replica, &write->read);
-    forget(&replica->writes, write);
+    unregister_write(&replica->writes, write);
     unlink_write(&replica->writes, write);
     buf_free(&write->command);
     write->outcome = *outcome;
     write->done(write, &write->outcome);
 }
 
-/* --- Sending, and sending again --- */
+/* --- Sending and resending ---------------------------------------------------------------------------------------- */
 
 void replica_write_sent(struct replica *replica, struct replica_write *write)
 {
@@ -321,28 +324,28 @@ void replica_write_sent(struct replica *replica, struct replica_write *write)
     write->attempts++;
     writes->sent_to = replica->leader;
     writes->sent_term = replica->term;
-    /* Our own log loses nothing while we lead. */
+    /* A leader's own log cannot lose the write while it leads. */
     bool may_be_lost = write->has_key && replica->state != REPLICA_LEADER;
-    int64_t patience_us = (RESEND_US + 3 * replica->round_trip_us) << doublings;
-    write->resend_us = may_be_lost ? replica->now.boot_us + patience_us : INT64_MAX;
-    due_by(writes, write->resend_us);
+    int64_t timeout_us = (RESEND_US + 3 * replica->round_trip_us) << doublings;
+    write->resend_us = may_be_lost ? replica->now.boot_us + timeout_us : INT64_MAX;
+    schedule_by(writes, write->resend_us);
 }
 
-static void lose(struct writes *writes, struct replica_write *write)
+static void handle_lost_write(struct writes *writes, struct replica_write *write)
 {
     if ((!write->has_key || write->leader_only) && write->attempts > 0) {
-        end_unfinished(writes, write, "the leader changed while the command was under way");
+        fail_write(writes, write, "the leader changed while the command was under way");
         return;
     }
     unlink_write(writes, write);
-    link_first(writes, write, unsent(write));
+    link_first(writes, write, unsent_stage(write));
 }
 
 void replica_writes_lost(struct replica *replica)
 {
     struct writes *writes = &replica->writes;
     while (writes->lists[WRITE_SENT].last != NULL)
-        lose(writes, writes->lists[WRITE_SENT].last);
+        handle_lost_write(writes, writes->lists[WRITE_SENT].last);
 }
 
 void replica_writes_leader_changed(struct replica *replica)
@@ -361,7 +364,7 @@ static void abort_leader_only(struct writes *writes, const struct write_list *li
         if (!write->leader_only)
             continue;
         (void)lapse_fail(&write->outcome.error, LAPSE_ABORTED, "this node no longer leads; nothing was done");
-        finish(writes, write);
+        finish_write(writes, write);
     }
 }
 
@@ -372,28 +375,28 @@ void replica_writes_abort_leader_only(struct replica *replica)
         abort_leader_only(writes, &writes->lists[WRITE_UNSENT + lane]);
 }
 
-static void refuse(struct replica *replica, struct replica_write *write, const struct message_refusal *refusal)
+static void handle_refusal(struct replica *replica, struct replica_write *write, const struct message_refusal *refusal)
 {
     struct writes *writes = &replica->writes;
-    bool only = write->attempts == 1;
+    bool is_only_attempt = write->attempts == 1;
     if (refusal->code == LAPSE_UNAVAILABLE) {
-        /* Under a new number: this refusal, should it come twice, must not be taken for one of the next sending. */
-        if (only) {
-            forget(writes, write);
-            remember(writes, write);
+        /* Assign a new sequence number, so that a duplicate of this refusal is not attributed to the next attempt. */
+        if (is_only_attempt) {
+            unregister_write(writes, write);
+            register_write(writes, write);
             write->attempts = 0;
             write->resend_us = replica->now.boot_us + REFUSED_RETRY_US;
-            due_by(writes, write->resend_us);
+            schedule_by(writes, write->resend_us);
         }
         return;
     }
-    if (!only) {
-        end_unfinished(writes, write, "the leader refused a repetition");
+    if (!is_only_attempt) {
+        fail_write(writes, write, "the leader refused a repetition");
         return;
     }
     write->outcome.error.code = refusal->code;
     (void)slice_to_cstr(refusal->text, write->outcome.error.message, sizeof write->outcome.error.message);
-    finish(writes, write);
+    finish_write(writes, write);
 }
 
 void replica_write_refused(struct replica *replica, uint64_t from, const struct message *message)
@@ -401,9 +404,9 @@ void replica_write_refused(struct replica *replica, uint64_t from, const struct 
     struct slice refusals = message->refused.refusals;
     struct message_refusal refusal;
     while (from == replica->writes.sent_to && message_refusal_next(&refusals, &refusal)) {
-        struct replica_write *write = find(&replica->writes, refusal.sequence);
+        struct replica_write *write = find_write(&replica->writes, refusal.sequence);
         if (write != NULL && write->stage == WRITE_SENT)
-            refuse(replica, write, &refusal);
+            handle_refusal(replica, write, &refusal);
     }
 }
 
@@ -413,8 +416,8 @@ struct replica_write *replica_write_unsent(const struct replica *replica)
     return lists[LANE_ENDS].first != NULL ? lists[LANE_ENDS].first : lists[LANE_OTHERS].first;
 }
 
-/* Packs waiting writes into one frame. */
-static void forward_some(struct replica *replica)
+/* Sends waiting writes in one frame. */
+static void forward_batch(struct replica *replica)
 {
     struct replica_write *write;
     struct buf commands;
@@ -432,18 +435,18 @@ static void forward_some(struct replica *replica)
     buf_free(&commands);
 }
 
-/* Behind a vote that a hanging disk doesn't take, a command would leave long after its caller has been told that nobody
- * knows, and has asked elsewhere: it stays here instead. */
+/* No write is forwarded while the outbox waits for a vote to be persisted. With a hung disk, the command could
+ * otherwise be sent long after its caller has timed out and retried on another node. */
 void replica_writes_forward(struct replica *replica)
 {
     if (replica->stopped || replica->state == REPLICA_LEADER || replica->leader == 0 ||
         outbox_is_held(&replica->outbox))
         return;
     while (replica_write_unsent(replica) != NULL)
-        forward_some(replica);
+        forward_batch(replica);
 }
 
-/* --- Time --- */
+/* --- Timeouts ----------------------------------------------------------------------------------------------------- */
 
 static void expire_list(struct replica *replica, enum write_stage stage)
 {
@@ -453,14 +456,14 @@ static void expire_list(struct replica *replica, enum write_stage stage)
     for (struct replica_write *write = writes->lists[stage].first; write != NULL; write = next) {
         next = write->next;
         if (write->deadline_us <= now) {
-            end_unfinished(writes, write, "no answer in time");
+            fail_write(writes, write, "no answer in time");
             continue;
         }
-        due_by(writes, write->deadline_us);
+        schedule_by(writes, write->deadline_us);
         if (stage == WRITE_SENT && write->resend_us <= now)
-            lose(writes, write);
+            handle_lost_write(writes, write);
         else if (stage == WRITE_SENT)
-            due_by(writes, write->resend_us);
+            schedule_by(writes, write->resend_us);
     }
 }
 

@@ -12,7 +12,7 @@ void sender_reset(struct sender *sender, uint64_t term)
     *sender = (struct sender){.term = term};
 }
 
-static struct sender_peer *find(struct sender *sender, uint64_t id)
+static struct sender_peer *find_peer(struct sender *sender, uint64_t id)
 {
     for (uint32_t i = 0; i < sender->n; i++) {
         if (sender->peers[i].id == id)
@@ -21,12 +21,13 @@ static struct sender_peer *find(struct sender *sender, uint64_t id)
     return NULL;
 }
 
-static struct sender_peer *find_or_add(struct sender *sender, uint64_t id)
+static struct sender_peer *find_or_add_peer(struct sender *sender, uint64_t id)
 {
-    struct sender_peer *peer = find(sender, id);
+    struct sender_peer *peer = find_peer(sender, id);
     if (peer != NULL)
         return peer;
-    /* More followers in one term than a cluster has members: some were removed. Nothing is lost by forgetting. */
+    /* There were more followers in this term than a cluster has members, so some were removed. Resetting loses
+     * nothing. */
     if (sender->n == LIMIT_PEERS)
         sender_reset(sender, sender->term);
     peer = &sender->peers[sender->n++];
@@ -42,7 +43,7 @@ static uint64_t min64(uint64_t a, uint64_t b)
 void sender_hint(struct sender *sender, uint64_t to, uint64_t index, uint64_t index_term, uint64_t upto, uint64_t match,
                  int64_t now_us)
 {
-    struct sender_peer *peer = find_or_add(sender, to);
+    struct sender_peer *peer = find_or_add_peer(sender, to);
     peer->heartbeat = true;
     peer->anchor = index;
     peer->anchor_term = index_term;
@@ -62,19 +63,19 @@ void sender_hint(struct sender *sender, uint64_t to, uint64_t index, uint64_t in
 
 void sender_rejected(struct sender *sender, uint64_t from, uint64_t rejected, uint64_t match)
 {
-    struct sender_peer *peer = find(sender, from);
+    struct sender_peer *peer = find_peer(sender, from);
     if (peer != NULL && rejected > match)
         peer->next = 0;
 }
 
-static void fill(struct sender_peer *peer, struct sender_piece *piece, uint64_t index, uint64_t index_term, uint32_t n,
-                 uint64_t commit)
+static void fill_piece(struct sender_peer *peer, struct sender_piece *piece, uint64_t index, uint64_t index_term,
+                       uint32_t n, uint64_t commit)
 {
     *piece = (struct sender_piece){index, index_term, n};
     peer->heartbeat = false;
-    uint64_t told = min64(commit, index + n);
-    if (told > peer->told)
-        peer->told = told;
+    uint64_t sent_commit = min64(commit, index + n);
+    if (sent_commit > peer->sent_commit)
+        peer->sent_commit = sent_commit;
 }
 
 static bool next_entries(struct sender_peer *peer, const struct tail *tail, uint64_t commit, struct sender_piece *piece)
@@ -84,7 +85,7 @@ static bool next_entries(struct sender_peer *peer, const struct tail *tail, uint
         return false;
     uint64_t term = tail_term(tail, index);
     if ((term == 0 && index > 0) || tail_at(tail, peer->next) == NULL) {
-        peer->next = 0; /* trimmed behind a snapshot: libraft will send that */
+        peer->next = 0; /* The entries were compacted, so libraft will request a snapshot. */
         return false;
     }
     uint32_t n = 0;
@@ -98,14 +99,14 @@ static bool next_entries(struct sender_peer *peer, const struct tail *tail, uint
         return false;
     }
     peer->next += n;
-    fill(peer, piece, index, term, n, commit);
+    fill_piece(peer, piece, index, term, n, commit);
     return true;
 }
 
 bool sender_next(struct sender *sender, const struct tail *tail, uint64_t to, uint64_t match, uint64_t commit,
                  int64_t now_us, struct sender_piece *piece)
 {
-    struct sender_peer *peer = find(sender, to);
+    struct sender_peer *peer = find_peer(sender, to);
     if (peer == NULL)
         return false;
     if (match > peer->match) {
@@ -119,19 +120,19 @@ bool sender_next(struct sender *sender, const struct tail *tail, uint64_t to, ui
         return true;
     if (!peer->heartbeat)
         return false;
-    /* Never ahead of what was sent: a heartbeat behind entries that are still held back would be refused. */
+    /* A heartbeat must not refer to entries that have not been sent yet, because the follower would reject it. */
     bool ahead = peer->next != 0 && peer->anchor >= peer->next;
     uint64_t term = ahead ? tail_term(tail, peer->next - 1) : 0;
     if (term != 0)
-        fill(peer, piece, peer->next - 1, term, 0, commit);
+        fill_piece(peer, piece, peer->next - 1, term, 0, commit);
     else
-        fill(peer, piece, peer->anchor, peer->anchor_term, 0, commit);
+        fill_piece(peer, piece, peer->anchor, peer->anchor_term, 0, commit);
     return true;
 }
 
 bool sender_waits_for(struct sender *sender, uint64_t to, uint64_t *index, uint64_t *upto)
 {
-    const struct sender_peer *peer = find(sender, to);
+    const struct sender_peer *peer = find_peer(sender, to);
     if (peer == NULL || peer->load == 0)
         return false;
     *index = peer->next;
@@ -142,12 +143,12 @@ bool sender_waits_for(struct sender *sender, uint64_t to, uint64_t *index, uint6
 bool sender_announce(struct sender *sender, const struct tail *tail, uint64_t to, uint64_t match, uint64_t commit,
                      struct sender_piece *piece)
 {
-    struct sender_peer *peer = find(sender, to);
+    struct sender_peer *peer = find_peer(sender, to);
     uint64_t term = match == 0 ? 0 : tail_term(tail, match);
-    if (peer == NULL || term == 0 || min64(commit, match) <= peer->told)
+    if (peer == NULL || term == 0 || min64(commit, match) <= peer->sent_commit)
         return false;
-    bool owed = peer->heartbeat;
-    fill(peer, piece, match, term, 0, commit);
-    peer->heartbeat = owed;
+    bool is_heartbeat_due = peer->heartbeat;
+    fill_piece(peer, piece, match, term, 0, commit);
+    peer->heartbeat = is_heartbeat_due;
     return true;
 }

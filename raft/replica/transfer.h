@@ -1,40 +1,40 @@
-/* A snapshot on its way from node to node. What libraft wants is only "this follower needs a snapshot"; the rest is
- * ours.
+/* Snapshot transfer between nodes. libraft only reports that a follower needs a snapshot, and Lapse implements the
+ * transfer.
  *
- * Sending (transfer_send.c), one transfer at a time:
+ * A node sends one snapshot at a time (transfer_send.c):
  *
- *   IDLE --wanted--> RUNNING: READ jobs -> CHUNK frames, at most TRANSFER_WINDOW_BYTES unacknowledged
- *     ^                 |  silence: from the last acknowledged byte again; longer silence: given up
- *     '--all acked, busy, newer snapshot, not leader any more
+ *   IDLE --requested--> RUNNING: READ jobs -> CHUNK frames, at most TRANSFER_WINDOW_BYTES unacknowledged
+ *     ^                    |     on a timeout, it resends from the last acknowledged byte
+ *     '--------------------'     all acknowledged, follower busy, newer snapshot, leadership lost, or no progress
  *
- * Receiving (transfer_receive.c), one at a time, never while a snapshot of our own is being written:
+ * A node receives one snapshot at a time, and never while it writes its own (transfer_receive.c):
  *
  *   IDLE --chunk 0--> RECEIVING: RECEIVE jobs --last--> RESTORING: RESTORE job
- *     ^                   | silence                         | a store that verifies
+ *     ^                   | timeout                         | valid store
  *     |<------------------'                                 v
- *     |<------ not wanted any more -------------- libraft is asked
- *     '<------ store swapped ---------- INSTALLING: INSTALL job
+ *     |<------ no longer needed ----------------- offered to libraft
+ *     '<------ store replaced --------- INSTALLING: INSTALL job
  *
- * The store is built before anything is replaced: a snapshot that does not verify costs nothing, and a crash at any
- * point finds either the old snapshot and log or the new snapshot. */
+ * The new store is built before anything is replaced, so a corrupt snapshot does no harm. After a crash at any point,
+ * the node has either the old snapshot and log or the new snapshot. */
 #ifndef LAPSE_RAFT_REPLICA_TRANSFER_H
 #define LAPSE_RAFT_REPLICA_TRANSFER_H
 
 #include "base/limits.h"
 #include "raft/log/storage.h"
 
-/* The most bytes that may be in flight. Anything beyond that is ignored, since it would fill our memory. */
+/* Maximum number of bytes in flight. The receiver ignores chunks beyond it, which bounds its memory. */
 #define TRANSFER_WINDOW_BYTES (8ull * LIMIT_SNAPSHOT_CHUNK)
 
 struct transfer_send {
-    uint64_t to; /* 0: idle */
+    uint64_t to; /* The recipient, or 0 if the sender is idle. */
     uint64_t id;
-    struct snapshot_meta meta; /* known after the first read */
+    struct snapshot_meta meta; /* Known after the first read. */
     uint64_t size;
-    uint64_t read, acked; /* offsets */
+    uint64_t read, acked; /* Byte offsets. */
     bool reading, at_end;
     int64_t progress_us, resent_us;
-    int64_t quiet_until_us; /* the next transfer does not begin before this */
+    int64_t quiet_until_us; /* Earliest start of the next transfer. */
 };
 
 enum receive_state { RECEIVE_IDLE, RECEIVE_RECEIVING, RECEIVE_RESTORING, RECEIVE_INSTALLING };
@@ -44,10 +44,10 @@ struct transfer_receive {
     uint64_t from, id, term;
     struct snapshot_meta meta;
     uint64_t size;
-    uint64_t offset;    /* of the next chunk */
-    uint64_t unwritten; /* bytes that wait for the disk, including those of earlier transfers */
+    uint64_t offset;    /* Offset of the next chunk. */
+    uint64_t unwritten; /* Bytes that wait for the disk, including those of earlier transfers. */
     int64_t heard_us;
-    struct store *store; /* restored */
+    struct store *store; /* The restored store. */
 };
 
 #endif

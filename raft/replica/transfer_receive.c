@@ -1,11 +1,11 @@
-/* Receiving a snapshot: see raft/replica/transfer.h. */
+/* Receives a snapshot. See raft/replica/transfer.h. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"
 
 #define SILENCE_US (5ll * 1000 * 1000)
 
-static void reset(struct replica *replica)
+static void reset_transfer(struct replica *replica)
 {
     struct transfer_receive *receive = &replica->receiving;
     replica_meta_free(&receive->meta);
@@ -20,23 +20,23 @@ bool replica_receiving_busy(const struct replica *replica)
 
 void replica_receiving_free(struct replica *replica)
 {
-    reset(replica);
+    reset_transfer(replica);
 }
 
 void replica_receiving_tick(struct replica *replica)
 {
     const struct transfer_receive *receive = &replica->receiving;
     if (receive->state == RECEIVE_RECEIVING && replica->now.boot_us - receive->heard_us >= SILENCE_US)
-        reset(replica);
+        reset_transfer(replica);
 }
 
-static void acknowledge(struct replica *replica, uint64_t to, uint64_t id, uint64_t offset, bool busy)
+static void send_ack(struct replica *replica, uint64_t to, uint64_t id, uint64_t offset, bool busy)
 {
     struct message ack = {.type = MESSAGE_CHUNK_ACK, .chunk_ack = {.sequence = id, .offset = offset, .busy = busy}};
     replica_send(replica, to, &ack);
 }
 
-/* --- Chunks --- */
+/* --- Chunks ------------------------------------------------------------------------------------------------------- */
 
 static bool chunk_is_possible(const struct message_chunk *chunk, uint64_t term)
 {
@@ -48,9 +48,9 @@ static bool chunk_is_possible(const struct message_chunk *chunk, uint64_t term)
            lapse_is_ok(members_decode(chunk->configuration, &members, NULL));
 }
 
-static void begin(struct replica *replica, uint64_t from, const struct message_chunk *chunk)
+static void begin_transfer(struct replica *replica, uint64_t from, const struct message_chunk *chunk)
 {
-    reset(replica);
+    reset_transfer(replica);
     replica->receiving = (struct transfer_receive){.state = RECEIVE_RECEIVING,
                                                    .from = from,
                                                    .id = chunk->sequence,
@@ -63,7 +63,8 @@ static void begin(struct replica *replica, uint64_t from, const struct message_c
                                                             .configuration = blob_new(chunk->configuration)}};
 }
 
-static bool belongs(const struct transfer_receive *receive, uint64_t from, const struct message_chunk *chunk)
+static bool belongs_to_transfer(const struct transfer_receive *receive, uint64_t from,
+                                const struct message_chunk *chunk)
 {
     return receive->state == RECEIVE_RECEIVING && receive->from == from && receive->id == chunk->sequence &&
            receive->size == chunk->size && receive->meta.index == chunk->index && receive->meta.term == chunk->term;
@@ -103,31 +104,31 @@ lapse_result replica_receiving_chunk(struct replica *replica, uint64_t from, con
     if (!chunk_is_possible(chunk, replica->term))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "node %llu sent an impossible piece of a snapshot",
                           (unsigned long long)from);
-    if (!belongs(receive, from, chunk) && chunk->offset == 0) {
-        replica_snapshot_give_way(replica);
+    if (!belongs_to_transfer(receive, from, chunk) && chunk->offset == 0) {
+        replica_snapshot_abandon(replica);
         if (!may_begin(replica, chunk)) {
-            acknowledge(replica, from, chunk->sequence, 0, true);
+            send_ack(replica, from, chunk->sequence, 0, true);
             return lapse_ok();
         }
-        begin(replica, from, chunk);
+        begin_transfer(replica, from, chunk);
     }
-    if (!belongs(receive, from, chunk))
+    if (!belongs_to_transfer(receive, from, chunk))
         return lapse_ok();
     if (receive->unwritten >= TRANSFER_WINDOW_BYTES)
-        return lapse_ok(); /* it comes again */
+        return lapse_ok(); /* The leader resends the chunk. */
     if (chunk->offset == receive->offset)
         write_chunk(replica, chunk);
-    else /* a gap or a repetition: say where we are */
-        acknowledge(replica, from, chunk->sequence, receive->offset, false);
+    else /* After a gap or a duplicate, report the expected offset. */
+        send_ack(replica, from, chunk->sequence, receive->offset, false);
     return lapse_ok();
 }
 
-/* --- Jobs --- */
+/* --- Jobs --------------------------------------------------------------------------------------------------------- */
 
-static void received(struct replica *replica, struct storage_job *job)
+static void on_chunk_written(struct replica *replica, struct storage_job *job)
 {
     struct transfer_receive *receive = &replica->receiving;
-    acknowledge(replica, receive->from, receive->id, job->offset + job->chunk->len, false);
+    send_ack(replica, receive->from, receive->id, job->offset + job->chunk->len, false);
     if (!job->last)
         return;
     receive->state = RECEIVE_RESTORING;
@@ -137,7 +138,7 @@ static void received(struct replica *replica, struct storage_job *job)
     replica->io.storage(replica->arg, restore);
 }
 
-static void restored(struct replica *replica, struct storage_job *job)
+static void on_store_restored(struct replica *replica, struct storage_job *job)
 {
     struct transfer_receive *receive = &replica->receiving;
     struct lapse_error error;
@@ -152,7 +153,7 @@ static void restored(struct replica *replica, struct storage_job *job)
         return;
     replica_watch(replica);
     if (!wanted) {
-        reset(replica);
+        reset_transfer(replica);
         return;
     }
     receive->state = RECEIVE_INSTALLING;
@@ -167,15 +168,15 @@ void replica_receiving_done(struct replica *replica, struct storage_job *job)
     enum receive_state expected = job->type == STORAGE_RECEIVE ? RECEIVE_RECEIVING : RECEIVE_RESTORING;
     receive->unwritten -= job->type == STORAGE_RECEIVE ? job->chunk->len : 0;
     if (receive->state != expected || receive->id != job->tag) {
-        store_free(job->store); /* of a transfer that was given up */
+        store_free(job->store); /* The job belongs to an abandoned transfer. */
         job->store = NULL;
     } else if (!lapse_is_ok(job->result)) {
         replica_warn(replica, &job->error);
-        reset(replica);
+        reset_transfer(replica);
     } else if (job->type == STORAGE_RECEIVE)
-        received(replica, job);
+        on_chunk_written(replica, job);
     else
-        restored(replica, job);
+        on_store_restored(replica, job);
 }
 
 void replica_receiving_installed(struct replica *replica, struct storage_job *job)
@@ -190,6 +191,6 @@ void replica_receiving_installed(struct replica *replica, struct storage_job *jo
     receive->store = NULL;
     replica->snapshots_installed++;
     replica_swap_store(replica, store, &receive->meta);
-    reset(replica);
+    reset_transfer(replica);
     replica_watch(replica);
 }

@@ -1,5 +1,5 @@
-/* Sending a snapshot: see raft/replica/transfer.h. The file is read chunk by chunk; what is on its way is bounded by
- * what the follower has acknowledged as written. */
+/* Sends a snapshot. See raft/replica/transfer.h. The file is read in chunks, and the amount in flight is limited
+ * relative to what the follower has acknowledged as written. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"
@@ -20,7 +20,7 @@ static void read_next(struct replica *replica)
     replica->io.storage(replica->arg, job);
 }
 
-static void end(struct replica *replica)
+static void end_transfer(struct replica *replica)
 {
     replica_meta_free(&replica->sending.meta);
     replica->sending = (struct transfer_send){.quiet_until_us = replica->now.boot_us + PAUSE_US};
@@ -29,7 +29,7 @@ static void end(struct replica *replica)
 void replica_sending_abort(struct replica *replica)
 {
     if (replica->sending.to != 0)
-        end(replica);
+        end_transfer(replica);
 }
 
 void replica_sending_want(void *arg, uint64_t to)
@@ -37,7 +37,7 @@ void replica_sending_want(void *arg, uint64_t to)
     struct replica *replica = arg;
     struct transfer_send *send = &replica->sending;
     if (send->to != 0 || replica->now.boot_us < send->quiet_until_us)
-        return; /* libraft asks again */
+        return; /* libraft repeats its request. */
     *send = (struct transfer_send){.to = to,
                                    .id = replica_next_stamp(replica),
                                    .progress_us = replica->now.boot_us,
@@ -61,8 +61,8 @@ static void send_chunk(struct replica *replica, const struct storage_job *job)
     replica_send(replica, send->to, &chunk);
 }
 
-/* False when the file is no longer the one that the transfer began with. */
-static bool same_file(struct transfer_send *send, const struct storage_job *job)
+/* Returns false if the file is no longer the one with which the transfer began. */
+static bool is_same_file(struct transfer_send *send, const struct storage_job *job)
 {
     if (send->meta.index == 0) {
         send->meta = replica_meta_copy(&job->meta);
@@ -79,11 +79,11 @@ void replica_sending_read(struct replica *replica, struct storage_job *job)
     send->reading = false;
     if (!lapse_is_ok(job->result))
         replica_warn(replica, &job->error);
-    if (!lapse_is_ok(job->result) || job->chunk == NULL || job->chunk->len == 0 || !same_file(send, job)) {
-        end(replica);
+    if (!lapse_is_ok(job->result) || job->chunk == NULL || job->chunk->len == 0 || !is_same_file(send, job)) {
+        end_transfer(replica);
         return;
     }
-    if (job->offset == send->read) { /* else the transfer was set back meanwhile */
+    if (job->offset == send->read) { /* Otherwise the transfer was rewound during the read. */
         send->read += job->chunk->len;
         send->at_end = job->last;
         send_chunk(replica, job);
@@ -102,7 +102,7 @@ void replica_sending_ack(struct replica *replica, uint64_t from, const struct me
         send->progress_us = replica->now.boot_us;
     }
     if (ack->busy || (send->at_end && send->acked == send->size))
-        end(replica);
+        end_transfer(replica);
     else
         read_next(replica);
 }
@@ -119,7 +119,7 @@ void replica_sending_tick(struct replica *replica)
     if (send->to == 0 || now < resend_at(send))
         return;
     if (now - send->progress_us >= GIVE_UP_US) {
-        end(replica);
+        end_transfer(replica);
         return;
     }
     send->resent_us = now;
