@@ -51,8 +51,7 @@ lapse_result entry_open(struct slice payload, struct entry_batch *batch, struct 
     if (payload.len > ENTRY_BYTES_MAX || !entry_batch_read(payload, &read) || read.n_items == 0)
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
-            "a log entry is not a batch of commands that this program knows: a newer one wrote it; upgrade "
-            "this node first");
+            "cannot decode a log entry, which a newer release has probably written; upgrade this node first");
     *batch = read;
     return lapse_ok();
 }

@@ -107,9 +107,9 @@ static lapse_result apply_entry(struct store *store, uint64_t index, const struc
         struct command command;
         struct store_outcome outcome;
         if (!lapse_is_ok(command_decode(item.command, &command)))
-            return lapse_fail(error, LAPSE_DATA_LOSS,
-                              "entry %" PRIu64 " holds a command that this program does not know: use a newer one",
-                              index);
+            return lapse_fail(
+                error, LAPSE_DATA_LOSS,
+                "entry %" PRIu64 " contains a command that this release does not support; use a newer one", index);
         store_apply(store, &command, batch.time_ms, NULL, NULL, &outcome);
     }
     return result;
@@ -127,7 +127,7 @@ lapse_result epoch_base_open(struct disk *disk, struct epoch_base *base, struct 
         result = apply_entry(opened.store, opened.state.first_index + i, &opened.state.entries[i], error);
     if (lapse_is_ok(result) && store_epoch(opened.store) == 0)
         result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                            "this node has no data yet: it was made to join a cluster and never got there");
+                            "this node has no data: it was set up to join a cluster but never did");
     if (lapse_is_ok(result))
         *base = opened;
     else
@@ -167,7 +167,8 @@ static lapse_result build_sole_configuration(const struct epoch_base *base, cons
         self = members_find(&before, id);
     if (address == NULL && self == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "this node wasn't a member: say at which address others will reach its peer port");
+                          "this node was not a member, so its address is unknown; specify the address at which other "
+                          "nodes reach its peer port");
     return members_add(alone, &(struct replica_member){id, address != NULL ? address : self->address, REPLICA_VOTER},
                        error);
 }

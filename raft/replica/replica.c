@@ -411,8 +411,7 @@ lapse_result replica_receive(struct replica *replica, uint64_t from, struct slic
         return lapse_ok();
     if (!replica_is_welcome(replica, from))
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                          "node %llu isn't a member of the cluster, as far as this node knows",
-                          (unsigned long long)from);
+                          "node %llu is not a member according to this node's configuration", (unsigned long long)from);
     replica_clock_read(replica);
     lapse_result result = frame_decode(frame, &message, error);
     if (lapse_is_ok(result))

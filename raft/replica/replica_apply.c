@@ -27,7 +27,7 @@ static lapse_result decode_command(uint64_t index, const struct entry_item *item
 {
     if (!lapse_is_ok(command_decode(item->command, command)))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "entry %llu holds a command that this program doesn't know: upgrade this node first",
+                          "entry %llu contains a command that this release does not support; upgrade this node first",
                           (unsigned long long)index);
     bool sets_level = command->type == COMMAND_SET_LEVEL || command->type == COMMAND_INIT;
     if (sets_level && command->count > level_newest())

@@ -14,9 +14,10 @@ lapse_result replica_backup_begin(struct replica *replica, struct replica_backup
 {
     if (replica->backup.owner != NULL)
         return lapse_fail(error, LAPSE_UNAVAILABLE,
-                          "this node writes another backup already: wait for it, or ask another node");
+                          "this node is already writing another backup; wait for it, or use another node");
     if (replica->low_on_space)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "this node's disk is nearly full: make room, or ask another node");
+        return lapse_fail(error, LAPSE_UNAVAILABLE,
+                          "this node's disk is nearly full; free some space, or use another node");
     replica->backup.owner = backup;
     return lapse_ok();
 }

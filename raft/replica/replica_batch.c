@@ -127,20 +127,20 @@ static lapse_result check_forwarded(const struct replica *replica, struct slice 
         return lapse_fail(error, LAPSE_UNAVAILABLE, "node %llu is not the leader",
                           (unsigned long long)replica->options.node_id);
     if (!lapse_is_ok(command_decode(bytes, &command)))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the leader does not know this command: upgrade it");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the leader does not support this command; upgrade it");
     *lane = replica_lane_of(replica, &command);
     const struct forwarded_list *list = &replica->batch.lanes[*lane];
     if (list->n >= replica->options.waiting_max || list->bytes + bytes.len > LIMIT_FORWARDED_BYTES)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the leader has too many commands waiting; try again later");
     if (is_the_clusters_own(command.type))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "this command is the cluster's own");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "only the cluster itself may issue this command");
     /* Only the leader knows whether all nodes can follow (node/core/core_upgrade.c), and whether their clocks agree with the
      * time that somebody says (replica_clock_admits), so nobody else asks for it. */
     if (command.type == COMMAND_SET_LEVEL || command.type == COMMAND_SET_TIME)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "this command is the leader's own");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "only the leader may issue this command");
     /* The sender has applied more than this leader, if both are right: it sends the command again. */
     if (!lapse_is_ok(level_admits(store_level(replica->store), bytes, error)))
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "the leader doesn't know yet that the feature level was raised");
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "the leader has not applied the new feature level yet");
     lapse_result result = command_validate(&command, error);
     return lapse_is_ok(result) ? replica_admits(replica, bytes, error) : result;
 }

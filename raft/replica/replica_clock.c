@@ -74,14 +74,14 @@ static void warn_unverified_time(struct replica *replica, enum clock_walls walls
     replica->unverified_warned_us = replica->now.boot_us;
     if (walls == CLOCK_WALLS_UNKNOWN)
         (void)lapse_fail(&error, LAPSE_FAILED_PRECONDITION,
-                         "all nodes' machines were started anew, and their clocks are not set yet: nobody is let in "
-                         "until they are (NTP), or until a minute has passed");
+                         "all access is denied: every node's machine was rebooted, and their clocks are not "
+                         "synchronized yet. Access resumes when they are (NTP), or after one minute");
     else
-        (void)lapse_fail(&error, LAPSE_FAILED_PRECONDITION,
-                         "all nodes' machines were started anew, and their clocks are %lld s %s the cluster's last "
-                         "entry: nobody is let in until they are set right (NTP), or until an operator says what time "
-                         "it is: `lapse cluster set-time now`",
-                         (long long)(gap_s < 0 ? -gap_s : gap_s), gap_s < 0 ? "behind" : "ahead of");
+        (void)lapse_fail(
+            &error, LAPSE_FAILED_PRECONDITION,
+            "all access is denied: every node's machine was rebooted, and their clocks are %lld s %s the cluster's "
+            "last entry. Correct the clocks (NTP), or confirm the time with `lapse cluster set-time now`",
+            (long long)(gap_s < 0 ? -gap_s : gap_s), gap_s < 0 ? "behind" : "ahead of");
     replica_warn(replica, &error);
 }
 
@@ -109,9 +109,9 @@ lapse_result replica_clock_admits(const struct replica *replica, int64_t time_ms
 {
     uint64_t ids[LIMIT_PEERS];
     if (replica->state != REPLICA_LEADER && replica->leader == 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "no node leads right now: try again");
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "the cluster has no leader; try again");
     if (replica->state != REPLICA_LEADER)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "this node doesn't lead: ask node %llu",
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "this node is not the leader; send the request to node %llu",
                           (unsigned long long)replica->leader);
     struct clock_voters voters = voters_of(replica, ids);
     int64_t wall_us = replica->now.wall_ms * 1000; /* It may be unsynchronized, but it is the only fallback. */
@@ -120,8 +120,8 @@ lapse_result replica_clock_admits(const struct replica *replica, int64_t time_ms
     if (ahead_ms >= -CLOCK_GAP_US_MAX / 1000 && ahead_ms <= CLOCK_GAP_US_MAX / 1000)
         return lapse_ok();
     return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                      "that is %lld s %s the nodes' clocks: set those right first (NTP), then say what time it is if "
-                      "`lapse cluster status` still shows a wrong one",
+                      "cannot set the time: it is %lld s %s the nodes' clocks. Correct those first (NTP), and then set "
+                      "the time if `lapse cluster status` still shows a wrong one",
                       (long long)(ahead_ms < 0 ? -ahead_ms : ahead_ms) / 1000, ahead_ms < 0 ? "behind" : "ahead of");
 }
 

@@ -350,7 +350,7 @@ int64_t replica_wall_ms(const struct replica *replica);
 /* Returns true if the cluster time that another node reports is plausible. Cluster time never moves backward, so
  * accepting a false value would be permanent. */
 bool replica_clock_is_plausible(const struct replica *replica, int64_t time_ms);
-#define REPLICA_TIME_IMPOSSIBLE "it says that cluster time is more than a year ahead of this node's clock"
+#define REPLICA_TIME_IMPOSSIBLE "it reports a cluster time that is more than a year ahead of this node's clock"
 /* Returns true if the leader's time is established and, in case it is unverified, the store also records that. */
 bool replica_knows_time(const struct replica *replica);
 /* Establishes the leader's time, and keeps checking the wall clocks while it is unverified. It is called in every flush

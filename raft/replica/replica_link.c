@@ -103,9 +103,9 @@ static void check_wall_clock(struct replica *replica, struct peer *peer, int64_t
     struct lapse_error error;
     peer->warned_us = replica->now.boot_us;
     (void)lapse_fail(&error, LAPSE_FAILED_PRECONDITION,
-                     "the wall clock of node %llu is %s of ours by %lld ms (allowed: %u); set the clocks right (NTP): "
-                     "running grants are safe, but a restart of all machines relies on them",
-                     (unsigned long long)peer->id, difference_us < 0 ? "behind" : "ahead", (long long)size_ms,
+                     "the wall clock of node %llu is %s this node's by %lld ms (allowed: %u); correct the clocks "
+                     "(NTP). Active grants are unaffected, but a restart of all machines relies on the clocks",
+                     (unsigned long long)peer->id, difference_us < 0 ? "behind" : "ahead of", (long long)size_ms,
                      replica->options.clock_skew_ms_max);
     replica_warn(replica, &error);
 }

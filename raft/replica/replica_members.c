@@ -33,7 +33,7 @@ static lapse_result check_change(const struct replica *replica, struct lapse_err
 {
     if (replica->stopped || !replica_is_ready(replica))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "this node is not the leader, or became it just now; ask the leader");
+                          "this node is not the leader, or was elected just now; send the request to the leader");
     if (consensus_change_pending(replica->core) || replica->promoting != 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "another membership change is in progress; try again later");
@@ -113,7 +113,7 @@ lapse_result replica_remove(struct replica *replica, uint64_t id, struct lapse_e
         return lapse_fail(error, LAPSE_NOT_FOUND, "node %llu is not a member", (unsigned long long)id);
     members_remove(&members, id);
     if (members_voters(&members, voters) == 0)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the last voter can't be removed");
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot remove the last voter");
     return submit_members(replica, &members, error);
 }
 
@@ -148,7 +148,7 @@ void replica_members_tick(struct replica *replica)
     case CONSENSUS_CATCH_UP_ABORTED:
         (void)lapse_fail(
             &error, LAPSE_ABORTED,
-            "node %llu did not catch up in time and stays a spare; check that it runs, and promote it again",
+            "node %llu did not catch up in time and remains a spare; check that it is running, and promote it again",
             (unsigned long long)replica->promoting);
         replica->promoting = 0;
         replica_warn(replica, &error);

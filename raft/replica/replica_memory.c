@@ -11,7 +11,7 @@
 
 #define SHORTAGE_US (1000ll * 1000)
 
-_Static_assert(REPLICA_MEMORY_SHORT == MESSAGE_SHORTAGE_MEMORY, "frames say the same");
+_Static_assert(REPLICA_MEMORY_SHORT == MESSAGE_SHORTAGE_MEMORY, "frames must use the same values");
 
 static struct shortage *find_shortage_slot(struct replica *replica, uint64_t node)
 {
@@ -84,13 +84,13 @@ lapse_result replica_memory_admits(const struct replica *replica, const struct c
     unsigned long long node = shortage_entry->node, mib = shortage_entry->bytes_max >> 20;
     if (shortage_entry->memory == REPLICA_MEMORY_SHORT)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                          "node %llu is short of memory (it may use %llu MiB): only what ends or denies access is "
-                          "accepted until grants have ended or it has more",
+                          "node %llu is short of memory (it may use %llu MiB): only commands that end or deny access "
+                          "are accepted until grants have ended or it has more memory",
                           node, mib);
     if (command->type != COMMAND_REQUEST || !store_holds_much(replica->store, command->principal))
         return lapse_ok();
     return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                      "memory gets short on node %llu (it may use %llu MiB), and grants that %.*s has asked for take "
-                      "much of it; end some that aren't needed: they leave memory an hour later",
+                      "node %llu is running low on memory (it may use %llu MiB), and the grants that %.*s has "
+                      "requested use much of it; end those that are not needed, which frees their memory an hour later",
                       node, mib, (int)command->principal.len, (const char *)command->principal.data);
 }

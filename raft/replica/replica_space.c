@@ -95,7 +95,7 @@ bool replica_short_of_space(const struct replica *replica, char *nodes, size_t s
             continue;
         len += (size_t)snprintf(nodes + len, size - len, "%snode %llu %s", len == 0 ? "" : ", ",
                                 (unsigned long long)members->list[i].id,
-                                space_state == IS_FULL ? "is low on disk space" : "doesn't answer");
+                                space_state == IS_FULL ? "is low on disk space" : "is not responding");
     }
     return true;
 }
@@ -107,7 +107,7 @@ lapse_result replica_space_admits(const struct replica *replica, struct lapse_er
         return lapse_ok();
     (void)replica_short_of_space(replica, nodes, sizeof nodes);
     return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                      "%s: only what ends or denies access is accepted until there is more room", nodes);
+                      "%s: only commands that end or deny access are accepted until disk space is freed", nodes);
 }
 
 /* --- Leadership --------------------------------------------------------------------------------------------------- */

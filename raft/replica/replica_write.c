@@ -132,10 +132,11 @@ static void finish_write(struct writes *writes, struct replica_write *write)
 static void fail_write(struct writes *writes, struct replica_write *write, const char *why)
 {
     if (write->attempts == 0)
-        (void)lapse_fail(&write->outcome.error, LAPSE_UNAVAILABLE, "%s; nothing was done", why);
+        (void)lapse_fail(&write->outcome.error, LAPSE_UNAVAILABLE, "%s; nothing was changed", why);
     else
         (void)lapse_fail(&write->outcome.error, LAPSE_UNKNOWN,
-                         "%s; it may have happened or may still happen: ask again with the same request id", why);
+                         "%s; the change may have happened or may still happen, so retry with the same request id",
+                         why);
     finish_write(writes, write);
 }
 
@@ -190,7 +191,7 @@ static lapse_result admit_write(struct replica *replica, struct replica_write *w
 {
     struct lapse_error *error = &write->outcome.error;
     if (!lapse_is_ok(encoded))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a command may have %u bytes at most", LIMIT_COMMAND_BYTES);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the command is larger than %u bytes", LIMIT_COMMAND_BYTES);
     if (!lapse_is_ok(command_decode(buf_slice(&write->command), command)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "malformed command");
     write->lane = (uint8_t)replica_lane_of(replica, command);
@@ -203,7 +204,7 @@ static lapse_result admit_write(struct replica *replica, struct replica_write *w
     if (replica->stopped)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "this node has stopped: %.200s", replica->why_stopped.message);
     if (write->leader_only && replica->state != REPLICA_LEADER)
-        return lapse_fail(error, LAPSE_ABORTED, "this node does not lead");
+        return lapse_fail(error, LAPSE_ABORTED, "this node is not the leader");
     /* The leader's own writes are few and record evidence of revocations, so a flood of client writes must not block
      * them. */
     if (!write->leader_only && replica->writes.waiting[write->lane] >= replica->options.waiting_max)
@@ -334,7 +335,7 @@ void replica_write_sent(struct replica *replica, struct replica_write *write)
 static void handle_lost_write(struct writes *writes, struct replica_write *write)
 {
     if ((!write->has_key || write->leader_only) && write->attempts > 0) {
-        fail_write(writes, write, "the leader changed while the command was under way");
+        fail_write(writes, write, "the leader changed while the command was in progress");
         return;
     }
     unlink_write(writes, write);
@@ -363,7 +364,8 @@ static void abort_leader_only(struct writes *writes, const struct write_list *li
         next = write->next;
         if (!write->leader_only)
             continue;
-        (void)lapse_fail(&write->outcome.error, LAPSE_ABORTED, "this node no longer leads; nothing was done");
+        (void)lapse_fail(&write->outcome.error, LAPSE_ABORTED,
+                         "this node is no longer the leader; nothing was changed");
         finish_write(writes, write);
     }
 }
@@ -391,7 +393,7 @@ static void handle_refusal(struct replica *replica, struct replica_write *write,
         return;
     }
     if (!is_only_attempt) {
-        fail_write(writes, write, "the leader refused a repetition");
+        fail_write(writes, write, "the leader refused a retry");
         return;
     }
     write->outcome.error.code = refusal->code;
@@ -456,7 +458,7 @@ static void expire_list(struct replica *replica, enum write_stage stage)
     for (struct replica_write *write = writes->lists[stage].first; write != NULL; write = next) {
         next = write->next;
         if (write->deadline_us <= now) {
-            fail_write(writes, write, "no answer in time");
+            fail_write(writes, write, "the write timed out");
             continue;
         }
         schedule_by(writes, write->deadline_us);

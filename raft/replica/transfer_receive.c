@@ -102,7 +102,7 @@ lapse_result replica_receiving_chunk(struct replica *replica, uint64_t from, con
     if (!message->envelope.leading || message->envelope.term != replica->term || replica->leader != from)
         return lapse_ok();
     if (!chunk_is_possible(chunk, replica->term))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "node %llu sent an impossible piece of a snapshot",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "node %llu sent an invalid chunk of a snapshot",
                           (unsigned long long)from);
     if (!belongs_to_transfer(receive, from, chunk) && chunk->offset == 0) {
         replica_snapshot_abandon(replica);

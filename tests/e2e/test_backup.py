@@ -111,7 +111,7 @@ class Backup(unittest.TestCase):
             try:
                 self.cluster.stub("operator", "Cluster", node).Backup(messages("cluster").BackupRequest(), timeout=60)
             except grpc.RpcError as error:
-                return "writes another backup already" in error.details()
+                return "already writing another backup" in error.details()
         client = self.stuck(node)
         eventually("a second one is refused", is_refused)
         # Another node has no part in it; and this one does all else.

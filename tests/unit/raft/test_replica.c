@@ -322,7 +322,7 @@ Test(replica, a_follower_cannot_smuggle_in_a_command_of_the_cluster_itself)
         fixture_run(fixture, 10);
         expect_eq(write.done, 1);
         expect_eq(write.outcome.error.code, LAPSE_INVALID_ARGUMENT, "%s", write.outcome.error.message);
-        expect_not_null(strstr(write.outcome.error.message, "the cluster's own"));
+        expect_not_null(strstr(write.outcome.error.message, "only the cluster itself"));
     }
     fixture_free(fixture);
 }

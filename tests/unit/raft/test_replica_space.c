@@ -106,7 +106,7 @@ Test(replica_space, a_full_disk_that_each_change_needs_is_left_to_revocations)
     run_full(fixture, 10000, full, NULL);
     struct lapse_error refused = answer_to(fixture, leader, 11);
     expect_eq(refused.code, LAPSE_RESOURCE_EXHAUSTED);
-    expect_not_null(strstr(refused.message, "doesn't answer"), "%s", refused.message);
+    expect_not_null(strstr(refused.message, "is not responding"), "%s", refused.message);
     fixture_start(dead);
     run_full(fixture, 1000, full, NULL);
     expect_eq(answer_to(fixture, leader, 12).code, LAPSE_OK);

@@ -308,7 +308,7 @@ Test(replica, only_the_leader_is_told_what_time_it_is)
     struct fixture *fixture = three();
     struct fixture_write write = say_time(fixture_follower(fixture), FIXTURE_WALL_MS - 3600000);
     expect_eq(write.outcome.error.code, LAPSE_UNAVAILABLE);
-    expect_not_null(strstr(write.outcome.error.message, "ask node"), "%s", write.outcome.error.message);
+    expect_not_null(strstr(write.outcome.error.message, "send the request to node"), "%s", write.outcome.error.message);
     fixture_free(fixture);
 }
 
