@@ -1,11 +1,11 @@
-/* Restarts a cluster with one node: from a backup, or from a survivor's data when a majority is permanently lost. Works
- * on the data directory of a stopped node.
+/* Restarts a cluster with a single node, either from a backup or from a surviving node's data after a majority was lost
+ * permanently. It operates on the data directory of a stopped node.
  *
  *   backup --install--> empty directory --+
- *                                         +--> identity of the new epoch, then at the log's end: this node alone votes,
- *   survivor's directory -----------------+    BEGIN_EPOCH (store/cluster/epochs.c)
+ *                                         +--> new cluster ID; then two entries: this node as the only voter,
+ *   survivor's directory -----------------+    and BEGIN_EPOCH (store/cluster/epochs.c)
  *
- * Nodes of the previous cluster have a different cluster id, so they and the new node refuse each other. */
+ * The nodes of the previous cluster have a different cluster ID, so they and the new node reject each other. */
 #ifndef LAPSE_RAFT_REPLICA_NEW_EPOCH_H
 #define LAPSE_RAFT_REPLICA_NEW_EPOCH_H
 

@@ -138,7 +138,7 @@ void replica_clock_check(struct replica *replica)
         return;
     struct clock_voters voters = voters_of(replica, ids);
     if (in_doubt) {
-        cluster_clock_go_on_in_doubt(&replica->clock, &voters, replica->now.boot_us);
+        cluster_clock_continue_unverified(&replica->clock, &voters, replica->now.boot_us);
         try_verify_time(replica, &voters);
     } else if (cluster_clock_establish(&replica->clock, &voters, replica->now.boot_us,
                                        replica->options.election_timeout_ms * 1000ll) &&

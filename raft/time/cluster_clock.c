@@ -338,7 +338,7 @@ bool cluster_clock_establish(struct cluster_clock *clock, const struct clock_vot
     return true;
 }
 
-void cluster_clock_go_on_in_doubt(struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us)
+void cluster_clock_continue_unverified(struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us)
 {
     uint64_t era;
     CHECK(clock->leading && voters->n <= LIMIT_PEERS);

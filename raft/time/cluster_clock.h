@@ -171,7 +171,7 @@ bool cluster_clock_establish(struct cluster_clock *clock, const struct clock_vot
                              int64_t grace_us);
 /* Establishes the leader's time while the store records that time is unverified. It continues from the latest known
  * time and does not use the wall clocks. */
-void cluster_clock_go_on_in_doubt(struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us);
+void cluster_clock_continue_unverified(struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us);
 /* Marks the leader's time as verified after a command that sets the time was applied. `offset` is the offset of that
  * time, or CLOCK_NONE. */
 void cluster_clock_end_doubt(struct cluster_clock *clock, int64_t offset);

@@ -37,7 +37,7 @@ RETIRED = {
 ALLOWED: dict[str, list[str]] = {}
 # Files and directories that have not been rewritten yet. Entries may only be removed.
 PENDING = ["CHANGELOG.md", "CONTRIBUTING.md", "README.md", "SECURITY.md", "bench", "client", "debian", "dist", "docs", "node", "proto",
-           "raft/replica", "scripts", "store", "tests"]
+           "scripts", "store", "tests"]
 PATTERNS = {re.compile(rf"\b(?:{words})(?!\w)", re.I): replacement for words, replacement in RETIRED.items()}
 
 

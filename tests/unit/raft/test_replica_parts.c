@@ -274,7 +274,7 @@ Test(cluster_clock, while_the_doubt_lasts_a_new_leader_goes_on_from_where_the_la
     (void)cluster_clock_observe(&clock, &doubt, 5 * SECOND, WALL);
     cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
     struct clock_voters voters = {3, trio, 3, WALL + 3600 * SECOND};
-    cluster_clock_go_on_in_doubt(&clock, &voters, 6 * SECOND);
+    cluster_clock_continue_unverified(&clock, &voters, 6 * SECOND);
     expect_eq(cluster_clock_now(&clock, 7 * SECOND), WALL + 2 * SECOND);
     expect(clock.in_doubt);
     cluster_clock_end_doubt(&clock, WALL);
