@@ -24,7 +24,7 @@ static bool read_digits(const char **at, int64_t *value)
     return true;
 }
 
-/* Parses a unit, which must be smaller than the last one. `from`: the first allowed index. */
+/* Parses a unit and returns its index, or N_UNITS. Units must descend, so `from` is the first allowed index. */
 static size_t read_unit(const char **at, size_t from)
 {
     size_t len = strspn(*at, "wdhms");
@@ -130,7 +130,7 @@ static bool parse_rfc3339(const char *text, int64_t *unix_ms)
         return false;
     int day = tm.tm_mday;
     int64_t whole = timegm(&tm);
-    if (tm.tm_mday != day) /* the 31st of February */
+    if (tm.tm_mday != day) /* The date does not exist, such as February 31. */
         return false;
     *unix_ms = (whole - seconds) * 1000 + ms;
     return *unix_ms > 0;

@@ -8,7 +8,7 @@
 #include "base/thread.h"
 
 struct worker_pool {
-    pthread_mutex_t lock; /* guards the rest */
+    pthread_mutex_t lock; /* Protects the following members. */
     pthread_cond_t wake;
     struct worker_job *first, **last;
     uint32_t waiting, waiting_max;
@@ -17,8 +17,8 @@ struct worker_pool {
     pthread_t workers[];
 };
 
-/* The next job; NULL at the end. */
-static struct worker_job *take(struct worker_pool *pool)
+/* Waits for the next job. Returns NULL once the pool has stopped and its queue is empty. */
+static struct worker_job *dequeue_job(struct worker_pool *pool)
 {
     CHECK(pthread_mutex_lock(&pool->lock) == 0);
     while (pool->first == NULL && !pool->ending)
@@ -33,11 +33,11 @@ static struct worker_job *take(struct worker_pool *pool)
     return job;
 }
 
-static void *work(void *arg)
+static void *run_worker(void *arg)
 {
     struct worker_job *job = NULL;
     thread_set_name("agent-worker");
-    while ((job = take(arg)) != NULL)
+    while ((job = dequeue_job(arg)) != NULL)
         job->run(job);
     return NULL;
 }
@@ -51,15 +51,15 @@ struct worker_pool *worker_pool_new(uint32_t n_workers, uint32_t waiting_max)
     pool->n_workers = n_workers;
     pool->waiting_max = waiting_max;
     for (uint32_t i = 0; i < n_workers; i++)
-        CHECK(pthread_create(&pool->workers[i], NULL, work, pool) == 0);
+        CHECK(pthread_create(&pool->workers[i], NULL, run_worker, pool) == 0);
     return pool;
 }
 
 bool worker_pool_submit(struct worker_pool *pool, struct worker_job *job)
 {
     CHECK(pthread_mutex_lock(&pool->lock) == 0);
-    bool taken = !pool->ending && pool->waiting < pool->waiting_max;
-    if (taken) {
+    bool is_accepted = !pool->ending && pool->waiting < pool->waiting_max;
+    if (is_accepted) {
         job->next = NULL;
         *pool->last = job;
         pool->last = &job->next;
@@ -67,7 +67,7 @@ bool worker_pool_submit(struct worker_pool *pool, struct worker_job *job)
     }
     CHECK(pthread_cond_signal(&pool->wake) == 0);
     CHECK(pthread_mutex_unlock(&pool->lock) == 0);
-    return taken;
+    return is_accepted;
 }
 
 void worker_pool_end(struct worker_pool *pool)

@@ -5,19 +5,21 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Embedded in what the owner keeps about the job; the pool doesn't touch it any more once `run` was called. */
+/* A job, which the owner embeds in its own struct. The pool does not access it after calling `run`. */
 struct worker_job {
-    void (*run)(struct worker_job *job); /* on a worker; may block and free the job */
+    void (*run)(struct worker_job *job); /* Runs on a worker thread. It may block and may free the job. */
     struct worker_job *next;
 };
 
 struct worker_pool;
 struct worker_pool *worker_pool_new(uint32_t n_workers, uint32_t waiting_max);
-/* False when `waiting_max` jobs wait already, or the pool has ended; `run` is not called then. Any thread. */
+/* Queues a job. Returns false, and never calls `run`, if `waiting_max` jobs are already waiting or the pool has
+ * stopped. Any thread may call this function. */
 bool worker_pool_submit(struct worker_pool *pool, struct worker_job *job);
-/* Runs what was submitted and ends the workers; takes no job any more. Once. Accepts NULL. */
+/* Stops accepting jobs, waits for the submitted ones to finish, and joins the workers. Call it only once. Accepts
+ * NULL. */
 void worker_pool_end(struct worker_pool *pool);
-/* After its end. Accepts NULL. */
+/* Frees a pool after worker_pool_end. Accepts NULL. */
 void worker_pool_free(struct worker_pool *pool);
 
 #endif
