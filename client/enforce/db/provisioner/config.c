@@ -101,7 +101,7 @@ static const char *missing_in(const struct provisioner_database *database)
         return database->kind == PROVISIONER_EXEC ? "command must be set: which program switches access?"
                                                   : "server must be set: how is it reached?";
     if (database->kind == PROVISIONER_EXEC && (database->n_servers > 0 || *database->people != '\0'))
-        return "server.NAME and people are for PostgreSQL and MariaDB: the program looks after its servers and "
+        return "server.NAME and people-role are for PostgreSQL and MariaDB: the program looks after its servers and "
                "accounts";
     return database->n_roles == 0 ? "role.ACTION must be set: which role does an action stand for?" : NULL;
 }
