@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Each link in the Markdown files leads to a file that exists, and to a heading that it has: by the anchors that GitHub makes of headings."""
+"""Each link in the Markdown files leads to a file that exists, and to a heading that it has: by the anchors that GitHub makes of headings.
+The same applies to the references to design pages in source files."""
 
 import pathlib
 import re
@@ -8,6 +9,8 @@ import sys
 ROOT = pathlib.Path(sys.argv[1] if len(sys.argv) > 1 else __file__).resolve()
 ROOT = ROOT if ROOT.is_dir() else ROOT.parents[2]
 PAGES = ("*.md", "docs/**/*.md")
+SOURCE_DIRECTORIES = ("base", "bench", "client", "docs", "net", "node", "proto", "raft", "store", "tests")
+SOURCE_SUFFIXES = (".c", ".h", ".proto", ".py", ".pml", ".build")
 
 
 def without_code_blocks(page):
@@ -35,6 +38,16 @@ def faults(page):
             yield f"{page.relative_to(ROOT)}: {link}: there is no such heading"
 
 
+def source_faults(source):
+    for name, anchor in re.findall(r"(docs/design/[\w-]+\.md)(?:#([\w-]+))?", source.read_text(encoding="utf-8", errors="replace")):
+        if not (ROOT / name).exists():
+            yield f"{source.relative_to(ROOT)}: {name}: there is no such file"
+        elif anchor and anchor not in anchors(ROOT / name):
+            yield f"{source.relative_to(ROOT)}: {name}#{anchor}: there is no such heading"
+
+
+sources = sorted(path for directory in SOURCE_DIRECTORIES for path in (ROOT / directory).rglob("*") if path.suffix in SOURCE_SUFFIXES)
 wrong = [fault for pattern in PAGES for page in sorted(ROOT.glob(pattern)) for fault in faults(page)]
+wrong += [fault for source in sources for fault in source_faults(source)]
 print("\n".join(wrong) or "all links lead somewhere")
 sys.exit(1 if wrong else 0)
