@@ -1,5 +1,5 @@
 /* Converts durations between the clocks of two machines, each of which may drift by 1 %
- * (docs/decisions/0010-enforcement-leases.md). */
+ * (docs/design/time.md#clock-assumptions). */
 #ifndef LAPSE_BASE_DRIFT_H
 #define LAPSE_BASE_DRIFT_H
 

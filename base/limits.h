@@ -126,7 +126,7 @@
 #define LIMIT_SESSION_RECORD 512
 /* Maximum length of the explanation of why callers can bypass an enforcement point. */
 #define LIMIT_ADVISORY 128
-/* Maximum number of grants in one batch of use records: about 7 KiB (docs/decisions/0062-use.md). */
+/* Maximum number of grants in one batch of use records: about 7 KiB (docs/design/audit.md#use-records). */
 #define LIMIT_USE_BATCH 128u
 /* Maximum number of grants for which an enforcement point or node buffers use records. Each takes about 100 bytes. */
 #define LIMIT_USE_LEDGER 1048576u
@@ -169,7 +169,7 @@
 #define LIMIT_AUTHENTICATED_BY 128
 /* Maximum number of issuers. */
 #define LIMIT_ISSUERS 64u
-/* Maximum number of SCIM clients (docs/decisions/0060-scim.md). */
+/* Maximum number of SCIM clients (docs/design/identity.md#leavers-and-scim). */
 #define LIMIT_SCIM_CLIENTS 16u
 /* Maximum length of a SCIM client's name. */
 #define LIMIT_SCIM_CLIENT_NAME 48
@@ -209,7 +209,7 @@
 #define LIMIT_HOOKS 64u
 /* Maximum length of a hold's name. The name and a principal together form an object's name. */
 #define LIMIT_HOLD_NAME 56
-/* Maximum length of an issuer's URL (docs/decisions/0041-identity-tokens.md). */
+/* Maximum length of an issuer's URL (docs/design/identity.md#identity-tokens). */
 #define LIMIT_ISSUER_URL 256
 /* Maximum length of the cluster's client id at an issuer. */
 #define LIMIT_CLIENT_ID 256

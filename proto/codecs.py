@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Writes the C functions that write and read protobuf messages of plain structs: docs/decisions/0019-one-schema.md.
+"""Writes the C functions that write and read protobuf messages of plain structs: docs/design/store.md#schemas-and-codecs.
 
   codecs.py DESCRIPTORS MESSAGES.ini OUTPUT.h OUTPUT.c
 

@@ -42,7 +42,7 @@ foreach generated : lapse_v1_pb
   pb_headers += generated[1]
 endforeach
 
-# Codecs of plain structs, from the same schemas (docs/decisions/0019-one-schema.md).
+# Codecs of plain structs, from the same schemas (docs/design/store.md#schemas-and-codecs).
 model_protos = ['lapse/disk/v1/command.proto', 'lapse/disk/v1/snapshot.proto', 'lapse/v1/grant.proto', 'lapse/v1/objects.proto']
 model_descriptors = custom_target('model descriptors',
   input: files(model_protos), output: 'model.binpb',

@@ -1,5 +1,5 @@
 /* Queries about exposures: committed records that access may still be usable although no grant allows it
- * (docs/decisions/0081-exposures.md). Call them on the store's thread. An exposure and its slices are valid until the
+ * (docs/design/exposures.md). Call them on the store's thread. An exposure and its slices are valid until the
  * next apply. */
 #ifndef LAPSE_STORE_EXPOSURES_H
 #define LAPSE_STORE_EXPOSURES_H

@@ -54,7 +54,7 @@
 #define LIMIT_REVIEWS 4096u
 /* Maximum number of probe targets that have been reported within LIMIT_DOOR_KEPT_MS. */
 #define LIMIT_DOORS 1024u
-/* Maximum number of databases that are scanned for standing access (docs/decisions/0063-standing-access.md). */
+/* Maximum number of databases that are scanned for standing access (docs/design/enforcement.md#standing-access). */
 #define LIMIT_STANDING_SCANS 1024u
 /* Maximum number of standing access findings in the cluster. */
 #define LIMIT_STANDING_FINDINGS 131072u

@@ -351,8 +351,8 @@ lapse_result store_preview(const struct store *store, const struct store_preview
                            struct slice action, int64_t now_ms, struct access_preview *access_preview, uint32_t *looked,
                            struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Offers: what enforcement points serve, as far as the caller has it or may ask for it (docs/decisions/0073-catalogs.md).
- * `who` has no presenter.
+/* Offers: what enforcement points serve, as far as the caller has it or may ask for it
+ * (docs/design/enforcement.md#catalogs). `who` has no presenter.
  *
  * Visits them by resource and action from `*cursor` on, which is 0 at first. Each is valid during its visit. Returns
  * whether there may be more: then `*cursor` says where they begin. */

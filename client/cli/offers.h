@@ -1,5 +1,5 @@
 /* What the caller can ask for: as a list, for a shell's completion, and as a look before a request
- * (docs/decisions/0073-catalogs.md). */
+ * (docs/design/enforcement.md#catalogs). */
 #ifndef LAPSE_CLIENT_CLI_OFFERS_H
 #define LAPSE_CLIENT_CLI_OFFERS_H
 

@@ -1,4 +1,4 @@
-/* Which node: the nearest that serves (docs/decisions/0079-near.md).
+/* Which node: the nearest that serves (docs/design/network.md#choosing-a-node).
  *
  * The link dials an endpoint at random. If TCP connects within NEAR_US, that node is near enough, and nothing else
  * happens. Otherwise *scouts* connect to the other endpoints, and the kernel tells the round trip of each:

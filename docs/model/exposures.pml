@@ -1,4 +1,4 @@
-/* A Spin model of decision 0081. Property: while the outcome of a command is success, the session is not running.
+/* A Spin model of docs/design/exposures.md. Property: while the outcome of a command is success, the session is not running.
  *
  *   session <--admit, terminate, scan-- instance --reports, confirmations--> store --> exposures --> outcome
  *                                                <--------revisions---------

@@ -1,4 +1,4 @@
-/* Decision 0010 as a model for Spin: when a barrier is done, no promise runs at the point for what was revoked.
+/* A Spin model of docs/design/leases.md: when a barrier is done, no promise runs at the point for what was revoked.
  *
  *   point <--promise-- node <--lease, admission-- leader --> the point's instance is over, the barrier is done
  *                           ------- report ------>

@@ -17,8 +17,6 @@ import metrics
 
 DEBIAN = "https://manpages.debian.org/%N.%S"
 DESIGN_INDEX = "docs/design/README.md"
-FOLDERS = (("docs/operations", "Runbooks", "For a root shell, step by step."),
-           ("docs/decisions", "Decisions", "What a newcomer would question: what was decided, and why."))
 
 
 def title(text):
@@ -113,9 +111,8 @@ class Sources:
         for name, text in schemas.items():
             self.write(f"proto/lapse/v1/{name}.md", text)
         self.folder("proto/lapse/v1", "The API", api.ABOUT, [(name, title(text)) for name, text in sorted(schemas.items())])
-        for name, heading, about in FOLDERS:
-            pages = sorted((self.root / name).glob("*.md"))
-            self.folder(name, heading, about, [(path.stem, title(path.read_text())) for path in pages])
+        runbooks = sorted((self.root / "docs/operations").glob("*.md"))
+        self.folder("docs/operations", "Runbooks", "For a root shell, step by step.", [(path.stem, title(path.read_text())) for path in runbooks])
 
 
 if __name__ == "__main__":

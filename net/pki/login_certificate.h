@@ -6,7 +6,7 @@
  *
  * Under a marked CA, net/tls/tls_verify.c accepts only people and workloads, and only as clients. A stolen signer
  * therefore cannot issue a node certificate. A certificate also contains the expiry time of its login, at which its
- * connections are closed. See docs/decisions/0040-logins.md. */
+ * connections are closed. See docs/design/identity.md#logins. */
 #ifndef LAPSE_NET_PKI_LOGIN_CERTIFICATE_H
 #define LAPSE_NET_PKI_LOGIN_CERTIFICATE_H
 

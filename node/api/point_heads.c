@@ -1,4 +1,5 @@
-/* What a point knows of the cluster's history, and newer heads of the audit log for it to keep (0013, 0033).
+/* What a point knows of the cluster's history, and newer heads of the audit log for it to keep (docs/design/audit.md,
+ * docs/design/recovery.md#rollback-detection).
  *
  *   registration --how far it has seen the history, against what a quorum knows--> goes on, or DATA_LOSS
  *   registration with a head --committed--> audit: does our history have it? --AGREES, UNKNOWN--> the stream goes on

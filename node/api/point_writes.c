@@ -13,7 +13,7 @@
  * write.
  *
  * The registration of a point that returns takes no slot: it changes nothing, so it never enters the log (decision
- * 0022). And it must not wait, since its lease is running out. */
+ * docs/design/replication.md#commands-that-change-nothing). And it must not wait, since its lease is running out. */
 #include <stdio.h>
 #include <stdlib.h>
 

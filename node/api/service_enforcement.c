@@ -1,4 +1,4 @@
-/* Enforcement.Subscribe: the life of an enforcement point's stream (docs/decisions/0010-enforcement-leases.md).
+/* Enforcement.Subscribe: the life of an enforcement point's stream (docs/design/leases.md).
  *
  *   registration --CORE_GUARD_OPEN: it may guard this scope, its cursor is valid--> COMMAND_REGISTER --committed-->
  *   core_point_open --admitted at R, the ring has reached R, its head was looked at (point_heads.c)--> Registered
@@ -27,7 +27,8 @@
 /* How far the history has gone is told as often as a point pings, if not in its pongs. */
 #define MARKS_A_LEASE 3u
 #define COMPLAINT_MS 1000
-/* The rate at which this node's points come to the others when it fails (decision 0078). */
+/* The rate at which this node's points come to the others when it fails
+ * (docs/design/network.md#reconnecting-after-a-node-failure). */
 #define RETURNS_PER_SECOND 400
 /* Standby connections are not urgent, so the points open them at a fraction of that rate. */
 #define STANDBY_WINDOW_FACTOR 4

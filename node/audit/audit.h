@@ -1,5 +1,5 @@
 /* The audit database of one node: every event of the store as a record, hash-chained, signed, and available for queries
- * (docs/decisions/0013-audit.md).
+ * (docs/design/audit.md).
  *
  *   core loop --audit_event--> queue --> writer thread --> audit/ <-- reader thread <--audit_ask-- edges, core
  *                                          |      ^                          |

@@ -3,7 +3,7 @@
 #define LAPSE_NODE_AUDIT_LIMITS_H
 
 /* Maximum size of the events that wait for the audit database: a minute of a busy cluster. Further events become a gap,
- * which is filled from another node (docs/decisions/0013-audit.md). */
+ * which is filled from another node (docs/design/audit.md#durability-and-gaps). */
 #define LIMIT_AUDIT_QUEUE_BYTES (64u * 1024 * 1024)
 /* Maximum number of audit records in one transaction (50 ms). */
 #define LIMIT_AUDIT_BATCH 4096u

@@ -1,5 +1,5 @@
 /* Checks that the data directory is not a copy, and tracks its log's position, which is sent to the other nodes. How
- * they use it: raft/peers/directory_ids.h; why: docs/decisions/0034-copies.md. */
+ * they use it: raft/peers/directory_ids.h; why: docs/design/replication.md#lost-and-copied-data-directories. */
 #include <inttypes.h>
 
 #include "base/check.h"

@@ -1,5 +1,5 @@
 /* The use of grants at this node: the checks that it allows for an enforcer.
- * They are counted in memory, and go into the log in batches (docs/decisions/0062-use.md). On the core loop. */
+ * They are counted in memory, and go into the log in batches (docs/design/audit.md#use-records). On the core loop. */
 #ifndef LAPSE_NODE_CORE_CORE_USES_H
 #define LAPSE_NODE_CORE_CORE_USES_H
 

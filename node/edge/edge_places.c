@@ -43,7 +43,7 @@ static void join_line(struct edge_connection *connection)
         TAILQ_INSERT_TAIL(&connection->edge->placed, connection, placed);
 }
 
-/* Those of a node that has ended, within their leases (decision 0078). */
+/* Those of a node that has ended, within their leases (docs/design/network.md#reconnecting-after-a-node-failure). */
 static bool do_points_return(const struct edge *edge)
 {
     int64_t absent_since_ms = core_peer_absent_since_ms(edge->core);

@@ -1,5 +1,5 @@
 /* Enforcement leases: the figures, and the arithmetic of waiting. What rests on them is argued in
- * docs/decisions/0010-enforcement-leases.md; names P1 to P9 are those of that page. Pure; times are microseconds of a
+ * docs/design/leases.md; names P1 to P9 are those of that page. Pure; times are microseconds of a
  * node's own boot clock. */
 #ifndef LAPSE_NODE_LEASES_LEASE_H
 #define LAPSE_NODE_LEASES_LEASE_H

@@ -27,8 +27,8 @@ struct lease_leader_io {
 };
 
 /* For tests, to show that their oracle would notice a bug. Each value leaves out one kind of waiting, by the rows of
- * 0010's table (a point's last promise; the node lease; earlier terms, at all or where nodes are far; earlier lives),
- * or the remembering and refusing of admissions. lapsed uses LEASE_BROKEN_NOTHING. */
+ * the table in docs/design/leases.md (a point's last promise; the node lease; earlier terms, at all or where nodes are
+ * far; earlier lives), or the remembering and refusing of admissions. lapsed uses LEASE_BROKEN_NOTHING. */
 enum lease_broken {
     LEASE_BROKEN_NOTHING,
     LEASE_BROKEN_POINT,

@@ -1,7 +1,7 @@
 /* The inside of lease_leader, shared by its files:
  *
  *   lease_leader.c     lifecycle, reports, admissions, answers
- *   lease_table.c      points x nodes: what is known of their promises, and the bounds that follow (0010's table)
+ *   lease_table.c      points x nodes: what is known of their promises, and the bounds that follow
  *   lease_barrier.c    open barriers, and receipts on their way into the log
  *   lease_decide.c     which points are waited out, and when
  *   lease_progress.c   what nodes that follow a barrier are told */

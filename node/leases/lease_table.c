@@ -1,5 +1,5 @@
 /* What the leader knows of promises: for each registered point and each member, until when the last one runs at most.
- * The rows of 0010's table are bound_at, below; lease_table_bound takes the latest over all nodes. */
+ * bound_at implements the table in docs/design/leases.md; lease_table_bound takes the latest over all nodes. */
 #include "node/leases/lease_leader_internal.h"
 #include "node/limits.h"
 

@@ -2,7 +2,7 @@
  *
  * A node's state is large and visited in no order, so that a processor's map of small pages (TLB) never holds enough of
  * it. lapsed therefore runs with jemalloc on huge pages, where the kernel allows them: a quarter more writes a second,
- * for some MB (docs/decisions/0046-huge-pages.md). The environment variable MALLOC_CONF changes that without a build.
+ * for some MB (docs/design/store.md#memory). The environment variable MALLOC_CONF changes that without a build.
  * Where a sanitizer brings its own malloc, that one is used. */
 #ifndef LAPSE_NODE_SHARED_HEAP_H
 #define LAPSE_NODE_SHARED_HEAP_H

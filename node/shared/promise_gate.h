@@ -1,4 +1,5 @@
-/* How an edge makes promises to enforcement points without asking the core (docs/decisions/0076-pings-on-the-edge.md).
+/* How an edge makes promises to enforcement points without asking the core
+ * (docs/design/leases.md#renewals-on-edge-threads).
  *
  *   core (lease_node.c)                          edge (core_point.c)
  *     promise_source_set: node lease, time  -->

@@ -26,7 +26,7 @@ enum command_type {
     COMMAND_SESSION_BEGIN = 14, /* a point reports; by the principal that registered it */
     COMMAND_SESSION_END = 15,
     COMMAND_REVOKE_MATCHING = 16, /* all live grants that `filter` takes; by an operator */
-    /* Governance (0012). `value` is a lapse.v1.Policy, Lock, ...; `name` names the object. */
+    /* Governance (docs/design/governance.md). `value` is a lapse.v1.Policy, Lock, ...; `name` names the object. */
     COMMAND_APPLY_POLICY = 17,       /* `value`; `revision`: the version that it replaces, 0: any */
     COMMAND_REMOVE_POLICY = 18,      /* `name`; `text`: the reason, as in all below */
     COMMAND_LOCK = 19,               /* `value` */
@@ -47,7 +47,7 @@ enum command_type {
     COMMAND_SET_LEVEL = 34,    /* `count`: the feature level; `scope`: the points that are left behind, by id */
     COMMAND_SET_TIME = 35,     /* `until_ms`: now; `count`: enum time_grants; the cluster itself may, too */
     COMMAND_DOUBT_TIME = 36,   /* internal: nobody knows what time it is */
-    /* Logins (0040). */
+    /* Logins (docs/design/identity.md#logins). */
     COMMAND_LOG_IN = 37,        /* internal, after an issuer's word: `value`, a lapse.v1.Login; `names` as of callers */
     COMMAND_RENEW_LOGIN = 38,   /* internal, likewise: `value` with the groups of today */
     COMMAND_LOG_OUT = 39,       /* `member`: all logins of theirs; or `name`: this one; `text`: why */
@@ -57,7 +57,7 @@ enum command_type {
     COMMAND_REGISTER_CERTIFICATE = 43, /* the caller's own, which ends at `until_ms` */
     COMMAND_ADD_ACCOUNT = 44,          /* `value`: whose it is; of one that is expected, by that person */
     COMMAND_REMOVE_ACCOUNT = 45,       /* `name`, `text` */
-    COMMAND_ALLOW_FAR_NODES = 46,      /* internal, for good: leases may rest on older evidence (0010, P4) */
+    COMMAND_ALLOW_FAR_NODES = 46,      /* internal, for good: leases may rest on older evidence (lease rule P4) */
     COMMAND_REPORT_DOOR = 47,          /* `value`: a lapse.v1.ProbeReport; by a prober */
     COMMAND_REPORT_STANDING = 48,      /* `value`: a lapse.v1.StandingScan; by an enforcement point */
     COMMAND_SET_LIFECYCLE = 49,        /* `value`: lapse.v1.LifecycleSettings */

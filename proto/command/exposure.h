@@ -1,4 +1,4 @@
-/* Exposures and selectors as plain data (docs/decisions/0081-exposures.md). The members are documented in
+/* Exposures and selectors as plain data (docs/design/exposures.md). The members are documented in
  * proto/lapse/v1/grant.proto. All slices are borrowed. */
 #ifndef LAPSE_PROTO_COMMAND_EXPOSURE_H
 #define LAPSE_PROTO_COMMAND_EXPOSURE_H

@@ -2,7 +2,7 @@
  *
  * Each node must be able to read what any other writes. So the store has a level, and commands that came with a later
  * one are refused until an operator raises it. That requires that all nodes and enforcement points know the new level
- * (docs/decisions/0031-levels.md).
+ * (docs/design/store.md#feature-levels).
  *
  * Numbers of commands and fields only grow, so a level is described by the highest ones: levels_table.c. */
 #ifndef LAPSE_PROTO_COMMAND_LEVELS_H

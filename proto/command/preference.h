@@ -1,5 +1,5 @@
 /* Where the leader should be: the structs of lapse.v1.LeaderPreference, where the members are explained. The rules:
- * docs/decisions/0079-near.md. */
+ * docs/design/replication.md#preferred-leaders. */
 #ifndef LAPSE_PROTO_COMMAND_PREFERENCE_H
 #define LAPSE_PROTO_COMMAND_PREFERENCE_H
 

@@ -1,6 +1,6 @@
 /* The audit chain: every event is hashed with its predecessor's hash, so that nobody can change, drop, move or add an
- * event without changing every later hash. docs/decisions/0013-audit.md defines the hashed bytes. The store, the audit
- * database and the offline verifier share this. Pure; SHA-256 comes from OpenSSL. */
+ * event without changing every later hash. docs/design/audit.md#the-hash-chain defines the hashed bytes. The store, the
+ * audit database and the offline verifier share this. Pure; SHA-256 comes from OpenSSL. */
 #ifndef LAPSE_PROTO_GRANT_CHAIN_H
 #define LAPSE_PROTO_GRANT_CHAIN_H
 

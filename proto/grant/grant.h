@@ -137,7 +137,8 @@ struct grant {
     struct slice policy;
     uint64_t policy_version;
     bool break_glass;
-    /* What the policy's rule required when the request was made (0012). Later changes of the policy don't alter it. */
+    /* What the policy's rule required when the request was made (docs/design/governance.md). Later changes of the
+     * policy don't alter it. */
     struct slice rule;
     struct grant_step steps[LIMIT_STEPS];
     uint32_t n_steps; /* 0: one approver, or none when `automatic` */
@@ -149,7 +150,7 @@ struct grant {
     int64_t login_within_ms;   /* the greatest age of an approver's login; 0: any */
     struct slice login_by;     /* the accepted ways to log in, one space between each; empty: any */
     struct grant_basis basis;
-    struct grant_id task_id;             /* zero: none. The cluster decides it, unlike the text `task` (0067) */
+    struct grant_id task_id;             /* zero: none. The cluster decides it, unlike the text `task` */
     bool task_root;                      /* it began that task, or extends the grant that did */
     struct slice manual_approval_reason; /* why its task holds it */
     /* The grant that this one extends (zero: none), and when the first grant of that series began. */

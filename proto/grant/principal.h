@@ -14,7 +14,7 @@
  *   group:Database Admins                  a group, spelled as in a URL   group:Database%20Admins
  *   group:CORP\dba                                                        group:CORP%5Cdba
  *
- * Own domains are those whose people are the cluster's: state of the store (docs/decisions/0020-names.md). */
+ * Own domains are those whose people are the cluster's: state of the store (docs/design/identity.md#names). */
 #ifndef LAPSE_PROTO_GRANT_PRINCIPAL_H
 #define LAPSE_PROTO_GRANT_PRINCIPAL_H
 

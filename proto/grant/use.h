@@ -1,5 +1,5 @@
 /* The use of grants, as enforcement points and nodes report it (lapse.v1.UseBatch), and which reports are well-formed.
- * Pure. Why it is built this way: docs/decisions/0062-use.md. */
+ * Pure. Why it is built this way: docs/design/audit.md#use-records. */
 #ifndef LAPSE_PROTO_GRANT_USE_H
 #define LAPSE_PROTO_GRANT_USE_H
 

@@ -1,5 +1,5 @@
 /* Which person an issuer's account belongs to, and the bytes of that fact: a lapse.v1.Account. Pure, without a store.
- * The rules: docs/decisions/0052-accounts.md. */
+ * The rules: docs/design/identity.md#accounts. */
 #ifndef LAPSE_PROTO_POLICY_ACCOUNT_H
 #define LAPSE_PROTO_POLICY_ACCOUNT_H
 

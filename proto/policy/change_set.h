@@ -1,5 +1,5 @@
 /* Change sets as data (lapse.v1.ChangeSet), and the command that each item stands for. Pure. The rules:
- * docs/decisions/0072-change-sets.md. */
+ * docs/design/governance.md#change-sets. */
 #ifndef LAPSE_PROTO_POLICY_CHANGE_SET_H
 #define LAPSE_PROTO_POLICY_CHANGE_SET_H
 

@@ -1,4 +1,4 @@
-/* Issuers: who may vouch for people and workloads, and which names their tokens give (docs/decisions/0040-logins.md).
+/* Issuers: who may vouch for people and workloads, and which names their tokens give (docs/design/identity.md#logins).
  * Pure: no network, no clock, no JSON. Nodes map tokens with it; an operator can try a token out offline.
  *
  *   claims of a token that was verified        rule                              identity

@@ -1,5 +1,5 @@
 /* What a login is, its bytes (a lapse.v1.Login), and who owns a person's name. Pure, without a store. The rules:
- * docs/decisions/0040-logins.md. */
+ * docs/design/identity.md#logins. */
 #ifndef LAPSE_PROTO_POLICY_LOGIN_H
 #define LAPSE_PROTO_POLICY_LOGIN_H
 

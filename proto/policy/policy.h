@@ -1,4 +1,4 @@
-/* Policies: who may request what, and which approvals it needs (docs/decisions/0012-governance.md). Pure, without a
+/* Policies: who may request what, and which approvals it needs (docs/design/governance.md). Pure, without a
  * store: the state machine decides with it, and so do `lapse policy test` and `diff`, offline. */
 #ifndef LAPSE_PROTO_POLICY_POLICY_H
 #define LAPSE_PROTO_POLICY_POLICY_H

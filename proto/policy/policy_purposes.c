@@ -1,4 +1,5 @@
-/* Which resources serve one purpose, as the rules say. A task asks this after a refusal (0067). */
+/* Which resources serve one purpose, as the rules say. A task asks this after a refusal
+ * (docs/design/ai-agents.md#tasks). */
 #include "proto/policy/limits.h"
 #include "proto/policy/policy.h"
 

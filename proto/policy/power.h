@@ -1,4 +1,5 @@
-/* Power over Lapse itself: the roles approver, operator and auditor (docs/decisions/0061-power.md). Pure.
+/* Power over Lapse itself: the roles approver, operator and auditor (docs/design/governance.md#administrative-roles).
+ * Pure.
  *
  * Somebody has such a role for hours by a *role grant*, an ordinary grant on a reserved resource; or for months by a
  * *standing* binding, which has a *term*: an owner and an end. */

@@ -1,5 +1,5 @@
 /* What the store keeps for SCIM, and its bytes: senders, their users and groups, and the accounts that they have disabled.
- * Pure, without a store. The rules: docs/decisions/0060-scim.md.
+ * Pure, without a store. The rules: docs/design/identity.md#leavers-and-scim.
  *
  * Objects are sorted by name, so what belongs together has names with the same beginning:
  *

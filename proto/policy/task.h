@@ -1,5 +1,5 @@
-/* What a task is: grants that have one budget and end together (docs/decisions/0067-tasks.md). Plain data; the codec is
- * generated (proto/model.ini). */
+/* What a task is: grants that have one budget and end together (docs/design/ai-agents.md#tasks). Plain data; the codec
+ * is generated (proto/model.ini). */
 #ifndef LAPSE_PROTO_POLICY_TASK_H
 #define LAPSE_PROTO_POLICY_TASK_H
 

@@ -15,7 +15,7 @@
  * fails, a forwarded write is resent to the next one with the same request key, by which the store deduplicates it.
  *
  * A command that would change nothing does not enter the log. A refusal, or the response to a retried request, is
- * handled as a read (docs/decisions/0022-refused-before-the-log.md).
+ * handled as a read (docs/design/replication.md#commands-that-change-nothing).
  *
  * Callbacks (`done` and the observer) run from replica_flush, replica_tick, replica_receive or replica_storage_done,
  * and never from replica_write or replica_read. */
@@ -221,7 +221,7 @@ void replica_backup_read(struct replica *replica, uint64_t offset);
  * began. */
 void replica_backup_end(struct replica *replica, struct replica_backup *backup);
 
-/* Functions for leases (docs/decisions/0010-enforcement-leases.md). */
+/* Functions for leases (docs/design/leases.md). */
 
 /* Sends a lease frame of at most LIMIT_SNAPSHOT_CHUNK bytes on a best-effort basis. A frame to this node itself is
  * delivered in the next flush. */

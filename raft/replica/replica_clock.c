@@ -11,7 +11,7 @@
  * While it is unverified, cluster time continues from the last entry. Revocations, locks and all other writes still
  * work, but no grant allows access, because its deadline may have passed. The store records this state, so that it
  * survives a change of leader. The unverified time is never advertised as known, so that no later leader can adopt it
- * as verified. See docs/decisions/0032-time-after-a-reboot.md. */
+ * as verified. See docs/design/time.md#cold-start. */
 #include <raft.h>
 
 #include "base/check.h"

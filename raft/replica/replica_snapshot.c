@@ -5,7 +5,7 @@
  *     --> consensus and the tail drop the entries
  *
  * All nodes have the same log, so their snapshots fall due together. They take turns, so that a majority always has its
- * disk and CPUs available for commits (docs/decisions/0080-snapshots-take-turns.md). This affects only performance.
+ * disk and CPUs available for commits (docs/design/replication.md#snapshots). This affects only performance.
  *
  * A local snapshot and a snapshot from the leader are never in progress together, because they would make conflicting
  * changes to the log. */

@@ -1,5 +1,5 @@
 /* Compares selectors with exposures (E7). These functions only read the store. The table of selectors is in
- * docs/decisions/0081-exposures.md. */
+ * docs/design/exposures.md. */
 #include "store/enforcement/exposure_match.h"
 
 #include "proto/command/filter.h"

@@ -1,4 +1,4 @@
-/* The table of exposures and its limits (E6). See docs/decisions/0081-exposures.md.
+/* The table of exposures and its limits (E6). See docs/design/exposures.md.
  *
  * An exposure is an object with the name "PRINCIPAL POINT-HASH ID". The exposures of one principal, and of one of
  * its enforcement points, are therefore adjacent, and the oldest comes first. Functions take an exposure's position

@@ -1,4 +1,4 @@
-/* Accounts: which person an account at an issuer belongs to (docs/decisions/0052-accounts.md).
+/* Accounts: which person an account at an issuer belongs to (docs/design/identity.md#accounts).
  *
  *   LOG_IN, its name is nobody's ----------------.
  *   ADD_ACCOUNT by an operator ------------------+--> bound --LOG_IN, RENEW_LOGIN--> bound: name and groups of today

@@ -1,4 +1,4 @@
-/* Logins: which keys are somebody's, until when, and which groups go with them (docs/decisions/0040-logins.md).
+/* Logins: which keys are somebody's, until when, and which groups go with them (docs/design/identity.md#logins).
  *
  *   LOG_IN --> live --RENEW_LOGIN--> live, with the groups of today --until_ms--> LOGIN_ENDED
  *                |

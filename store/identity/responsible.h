@@ -1,4 +1,4 @@
-/* Determines the person who is responsible for a workload's grant. See docs/decisions/0068-responsible.md.
+/* Determines the person who is responsible for a workload's grant. See docs/design/ai-agents.md#responsible-persons.
  *
  * A request calls responsible_propose(), then policies_decide(), then responsible_check(). */
 #ifndef LAPSE_STORE_IDENTITY_RESPONSIBLE_H

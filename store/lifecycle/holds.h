@@ -1,4 +1,4 @@
-/* Holds: changes that would affect too many people wait for an operator. See docs/decisions/0059-movers.md.
+/* Holds: changes that would affect too many people wait for an operator. See docs/design/identity.md#movers.
  *
  *   holds_put_person() --> holds_update() --> open --+-- an operator confirms it --> CONFIRMED
  *                                                    +-- an operator dismisses it -> DISMISSED

@@ -1,4 +1,5 @@
-/* Disables and enables people as instructed by SCIM clients and operators. See docs/decisions/0060-scim.md. */
+/* Disables and enables people as instructed by SCIM clients and operators. See
+ * docs/design/identity.md#leavers-and-scim. */
 #ifndef LAPSE_STORE_LIFECYCLE_LEAVERS_H
 #define LAPSE_STORE_LIFECYCLE_LEAVERS_H
 

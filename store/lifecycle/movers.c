@@ -1,5 +1,5 @@
 /* Movers: grants that have lost their basis (basis.h) end, unless one cause hits too many people
- * (docs/decisions/0059-movers.md).
+ * (docs/design/identity.md#movers).
  *
  *   movers_lost() --> a round, with ADVANCE: over one person's grants at once, or over all grants in slices
  *

@@ -1,5 +1,5 @@
 /* Groups: which groups somebody is in, as far as that is known, and which groups matter here
- * (docs/decisions/0053-unknown-groups.md).
+ * (docs/design/identity.md#groups).
  *
  *   the caller     by a login           the groups of that login
  *                  by a certificate     none

@@ -1,4 +1,4 @@
-/* Change sets: several commands as one, all or nothing (docs/decisions/0072-change-sets.md).
+/* Change sets: several commands as one, all or nothing (docs/design/governance.md#change-sets).
  *
  *   is each item as its caller has read it? --> rehearse all --> take all back --> do all --> end grants --> one event
  *

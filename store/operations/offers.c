@@ -1,4 +1,4 @@
-/* Offers: the catalogs of enforcement points, as one caller may see them (docs/decisions/0073-catalogs.md).
+/* Offers: the catalogs of enforcement points, as one caller may see them (docs/design/enforcement.md#catalogs).
  *
  *   catalogs --within their points' roles--> served, by resource --a preview of each action--> offers
  *

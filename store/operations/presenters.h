@@ -1,5 +1,5 @@
 /* Requests that an enforcement point submits on behalf of a principal that it has authenticated. The source file
- * also implements store_preview(). See docs/decisions/0066-asking-for-agents.md. */
+ * also implements store_preview(). See docs/design/ai-agents.md#requests-on-behalf-of-an-ai-agent. */
 #ifndef LAPSE_STORE_OPERATIONS_PRESENTERS_H
 #define LAPSE_STORE_OPERATIONS_PRESENTERS_H
 

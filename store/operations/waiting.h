@@ -1,5 +1,5 @@
 /* Requests for a person who has never logged in, and whose groups are therefore unknown. Access starts at the first
- * login, if the rules still allow it with the person's groups. See docs/decisions/0053-unknown-groups.md.
+ * login, if the rules still allow it with the person's groups. See docs/design/identity.md#groups.
  *
  *   PENDING --last approval--> PENDING, complete --login--+--> APPROVED --> ACTIVE
  *                                                         '--> DENIED, if no rule allows it

@@ -33,8 +33,9 @@ static bool awaits_login(const struct store *store, struct slice name)
     return false;
 }
 
-/* Somebody is in a group while any of their accounts says so. Unknown groups are not left (0053); but who has no account
- * any more has left those that it told, and groups for which several accounts together have no room uphold nothing. */
+/* Somebody is in a group while any of their accounts says so. Unknown groups are not left
+ * (docs/design/identity.md#groups); but who has no account any more has left those that it told, and groups for which
+ * several accounts together have no room uphold nothing. */
 static struct principal as_known(const struct store *store, struct slice name, struct login *room)
 {
     struct principal principal = {name, groups_not_left(store, name, room)};

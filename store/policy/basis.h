@@ -1,5 +1,5 @@
 /* The basis of a grant: the role, groups and eligibility that allowed its request. A grant that has lost its basis
- * is revoked (store/lifecycle/movers.h). See docs/decisions/0059-movers.md. */
+ * is revoked (store/lifecycle/movers.h). See docs/design/identity.md#movers. */
 #ifndef LAPSE_STORE_POLICY_BASIS_H
 #define LAPSE_STORE_POLICY_BASIS_H
 

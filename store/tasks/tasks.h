@@ -1,4 +1,4 @@
-/* Tasks: sets of grants that share one budget and are terminated together. See docs/decisions/0067-tasks.md.
+/* Tasks: sets of grants that share one budget and are terminated together. See docs/design/ai-agents.md#tasks.
  *
  *   a request under a rule with a budget --> ACTIVE --+-- its deadline passes -----> EXPIRED   --+
  *                                                     +-- it or its root is revoked -> REVOKED --+--> pause

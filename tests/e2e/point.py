@@ -3,7 +3,7 @@ do any of these badly. It decides nothing; what points may conclude is tested wi
 
 Its lease outlasts a busy machine's pauses; a test that waits until it has run out takes a shorter one.
 
-It reports exposures as docs/decisions/0081-exposures.md requires. `fail` adds a session to its set of unverified sessions, and `terminate` removes it.
+It reports exposures as docs/design/exposures.md requires. `fail` adds a session to its set of unverified sessions, and `terminate` removes it.
 A point with `locations` completes each scan at once and finds nothing, unless `scans` is false."""
 
 import queue

@@ -148,7 +148,7 @@ class BenchTest(unittest.TestCase):
         self.assertEqual(report["values"]["permits_after_deadline"]["value"], 0)
         self.assertLessEqual(report["samples"]["last_permit"]["max"], 0)
         self.assertGreater(report["values"]["permit_checks"]["value"], 0)
-        # Cluster time counts whole milliseconds, and a new leader that is unsure takes the later time (decision 0007): early, never late.
+        # Cluster time counts whole milliseconds, and a new leader that is unsure takes the later time (docs/design/time.md#leader-changes): early, never late.
         self.assertGreaterEqual(report["samples"]["outlived"]["min"], -1000, "an event long before its deadline")
 
     def the_time_is_split_and_only_this_run_counts(self, report):

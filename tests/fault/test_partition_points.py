@@ -15,7 +15,7 @@ from probe import SECOND, WithProbes, figures, watch  # noqa: E402
 
 Cluster.timing = {}  # elections are the subject
 LEASE_MS = 2000
-# A node that is cut off may go on promising for its own lease, which was given on evidence of at most 100 ms before (docs/decisions/0010-enforcement-leases.md).
+# A node that is cut off may go on promising for its own lease, which was given on evidence of at most 100 ms before (docs/design/leases.md).
 NODE_LEASE_MS, EVIDENCE_MS = 500, 100
 DIRECTIONS = {"both ways": {}, "outgoing only": {"back": False}, "incoming only": {"there": False}}
 

@@ -12,7 +12,7 @@ import sys
 ROOT = pathlib.Path(sys.argv[1] if len(sys.argv) > 1 else __file__).resolve()
 ROOT = ROOT if ROOT.is_dir() else ROOT.parents[2]
 PAGES = ROOT / "client/console/pages"
-# preact.js is htm 3.1.1's preact/standalone.module.js, byte by byte: docs/decisions/0043-console-pages.md.
+# preact.js is htm 3.1.1's preact/standalone.module.js, byte by byte: docs/design/tooling.md#pages-without-a-build-step.
 PREACT = "72284e8e9079c87817145df1110f74e8a2aa040b2fc384922e18dfcb46fc1fd7"
 # All modules in one process, which takes longer to start than to parse them.
 PARSE = """for (const [name, text] of Object.entries(JSON.parse(require('fs').readFileSync(0, 'utf8'))))

@@ -151,7 +151,7 @@ static void refrain(const struct attacker *attacker, const struct sim_node *node
     } else if (message->type == MESSAGE_APPEND_RESULT && message->append_result.rejected == 0) {
         message->append_result.rejected = 1;
     } else if (message->type == MESSAGE_FORWARD || message->type == MESSAGE_SHORTAGE) {
-        message->type = MESSAGE_PROBE; /* commands in anybody's name (0013); that it has no memory for new access */
+        message->type = MESSAGE_PROBE; /* commands in anybody's name; that it has no memory for new access */
     } else if (message->type == MESSAGE_LEASE) {
         message->lease.data = slice_str("what its points have confirmed");
     } else if ((message->type == MESSAGE_REFUSED || message->type == MESSAGE_READ_INDEX) &&

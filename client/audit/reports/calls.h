@@ -1,5 +1,6 @@
-/* Calls to servers, as reports tell them: sessions whose record has a verdict (docs/decisions/0065-calls.md). A
- * `session` is a lapse.v1.Session as JSON (client/audit/auditor/audit_event.h). */
+/* Calls to servers, as reports tell them: sessions whose record has a verdict
+ * (docs/design/ai-agents.md#stopping-a-call). A `session` is a lapse.v1.Session as JSON
+ * (client/audit/auditor/audit_event.h). */
 #ifndef LAPSE_CLIENT_AUDIT_REPORTS_CALLS_H
 #define LAPSE_CLIENT_AUDIT_REPORTS_CALLS_H
 

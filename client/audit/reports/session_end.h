@@ -1,4 +1,4 @@
-/* Whether a session ended with its grant. An enforcement point has one lease of time for that (docs/decisions/0010,
+/* Whether a session ended with its grant. An enforcement point has one lease of time for that (docs/design/leases.md,
  * P7); only longer sessions are reported. */
 #ifndef LAPSE_CLIENT_AUDIT_REPORTS_SESSION_END_H
 #define LAPSE_CLIENT_AUDIT_REPORTS_SESSION_END_H

@@ -3,7 +3,7 @@
  *   flags, DIR/plan.conf --> struct plan --> templates/ --> DIR/run.sh, DIR/node1/install.sh, ...
  *
  * Every value ends up in a shell script, and some in SQL. So all enter through plan_set, whether they were typed or
- * read, and it accepts only characters that mean nothing there. Reasons: docs/decisions/0069-plans-are-files.md. */
+ * read, and it accepts only characters that mean nothing there. Reasons: docs/design/tooling.md#installation. */
 #ifndef LAPSE_CLIENT_CLI_PLAN_PLAN_H
 #define LAPSE_CLIENT_CLI_PLAN_PLAN_H
 

@@ -1,5 +1,5 @@
-/* Tells the cluster what a proxy or a provisioner serves (docs/decisions/0073-catalogs.md). Nothing waits for that: a point
- * decides without it.
+/* Tells the cluster what a proxy or a provisioner serves (docs/design/enforcement.md#catalogs). Nothing waits for that:
+ * a point decides without it.
  *
  *   due --the guard decides--> sent --accepted--> told --a reload, or the guard stops deciding--> due
  *    ^----------refused, and a pause----'

@@ -4,7 +4,7 @@
  *                                    '--no grant--> the cluster is asked for one --> waits --> as above, or a text
  *
  * Everything here runs on the point's loop, callbacks too: once, never on the caller's stack, and never after the ask
- * was freed. Why it is so: docs/decisions/0066-asking-for-agents.md. */
+ * was freed. Why it is so: docs/design/ai-agents.md#requests-on-behalf-of-an-ai-agent. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_ACCESS_H
 #define LAPSE_CLIENT_ENFORCE_MCP_ACCESS_H
 

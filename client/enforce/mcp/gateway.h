@@ -4,7 +4,7 @@
  *   agent --stdin--> stdio_front.c -'   |   '--> stdio_server.c --pipes--> COMMAND
  *                        access.h: may they? --> the guard, the cluster
  *
- * One loop for all of it, and the guard's thread. Why it is so: docs/decisions/0064-mcp-gateway.md. */
+ * One loop for all of it, and the guard's thread. Why it is so: docs/design/ai-agents.md#the-mcp-gateway. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_GATEWAY_H
 #define LAPSE_CLIENT_ENFORCE_MCP_GATEWAY_H
 

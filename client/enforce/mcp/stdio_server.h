@@ -2,7 +2,7 @@
  *
  * No server answers a cancellation, so a call whose access has ended is ended by killing all processes of its server.
  * That ends the other calls of the session, too. The session goes on: its next request starts COMMAND again, and the
- * gateway repeats the agent's `initialize` to it. Why: docs/decisions/0065-calls.md. */
+ * gateway repeats the agent's `initialize` to it. Why: docs/design/ai-agents.md#stopping-a-call. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_STDIO_SERVER_H
 #define LAPSE_CLIENT_ENFORCE_MCP_STDIO_SERVER_H
 

@@ -352,7 +352,7 @@ static int64_t look_at_sessions(struct lapse_guard *guard)
     return min_i64(now.us + left_ms * 980, overdue_us);
 }
 
-/* Raises `enforced` as far as rule E2 allows (docs/decisions/0081-exposures.md), and starts a scan if one is due. */
+/* Raises `enforced` as far as rule E2 allows (docs/design/exposures.md), and starts a scan if one is due. */
 static void confirm_sessions(struct lapse_guard *guard)
 {
     struct guard_sessions *sessions = &guard->sessions;

@@ -1,4 +1,4 @@
-/* Which history a guard believes, and what it keeps of that: docs/decisions/0033-points-and-restores.md.
+/* Which history a guard believes, and what it keeps of that: docs/design/recovery.md#rollback-detection.
  *
  * The rule is guard_state.c's. Here is what it needs: signatures, words for who has to act, and the application, which
  * keeps for the next process what is known. */

@@ -39,10 +39,11 @@ static inline int64_t guard_patience_promise_us(const struct guard_patience *pat
 }
 
 /* From the loss of a stream until the point connects again. All points of a node lose theirs at once, and share the
- * `window_us` that the node has told (decision 0078). A point pings three times in a lease, so between two thirds and
- * all of it is left: the less, the sooner its turn. A sixteenth is up to `random`, since points may have pinged in step.
- * For getting in it keeps a third of a short lease, a fifth of a long one, or twice what that took last time. With less
- * than two thirds left it has noticed late, at a moment of its own, and doesn't wait. */
+ * `window_us` that the node has told (docs/design/network.md#reconnecting-after-a-node-failure). A point pings three
+ * times in a lease, so between two thirds and all of it is left: the less, the sooner its turn. A sixteenth is up to
+ * `random`, since points may have pinged in step. For getting in it keeps a third of a short lease, a fifth of a long
+ * one, or twice what that took last time. With less than two thirds left it has noticed late, at a moment of its own,
+ * and doesn't wait. */
 static inline int64_t guard_patience_return_us(const struct guard_patience *patience, int64_t lease_us, int64_t left_us,
                                                int64_t window_us, uint8_t random)
 {

@@ -5,8 +5,8 @@
  *   the guard's thread    unlinks, then guard_reaper_defer
  *   the reaper's thread   twenty times a second: waits for the checks of that moment to end, frees
  *
- * The flavour is liburcu-bp, whose readers need not register (docs/decisions/0011-guard-cache.md). A thread of our own
- * instead of call_rcu's: that one can't be ended, and a library must be able to leave its process. */
+ * The flavour is liburcu-bp, whose readers need not register (docs/design/enforcement.md#the-guard). A thread of our
+ * own instead of call_rcu's: that one can't be ended, and a library must be able to leave its process. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_RCU_H
 #define LAPSE_CLIENT_LIB_GUARD_GUARD_RCU_H
 

@@ -1,4 +1,4 @@
-/* The start and end reports of sessions (docs/decisions/0081-exposures.md, rule E8). See guard_sessions.h.
+/* The start and end reports of sessions (docs/design/exposures.md, rule E8). See guard_sessions.h.
  *
  *   behind the session's previous report --that one is committed--> ready --sent--> in flight --committed--> freed
  *                                                                     ^                |

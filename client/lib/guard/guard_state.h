@@ -9,10 +9,10 @@
  *      |  new instance: LEASE_EXPIRED, UNKNOWN                  |
  *      '------------------------------------------------+--FENCED--> FENCED (for good)
  *
- * Times are microseconds of this machine's boot clock. The rules (docs/decisions/0010-enforcement-leases.md): a promise
+ * Times are microseconds of this machine's boot clock. The rules (docs/design/leases.md): a promise
  * counts from the sending of the ping; what was seen is never gone back behind (an older event, snapshot or epoch is
  * refused), also not by a new instance, and a later epoch is taken only when it is signed
- * (docs/decisions/0033-points-and-restores.md); cluster time is taken from pongs by its upper bound, and runs on faster
+ * (docs/design/recovery.md#rollback-detection); cluster time is taken from pongs by its upper bound, and runs on faster
  * than this clock by what two clocks may differ. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_STATE_H
 #define LAPSE_CLIENT_LIB_GUARD_GUARD_STATE_H

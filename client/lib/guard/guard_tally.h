@@ -1,4 +1,4 @@
-/* Counts the use of each grant at a guard (docs/decisions/0062-use.md).
+/* Counts the use of each grant at a guard (docs/design/audit.md#use-records).
  *
  *   any thread            a permission adds 1 to a cell; the first since the last collection lists the entry
  *   the reaper's thread   collects the listed entries into the ledger, each second and before it frees one of them

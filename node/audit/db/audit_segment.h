@@ -4,7 +4,7 @@
  *   in WAL mode, by its primary key only       all its indexes, one file, never changed again
  *
  * Adding a record to a table without indexes is five times cheaper, and building them at the end costs less than
- * keeping them (docs/decisions/0013-audit.md). Errors: sqlite_file.h. */
+ * keeping them (docs/design/audit.md#the-database). Errors: sqlite_file.h. */
 #ifndef LAPSE_NODE_AUDIT_DB_AUDIT_SEGMENT_H
 #define LAPSE_NODE_AUDIT_DB_AUDIT_SEGMENT_H
 

@@ -1,4 +1,4 @@
-/* What a node asks OpenID providers: who is this? (docs/decisions/0041-identity-tokens.md)
+/* What a node asks OpenID providers: who is this? (docs/design/identity.md#identity-tokens)
  *
  *   edge or core loop --oidc_ask()--> a thread of the provider: HTTPS, verify, map --mail--> that loop: ask->mail.run
  *

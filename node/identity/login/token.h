@@ -1,5 +1,5 @@
 /* Identity tokens: signed by one of the issuer's keys, for us, now, for this key. libcjose handles signatures and keys
- * (docs/decisions/0041-identity-tokens.md); no I/O, no clock.
+ * (docs/design/identity.md#identity-tokens); no I/O, no clock.
  *
  * RS256, PS256, ES256 and ES384 are accepted. A token signed with a secret that both sides have ("HS256"), or not
  * signed at all ("none"), proves nothing. */

@@ -1,4 +1,4 @@
-/* The login port: where people and workloads get their certificates (docs/decisions/0040-logins.md). HTTPS, since who
+/* The login port: where people and workloads get their certificates (docs/design/identity.md#logins). HTTPS, since who
  * comes here has no certificate yet; messages of lapse.v1.Authentication in JSON, and nothing else behind it.
  *
  *   HTTPS thread: request read --> a step --core_ask, oidc_ask: connection suspended--> answered: resumed --> next step

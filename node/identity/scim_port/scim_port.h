@@ -1,5 +1,5 @@
-/* The SCIM port: where identity providers say who has left (docs/decisions/0060-scim.md). HTTPS, with a bearer token for
- * each sender.
+/* The SCIM port: where identity providers say who has left (docs/design/identity.md#leavers-and-scim). HTTPS, with a
+ * bearer token for each sender.
  *
  *   HTTPS thread: headers --a sender's token--> body --> a thread of the request's own --> answer sent
  *                    '--any other--> 401                   |  ^

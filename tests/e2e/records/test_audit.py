@@ -36,7 +36,7 @@ def whole(node, at_least=1):
 
 
 def chain(records):
-    """The hash behind all records, from their bytes alone (docs/decisions/0013-audit.md)."""
+    """The hash behind all records, from their bytes alone (docs/design/audit.md#the-hash-chain)."""
     head = bytes(32)
     for record in records:
         head = hashlib.sha256(b"lapse.audit.1" + head + struct.pack(">Q", record.epoch) + record.event).digest()

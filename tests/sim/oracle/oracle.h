@@ -6,8 +6,8 @@
  *   oracle_clock.c    G3: cluster time against true time
  *   oracle_enforcement.c, oracle_barriers.c   the store's part of G5: registrations, barriers and receipts
  *   oracle_chain.c    G9: one audit chain
- *   oracle_tasks.c    what 0067-tasks.md says of budgets, refusals and the end of tasks
- *   oracle_governance.c, oracle_access.c   what 0012-governance.md says of policies, approvals, locks, reviews, ...
+ *   oracle_tasks.c    what docs/design/ai-agents.md#tasks says of budgets, refusals and the end of tasks
+ *   oracle_governance.c, oracle_access.c   the rules of docs/design/governance.md
  *
  * The oracle stands outside of the cluster: it sees all nodes at once, and true time. */
 #ifndef LAPSE_TESTS_SIM_ORACLE_ORACLE_H

@@ -1,4 +1,4 @@
-/* An account at an issuer is one person for ever, unless an operator said otherwise (docs/decisions/0052-accounts.md).
+/* An account at an issuer is one person for ever, unless an operator said otherwise (docs/design/identity.md#accounts).
  *
  * The workload's people are called otherwise at the provider from one day to the next, and strangers take their names. */
 #include <inttypes.h>

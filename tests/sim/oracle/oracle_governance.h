@@ -2,7 +2,7 @@
  * campaigns and reviews in force), oracle_access.c (their effect on requests, approvals, tokens and checks) and
  * oracle_logins.c.
  *
- * It is written from docs/decisions/0012-governance.md, and uses events and answers alone. From store/ it uses the
+ * It is written from docs/design/governance.md, and uses events and answers alone. From store/ it uses the
  * functions that decode messages, and none that decide. */
 #ifndef LAPSE_TESTS_SIM_ORACLE_ORACLE_GOVERNANCE_H
 #define LAPSE_TESTS_SIM_ORACLE_ORACLE_GOVERNANCE_H

@@ -1,4 +1,4 @@
-/* What a login is good for, and until when (docs/decisions/0040-logins.md).
+/* What a login is good for, and until when (docs/design/identity.md#logins).
  *
  *   LOGGED_IN --> lives, in the groups that its latest LOG_IN or RENEW_LOGIN named --LOCKED, its time, a restore--> ended
  *

@@ -1,5 +1,5 @@
-/* What 0067-tasks.md says, from the history of events. Of a task's own record it believes only the budget, and what was
- * refused: it counts by itself. */
+/* What docs/design/ai-agents.md#tasks says, from the history of events. Of a task's own record it believes only the
+ * budget, and what was refused: it counts by itself. */
 #include <inttypes.h>
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-/* The oracle for exposures (docs/decisions/0081-exposures.md), and an operator who attests them. oracle.c checks that no
+/* The oracle for exposures (docs/design/exposures.md), and an operator who attests them. oracle.c checks that no
  * success is false. This file checks the opposite: that each failure has a cause, and that exposures are resolved. */
 #ifndef LAPSE_TESTS_SIM_SYSTEM_EXPOSURES_H
 #define LAPSE_TESTS_SIM_SYSTEM_EXPOSURES_H

@@ -1,5 +1,5 @@
 /* What a guard reports about unverified sessions, when it confirms a revocation, and when a scan is evidence. The rules
- * E1 to E8 are those of docs/decisions/0081-exposures.md. */
+ * E1 to E8 are those of docs/design/exposures.md. */
 #include "base/clock.h"
 #include "client/lib/guard/limits.h"
 #include "tests/unit/client/guard_fixture.h"

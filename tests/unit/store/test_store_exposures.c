@@ -1,4 +1,4 @@
-/* Exposures and the outcomes of commands. The rules E1 to E8 are in docs/decisions/0081-exposures.md. */
+/* Exposures and the outcomes of commands. The rules E1 to E8 are in docs/design/exposures.md. */
 #include <stdio.h>
 
 #include "base/check.h"

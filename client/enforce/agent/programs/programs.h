@@ -14,7 +14,7 @@
  *
  * The connections of a silent program count as open. When their access ends, each becomes an exposure until the program
  * confirms that it is closed. Each program has a file, and a restarted agent's scan is complete when all have returned.
- * Why: docs/decisions/0044-programs.md.
+ * Why: docs/design/enforcement.md#programs-that-close-their-own-connections.
  *
  * Any thread. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_PROGRAMS_PROGRAMS_H

@@ -4,7 +4,7 @@
  * empty cgroup is proof that a session is over, and one write kills all that is in it, however fast it forks.
  *
  * It lies below the one where the client was, so that the limits of a login hold for what it does with sudo, and
- * systemd ends both with the login. Decision 0051. */
+ * systemd ends both with the login. See docs/design/enforcement.md#shell-sessions. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_SESSION_CGROUP_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_SESSION_CGROUP_H
 

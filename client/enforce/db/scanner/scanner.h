@@ -1,5 +1,5 @@
 /* Looks for standing access at one database, at the start and then regularly, and tells the cluster what has changed.
- * Why this way: docs/decisions/0063-standing-access.md.
+ * Why this way: docs/design/enforcement.md#standing-access.
  *
  *   the server's catalogs --> who has left? (the cluster) --> what does the cluster have? --> the difference, in reports
  *

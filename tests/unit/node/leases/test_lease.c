@@ -1,6 +1,6 @@
 /* Leases: no promise runs at the moment a LEASE_EXPIRED receipt is proposed, whatever the network, the clocks and the
  * processes do; and nobody is waited for longer than necessary. Each row of the table in
- * docs/decisions/0010-enforcement-leases.md has a scenario, which shows a violation when that row's wait is left out.
+ * docs/design/leases.md has a scenario, which shows a violation when that row's wait is left out.
  */
 
 #include "base/check.h"

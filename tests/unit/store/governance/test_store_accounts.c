@@ -1,5 +1,5 @@
 /* Accounts: whatever a provider calls people, each account belongs to one person here. The rules:
- * docs/decisions/0052-accounts.md. */
+ * docs/design/identity.md#accounts. */
 #include <stdio.h>
 
 #include "base/check.h"

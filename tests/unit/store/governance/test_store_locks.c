@@ -1,5 +1,5 @@
 /* Locks and offboarding: what is denied at once, what a locked principal may still do, and what one step of offboarding
- * ends. The rules: docs/decisions/0012-governance.md. */
+ * ends. The rules: docs/design/governance.md#locks. */
 #include <stdio.h>
 
 #include "base/check.h"

@@ -1,5 +1,5 @@
 /* Logins: who owns a key, in which groups they are, and what remains when a login ends. The rules:
- * docs/decisions/0040-logins.md. */
+ * docs/design/identity.md#logins. */
 #include <stdio.h>
 
 #include "base/check.h"

@@ -1,4 +1,4 @@
-/* Movers: a grant ends with its basis, unless one cause hits too many. The rules: docs/decisions/0059-movers.md. */
+/* Movers: a grant ends with its basis, unless one cause hits too many. The rules: docs/design/identity.md#movers. */
 #include <stdio.h>
 
 #include "proto/command/levels.h"
