@@ -154,7 +154,7 @@ lapse_result directory_ids_check(struct directory_ids *ids, uint64_t node, const
     if (claim->id == 0 || (known != NULL && known->id != claim->id))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "node %" PRIu64 " has a different data directory than before and has lost its votes and "
-                                          "acknowledged entries; remove it, and let a new node join under a new id",
+                          "acknowledged entries; remove it, and let a new node join under a new id",
                           node);
     if (known == NULL)
         return add_member(ids, node, claim, now_ms, error);
