@@ -432,13 +432,15 @@ static void make_seed(struct node *node, const struct role_binding *binding, str
 {
     struct own_domains own = {0};
     char room[LIMIT_PRINCIPAL];
-    struct command command = {.type = COMMAND_SET_TIME, .until_ms = clock_wall_ms(), .count = TIME_GRANTS_KEPT};
+    struct command command = {.type = COMMAND_SET_TIME,
+                              .set_time = {.time_ms = clock_wall_ms(), .grants = TIME_GRANTS_KEEP}};
     core_own_domains(node->core, &own);
-    command.names = own.revision;
+    command.domains_revision = own.revision;
     if (binding != NULL) {
-        command = (struct command){.type = COMMAND_SET_ROLES, .roles = binding->roles, .names = own.revision};
-        CHECK(lapse_is_ok(
-            principal_canonical(binding->member, own_domains_list(&own), "member", room, &command.member, NULL)));
+        command = (struct command){
+            .type = COMMAND_SET_ROLES, .domains_revision = own.revision, .set_roles.roles = binding->roles};
+        CHECK(lapse_is_ok(principal_canonical(binding->member, own_domains_list(&own), "member", room,
+                                              &command.set_roles.member, NULL)));
     }
     CHECK(lapse_is_ok(command_encode(&command, &call->command)));
 }

@@ -6,7 +6,7 @@
 #include "base/arena.h"
 #include "base/check.h"
 #include "base/wire.h"
-#include "proto/command/command.h"
+#include "proto/command/fields.h"
 
 /* --- writing */
 
@@ -149,6 +149,8 @@ static inline bool read_item(struct slice *list, uint32_t *n, const uint8_t *at,
         memset(part, 0, sizeof *part);                                                                                 \
         part;                                                                                                          \
     })
+/* Sets the tag of a union to the number of the field. Fails if another alternative has been read. */
+#define READ_ALTERNATIVE(field, tag) ((field)->type == WIRE_BYTES && (tag) == 0 && ((tag) = (field)->number) != 0)
 /* The next of an array's messages, zeroed. */
 #define READ_ITEM(items, count)                                                                                        \
     ({                                                                                                                 \

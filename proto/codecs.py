@@ -32,13 +32,21 @@ size is the bound. A number in a oneof has has_MEMBER beside it: it may be 0 and
                              its values that has any:
   VALUE = FIELD FIELD        the member `value`, a struct NAME_value of its own, has these fields. They have greater
                              numbers than those that all values have.
+  hash = yes                 also uint64_t NAME_hash(hash, value). A message field needs such a function of its own
+  oneof = ONEOF              of struct = new: a tagged union of the messages in this oneof, exactly one of which is
+                             required. Declares `enum NAME_ONEOF`, its member ONEOF, NAME_ONEOF_name(), and for each
+                             alternative a `struct NAME_ALTERNATIVE`. NAME_read zeroes the alternative that it reads. A
+                             field of an alternative that is a message of another package is `encoded`
+  ALTERNATIVE.FIELD = words  the options of a field of an alternative; *.FIELD applies to all alternatives
+  accessors = FIELD FIELD    NAME_has_FIELD, NAME_get_FIELD and NAME_set_FIELD, for fields that mean the same in several
+                             alternatives. `object` stands for the message of another package
+  layout = yes               a `struct message_layout` for this message and for each message that it can contain
 
 and for a field that is special, FIELD = words of these:
 
   MEMBER          another name, or a path (binding.spiffe_id); "." for a message whose fields lie in this same struct
   -               it isn't in the struct: never written, refused when read
   max:N           a number's greatest value, a text's greatest length, the greatest count of a repeated message
-  when:TEST       only in messages whose `type`, a field before it, passes: when:==COMMAND_REQUEST, when:>=COMMAND_LOCK
   required        refused without it
   always:N        this number, which isn't in the struct
   text            refused unless it is text (slice_is_text)
@@ -51,6 +59,8 @@ and for a field that is special, FIELD = words of these:
                   NAME_read reads them all and keeps none; then ITEM_next(&slice, &item) can't fail but at the end
   write:FUNCTION  written by FUNCTION(out, number, value)
   type:STRUCT     of struct = new: a member that isn't a slice, or a smaller number (type:uint8_t)
+  enum:ENUM       of struct = new: the member has this enum type
+  unhashed        NAME_hash omits the field
 """
 import configparser
 import pathlib
@@ -64,11 +74,16 @@ NUMBERS = {
     Field.TYPE_UINT32: "uint32_t", Field.TYPE_UINT64: "uint64_t", Field.TYPE_INT64: "int64_t", Field.TYPE_BOOL: "bool",
     Field.TYPE_ENUM: "uint32_t", Field.TYPE_FIXED64: "uint64_t",
 }
-FLAGS = {"ahead", "encoded", "list", "pointer", "required", "text", "walk"}
+FLAGS = {"ahead", "encoded", "list", "pointer", "required", "text", "unhashed", "walk"}
 
 
 def snake(name):
     return re.sub(r"(?<!^)(?=[A-Z])", "_", name).lower()
+
+
+def read_case(member, test, required):
+    counted = "            missing--;\n" if required else ""
+    return f"        case {member.number}: /* {member.field.name} */\n            good = {test};\n{counted}            break;\n"
 
 
 class Schema:
@@ -127,7 +142,9 @@ class Codec:
         self.declares, _, declared = self.struct.partition(":") if self.struct.startswith("new") else ("", "", self.struct)
         self.struct = declared or self.name
         self.checks = words.pop("check", "") == "yes"
+        self.hashes = words.pop("hash", "") == "yes"
         self.walked = False
+        self.linkage = ""
         self.union = words.pop("union", "")
         fields = sorted(self.message.field, key=lambda f: f.number)
         if "fields" in words:
@@ -169,30 +186,40 @@ class Codec:
 
     # --- the header
 
-    def declaration(self):
+    def c_type(self, m):
+        if "walk" in m:
+            return "struct slice"
+        if m.is_message:
+            return f"struct {self.inner(m).struct}"
+        if "enum" in m:
+            return f"enum {m.options['enum']}"
+        if "type" in m:
+            return m.options["type"] if m.options["type"].endswith("_t") else f"struct {m.options['type']}"
+        return NUMBERS.get(m.field.type, "struct slice")
+
+    def member_lines(self):
         lines = []
         for m in self.members:
             if m.left_out or "always" in m:
                 continue
-            if "walk" in m:
-                kind = "struct slice"
-            elif m.is_message:
-                kind = f"struct {self.inner(m).struct}"
-            elif "type" in m:
-                kind = m.options["type"] if m.options["type"].endswith("_t") else f"struct {m.options['type']}"
-            else:
-                kind = NUMBERS.get(m.field.type, "struct slice")
+            kind = self.c_type(m)
             size = f"[{m.options['max']}]" if m.repeated and "walk" not in m else ""
             kind = f"const {kind} *" if "pointer" in m else kind + " "
             lines.append(f"    {kind}{m.name}{size};" + (f"\n    uint32_t n_{m.name};" if m.repeated else ""))
-        return f"struct {self.struct} {{\n" + "\n".join(lines) + "\n};\n"
+        return lines
+
+    def declaration(self):
+        return f"struct {self.struct} {{\n" + "\n".join(self.member_lines()) + "\n};\n"
 
     def writer(self, part=""):
-        return f"void {self.name}_write{part}(struct wire_writer *out, const struct {self.struct} *value)"
+        return f"{self.linkage}void {self.name}_write{part}(struct wire_writer *out, const struct {self.struct} *value)"
 
     def reader(self):
         arena = ", struct arena *arena" if self.needs_arena() else ""
-        return f"bool {self.name}_read(struct slice bytes, struct {self.struct} *value{arena})"
+        return f"{self.linkage}bool {self.name}_read(struct slice bytes, struct {self.struct} *value{arena})"
+
+    def hasher(self):
+        return f"{self.linkage}uint64_t {self.name}_hash(uint64_t hash, const struct {self.struct} *value)"
 
     def walker(self):
         return f"bool {self.name}_next(struct slice *list, struct {self.struct} *value)"
@@ -203,6 +230,7 @@ class Codec:
             text += "".join(self.writer(part) + ";\n" for part in ["", *("_" + part for part, _ in self.parts)])
             text += f"void {self.name}_put(struct wire_writer *out, uint32_t number, const struct {self.struct} *value);\n"
         text += self.reader() + " LAPSE_MUST_USE;\n" if self.only != "write" else ""
+        text += self.hasher() + ";\n" if self.hashes else ""
         text += self.walker() + ";\n" if self.walked else ""
         text += f"bool {self.name}_check(const struct {self.struct} *value);\n" if self.checks else ""
         text += f"void {self.name}_clear(struct {self.struct} *value);\n" if self.clears else ""
@@ -211,11 +239,6 @@ class Codec:
     # --- writing
 
     def put(self, m):
-        if "when" in m:
-            return f"    if (value->type {m.options['when']}) {{\n{self.put_always(m)}    }}\n"
-        return self.put_always(m)
-
-    def put_always(self, m):
         if "write" in m:
             return f"    {m.options['write']}(out, {m.number}, value);\n"
         if "always" in m:
@@ -256,8 +279,11 @@ class Codec:
         calls = "".join(f"    {self.name}_write_{part}(out, value);\n" for part, _ in self.parts)
         return "\n".join(bodies + [f"{self.writer()}\n{{\n{calls}}}\n", put])
 
+    def write_fields(self, first, end):
+        return "".join(self.put(m) for m in self.members if not m.left_out and first <= m.number < end)
+
     def write_range(self, part, first, end):
-        fields = "".join(self.put(m) for m in self.members if not m.left_out and first <= m.number < end)
+        fields = self.write_fields(first, end)
         if self.variants:
             cases = (f"    case {v.tag}: /* {v.value} */\n        {v.name}_write(out, &value->{v.value.lower()});\n        break;\n" for v in self.variants)
             fields += f"    switch ((uint32_t)value->{self.tag()}) {{\n{''.join(cases)}    }}\n"
@@ -299,9 +325,6 @@ class Codec:
         return f"{m.count} < {m.options.get('max', 'UINT32_MAX')} && field.type == {wire} && {inner} && read_item(&value->{m.name}, &{m.count}, at, in.at)"
 
     def take(self, m):
-        return f"value->type {m.options['when']} && {self.take_always(m)}" if "when" in m else self.take_always(m)
-
-    def take_always(self, m):
         if "walk" in m:
             return self.walk(m)
         if "always" in m:
@@ -330,13 +353,16 @@ class Codec:
         macro = "READ_STRING" if kind == Field.TYPE_STRING else "READ_BYTES"
         return f"{macro}(&field, {most or 'SIZE_MAX'}, {value})" + (" && slice_is_text(field.bytes, false)" if "text" in m else "")
 
+    def read_cases(self):
+        """The `case` of each field, and the number of fields that are required."""
+        read = [m for m in self.members if not m.left_out]
+        return "".join(read_case(m, self.take(m), m.required) for m in read), sum(m.required for m in read)
+
     def read_body(self):
         read = [m for m in self.members if not m.left_out]
         again = " || ".join(f"last == {m.number}" for m in read if m.repeated)
         order = f"field.number > last || (field.number == last && ({again}))" if again else "field.number > last"
-        counted = "\n            missing--;"
-        cases = "".join(f"        case {m.number}: /* {m.field.name} */\n            good = {self.take(m)};{counted if m.required else ''}\n            break;\n" for m in read)
-        required = sum(m.required for m in read)
+        cases, required = self.read_cases()
         loop, split, end = "while (wire_next(&in, &field))", "", "!in.failed"
         if self.variants or any("walk" in m for m in read):
             loop = "for (const uint8_t *at = in.at; wire_next(&in, &field); at = in.at)"
@@ -370,18 +396,159 @@ class Codec:
         lines = "".join(f"    memset(&{member}, 0, sizeof {member});\n" for member in members)
         return f"void {self.name}_clear(struct {self.struct} *value)\n{{\n{lines}}}\n"
 
+    def hash_fields(self):
+        lines = []
+        for m in self.members:
+            if m.repeated:
+                sys.exit(f"{self.full_name}.{m.field.name}: a repeated field cannot be hashed")
+            if "unhashed" in m:
+                continue
+            if m.is_message:
+                lines.append(f"{self.inner(m).name}_hash(hash, {m.at})")
+            elif m.field.type in NUMBERS:
+                lines.append(f"hash_number_field(hash, {m.number}, (uint64_t)value->{m.name})")
+            else:
+                lines.append(f"HASH_BYTES(hash, {m.number}, value->{m.name})")
+        return "".join(f"    hash = {line};\n" for line in lines)
+
+    def hash_body(self):
+        return f"{self.hasher()}\n{{\n{self.hash_fields()}    return hash;\n}}\n"
+
     def bodies(self):
-        parts = [(self.only != "read", self.write_body), (self.only != "write", self.read_body), (self.walked, self.walk_body), (self.clears, self.clear_body)]
+        parts = [(self.only != "read", self.write_body), (self.only != "write", self.read_body), (self.walked, self.walk_body), (self.clears, self.clear_body), (self.hashes, self.hash_body)]
         return "\n".join(body() for wanted, body in parts if wanted)
 
 
+class OneofCodec(Codec):
+    """A message with common fields and a oneof of messages, as a tagged union. The oneof has the lower field numbers."""
+
+    def __init__(self, full_name, section, schema, codecs):
+        words = dict(section)
+        self.oneof, self.accessors = words.pop("oneof"), words.pop("accessors", "").split()
+        self.layouts = list(self.contained(schema, "." + full_name, set())) if words.pop("layout", "") == "yes" else []
+        inner = {key: words.pop(key) for key in list(words) if "." in key}
+        super().__init__(full_name, words, schema, codecs)
+        self.alternatives = [m for m in self.members if m.field.HasField("oneof_index")]
+        self.members = [m for m in self.members if m not in self.alternatives]
+        self.enum = f"enum {self.name}_{self.oneof}"
+        self.own = {}
+        for alternative in self.alternatives:
+            if alternative.field.type_name not in self.own:
+                self.own[alternative.field.type_name] = self.make_codec(alternative, inner)
+            alternative.codec = self.own[alternative.field.type_name]
+        known = {f"{owner}.{m.name}" for a in self.alternatives for m in a.codec.members for owner in (a.name, "*")}
+        if set(inner) - known:
+            sys.exit(f"{full_name} has no field {', '.join(set(inner) - known)}")
+        self.filled = [a for a in self.alternatives if a.codec.members]  # C has no empty structs.
+
+    def is_object(self, field):
+        return field.type == Field.TYPE_MESSAGE and field.type_name[1:].rpartition(".")[0] != self.full_name.rpartition(".")[0]
+
+    def make_codec(self, alternative, inner):
+        section = {"prefix": f"{self.name}_{alternative.name}", "struct": "new"}
+        for field in self.schema.messages[alternative.field.type_name].field:
+            words = [inner.get(f"{owner}.{field.name}", "") for owner in ("*", alternative.name)]
+            section[field.name] = " ".join(words + ["encoded"] * self.is_object(field))
+        codec = Codec(alternative.field.type_name[1:], section, self.schema, self.codecs)
+        codec.linkage = "static "
+        return codec
+
+    def switch(self, statement):
+        cases = (f"    case {a.number}: /* {a.field.name} */\n        {statement(a)};\n        break;\n" for a in self.alternatives if statement(a))
+        return f"    switch ((uint32_t)value->{self.oneof}) {{\n{''.join(cases)}    }}\n"
+
+    # --- the header
+
+    def member_lines(self):
+        union = [f"        struct {a.codec.struct} {a.name};" for a in self.filled]
+        return [f"    {self.enum} {self.oneof};", *super().member_lines(), "    union {", *union, "    };"]
+
+    def declaration(self):
+        values = [(a.field.name, a.number) for a in self.alternatives] + [("last", self.alternatives[-1].number)]
+        enum = "".join(f"    {self.name}_{name} = {number},\n".upper() for name, number in values)
+        structs = "".join(codec.declaration() for codec in self.own.values() if codec.members)
+        return f"{self.enum} {{\n{enum}}};\n{structs}{super().declaration()}"
+
+    def prototypes(self):
+        text = super().prototypes() + "".join(f"{signature};\n" for _, functions in self.helpers() for signature, _ in functions)
+        if self.layouts:
+            text += "".join(f"extern const struct message_layout {layout_name(name)};\n" for name in self.layouts)
+            text += f"#define {self.name.upper()}_LAYOUT_FIELDS {sum(len(self.schema.messages[name].field) for name in self.layouts)}\n"
+        return text
+
+    # --- the source
+
+    def write_fields(self, first, end):
+        def write(a):
+            fields = f"{a.codec.name}_write(out, &value->{a.name})" if a.codec.members else "(void)0"
+            return f"WRITE_MESSAGE(out, {a.number}, {fields})"
+        return self.switch(write) + super().write_fields(first, end)
+
+    def read_cases(self):
+        def read(a):
+            fields = f"{a.codec.name}_read(field.bytes, READ_PART(value->{a.name}))" if a.codec.members else "field.bytes.len == 0"
+            return f"READ_ALTERNATIVE(&field, value->{self.oneof}) && {fields}"
+        cases, required = super().read_cases()
+        return "".join(read_case(a, read(a), True) for a in self.alternatives) + cases, required + 1
+
+    def hash_fields(self):
+        tag = f"    hash = hash_number_field(hash, 0, value->{self.oneof});\n"
+        return tag + self.switch(lambda a: a.codec.members and f"hash = {a.codec.name}_hash(hash, &value->{a.name})") + super().hash_fields()
+
+    def helpers(self):
+        """Yields a table, and the signature and body of each function that uses the table."""
+        tag, struct = self.oneof, f"struct {self.struct}"
+        names = "".join(f'    [{a.number}] = "{a.field.name.upper()}",\n' for a in self.alternatives)
+        yield f"static const char *const names[] = {{\n{names}}};\n", [
+            (f"const char *{self.name}_{tag}_name({self.enum} {tag})",
+             f'return (size_t){tag} < ARRAY_LEN(names) && names[{tag}] != NULL ? names[{tag}] : "UNKNOWN";')]
+        for name in self.accessors:
+            found = [(a, m) for a in self.alternatives for m in a.codec.members if m.name == name or (name == "object" and self.is_object(m.field))]
+            (kind,) = {a.codec.c_type(m) for a, m in found}
+            offsets = "".join(f"    [{a.number}] = offsetof({struct}, {a.name}.{m.name}),\n" for a, m in found)
+            table, has = f"{name}_offsets", f"{self.name}_has_{name}"
+            yield f"static const uint16_t {table}[] = {{\n{offsets}}};\n", [
+                (f"bool {has}({self.enum} {tag})", f"return (size_t){tag} < ARRAY_LEN({table}) && {table}[{tag}] != 0;"),
+                (f"{kind} {self.name}_get_{name}(const {struct} *value)",
+                 f"if (!{has}(value->{tag}))\n        return ({kind}){{0}};\n    return *(const {kind} *)((const char *)value + {table}[value->{tag}]);"),
+                (f"void {self.name}_set_{name}({struct} *value, {kind} {name})",
+                 f"CHECK({has}(value->{tag}));\n    *({kind} *)((char *)value + {table}[value->{tag}]) = {name};")]
+
+    def contained(self, schema, name, seen):
+        """Yields the full names of a message and of all messages that it can contain."""
+        if name not in seen:
+            seen.add(name)
+            yield name
+            for field in schema.messages[name].field:
+                if field.type == Field.TYPE_MESSAGE:
+                    yield from self.contained(schema, field.type_name, seen)
+
+    def layout_body(self, name):
+        fields = self.schema.messages[name].field
+        rows = "".join(f"{{{f.number}, {'&' + layout_name(f.type_name) if f.type == Field.TYPE_MESSAGE else 'NULL'}}}, " for f in fields)
+        return f"const struct message_layout {layout_name(name)} = {{(const struct field_layout[]){{{rows}{{0, NULL}}}}}};\n"
+
+    def bodies(self):
+        parts = []
+        for codec in self.own.values():
+            if codec.members:
+                parts += [codec.write_range("", 0, 1 << 29), codec.read_body()] + ([codec.hash_body()] if self.hashes else [])
+        parts.append(super().bodies())
+        for table, functions in self.helpers():
+            parts += [table, *(f"{signature}\n{{\n    {body}\n}}\n" for signature, body in functions)]
+        return "\n".join(parts + [self.layout_body(name) for name in self.layouts])
+
+
+def layout_name(full_name):
+    """Returns layout_disk_command for .lapse.disk.v1.Command, and layout_policy for .lapse.v1.Policy."""
+    return "_".join(["layout"] + [snake(part) for part in full_name.split(".")[2:] if part != "v1"])
+
+
 def numbers(schema, package, prefix):
-    """An enum of a package's field numbers, message by message, and the highest of each."""
+    """An enum of a package's field numbers, message by message."""
     for name, message in schema.messages.items():
         if name.rpartition(".")[0] == "." + package and message.field:
-            fields = [(field.name, field.number) for field in message.field]
-            fields.append(("highest", max(number for _, number in fields)))
-            lines = (f"    {prefix}_{snake(message.name)}_{name} = {number},".upper() for name, number in fields)
+            lines = (f"    {prefix}_{snake(message.name)}_{field.name} = {field.number},".upper() for field in message.field)
             yield "enum {\n" + "\n".join(lines) + "\n};\n"
 
 
@@ -403,7 +570,7 @@ def main():
         elsewhere = set(codecs)
         for name in sections.sections():
             if name != "codec":
-                codecs[name] = Codec(name, sections[name], schema, codecs)
+                codecs[name] = (OneofCodec if "oneof" in sections[name] else Codec)(name, sections[name], schema, codecs)
     written = [codec for name, codec in codecs.items() if name not in elsewhere]
     for codec in codecs.values():
         for member in codec.members:

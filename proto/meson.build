@@ -58,9 +58,12 @@ codec_generator = files('codecs.py')
 model_codecs = custom_target('model codecs',
   input: [codec_generator, model_descriptors, 'model.ini'], output: ['model.h', 'model.c'],
   command: [python, '@INPUT@', '@OUTPUT@'])
+command_codecs = custom_target('command codecs',
+  input: [codec_generator, model_descriptors, 'command/commands.ini'], output: ['commands.h', 'commands.c'],
+  depend_files: files('model.ini'), command: [python, '@INPUT@', '@OUTPUT@'])
 
 # What a grant, a command and a policy are, with their bytes: all that nodes, enforcement points and clients share.
-model_lib = static_library('lapse-model', model_codecs, grant_attributes,
+model_lib = static_library('lapse-model', model_codecs, command_codecs, grant_attributes,
   files(
   'grant/catalog.c', 'grant/chain.c', 'grant/door_report.c', 'grant/grant.c', 'grant/identifiers.c', 'grant/lock.c', 'grant/network.c', 'grant/principal.c', 'grant/standing.c', 'grant/terms.c', 'grant/token.c'),
   files('grant/reasons.c', 'grant/use.c', 'grant/use_ledger.c'),
@@ -72,7 +75,7 @@ model_lib = static_library('lapse-model', model_codecs, grant_attributes,
   'policy/policy_decide.c', 'policy/policy_purposes.c', 'policy/policy_validate.c', 'policy/power.c', 'policy/review.c', 'policy/scim.c', 'policy/starter.c',
   'policy/text_pattern.c'),
   implicit_include_directories: false, override_options: busy_options, dependencies: [base_dep, ssl_dep, utf8proc_dep, xxhash_dep])
-model_dep = declare_dependency(link_with: model_lib, sources: [model_codecs[0], grant_attributes], dependencies: [base_dep, ssl_dep, utf8proc_dep, xxhash_dep])
+model_dep = declare_dependency(link_with: model_lib, sources: [command_codecs[0], model_codecs[0], grant_attributes], dependencies: [base_dep, ssl_dep, utf8proc_dep, xxhash_dep])
 
 answer_protos = model_protos + ['lapse/v1/grants.proto', 'lapse/v1/cluster.proto', 'lapse/v1/enforcement.proto', 'lapse/v1/governance.proto', 'lapse/v1/login.proto']
 answer_descriptors = custom_target('answer descriptors',

@@ -2,7 +2,7 @@
  *
  *   REGISTER --> LIVE --another instance of its id registers--> FENCED
  *                  \                                              |
- *                   '--END_POINT----------------------------------+--> gone: POINT_ENDED,
+ *                   '--DEREGISTER_POINT----------------------------------+--> gone: POINT_ENDED,
  *                                                                      and LEASE_EXPIRED for all its open barriers
  *
  *   REVOKE, or the end of a bulk revocation --> barrier open: the points in scope are counted
@@ -28,7 +28,7 @@
  *   - Done barriers are removed with their receipts after the retention of ended grants, or earlier, oldest first, when
  *     LIMIT_RECEIPTS is passed. Past LIMIT_BARRIERS_OPEN, or when the receipts of open barriers would pass their limit, a
  *     revocation still takes effect, but its barrier is `untracked` and never done.
- *   - SESSION_BEGIN needs a registered instance of the caller's and a grant that has been active in its scope. */
+ *   - REPORT_SESSION_START needs a registered instance of the caller's and a grant that has been active in its scope. */
 #ifndef LAPSE_STORE_POINTS_H
 #define LAPSE_STORE_POINTS_H
 

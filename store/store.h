@@ -58,7 +58,7 @@ enum store_event_type {
     STORE_EVENT_REVIEW_OVERDUE = 32,
     STORE_EVENT_REVIEW_CLOSED = 33,
     STORE_EVENT_TOKEN_SET = 34,
-    STORE_EVENT_RECEIPTS = 35, /* what of a COMMAND_RECEIPTS was counted: evidence */
+    STORE_EVENT_RECEIPTS = 35, /* what of a COMMAND_RECORD_RECEIPTS was counted: evidence */
     STORE_EVENT_OFFBOARDED = 36,
     STORE_EVENT_DOMAINS_CHANGED = 37,
     STORE_EVENT_SESSION_ENDING = 38, /* its point is to end it */

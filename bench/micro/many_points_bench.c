@@ -116,7 +116,7 @@ static void commit(struct command command)
 {
     struct buf bytes;
     buf_init(&bytes, LIMIT_COMMAND_BYTES);
-    command.names = store_own_domains(world.leader->store)->revision;
+    command.domains_revision = store_own_domains(world.leader->store)->revision;
     CHECK(lapse_is_ok(command_encode(&command, &bytes)));
     for (uint64_t id = 1; id <= NODES; id++)
         send_bytes(NULL, id, buf_slice(&bytes));
@@ -128,7 +128,7 @@ static void commit(struct command command)
 /* What the leader says of a point must be true. */
 static void propose(void *arg, const struct command *command)
 {
-    struct slice receipts = command->receipts;
+    struct slice receipts = command->record_receipts.receipts;
     struct receipt receipt = {0};
     (void)arg;
     while (receipt_next_instance(&receipt) || receipts_next(&receipts, &receipt)) {
@@ -136,7 +136,8 @@ static void propose(void *arg, const struct command *command)
         CHECK(receipt.level == RECEIPT_ENFORCED ? point->confirmed >= receipt.barrier
                                                 : point->is_stopped && point->promised_us <= world.now_us);
     }
-    CHECK(command->type != COMMAND_END_POINT || point_of(command->instance)->promised_us <= world.now_us);
+    CHECK(command->type != COMMAND_DEREGISTER_POINT ||
+          point_of(command->deregister_point.instance)->promised_us <= world.now_us);
     commit(*command);
 }
 
@@ -293,13 +294,10 @@ static void start_cluster(void)
     }
     elect(&world.nodes[0]);
     const struct slice operator= slice_str("user:ops");
-    commit((struct command){.type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("bench"), .member = operator});
+    commit((struct command){.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("bench"), .first_operator = operator}});
     run(TURN_MS);
     for (size_t i = 0; i < ARRAY_LEN(bindings); i++)
-        commit((struct command){.type = COMMAND_SET_ROLES,
-                                .principal = operator,
-                                .member = slice_str(bindings[i].member),
-                                .roles = bindings[i].roles});
+        commit((struct command){.type = COMMAND_SET_ROLES, .principal = operator, .set_roles = {.member = slice_str(bindings[i].member), .roles = bindings[i].roles}});
     run(TURN_MS);
 }
 
@@ -311,14 +309,14 @@ static void register_points(void)
         (void)snprintf(id, sizeof id, "host-%08x", i * 0x9E3779B1u);
         (void)snprintf(principal, sizeof principal, "user:door%u", i / LIMIT_POINTS_PER_PRINCIPAL);
         (void)snprintf(scope, sizeof scope, "fleet/* ssh/host-%u", i);
-        commit((struct command){.type = COMMAND_REGISTER,
+        commit((struct command){.type = COMMAND_REGISTER_POINT,
                                 .principal = slice_str(principal),
-                                .text = slice_str(id),
-                                .instance = instance_of(i),
-                                .scope = slice_str(scope),
-                                .lease_ms = LEASE_MS,
-                                .ends = TERMINATION_ALWAYS,
-                                .count = level_newest()});
+                                .register_point = {.point = slice_str(id),
+                                                   .instance = instance_of(i),
+                                                   .scope = slice_str(scope),
+                                                   .lease_ms = LEASE_MS,
+                                                   .ends = TERMINATION_ALWAYS,
+                                                   .feature_level = level_newest()}});
         if (i % 256 == 255 || i + 1 == world.n_points) {
             run(TURN_MS);
             world.n_registered = i + 1;
@@ -334,18 +332,20 @@ static uint64_t revoke_grant(const char *resource)
 {
     struct command request = {.type = COMMAND_REQUEST,
                               .principal = slice_str("user:dev1"),
-                              .grant = {{1}},
-                              .terms = {.subject = slice_str("user:dev1"),
-                                        .resource = slice_str(resource),
-                                        .actions = {slice_str("login")},
-                                        .n_actions = 1,
-                                        .justification = slice_str("a fault"),
-                                        .duration_ms = 3600000}};
+                              .request = {.grant = {{1}},
+                                          .terms = {.subject = slice_str("user:dev1"),
+                                                    .resource = slice_str(resource),
+                                                    .actions = {slice_str("login")},
+                                                    .n_actions = 1,
+                                                    .justification = slice_str("a fault"),
+                                                    .duration_ms = 3600000}}};
     world.n_grants++;
-    memcpy(request.grant.bytes + 8, &world.n_grants, sizeof world.n_grants);
+    memcpy(request.request.grant.bytes + 8, &world.n_grants, sizeof world.n_grants);
     commit(request);
-    commit((struct command){.type = COMMAND_APPROVE, .principal = slice_str("user:lead"), .grant = request.grant});
-    commit((struct command){.type = COMMAND_REVOKE, .principal = slice_str("user:ops"), .grant = request.grant});
+    commit((struct command){
+        .type = COMMAND_APPROVE, .principal = slice_str("user:lead"), .approve.grant = request.request.grant});
+    commit((struct command){
+        .type = COMMAND_REVOKE, .principal = slice_str("user:ops"), .revoke.grant = request.request.grant});
     run(TURN_MS);
     lease_node_follow(world.leader->leases, world.barrier);
     return world.barrier;

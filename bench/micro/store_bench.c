@@ -122,14 +122,14 @@ static struct command request(uint64_t i, struct texts *texts, int64_t deadline_
                    "restore order %09llu for a customer, see the ticket", (unsigned long long)i);
     command.key = key_of(i, COMMAND_REQUEST);
     command.principal = slice_str(texts->subject);
-    command.grant = id_of(i);
-    command.terms.subject = command.principal;
-    command.terms.resource = slice_str(texts->resource);
-    command.terms.actions[0] = slice_str("read");
-    command.terms.n_actions = 1;
-    command.terms.justification = slice_str(texts->justification);
-    command.terms.policy = slice_str("prod-read");
-    command.terms.deadline_ms = deadline_ms;
+    command.request.grant = id_of(i);
+    command.request.terms.subject = command.principal;
+    command.request.terms.resource = slice_str(texts->resource);
+    command.request.terms.actions[0] = slice_str("read");
+    command.request.terms.n_actions = 1;
+    command.request.terms.justification = slice_str(texts->justification);
+    command.request.terms.policy = slice_str("prod-read");
+    command.request.terms.deadline_ms = deadline_ms;
     return command;
 }
 
@@ -157,7 +157,7 @@ static struct store_outcome apply(struct store *store, const struct command *com
 {
     struct store_outcome outcome;
     struct command now = *command;
-    now.names = store_own_domains(store)->revision;
+    now.domains_revision = store_own_domains(store)->revision;
     int64_t start = cpu_ns();
     store_apply(store, &now, time_ms, on_event, &timing->events, &outcome);
     int64_t took = cpu_ns() - start - cpu_clock_ns;
@@ -172,8 +172,8 @@ static struct store_outcome apply(struct store *store, const struct command *com
 static void set_roles(struct store *store, const char *member, uint32_t roles)
 {
     struct timing unused = {0};
-    struct command command = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:root"), .roles = roles};
-    command.member = slice_str(member);
+    struct command command = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:root"), .set_roles.roles = roles};
+    command.set_roles.member = slice_str(member);
     apply(store, &command, START_MS, &unused);
 }
 
@@ -189,7 +189,7 @@ static void open_policy(struct store *store, const char *name)
     struct buf bytes;
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(policy_encode(&policy, &bytes)));
-    command.value = buf_slice(&bytes);
+    command.apply_policy.policy = buf_slice(&bytes);
     apply(store, &command, START_MS, &unused);
     buf_free(&bytes);
 }
@@ -198,8 +198,8 @@ static struct store *new_store(void)
 {
     struct timing unused = {0};
     struct store *store = store_new(&(struct store_options){.ended_grants_max = 4000000});
-    struct command init = {.type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("bench")};
-    init.member = slice_str("user:root");
+    struct command init = {.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("bench")}};
+    init.init.first_operator = slice_str("user:root");
     apply(store, &init, START_MS, &unused);
     set_roles(store, "user:dev*", ROLE_REQUESTER);
     set_roles(store, "user:oncall", ROLE_APPROVER);
@@ -209,7 +209,9 @@ static struct store *new_store(void)
 
 static struct command about(enum command_type type, uint64_t i, const char *principal)
 {
-    struct command command = {.type = type, .grant = id_of(i), .principal = slice_str(principal)};
+    struct command command = {.type = type, .principal = slice_str(principal)};
+    command_set_grant(&command, id_of(i));
+
     return command;
 }
 
@@ -226,7 +228,7 @@ static void apply_batch(struct store *store, struct batch *batch, int64_t time_m
 {
     struct store_outcome outcome;
     for (uint32_t i = 0; i < batch->n; i++)
-        batch->commands[i].names = store_own_domains(store)->revision;
+        batch->commands[i].domains_revision = store_own_domains(store)->revision;
     uint64_t before = instructions();
     int64_t start = cpu_ns();
     for (uint32_t i = 0; i < batch->n; i++) {
@@ -272,7 +274,7 @@ static void bench_mix(struct store *store, uint64_t first, uint64_t rounds)
 {
     struct timing mix = {0};
     struct batch *batch = calloc(1, sizeof *batch);
-    struct command advance = {.type = COMMAND_ADVANCE, .count = LIMIT_ADVANCE_BATCH};
+    struct command advance = {.type = COMMAND_ADVANCE, .advance.max_timers = LIMIT_ADVANCE_BATCH};
     CHECK(batch != NULL);
     for (uint64_t i = first; i + BATCH / 4 <= first + rounds; i += BATCH / 4) {
         int64_t now_ms = START_MS + (int64_t)(i / 1000);
@@ -370,7 +372,7 @@ static void bench_expiry(struct store *store)
     struct reader reader = {0};
     pthread_t thread;
     struct store_counts counts;
-    struct command advance = {.type = COMMAND_ADVANCE, .count = LIMIT_ADVANCE_BATCH};
+    struct command advance = {.type = COMMAND_ADVANCE, .advance.max_timers = LIMIT_ADVANCE_BATCH};
     store_counts(store, &counts);
     uint64_t half = counts.live / 2;
     while (counts.live > half) {
@@ -402,7 +404,7 @@ static void bench_snapshot(struct store *store, uint64_t first, uint64_t n)
         struct command command = about(COMMAND_REVOKE, (i - first) * 7919 % first, "user:root");
         if (i % 2 == 0)
             command = request(i, &texts, DEADLINE_MS);
-        command.names = store_own_domains(store)->revision;
+        command.domains_revision = store_own_domains(store)->revision;
         struct store_outcome outcome;
         int64_t begin = cpu_ns();
         store_apply(store, &command, START_MS + (int64_t)(first / 1000), on_event, &viewed.events, &outcome);
@@ -426,8 +428,9 @@ static void bench_snapshot(struct store *store, uint64_t first, uint64_t n)
 static void bulk_revocation(struct store *store, const char *what, struct store_filter filter, int64_t now_ms)
 {
     struct timing timing = {0};
-    struct command command = {.type = COMMAND_REVOKE_MATCHING, .principal = slice_str("user:root"), .filter = filter};
-    struct command advance = {.type = COMMAND_ADVANCE, .count = LIMIT_ADVANCE_BATCH};
+    struct command command = {
+        .type = COMMAND_REVOKE_MATCHING, .principal = slice_str("user:root"), .revoke_matching.filter = filter};
+    struct command advance = {.type = COMMAND_ADVANCE, .advance.max_timers = LIMIT_ADVANCE_BATCH};
     apply(store, &command, now_ms, &timing);
     while (store_next_due_ms(store) <= now_ms)
         apply(store, &advance, now_ms, &timing);
@@ -452,8 +455,8 @@ static void bench_bulk_revocations(uint64_t n)
         (void)snprintf(policy, sizeof policy, "policy-%u", (unsigned)(i % 10));
         (void)snprintf(texts.resource, sizeof texts.resource, "db/area-%u/orders-%04u", (unsigned)(i / 10 % 10),
                        (unsigned)(i * 104729 % RESOURCES));
-        command.terms.policy = slice_str(policy);
-        command.terms.resource = slice_str(texts.resource);
+        command.request.terms.policy = slice_str(policy);
+        command.request.terms.resource = slice_str(texts.resource);
         apply(store, &command, now_ms, &unused);
         apply(store, &approval, now_ms, &unused);
     }

@@ -35,7 +35,7 @@ static uint64_t apply(struct store *store, const struct command *command)
     struct store_outcome outcome;
     uint64_t sum = 0;
     struct command now = *command;
-    now.names = store_own_domains(store)->revision;
+    now.domains_revision = store_own_domains(store)->revision;
     store_apply(store, &now, START_MS, on_event, &sum, &outcome);
     if (outcome.error.code != LAPSE_OK)
         check_failed(outcome.error.message, __FILE__, __LINE__);
@@ -61,12 +61,13 @@ static struct store *new_store(void)
     static const char *const members[] = {"user:req", "user:app", "user:e*"};
     static const uint32_t roles[] = {ROLE_REQUESTER, ROLE_APPROVER, ROLE_ENFORCER};
     struct store *store = store_new(NULL);
-    struct command init = {.type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("bench")};
-    init.member = slice_str("user:ops");
+    struct command init = {.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("bench")}};
+    init.init.first_operator = slice_str("user:ops");
     (void)apply(store, &init);
     for (size_t i = 0; i < ARRAY_LEN(members); i++) {
-        struct command bind = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .roles = roles[i]};
-        bind.member = slice_str(members[i]);
+        struct command bind = {
+            .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = roles[i]};
+        bind.set_roles.member = slice_str(members[i]);
         (void)apply(store, &bind);
     }
     return store;
@@ -75,17 +76,18 @@ static struct store *new_store(void)
 static struct grant_id activate(struct store *store)
 {
     struct command request = {.type = COMMAND_REQUEST, .principal = slice_str("user:req")};
-    request.grant = grant_of(++next_grant);
-    request.terms.subject = slice_str("user:dev");
-    request.terms.resource = slice_str("db/prod/orders");
-    request.terms.actions[0] = slice_str("read");
-    request.terms.n_actions = 1;
-    request.terms.justification = slice_str("restore one order");
-    request.terms.duration_ms = 3600000;
+    request.request.grant = grant_of(++next_grant);
+    request.request.terms.subject = slice_str("user:dev");
+    request.request.terms.resource = slice_str("db/prod/orders");
+    request.request.terms.actions[0] = slice_str("read");
+    request.request.terms.n_actions = 1;
+    request.request.terms.justification = slice_str("restore one order");
+    request.request.terms.duration_ms = 3600000;
     (void)apply(store, &request);
-    struct command approve = {.type = COMMAND_APPROVE, .principal = slice_str("user:app"), .grant = request.grant};
+    struct command approve = {
+        .type = COMMAND_APPROVE, .principal = slice_str("user:app"), .approve.grant = request.request.grant};
     (void)apply(store, &approve);
-    return request.grant;
+    return request.request.grant;
 }
 
 /* All points are in scope of the grants; `own` gives each a scope of its own. */
@@ -96,12 +98,11 @@ static void add_points(struct store *store, uint32_t n, bool own)
         (void)snprintf(id, sizeof id, "edge-%u", i);
         (void)snprintf(principal, sizeof principal, "user:e%u", i / LIMIT_POINTS_PER_PRINCIPAL);
         (void)snprintf(scope, sizeof scope, own ? "db/prod/* web/shop/%u/*" : "db/prod/*", i);
-        struct command command = {.type = COMMAND_REGISTER,
-                                  .principal = slice_str(principal),
-                                  .text = slice_str(id),
-                                  .instance = id_of(i + 1),
-                                  .scope = slice_str(scope),
-                                  .lease_ms = 3000};
+        struct command command = {
+            .type = COMMAND_REGISTER_POINT,
+            .principal = slice_str(principal),
+            .register_point = {
+                .point = slice_str(id), .instance = id_of(i + 1), .scope = slice_str(scope), .lease_ms = 3000}};
         (void)apply(store, &command);
     }
 }
@@ -114,7 +115,8 @@ static void measure_revocations(const char *what, struct store *store, uint32_t 
         grants[i] = activate(store);
     for (uint32_t i = 0; i < n; i++) {
         int64_t from = now_ns();
-        struct command command = {.type = COMMAND_REVOKE, .principal = slice_str("user:ops"), .grant = grants[i]};
+        struct command command = {
+            .type = COMMAND_REVOKE, .principal = slice_str("user:ops"), .revoke.grant = grants[i]};
         (void)apply(store, &command);
         int64_t took = now_ns() - from;
         all += took;
@@ -139,7 +141,7 @@ static void measure_receipts(struct store *store)
                 struct receipt receipt = {barrier.id, id_of(i + 1), RECEIPT_ENFORCED, START_MS, {0}};
                 CHECK(lapse_is_ok(receipts_add(&bytes, &receipt)));
             }
-            struct command command = {.type = COMMAND_RECEIPTS, .receipts = buf_slice(&bytes)};
+            struct command command = {.type = COMMAND_RECORD_RECEIPTS, .record_receipts.receipts = buf_slice(&bytes)};
             int64_t from = now_ns();
             (void)apply(store, &command);
             int64_t took = now_ns() - from;
@@ -152,7 +154,8 @@ static void measure_receipts(struct store *store)
 
 static void measure_end(const char *what, struct store *store, uint64_t instance)
 {
-    struct command command = {.type = COMMAND_END_POINT, .instance = id_of(instance), .count = POINT_END_LEASE_EXPIRED};
+    struct command command = {.type = COMMAND_DEREGISTER_POINT,
+                              .deregister_point = {.instance = id_of(instance), .cause = POINT_END_LEASE_EXPIRED}};
     int64_t from = now_ns();
     (void)apply(store, &command);
     printf("%-38s %9.3f ms\n", what, (double)(now_ns() - from) / 1e6);
@@ -161,12 +164,12 @@ static void measure_end(const char *what, struct store *store, uint64_t instance
 static void add_sessions(struct store *store, uint32_t n, uint64_t instance, struct grant_id grant)
 {
     for (uint32_t i = 0; i < n; i++) {
-        struct command command = {.type = COMMAND_SESSION_BEGIN,
+        struct command command = {.type = COMMAND_REPORT_SESSION_START,
                                   .principal = slice_str("user:e0"),
-                                  .text = slice_str("sshd pts/3"),
-                                  .grant = grant,
-                                  .instance = id_of(instance),
-                                  .session = id_of(instance << 32 | (i + 1))};
+                                  .report_session_start = {.description = slice_str("sshd pts/3"),
+                                                           .grant = grant,
+                                                           .instance = id_of(instance),
+                                                           .session = id_of(instance << 32 | (i + 1))}};
         (void)apply(store, &command);
     }
 }

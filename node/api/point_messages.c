@@ -85,24 +85,24 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
     if (lapse_is_ok(result))
         stream->locations =
             core_call_keep(stream->subscription.asked, (const char *)stream->locations.data, stream->locations.len);
-    const struct command command = {.type = COMMAND_REGISTER,
+    const struct command command = {.type = COMMAND_REGISTER_POINT,
                                     .key = key_of(stream, "register", &stream->instance),
                                     .principal = slice_str(stream->subscription.asked->principal),
                                     .login = core_call_login(stream->subscription.asked),
-                                    .names = stream->subscription.asked->names,
-                                    .text = slice_str(registration->id),
-                                    .scope = scope,
-                                    .instance = stream->instance,
-                                    .lease_ms = stream->lease_ms,
-                                    .ends = (enum termination_mode)registration->termination,
-                                    .grace_ms = registration->grace_ms,
-                                    .address = slice_str(registration->address),
-                                    .process = process,
-                                    .locations = stream->locations,
-                                    .max_work_ms = registration->max_work_ms,
-                                    .max_stale_ms = registration->max_stale_ms,
-                                    .advisory = slice_str(registration->advisory),
-                                    .count = registration->level};
+                                    .domains_revision = stream->subscription.asked->names,
+                                    .register_point = {.point = slice_str(registration->id),
+                                                       .scope = scope,
+                                                       .instance = stream->instance,
+                                                       .lease_ms = stream->lease_ms,
+                                                       .ends = (enum termination_mode)registration->termination,
+                                                       .grace_ms = registration->grace_ms,
+                                                       .address = slice_str(registration->address),
+                                                       .process = process,
+                                                       .locations = stream->locations,
+                                                       .max_work_ms = registration->max_work_ms,
+                                                       .max_stale_ms = registration->max_stale_ms,
+                                                       .advisory = slice_str(registration->advisory),
+                                                       .feature_level = registration->level}};
     if (lapse_is_ok(result))
         result = fill_write(write, &command, error);
     if (lapse_is_ok(result) && registration->has_head)
@@ -269,17 +269,17 @@ static lapse_result handle_session_started(struct point_stream *stream, const la
     char instance[2 * sizeof stream->instance.bytes + 1], what[sizeof "began " + GRANT_ID_TEXT_SIZE + sizeof instance];
     slice_to_hex(slice_of(stream->instance.bytes, sizeof stream->instance.bytes), instance);
     (void)snprintf(what, sizeof what, "began %s %s", began->grant_id, instance);
-    struct command command = {.type = COMMAND_SESSION_BEGIN,
+    struct command command = {.type = COMMAND_REPORT_SESSION_START,
                               .key = key_of(stream, what, &session),
                               .principal = slice_str(stream->subscription.asked->principal),
                               .login = core_call_login(stream->subscription.asked),
-                              .names = stream->subscription.asked->names,
-                              .text = slice_str(began->description),
-                              .instance = stream->instance,
-                              .session = session,
-                              .until_ms = began->started_ms < 0 ? 0 : began->started_ms};
+                              .domains_revision = stream->subscription.asked->names,
+                              .report_session_start = {.description = slice_str(began->description),
+                                                       .instance = stream->instance,
+                                                       .session = session,
+                                                       .started_ms = began->started_ms < 0 ? 0 : began->started_ms}};
     begin_report(stream, new_session_write(stream, session, began->sequence), &command,
-                 parse_grant_id(began->grant_id, &command.grant, error), error);
+                 parse_grant_id(began->grant_id, &command.report_session_start.grant, error), error);
     return result;
 }
 
@@ -291,23 +291,25 @@ static lapse_result handle_session_ended(struct point_stream *stream, const laps
     lapse_result result = random_id_of("session", ended->session.bytes, ended->session.size, &session, error);
     if (!lapse_is_ok(result))
         return result;
-    struct command command = {.type = COMMAND_SESSION_END,
-                              .key = key_of(stream, "ended", &session),
-                              .principal = slice_str(stream->subscription.asked->principal),
-                              .login = core_call_login(stream->subscription.asked),
-                              .names = stream->subscription.asked->names,
-                              .text = slice_str(ended->record),
-                              .instance = stream->instance,
-                              .session = session,
-                              .count = (uint32_t)ended->tool_call_outcome,
-                              .barrier = ended->barrier,
-                              .advisory = slice_str(ended->advisory),
-                              .failure = slice_str(ended->failure),
-                              .description = slice_str(ended->description),
-                              .started_ms = ended->started_ms,
-                              .until_ms = ended->ended_ms < 0 ? 0 : ended->ended_ms};
+    struct command command = {
+        .type = COMMAND_REPORT_SESSION_END,
+        .key = key_of(stream, "ended", &session),
+        .principal = slice_str(stream->subscription.asked->principal),
+        .login = core_call_login(stream->subscription.asked),
+        .domains_revision = stream->subscription.asked->names,
+        .report_session_end = {.record = slice_str(ended->record),
+                               .instance = stream->instance,
+                               .session = session,
+                               .tool_call_outcome = (enum tool_call_outcome)ended->tool_call_outcome,
+                               .barrier = ended->barrier,
+                               .advisory = slice_str(ended->advisory),
+                               .failure = slice_str(ended->failure),
+                               .description = slice_str(ended->description),
+                               .started_ms = ended->started_ms,
+                               .ended_ms = ended->ended_ms < 0 ? 0 : ended->ended_ms}};
     begin_report(stream, new_session_write(stream, session, ended->sequence), &command,
-                 ended->grant_id[0] == '\0' ? lapse_ok() : parse_grant_id(ended->grant_id, &command.grant, error),
+                 ended->grant_id[0] == '\0' ? lapse_ok()
+                                            : parse_grant_id(ended->grant_id, &command.report_session_end.grant, error),
                  error);
     return result;
 }
@@ -322,11 +324,11 @@ static lapse_result handle_use(struct point_stream *stream, const lapse_v1_Subsc
                               .key = parse_request_key(stream->subscription.asked->principal, use->request_id),
                               .principal = slice_str(stream->subscription.asked->principal),
                               .login = core_call_login(stream->subscription.asked),
-                              .names = stream->subscription.asked->names,
-                              .count = use->count == 0 ? 1 : use->count};
+                              .domains_revision = stream->subscription.asked->names,
+                              .use.count = use->count == 0 ? 1 : use->count};
     struct point_write *write = point_write_new(stream, POINT_WRITE_USE);
     (void)snprintf(write->request_id, sizeof write->request_id, "%s", use->request_id);
-    begin_report(stream, write, &command, parse_grant_id(use->grant_id, &command.grant, error), error);
+    begin_report(stream, write, &command, parse_grant_id(use->grant_id, &command.use.grant, error), error);
     return lapse_ok();
 }
 
@@ -339,12 +341,12 @@ static lapse_result handle_use_batch(struct point_stream *stream, struct slice b
     struct command command = {.type = COMMAND_RECORD_USE,
                               .principal = slice_str(stream->subscription.asked->principal),
                               .login = core_call_login(stream->subscription.asked),
-                              .names = stream->subscription.asked->names,
-                              .instance = stream->instance};
+                              .domains_revision = stream->subscription.asked->names,
+                              .record_use.instance = stream->instance};
     lapse_result result =
-        parse_nested(bytes, lapse_v1_SubscribeRequest_use_batch_tag, "use_batch", &command.value, error);
+        parse_nested(bytes, lapse_v1_SubscribeRequest_use_batch_tag, "use_batch", &command.record_use.batch, error);
     if (lapse_is_ok(result))
-        result = use_batch_decode(command.value, &batch, error);
+        result = use_batch_decode(command.record_use.batch, &batch, error);
     if (lapse_is_ok(result) && stream->has_batch)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "use_batch: wait for the answer to the one before");
     if (!lapse_is_ok(result))
@@ -367,12 +369,12 @@ static lapse_result handle_exposures(struct point_stream *stream, struct slice b
     struct command command = {.type = COMMAND_REPORT_EXPOSURES,
                               .principal = slice_str(stream->subscription.asked->principal),
                               .login = core_call_login(stream->subscription.asked),
-                              .names = stream->subscription.asked->names,
-                              .instance = stream->instance};
+                              .domains_revision = stream->subscription.asked->names,
+                              .report_exposures.instance = stream->instance};
     if (stream->has_report)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "exposures: wait for the result of the previous report");
-    lapse_result result =
-        parse_nested(bytes, lapse_v1_SubscribeRequest_exposures_tag, "exposures", &command.value, error);
+    lapse_result result = parse_nested(bytes, lapse_v1_SubscribeRequest_exposures_tag, "exposures",
+                                       &command.report_exposures.report, error);
     if (!lapse_is_ok(result))
         return result;
     struct point_write *write = point_write_new(stream, POINT_WRITE_EXPOSURES);

@@ -49,12 +49,12 @@ static lapse_result prepare_set_roles(const struct unary_request *request, struc
     if (lapse_is_ok(result) && !message.has_binding)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "binding is missing: say whose roles to set");
     if (lapse_is_ok(result))
-        result = proto_roles_borrow(&message.binding, &command.roles, error);
+        result = proto_roles_borrow(&message.binding, &command.set_roles.roles, error);
     if (lapse_is_ok(result))
-        result = parse_scope(call, message.binding.scope, message.binding.scope_count, &command.scope, error);
+        result = parse_scope(call, message.binding.scope, message.binding.scope_count, &command.set_roles.scope, error);
     if (!lapse_is_ok(result))
         return result;
-    command.member = slice_str(message.binding.member);
+    command.set_roles.member = slice_str(message.binding.member);
     return parse_command(call, &command, message.request_id, NULL, error);
 }
 
@@ -71,8 +71,8 @@ static lapse_result prepare_set_domain(const struct unary_request *request, stru
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "your own certificate is of this domain, so you would lock yourself out; ask an operator "
                           "whose certificate is of another one");
-    struct command command = {
-        .type = COMMAND_SET_DOMAIN, .name = slice_str(message.domain), .count = message.is_local ? 1 : 0};
+    struct command command = {.type = COMMAND_SET_LOCAL_DOMAIN,
+                              .set_local_domain = {.domain = slice_str(message.domain), .add = message.is_local}};
     return parse_command(call, &command, message.request_id, NULL, error);
 }
 
@@ -84,18 +84,20 @@ static lapse_result prepare_register_certificate(const struct unary_request *req
     lapse_result result = proto_decode(lapse_v1_RegisterCertificateRequest_fields, request->bytes, &message, error);
     if (!lapse_is_ok(result))
         return result;
-    struct command command = {.type = COMMAND_REGISTER_CERTIFICATE, .until_ms = call->certificate_expires_ms};
+    struct command command = {.type = COMMAND_REGISTER_CERTIFICATE,
+                              .register_certificate.expires_ms = call->certificate_expires_ms};
     return parse_command(call, &command, message.request_id, NULL, error);
 }
 
 static lapse_result prepare_report_door(const struct unary_request *request, struct core_call *call,
                                         struct lapse_error *error)
 {
-    struct command command = {.type = COMMAND_REPORT_DOOR};
+    struct command command = {.type = COMMAND_REPORT_PROBE_RESULT};
     lapse_v1_ReportProbeRequest message;
     lapse_result result = proto_decode(lapse_v1_ReportProbeRequest_fields, request->bytes, &message, error);
     if (lapse_is_ok(result))
-        result = parse_nested(request->bytes, lapse_v1_ReportProbeRequest_report_tag, "report", &command.value, error);
+        result = parse_nested(request->bytes, lapse_v1_ReportProbeRequest_report_tag, "report",
+                              &command.report_probe_result.result, error);
     return lapse_is_ok(result) ? parse_command(call, &command, message.request_id, NULL, error) : result;
 }
 
@@ -106,8 +108,8 @@ static lapse_result prepare_open(const struct unary_request *request, struct cor
     if (!lapse_is_ok(result))
         return result;
     struct command command = {.type = COMMAND_OPEN_CLUSTER,
-                              .epoch = message.epoch,
-                              .value = slice_of(message.signature.bytes, message.signature.size)};
+                              .open_cluster = {.epoch = message.epoch,
+                                               .signature = slice_of(message.signature.bytes, message.signature.size)}};
     return parse_command(call, &command, message.request_id, NULL, error);
 }
 
@@ -121,10 +123,10 @@ static lapse_result prepare_set_time(const struct unary_request *request, struct
     if (!lapse_is_ok(result))
         return result;
     struct command command = {.type = COMMAND_SET_TIME,
-                              .until_ms = message.time_ms,
-                              .count = message.keep_grants     ? TIME_GRANTS_KEPT
-                                       : message.revoke_grants ? TIME_GRANTS_ENDED
-                                                               : TIME_GRANTS_UNSAID};
+                              .set_time = {.time_ms = message.time_ms,
+                                           .grants = message.keep_grants     ? TIME_GRANTS_KEEP
+                                                     : message.revoke_grants ? TIME_GRANTS_REVOKE
+                                                                             : TIME_GRANTS_UNSPECIFIED}};
     return parse_command(call, &command, message.request_id, NULL, error);
 }
 
@@ -175,7 +177,7 @@ static lapse_result prepare_prefer(const struct unary_request *request, struct c
     buf_init(&value, LIMIT_OBJECT_BYTES);
     struct wire_writer writer = wire_writer(&value);
     leader_preference_write(&writer, &preference);
-    struct command command = {.type = COMMAND_PREFER_LEADER, .value = buf_slice(&value)};
+    struct command command = {.type = COMMAND_PREFER_LEADER, .prefer_leader.preference = buf_slice(&value)};
     result = parse_command(call, &command, message.request_id, NULL, error);
     buf_free(&value);
     return result;
@@ -265,9 +267,12 @@ static lapse_result prepare_upgrade(const struct unary_request *request, struct 
                                           .dry_run = message.dry_run,
                                           .skip_points = join_points(call, &message)};
     struct command command = {
-        .type = COMMAND_SET_LEVEL, .count = call->upgrade.level, .scope = call->upgrade.skip_points};
+        .type = COMMAND_SET_FEATURE_LEVEL,
+        .set_feature_level = {.feature_level = call->upgrade.level, .points_to_fence = call->upgrade.skip_points}};
     /* Every cluster is at the first level already: there is no command for it. */
-    return command.count == LEVEL_FIRST ? result : parse_command(call, &command, message.request_id, NULL, error);
+    return command.set_feature_level.feature_level == LEVEL_FIRST
+               ? result
+               : parse_command(call, &command, message.request_id, NULL, error);
 }
 
 static const struct grpc_method methods[] = {

@@ -1,6 +1,6 @@
 /* Enforcement.Subscribe: the life of an enforcement point's stream (docs/design/leases.md).
  *
- *   registration --CORE_GUARD_OPEN: it may guard this scope, its cursor is valid--> COMMAND_REGISTER --committed-->
+ *   registration --CORE_GUARD_OPEN: it may guard this scope, its cursor is valid--> COMMAND_REGISTER_POINT --committed-->
  *   core_point_open --admitted at R, the ring has reached R, its head was looked at (point_heads.c)--> Registered
  *     |
  *     | events behind its cursor, or a snapshot and events

@@ -24,9 +24,9 @@ static lapse_result prepare_apply_policy(const struct unary_request *request, st
 {
     struct command command = {.type = COMMAND_APPLY_POLICY};
     DECODE(lapse_v1_ApplyPolicyRequest, message, request->bytes, error);
-    command.revision = message->expected_version;
+    command.apply_policy.expected_version = message->expected_version;
     if (lapse_is_ok(result))
-        result = parse_nested(request->bytes, APPLY_POLICY, "policy", &command.value, error);
+        result = parse_nested(request->bytes, APPLY_POLICY, "policy", &command.apply_policy.policy, error);
     if (lapse_is_ok(result))
         result = parse_command(call, &command, message->request_id, NULL, error);
     free(message);
@@ -38,9 +38,9 @@ static lapse_result prepare_apply_changes(const struct unary_request *request, s
 {
     struct command command = {.type = COMMAND_APPLY_CHANGES};
     DECODE(lapse_v1_ApplyChangesRequest, message, request->bytes, error);
-    command.count = message->dry_run;
+    command.apply_changes.dry_run = message->dry_run;
     if (lapse_is_ok(result))
-        result = parse_nested(request->bytes, APPLY_CHANGES, "changes", &command.value, error);
+        result = parse_nested(request->bytes, APPLY_CHANGES, "changes", &command.apply_changes.changes, error);
     if (lapse_is_ok(result))
         result = parse_command(call, &command, message->request_id, NULL, error);
     free(message);
@@ -63,9 +63,9 @@ static lapse_result prepare_lock(const struct unary_request *request, struct cor
     struct command command = {.type = COMMAND_LOCK};
     DECODE(lapse_v1_LockRequest, message, request->bytes, error);
     if (lapse_is_ok(result))
-        result = parse_nested(request->bytes, lapse_v1_LockRequest_lock_tag, "lock", &command.value, error);
+        result = parse_nested(request->bytes, lapse_v1_LockRequest_lock_tag, "lock", &command.lock.lock, error);
     if (lapse_is_ok(result))
-        result = may_wait_for(command.value, message->wait, error);
+        result = may_wait_for(command.lock.lock, message->wait, error);
     if (lapse_is_ok(result))
         result = parse_wait(call, message->wait, message->wait_ms, error);
     if (lapse_is_ok(result))
@@ -82,8 +82,8 @@ static lapse_result prepare_offboard(const struct unary_request *request, struct
     if (lapse_is_ok(result))
         result = parse_wait(call, message->wait, message->wait_ms, error);
     if (lapse_is_ok(result)) {
-        command.member = slice_str(message->subject);
-        command.text = slice_str(message->reason);
+        command.offboard.subject = slice_str(message->subject);
+        command.offboard.reason = slice_str(message->reason);
         result = parse_command(call, &command, message->request_id, NULL, error);
     }
     free(message);
@@ -97,7 +97,7 @@ static lapse_result prepare_put_eligibility(const struct unary_request *request,
     DECODE(lapse_v1_PutEligibilityRequest, message, request->bytes, error);
     if (lapse_is_ok(result))
         result = parse_nested(request->bytes, lapse_v1_PutEligibilityRequest_eligibility_tag, "eligibility",
-                              &command.value, error);
+                              &command.put_eligibility.eligibility, error);
     if (lapse_is_ok(result))
         result = parse_command(call, &command, message->request_id, NULL, error);
     free(message);
@@ -107,12 +107,12 @@ static lapse_result prepare_put_eligibility(const struct unary_request *request,
 static lapse_result prepare_certify(const struct unary_request *request, struct core_call *call,
                                     struct lapse_error *error)
 {
-    struct command command = {.type = COMMAND_CERTIFY};
+    struct command command = {.type = COMMAND_CERTIFY_ELIGIBILITY};
     DECODE(lapse_v1_CertifyRequest, message, request->bytes, error);
     if (lapse_is_ok(result)) {
-        command.name = slice_str(message->name);
-        command.until_ms = message->expires_ms;
-        command.text = slice_str(message->comment);
+        command.certify_eligibility.name = slice_str(message->name);
+        command.certify_eligibility.expires_ms = message->expires_ms;
+        command.certify_eligibility.reason = slice_str(message->comment);
         result = parse_command(call, &command, message->request_id, NULL, error);
     }
     free(message);
@@ -122,17 +122,18 @@ static lapse_result prepare_certify(const struct unary_request *request, struct 
 static lapse_result prepare_set_role_expiry(const struct unary_request *request, struct core_call *call,
                                             struct lapse_error *error)
 {
-    struct command command = {.type = COMMAND_SET_ROLE_TERM};
+    struct command command = {.type = COMMAND_SET_ROLE_EXPIRY};
     DECODE(lapse_v1_SetRoleExpiryRequest, message, request->bytes, error);
     if (lapse_is_ok(result))
-        result = proto_roles_borrow(&message->binding, &command.roles, error);
+        result = proto_roles_borrow(&message->binding, &command.set_role_expiry.roles, error);
     if (lapse_is_ok(result))
-        result = parse_scope(call, message->binding.scope, message->binding.scope_count, &command.scope, error);
+        result = parse_scope(call, message->binding.scope, message->binding.scope_count, &command.set_role_expiry.scope,
+                             error);
     if (lapse_is_ok(result)) {
-        command.member = slice_str(message->binding.member);
-        command.name = slice_str(message->owner);
-        command.until_ms = message->expires_ms;
-        command.text = slice_str(message->reason);
+        command.set_role_expiry.member = slice_str(message->binding.member);
+        command.set_role_expiry.owner = slice_str(message->owner);
+        command.set_role_expiry.expires_ms = message->expires_ms;
+        command.set_role_expiry.reason = slice_str(message->reason);
         result = parse_command(call, &command, message->request_id, NULL, error);
     }
     free(message);
@@ -145,8 +146,8 @@ static lapse_result prepare_start_campaign(const struct unary_request *request, 
     struct command command = {.type = COMMAND_START_CAMPAIGN};
     DECODE(lapse_v1_StartCampaignRequest, message, request->bytes, error);
     if (lapse_is_ok(result))
-        result =
-            parse_nested(request->bytes, lapse_v1_StartCampaignRequest_campaign_tag, "campaign", &command.value, error);
+        result = parse_nested(request->bytes, lapse_v1_StartCampaignRequest_campaign_tag, "campaign",
+                              &command.start_campaign.campaign, error);
     if (lapse_is_ok(result))
         result = parse_command(call, &command, message->request_id, NULL, error);
     free(message);
@@ -159,8 +160,8 @@ static lapse_result prepare_close_review(const struct unary_request *request, st
     struct command command = {.type = COMMAND_CLOSE_REVIEW};
     DECODE(lapse_v1_CloseReviewRequest, message, request->bytes, error);
     if (lapse_is_ok(result)) {
-        command.count = (uint32_t)message->verdict;
-        command.text = slice_str(message->comment);
+        command.close_review.verdict = (enum review_verdict)message->verdict;
+        command.close_review.comment = slice_str(message->comment);
         result = parse_command(call, &command, message->request_id, message->grant_id, error);
     }
     free(message);
@@ -173,8 +174,8 @@ static lapse_result prepare_remove(const struct unary_request *request, struct c
     struct command command = {.type = request->method->command};
     DECODE(lapse_v1_RemoveRequest, message, request->bytes, error);
     if (lapse_is_ok(result)) {
-        command.name = slice_str(message->name);
-        command.text = slice_str(message->reason);
+        command_set_name(&command, slice_str(message->name));
+        command_set_reason(&command, slice_str(message->reason));
         result = parse_command(call, &command, message->request_id, NULL, error);
     }
     free(message);
@@ -186,9 +187,9 @@ static lapse_result prepare_put_issuer(const struct unary_request *request, stru
 {
     struct command command = {.type = COMMAND_PUT_ISSUER};
     DECODE(lapse_v1_PutIssuerRequest, message, request->bytes, error);
-    command.revision = message->expected_version;
+    command.put_issuer.expected_version = message->expected_version;
     if (lapse_is_ok(result))
-        result = parse_nested(request->bytes, PUT_ISSUER, "issuer", &command.value, error);
+        result = parse_nested(request->bytes, PUT_ISSUER, "issuer", &command.put_issuer.issuer, error);
     if (lapse_is_ok(result))
         result = parse_command(call, &command, message->request_id, NULL, error);
     free(message);
@@ -216,9 +217,9 @@ static lapse_result prepare_log_out(const struct unary_request *request, struct 
     if (lapse_is_ok(result))
         result = parse_wait(call, message->wait, message->wait_ms, error);
     if (lapse_is_ok(result)) {
-        command.member = slice_str(message->subject);
-        command.name = slice_str(message->login);
-        command.text = slice_str(message->reason);
+        command.log_out.subject = slice_str(message->subject);
+        command.log_out.name = slice_str(message->login);
+        command.log_out.reason = slice_str(message->reason);
         result = parse_command(call, &command, message->request_id, NULL, error);
     }
     free(message);
@@ -231,7 +232,7 @@ static lapse_result prepare_add_account(const struct unary_request *request, str
     struct command command = {.type = COMMAND_ADD_ACCOUNT};
     DECODE(lapse_v1_AddAccountRequest, message, request->bytes, error);
     if (lapse_is_ok(result))
-        result = parse_nested(request->bytes, ADD_ACCOUNT, "account", &command.value, error);
+        result = parse_nested(request->bytes, ADD_ACCOUNT, "account", &command.add_account.account, error);
     if (lapse_is_ok(result))
         result = parse_command(call, &command, message->request_id, NULL, error);
     free(message);
@@ -243,10 +244,11 @@ static lapse_result prepare_add_account(const struct unary_request *request, str
 static lapse_result prepare_report_standing(const struct unary_request *request, struct core_call *call,
                                             struct lapse_error *error)
 {
-    struct command command = {.type = COMMAND_REPORT_STANDING};
+    struct command command = {.type = COMMAND_REPORT_STANDING_ACCESS};
     DECODE(lapse_v1_ReportStandingRequest, message, request->bytes, error);
     if (lapse_is_ok(result))
-        result = parse_nested(request->bytes, lapse_v1_ReportStandingRequest_scan_tag, "scan", &command.value, error);
+        result = parse_nested(request->bytes, lapse_v1_ReportStandingRequest_scan_tag, "scan",
+                              &command.report_standing_access.scan, error);
     if (lapse_is_ok(result))
         result = parse_command(call, &command, message->request_id, NULL, error);
     free(message);
@@ -280,8 +282,8 @@ static lapse_result prepare_set_lifecycle(const struct unary_request *request, s
     struct command command = {.type = COMMAND_SET_LIFECYCLE};
     DECODE(lapse_v1_SetLifecycleRequest, message, request->bytes, error);
     if (lapse_is_ok(result))
-        result =
-            parse_nested(request->bytes, lapse_v1_SetLifecycleRequest_settings_tag, "settings", &command.value, error);
+        result = parse_nested(request->bytes, lapse_v1_SetLifecycleRequest_settings_tag, "settings",
+                              &command.set_lifecycle.settings, error);
     if (lapse_is_ok(result))
         result = parse_command(call, &command, message->request_id, NULL, error);
     free(message);
@@ -296,9 +298,9 @@ static lapse_result prepare_confirm_hold(const struct unary_request *request, st
     if (lapse_is_ok(result))
         result = parse_wait(call, message->wait, message->wait_ms, error);
     if (lapse_is_ok(result)) {
-        command.name = slice_str(message->name);
-        command.text = slice_str(message->reason);
-        command.count = message->people;
+        command.confirm_hold.name = slice_str(message->name);
+        command.confirm_hold.reason = slice_str(message->reason);
+        command.confirm_hold.max_people = message->people;
         result = parse_command(call, &command, message->request_id, NULL, error);
     }
     free(message);
@@ -308,15 +310,15 @@ static lapse_result prepare_confirm_hold(const struct unary_request *request, st
 static lapse_result prepare_put_scim_client(const struct unary_request *request, struct core_call *call,
                                             struct lapse_error *error)
 {
-    struct command command = {.type = COMMAND_PUT_SCIM_SENDER};
+    struct command command = {.type = COMMAND_PUT_SCIM_CLIENT};
     DECODE(lapse_v1_PutScimClientRequest, message, request->bytes, error);
     if (lapse_is_ok(result) && (message->overlap_ms < 0 || message->overlap_ms > LIMIT_SCIM_OVERLAP_MS_MAX))
         result = lapse_fail(error, LAPSE_OUT_OF_RANGE, "overlap_ms: from 0 to %lld days",
                             LIMIT_SCIM_OVERLAP_MS_MAX / 86400000);
     if (lapse_is_ok(result)) {
-        command.count = message->rotate;
-        command.until_ms = -message->overlap_ms;
-        result = parse_nested(request->bytes, PUT_SCIM_SENDER, "scim_client", &command.value, error);
+        command.put_scim_client.rotate = message->rotate;
+        command.put_scim_client.overlap_ms = message->overlap_ms;
+        result = parse_nested(request->bytes, PUT_SCIM_SENDER, "scim_client", &command.put_scim_client.client, error);
     }
     if (lapse_is_ok(result))
         result = parse_command(call, &command, message->request_id, NULL, error);
@@ -397,16 +399,16 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Logins/TryIssuer", CORE_TRY_ISSUER, prepare_try_issuer),
     UNARY_METHOD("/lapse.v1.Logins/RemoveIssuer", CORE_CHANGE, prepare_remove, .command = COMMAND_REMOVE_ISSUER),
     UNARY_METHOD("/lapse.v1.Logins/ListIssuers", CORE_OBJECTS, prepare_list, .list = OBJECT_ISSUER),
-    UNARY_METHOD("/lapse.v1.Logins/FreeName", CORE_CHANGE, prepare_remove, .command = COMMAND_FREE_NAME),
+    UNARY_METHOD("/lapse.v1.Logins/FreeName", CORE_CHANGE, prepare_remove, .command = COMMAND_RELEASE_NAME),
     UNARY_METHOD("/lapse.v1.Logins/AddAccount", CORE_CHANGE, prepare_add_account),
     UNARY_METHOD("/lapse.v1.Logins/RemoveAccount", CORE_CHANGE, prepare_remove, .command = COMMAND_REMOVE_ACCOUNT),
     UNARY_METHOD("/lapse.v1.Logins/ListAccounts", CORE_OBJECTS, prepare_list, .list = OBJECT_ACCOUNT),
     UNARY_METHOD("/lapse.v1.Scim/PutClient", CORE_CHANGE, prepare_put_scim_client),
-    UNARY_METHOD("/lapse.v1.Scim/RemoveClient", CORE_CHANGE, prepare_remove, .command = COMMAND_REMOVE_SCIM_SENDER),
+    UNARY_METHOD("/lapse.v1.Scim/RemoveClient", CORE_CHANGE, prepare_remove, .command = COMMAND_REMOVE_SCIM_CLIENT),
     UNARY_METHOD("/lapse.v1.Scim/ListClients", CORE_OBJECTS, prepare_list, .list = OBJECT_SCIM_CLIENT),
     UNARY_METHOD("/lapse.v1.Scim/ListResources", CORE_OBJECTS, prepare_list, .list = OBJECT_SCIM_RESOURCE),
     UNARY_METHOD("/lapse.v1.Scim/ListLeavers", CORE_OBJECTS, prepare_list, .list = OBJECT_LEAVER),
-    UNARY_METHOD("/lapse.v1.Scim/Enable", CORE_CHANGE, prepare_remove, .command = COMMAND_ENABLE),
+    UNARY_METHOD("/lapse.v1.Scim/Enable", CORE_CHANGE, prepare_remove, .command = COMMAND_ENABLE_ACCOUNT),
 };
 
 const struct grpc_method *service_governance_methods(size_t *n)

@@ -19,18 +19,20 @@ static lapse_result prepare_request(const struct unary_request *request, struct 
         result = proto_request_borrow(message, &command, error);
     if (lapse_is_ok(result) && message->presenter.subject[0] != '\0') {
         const lapse_v1_Presenter *presenter = &message->presenter;
-        if (command.terms.subject.len > 0)
+        if (command.request.terms.subject.len > 0)
             result =
                 lapse_fail(error, LAPSE_INVALID_ARGUMENT, "subject: leave it out, since the presenter gets access");
-        command.terms.subject = slice_str(presenter->subject);
-        command.terms.requested_via = slice_str(call->principal);
+        command.request.terms.subject = slice_str(presenter->subject);
+        command.request.terms.requested_via = slice_str(call->principal);
     }
     if (lapse_is_ok(result)) {
-        command.shown_login = slice_of(message->presenter.login_sha256.bytes, message->presenter.login_sha256.size);
-        command.shown_token = slice_of(message->presenter.token_sha256.bytes, message->presenter.token_sha256.size);
-        command.grant = edge_new_grant_id(request->edge);
-        if (command.terms.subject.len == 0 && grant_id_is_zero(command.terms.extends))
-            command.terms.subject = slice_str(call->principal);
+        command.request.presented_login =
+            slice_of(message->presenter.login_sha256.bytes, message->presenter.login_sha256.size);
+        command.request.presented_token =
+            slice_of(message->presenter.token_sha256.bytes, message->presenter.token_sha256.size);
+        command.request.grant = edge_new_grant_id(request->edge);
+        if (command.request.terms.subject.len == 0 && grant_id_is_zero(command.request.terms.extends))
+            command.request.terms.subject = slice_str(call->principal);
         result = parse_command(call, &command, message->request_id, NULL, error);
     }
     free(message);
@@ -43,7 +45,10 @@ static lapse_result prepare_decision(const struct unary_request *request, struct
     struct command command = {.type = request->method->command};
     DECODE(lapse_v1_DecisionRequest, message, request->bytes, error);
     if (lapse_is_ok(result)) {
-        command.text = slice_str(message->comment);
+        if (command.type == COMMAND_APPROVE)
+            command.approve.comment = slice_str(message->comment);
+        else
+            command.deny.reason = slice_str(message->comment);
         result = parse_command(call, &command, message->request_id, message->grant_id, error);
     }
     free(message);
@@ -55,7 +60,7 @@ static lapse_result prepare_end(const struct unary_request *request, struct core
     struct command command = {.type = request->method->command};
     DECODE(lapse_v1_EndRequest, message, request->bytes, error);
     if (lapse_is_ok(result)) {
-        command.text = slice_str(message->reason);
+        command_set_reason(&command, slice_str(message->reason));
         result = parse_command(call, &command, message->request_id, message->grant_id, error);
     }
     if (lapse_is_ok(result) && (message->wait != lapse_v1_WaitLevel_COMMITTED || message->wait_ms != 0))
@@ -89,8 +94,8 @@ static lapse_result prepare_use(const struct unary_request *request, struct core
     struct command command = {.type = COMMAND_USE};
     DECODE(lapse_v1_UseRequest, message, request->bytes, error);
     if (lapse_is_ok(result)) {
-        command.lasts = message->long_running;
-        command.count = message->count == 0 && !message->long_running ? 1 : message->count;
+        command.use.in_progress = message->long_running;
+        command.use.count = message->count == 0 && !message->long_running ? 1 : message->count;
         result = parse_command(call, &command, message->request_id, message->grant_id, error);
     }
     free(message);
@@ -103,7 +108,7 @@ static lapse_result prepare_set_token(const struct unary_request *request, struc
     struct command command = {.type = COMMAND_SET_TOKEN};
     DECODE(lapse_v1_SetTokenRequest, message, request->bytes, error);
     if (lapse_is_ok(result)) {
-        command.value = slice_of(message->token_sha256.bytes, message->token_sha256.size);
+        command.set_token.token_sha256 = slice_of(message->token_sha256.bytes, message->token_sha256.size);
         result = parse_command(call, &command, message->request_id, message->grant_id, error);
     }
     free(message);

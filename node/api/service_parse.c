@@ -42,15 +42,18 @@ lapse_result parse_command(struct core_call *call, struct command *command, cons
     lapse_result result = command_canonical(command, own_domains_list(call->own), &names, error);
     command->principal = slice_str(call->principal);
     command->login = core_call_login(call);
-    command->names = call->names;
+    command->domains_revision = call->names;
     if (request_id[0] == '\0') {
         random_bytes(command->key.bytes, sizeof command->key.bytes);
     } else {
         command->key = parse_request_key(call->principal, request_id);
         (void)snprintf(call->request_id, sizeof call->request_id, "%s", request_id);
     }
-    if (lapse_is_ok(result) && grant_id != NULL)
-        result = parse_grant_id(grant_id, &command->grant, error);
+    if (lapse_is_ok(result) && grant_id != NULL) {
+        struct grant_id grant = {{0}};
+        result = parse_grant_id(grant_id, &grant, error);
+        command_set_grant(command, grant);
+    }
     if (lapse_is_ok(result))
         result = command_validate(command, error);
     /* What validates fits: LIMIT_COMMAND_BYTES is the sum of all limits. The answer's room is made here, too: memory
@@ -329,7 +332,7 @@ lapse_result parse_wait(struct core_call *call, uint32_t wait, uint32_t wait_ms,
 
 lapse_result parse_revoke(struct core_call *call, const lapse_v1_EndRequest *message, struct lapse_error *error)
 {
-    struct command command = {.type = COMMAND_REVOKE, .text = slice_str(message->reason)};
+    struct command command = {.type = COMMAND_REVOKE, .revoke.reason = slice_str(message->reason)};
     lapse_result result = parse_wait(call, (uint32_t)message->wait, message->wait_ms, error);
     if (lapse_is_ok(result))
         result = parse_command(call, &command, message->request_id, message->grant_id, error);
@@ -339,12 +342,12 @@ lapse_result parse_revoke(struct core_call *call, const lapse_v1_EndRequest *mes
 lapse_result parse_bulk_revoke(struct core_call *call, const lapse_v1_BulkRevokeRequest *message,
                                struct lapse_error *error)
 {
-    struct command command = {.type = COMMAND_REVOKE_MATCHING, .text = slice_str(message->reason)};
+    struct command command = {.type = COMMAND_REVOKE_MATCHING, .revoke_matching.reason = slice_str(message->reason)};
     lapse_result result = parse_wait(call, (uint32_t)message->wait, message->wait_ms, error);
     if (lapse_is_ok(result) && message->has_filter)
         result = parse_filter(call, &message->filter, error);
     if (!lapse_is_ok(result))
         return result;
-    command.filter = call->scan.filter; /* command_validate says that an empty one won't do */
+    command.revoke_matching.filter = call->scan.filter; /* command_validate says that an empty one won't do */
     return parse_command(call, &command, message->request_id, NULL, error);
 }

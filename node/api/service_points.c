@@ -97,17 +97,18 @@ static lapse_result prepare_list_sessions(const struct unary_request *request, s
 static lapse_result prepare_end_session(const struct unary_request *request, struct core_call *call,
                                         struct lapse_error *error)
 {
-    struct command command = {.type = COMMAND_END_SESSION};
+    struct command command = {.type = COMMAND_TERMINATE_SESSION};
     DECODE(lapse_v1_EndSessionRequest, message, request->bytes, error);
-    if (lapse_is_ok(result) && message->session.size != sizeof command.session.bytes)
+    if (lapse_is_ok(result) && message->session.size != sizeof command.terminate_session.session.bytes)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "session: the 16 bytes of its id");
     if (lapse_is_ok(result)) {
-        memcpy(command.session.bytes, message->session.bytes, sizeof command.session.bytes);
-        command.text = slice_str(message->reason);
+        memcpy(command.terminate_session.session.bytes, message->session.bytes,
+               sizeof command.terminate_session.session.bytes);
+        command.terminate_session.reason = slice_str(message->reason);
         call->ending.returns_outcome = message->returns_outcome;
         result = parse_command(call, &command, message->request_id, NULL, error);
     }
-    call->ending.session = command.session;
+    call->ending.session = command.terminate_session.session;
     call->wait_until_us = clock_boot_us() + revoke_wait_ms(call->timeout_ms, call->open_ended, 0) * 1000;
     free(message);
     return result;
@@ -119,7 +120,8 @@ static lapse_result prepare_set_catalog(const struct unary_request *request, str
     struct command command = {.type = COMMAND_SET_CATALOG};
     DECODE(lapse_v1_SetCatalogRequest, message, request->bytes, error);
     if (lapse_is_ok(result))
-        result = parse_nested(request->bytes, lapse_v1_SetCatalogRequest_catalog_tag, "catalog", &command.value, error);
+        result = parse_nested(request->bytes, lapse_v1_SetCatalogRequest_catalog_tag, "catalog",
+                              &command.set_catalog.catalog, error);
     if (lapse_is_ok(result))
         result = parse_command(call, &command, message->request_id, NULL, error);
     free(message);
@@ -174,9 +176,9 @@ static lapse_result prepare_resolve_exposure(const struct unary_request *request
         result = parse_selector(call, &message->selector, &selector, error);
     if (lapse_is_ok(result)) {
         struct command command = {.type = COMMAND_RESOLVE_EXPOSURE,
-                                  .revision = message->id,
-                                  .text = slice_str(message->reason),
-                                  .value = buf_slice(&selector)};
+                                  .resolve_exposure = {.id = message->id,
+                                                       .reason = slice_str(message->reason),
+                                                       .selector = buf_slice(&selector)}};
         result = parse_command(call, &command, message->request_id, NULL, error);
     }
     buf_free(&selector);

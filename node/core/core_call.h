@@ -161,7 +161,7 @@ struct core_call {
         struct core_node node; /* TRANSFER, ADD_NODE, REMOVE_NODE */
         struct core_find find;
         struct core_upgrade upgrade;
-        struct core_ending ending;       /* END_SESSION */
+        struct core_ending ending;       /* TERMINATE_SESSION */
         struct core_backup_place backup; /* BACKUP_READ */
         int64_t kept_ms;                 /* BACKUP_KEPT: the cluster's time in it */
         struct core_word word;           /* LOG_IN */
@@ -175,7 +175,7 @@ struct core_call {
     uint64_t barrier;        /* the answer of a revocation; the question of FOLLOW and BARRIER */
     uint64_t version;        /* CORE_FOLLOW: of the progress that was seen last; 0: none */
     uint32_t wait;           /* lapse.v1.WaitLevel; revocations only */
-    int64_t wait_until_us;   /* boot time at which the wait is over; END_SESSION, too */
+    int64_t wait_until_us;   /* boot time at which the wait is over; TERMINATE_SESSION, too */
     bool open_ended;         /* its caller has set no deadline */
     uint8_t *place;          /* SCAN_LOCKS: the room for `after` */
     struct core_text *texts; /* the caller's, owned: the filter, the query and others point into them */

@@ -260,7 +260,7 @@ void core_cluster_prefer(struct core_call *call)
     struct leader_preference preference = {0};
     struct command command;
     CHECK(lapse_is_ok(command_decode(buf_slice(&call->command), &command)) &&
-          leader_preference_read(command.value, &preference));
+          leader_preference_read(command.prefer_leader.preference, &preference));
     bool may = core_may_change_cluster(call);
     for (uint32_t i = 0; may && i < preference.n_nodes; i++) {
         may = false;

@@ -123,7 +123,8 @@ static void on_committed(struct replica_write *write, const struct store_outcome
 static void commit(struct hook *hook, uint64_t revision)
 {
     const struct command command = {
-        .type = COMMAND_HOOK_DONE, .name = slice_str(hook->options->name), .revision = revision};
+        .type = COMMAND_SET_WEBHOOK_CURSOR,
+        .set_webhook_cursor = {.name = slice_str(hook->options->name), .revision = revision}};
     hook->stage = HOOK_COMMITS;
     hook->told = false;
     hook->write = (struct replica_write){.done = on_committed, .owner = hook, .leader_only = true};

@@ -11,7 +11,7 @@
  * when it begins are gathered, batch by batch, before anything is delivered.
  *
  * The queue is the database; its length is bounded by nothing but what the log keeps, and a webhook that hangs holds
- * one thread and one batch. Each webhook's progress is cluster state (COMMAND_HOOK_DONE), so a new leader continues
+ * one thread and one batch. Each webhook's progress is cluster state (COMMAND_SET_WEBHOOK_CURSOR), so a new leader continues
  * from there: what was delivered and not committed is delivered again, under the same id. On the core loop. */
 #ifndef LAPSE_NODE_CORE_CORE_HOOKS_H
 #define LAPSE_NODE_CORE_CORE_HOOKS_H

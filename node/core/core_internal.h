@@ -241,7 +241,7 @@ void core_points_find(struct core_call *call);
 
 /* core_sessions.c: who is connected, and calls that wait for a session to end. */
 void core_sessions_list(struct core_call *call);
-/* END_SESSION was applied here, for a session under `grant`: its call is answered when the session is over, or can't be
+/* TERMINATE_SESSION was applied here, for a session under `grant`: its call is answered when the session is over, or can't be
  * expected to end. */
 void core_session_wait(struct core_call *call, struct grant_id grant);
 void core_sessions_event(struct core *core, const struct store_event *event);

@@ -173,13 +173,13 @@ static lapse_result replace_groups(struct core_call *call, struct command *comma
     buf_init(&value, LIMIT_OBJECT_BYTES);
     buf_init(&encoded, LIMIT_COMMAND_BYTES);
     CHECK(lapse_is_ok(login_encode(login, &value)));
-    command->value = buf_slice(&value);
+    command_set_object(command, buf_slice(&value));
     CHECK(lapse_is_ok(command_encode(command, &encoded)));
     buf_free(&call->command);
     call->command = encoded;
     buf_free(&value);
     CHECK(lapse_is_ok(command_decode(buf_slice(&call->command), command)));
-    CHECK(lapse_is_ok(login_decode(command->value, false, login, NULL)));
+    CHECK(lapse_is_ok(login_decode(command_get_object(command), false, login, NULL)));
     return lapse_ok();
 }
 
@@ -189,7 +189,7 @@ void core_login_begin(struct core_call *call)
     struct login login;
     CHECK(lapse_is_ok(command_decode(buf_slice(&call->command), &command)));
     if (command.type != COMMAND_LOG_OUT)
-        CHECK(lapse_is_ok(login_decode(command.value, false, &login, NULL)));
+        CHECK(lapse_is_ok(login_decode(command_get_object(&command), false, &login, NULL)));
     if (command.type != COMMAND_LOG_OUT && call->groups.len > 0 &&
         !lapse_is_ok(replace_groups(call, &command, &login))) {
         core_call_answer(call);
@@ -208,7 +208,7 @@ void core_login_refused(struct core_call *call)
     struct login login;
     CHECK(lapse_is_ok(command_decode(buf_slice(&call->command), &command)));
     if (command.type == COMMAND_LOG_IN && call->error.code == LAPSE_PERMISSION_DENIED) {
-        CHECK(lapse_is_ok(login_decode(command.value, false, &login, NULL)));
+        CHECK(lapse_is_ok(login_decode(command_get_object(&command), false, &login, NULL)));
         CHECK(slice_to_cstr(login.subject, call->principal, sizeof call->principal));
         log_warn("login refused", LOG_SLICE("principal", login.subject), LOG_SLICE("issuer", login.issuer),
                  LOG_SLICE("account", login.issuer_subject), LOG_STR("reason", call->error.message));
@@ -227,7 +227,7 @@ void core_login_answer(struct core_call *call)
         core_call_answer(call);
         return;
     }
-    CHECK(lapse_is_ok(login_decode(command.value, false, &login, NULL)));
+    CHECK(lapse_is_ok(login_decode(command_get_object(&command), false, &login, NULL)));
     struct slice subject = subject_of(core_call_store(call), &login);
     answer_with(call, store_object(core_call_store(call), OBJECT_LOGIN, login_name(subject, login.key, name)));
 }

@@ -1,7 +1,7 @@
 /* A stream of an enforcement point, between its edge and the core: what the two tell each other.
  *
  *   edge (service_enforcement.c)                       core (core_lease.c)
- *     register: CORE_WRITE of COMMAND_REGISTER ------>   (as any write)
+ *     register: CORE_WRITE of COMMAND_REGISTER_POINT ------>   (as any write)
  *     core_point_open(instance) --------------------->   lease_node_open
  *                       <-------- admitted(revision)     lease_node's on_admitted
  *     snapshot or events from the ring, after `revision`

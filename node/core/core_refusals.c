@@ -131,7 +131,7 @@ void core_refusals_call(struct core_call *call)
     refusal.reason = slice_str(lapse_code_name(code));
     refusal.message = slice_str(call->error.message);
     if (command.type == COMMAND_REQUEST) {
-        count_request(call->core, &refusal, &command.terms);
+        count_request(call->core, &refusal, &command.request.terms);
     } else {
         metric_add(METRIC_REFUSED_CALLS, 1);
         count(call->core, &refusal);

@@ -1,6 +1,6 @@
 /* The core's answers about sessions: who is connected now, where, and under which grant; and the end of one.
  *
- *   END_SESSION applied here --> WAITING --its SESSION_ENDED----------------------------> answered
+ *   TERMINATE_SESSION applied here --> WAITING --its SESSION_ENDED----------------------------> answered
  *                                   |-----its termination is not verified---------------> ABORTED "FAILED" or "NOT ENDED"
  *                                   |-----its point is over, and ends all that it has---> answered
  *                                   |-----its point is over, and may have left it open--> ABORTED "NOT ENDED: ..."

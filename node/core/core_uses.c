@@ -99,8 +99,9 @@ void core_uses_housekeep(struct core *core)
     if (uses->batch.len == 0 || !core_has_quorum(core))
         return;
     (void)snprintf(name, sizeof name, "node %" PRIu64, core->config.node_id);
-    const struct command command = {
-        .type = COMMAND_RECORD_USE, .key = uses->key, .text = slice_str(name), .value = buf_slice(&uses->batch)};
+    const struct command command = {.type = COMMAND_RECORD_USE,
+                                    .key = uses->key,
+                                    .record_use = {.node = slice_str(name), .batch = buf_slice(&uses->batch)}};
     uses->write = (struct replica_write){.done = on_written, .owner = core};
     uses->is_writing = true;
     replica_write(core->replica, &uses->write, &command, WRITE_MS);

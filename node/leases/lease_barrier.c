@@ -297,7 +297,7 @@ static uint32_t propose_some(struct lease_leader *leader, uint32_t i, uint32_t e
         lapse_result result = receipts_add(&bytes, &receipt);
         CHECK(lapse_is_ok(result));
     }
-    struct command command = {.type = COMMAND_RECEIPTS, .receipts = buf_slice(&bytes)};
+    struct command command = {.type = COMMAND_RECORD_RECEIPTS, .record_receipts.receipts = buf_slice(&bytes)};
     leader->io.propose(leader->arg, &command);
     buf_free(&bytes);
     return i;

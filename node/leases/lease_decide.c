@@ -65,8 +65,10 @@ void lease_unwatch(struct lease_leader *leader, struct lease_point *point)
 /* The end of an instance is its receipt for every barrier that still waits for it. */
 static void propose_end(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
-    struct command command = {
-        .type = COMMAND_END_POINT, .instance = point->link.id, .count = point->decided, .revision = point->enforced};
+    struct command command = {.type = COMMAND_DEREGISTER_POINT,
+                              .deregister_point = {.instance = point->link.id,
+                                                   .cause = point->decided,
+                                                   .confirmed_revision = point->enforced}};
     point->proposed_us = now_us;
     leader->io.propose(leader->arg, &command);
 }

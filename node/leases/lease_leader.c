@@ -335,7 +335,7 @@ static void look_at_distance(struct lease_leader *leader, int64_t evidence_us, i
         leader->far_since_us = now_us;
     else if (now_us - leader->far_since_us >= LEASE_FAR_AFTER_US) {
         leader->far_since_us = NEVER; /* if it gets lost, again after as long */
-        leader->io.propose(leader->arg, &(struct command){.type = COMMAND_ALLOW_FAR_NODES});
+        leader->io.propose(leader->arg, &(struct command){.type = COMMAND_ALLOW_DISTANT_NODES});
     }
 }
 

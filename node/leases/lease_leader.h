@@ -3,7 +3,7 @@
  *
  *   points (store)  x  nodes  -->  bound of the last promise         acks, goodbyes (reports)
  *                                        \                           /
- *   open barriers (store) -----------------> each point's receipt --> RECEIPTS, END_POINT (leader-only writes)
+ *   open barriers (store) -----------------> each point's receipt --> RECEIPTS, DEREGISTER_POINT (leader-only writes)
  *
  * One thread; pure except for the io. Callbacks run from _receive, _applied, _tick and _flush. */
 #ifndef LAPSE_NODE_LEASES_LEASE_LEADER_H

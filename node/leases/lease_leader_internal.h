@@ -72,7 +72,7 @@ struct lease_point {
 
     /* It is over: sticky for the term, since what was proposed may still commit. No admission any more. */
     enum point_end decided;
-    int64_t proposed_us; /* END_POINT; NEVER: not yet */
+    int64_t proposed_us; /* DEREGISTER_POINT; NEVER: not yet */
     uint32_t watched;    /* its place in the leader's `watch`; 0: none */
 };
 

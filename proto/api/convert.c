@@ -102,7 +102,7 @@ lapse_result proto_request_borrow(const lapse_v1_RequestRequest *message, struct
         return result;
     memset(command, 0, sizeof *command);
     command->type = COMMAND_REQUEST;
-    struct grant *terms = &command->terms;
+    struct grant *terms = &command->request.terms;
     terms->parent = parent;
     terms->extends = extends;
     terms->task_id = task_id;

@@ -5,14 +5,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* SET_TIME's `count`: what happens to grants when cluster time is set back. They would last longer than intended, by as
- * much as the time was ahead. */
-enum time_grants {
-    TIME_GRANTS_UNSAID = 0, /* refused when there are any */
-    TIME_GRANTS_KEPT = 1,
-    TIME_GRANTS_ENDED = 2
-};
-
 struct cluster_time {
     bool unverified;       /* access is denied, since any deadline may have passed */
     int64_t slow_until_ms; /* the time was ahead and runs at half speed until this moment; 0: it keeps pace */

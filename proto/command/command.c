@@ -2,10 +2,7 @@
 
 #include "base/check.h"
 #include "proto/command/command_internal.h"
-#include "proto/command/filter.h"
 #include "proto/command/receipts.h"
-#include "proto/grant/hash.h"
-#include "proto/grant/terms.h"
 #include "proto/model.h"
 
 bool request_key_is_zero(const struct request_key *key)
@@ -30,44 +27,18 @@ int random_id_compare(const void *a, const void *b)
     return memcmp(a, b, sizeof(struct random_id));
 }
 
-static uint64_t hash_points(uint64_t hash, const struct command *command)
-{
-    hash = hash_chain(hash, command->instance.bytes, sizeof command->instance.bytes);
-    hash = hash_chain(hash, command->session.bytes, sizeof command->session.bytes);
-    const uint32_t register_terms[] = {command->lease_ms, (uint32_t)command->ends, command->grace_ms,
-                                       command->max_work_ms, command->max_stale_ms};
-    hash = hash_chain(hash, register_terms, sizeof register_terms);
-    hash = hash_chain_text(hash_chain_text(hash, command->address), command->locations);
-    hash = hash_chain_text(hash_chain(hash, &command->barrier, sizeof command->barrier), command->advisory);
-    hash = hash_chain_text(hash, command->failure);
-    hash = hash_chain_text(hash, command->scope);
-    hash = hash_chain_text(hash, command->receipts);
-    hash = filter_hash(hash, &command->filter);
-    if (command->type < COMMAND_APPLY_POLICY)
-        return hash;
-    const uint64_t numbers[] = {(uint64_t)command->until_ms, command->revision};
-    hash = hash_chain(hash, numbers, sizeof numbers);
-    return hash_chain_text(hash_chain_text(hash, command->name), command->value);
-}
-
 uint32_t command_content_hash(const struct command *command)
 {
-    const uint64_t numbers[] = {(uint64_t)command->type, command->count, command->roles, command->epoch};
-    uint64_t hash = hash_chain(0, numbers, sizeof numbers);
-    if (command->type != COMMAND_REQUEST)
-        hash = hash_chain(hash, command->grant.bytes, sizeof command->grant.bytes);
-    hash = hash_chain_text(hash, command->principal);
-    hash = hash_chain_text(hash, command->text);
-    hash = hash_chain_text(hash, command->member);
-    hash = hash_chain_text(hash, command->cluster);
-    /* Other commands hash as they did before doors could ask. */
-    if (command->type == COMMAND_REQUEST && command->terms.requested_via.len > 0)
-        hash = hash_chain_text(hash_chain_text(hash, command->shown_login), command->shown_token);
-    if (command->lasts)
-        hash = hash_chain(hash, "lasts", sizeof "lasts");
-    if (command->type >= COMMAND_SET_ROLES)
-        hash = hash_points(hash, command);
-    return (uint32_t)(command->type == COMMAND_REQUEST ? terms_hash(hash, &command->terms) : hash);
+    return (uint32_t)command_hash(0, command);
+}
+
+struct command_set_role_expiry command_role_change(const struct command *command)
+{
+    if (command->type == COMMAND_SET_ROLE_EXPIRY)
+        return command->set_role_expiry;
+    CHECK(command->type == COMMAND_SET_ROLES);
+    const struct command_set_roles *set = &command->set_roles;
+    return (struct command_set_role_expiry){.member = set->member, .roles = set->roles, .scope = set->scope};
 }
 
 lapse_result command_encode(const struct command *command, struct buf *out)
@@ -83,10 +54,10 @@ lapse_result command_encode(const struct command *command, struct buf *out)
 
 lapse_result command_decode(struct slice bytes, struct command *command)
 {
-    if (bytes.len > LIMIT_COMMAND_BYTES)
-        return lapse_failed(LAPSE_DATA_LOSS);
-    memset(command, 0, sizeof *command);
-    if (command_read(bytes, command) && command->type != 0 && receipts_well_formed(command->receipts))
+    /* The decoder zeroes only the member of the union that it reads. */
+    memset(command, 0, offsetof(struct command, request));
+    if (bytes.len <= LIMIT_COMMAND_BYTES && command_read(bytes, command) &&
+        (command->type != COMMAND_RECORD_RECEIPTS || receipts_well_formed(command->record_receipts.receipts)))
         return lapse_ok();
     memset(command, 0, sizeof *command);
     return lapse_failed(LAPSE_DATA_LOSS);

@@ -6,9 +6,8 @@
 
 bool request_key_is_zero(const struct request_key *key);
 
-/* Hashes a command to tell whether two commands with the same key are the same. It leaves out the key and, for a
- * REQUEST, the new grant's id, which each attempt chooses anew. Snapshots and digests hold the hash, so all nodes must
- * compute the same. */
+/* Returns the hash that distinguishes a retry from a different command with the same key. commands.ini lists the fields
+ * that it omits. Snapshots and digests contain the hash, so all nodes must compute the same value. */
 uint32_t command_content_hash(const struct command *command);
 
 #endif

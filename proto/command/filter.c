@@ -1,7 +1,6 @@
 #include "proto/command/filter.h"
 
 #include "base/check.h"
-#include "proto/grant/hash.h"
 #include "proto/grant/identifiers.h"
 #include "proto/grant/terms.h"
 #include "proto/limits.h"
@@ -69,20 +68,4 @@ lapse_result filter_validate(const struct store_filter *filter, struct lapse_err
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "only PENDING, APPROVED and ACTIVE grants can be revoked");
     lapse_result result = validate_names(filter, error);
     return lapse_is_ok(result) ? validate_provenance(filter, error) : result;
-}
-
-uint64_t filter_hash(uint64_t hash, const struct store_filter *filter)
-{
-    const struct slice texts[] = {filter->subject,  filter->resource, filter->requester,
-                                  filter->approver, filter->ticket,   filter->policy,
-                                  filter->binding,  filter->label,    filter->person};
-    uint64_t numbers[4] = {filter->states, 0, 0, filter->policy_version};
-    memcpy(&numbers[1], filter->parent.bytes, sizeof filter->parent.bytes);
-    hash = hash_chain(hash, numbers, sizeof numbers);
-    for (size_t i = 0; i < ARRAY_LEN(texts); i++)
-        hash = hash_chain_text(hash, texts[i]);
-    if (!grant_id_is_zero(filter->task_id))
-        hash = hash_chain(hash, filter->task_id.bytes, sizeof filter->task_id.bytes);
-    /* Filters without it hash as they did before it existed. */
-    return filter->responsible.len == 0 ? hash : hash_chain_text(hash, filter->responsible);
 }

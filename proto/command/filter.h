@@ -9,7 +9,5 @@
 lapse_result filter_validate(const struct store_filter *filter, struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns true if the filter has no member other than `person` or `responsible`, and not both. */
 bool filter_has_only_person(const struct store_filter *filter);
-/* Hashes all members, continuing from `hash`. */
-uint64_t filter_hash(uint64_t hash, const struct store_filter *filter);
 
 #endif

@@ -31,29 +31,34 @@ struct command change_item_command(const struct command *whole, const struct cha
                                    const struct change_item *item)
 {
     static const enum command_type types[][2] = {
-        [ITEM_DOMAIN] = {COMMAND_SET_DOMAIN, COMMAND_SET_DOMAIN},
+        [ITEM_DOMAIN] = {COMMAND_SET_LOCAL_DOMAIN, COMMAND_SET_LOCAL_DOMAIN},
         [ITEM_ISSUER] = {COMMAND_PUT_ISSUER, COMMAND_REMOVE_ISSUER},
         [ITEM_POLICY] = {COMMAND_APPLY_POLICY, COMMAND_REMOVE_POLICY},
         [ITEM_ELIGIBILITY] = {COMMAND_PUT_ELIGIBILITY, COMMAND_REMOVE_ELIGIBILITY},
         [ITEM_ROLES] = {COMMAND_SET_ROLES, COMMAND_SET_ROLES}};
-    struct command command = {.type = types[item->kind][item->remove],
+    const bool has_expiry = item->kind == ITEM_ROLES && (item->roles.owner.len > 0 || item->roles.expires_ms != 0);
+    struct command command = {.type = has_expiry ? COMMAND_SET_ROLE_EXPIRY : types[item->kind][item->remove],
                               .principal = whole->principal,
                               .login = whole->login,
-                              .names = whole->names,
-                              .text = set->reason};
-    if (item->kind == ITEM_ROLES) {
-        command.member = item->name;
-        command.roles = member_roles_bits(&item->roles);
-        command.scope = item->roles.scope;
-        command.name = item->roles.owner;
-        command.until_ms = item->roles.expires_ms;
-        if (command.name.len > 0 || command.until_ms != 0)
-            command.type = COMMAND_SET_ROLE_TERM;
-    } else if (item->kind == ITEM_DOMAIN || item->remove) {
-        command.name = item->name;
-        command.count = !item->remove;
+                              .domains_revision = whole->domains_revision};
+    const uint32_t roles = member_roles_bits(&item->roles);
+    if (has_expiry) {
+        command.set_role_expiry = (struct command_set_role_expiry){.member = item->name,
+                                                                   .roles = roles,
+                                                                   .scope = item->roles.scope,
+                                                                   .owner = item->roles.owner,
+                                                                   .expires_ms = item->roles.expires_ms,
+                                                                   .reason = set->reason};
+    } else if (item->kind == ITEM_ROLES) {
+        command.set_roles =
+            (struct command_set_roles){.member = item->name, .roles = roles, .scope = item->roles.scope};
+    } else if (item->kind == ITEM_DOMAIN) {
+        command.set_local_domain = (struct command_set_local_domain){.domain = item->name, .add = !item->remove};
+    } else if (item->remove) {
+        command_set_name(&command, item->name);
+        command_set_reason(&command, set->reason);
     } else {
-        command.value = value_of(item);
+        command_set_object(&command, value_of(item));
     }
     return command;
 }

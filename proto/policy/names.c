@@ -246,12 +246,12 @@ static lapse_result make_value(struct command *command, struct making *making, s
 {
     enum object_kind kind = kind_of_value(command->type);
     struct buf changed;
-    if (kind == 0 || command->value.len > LIMIT_OBJECT_BYTES)
+    if (kind == 0 || command_get_object(command).len > LIMIT_OBJECT_BYTES)
         return lapse_ok(); /* it is too long, which command_validate() reports */
     buf_init(&changed, LIMIT_OBJECT_BYTES);
-    lapse_result result = object_each_name(kind, command->value, false, make, making, &changed, error);
-    if (lapse_is_ok(result) && !slice_equal(buf_slice(&changed), command->value))
-        command->value = arena_copy(making->arena, buf_slice(&changed));
+    lapse_result result = object_each_name(kind, command_get_object(command), false, make, making, &changed, error);
+    if (lapse_is_ok(result) && !slice_equal(buf_slice(&changed), command_get_object(command)))
+        command_set_object(command, arena_copy(making->arena, buf_slice(&changed)));
     buf_free(&changed);
     return result;
 }
@@ -259,14 +259,14 @@ static lapse_result make_value(struct command *command, struct making *making, s
 /* A lock's name is "subject:NAME". */
 static lapse_result make_lock_name(struct command *command, struct making *making, struct lapse_error *error)
 {
-    struct slice start = slice_str("subject:"), target = command->name;
+    struct slice start = slice_str("subject:"), target = command->unlock.name;
     char name[LOCK_NAME_SIZE];
-    if (command->type != COMMAND_UNLOCK || !slice_starts_with(target, start))
+    if (!slice_starts_with(target, start))
         return lapse_ok();
     target = slice_of(target.data + start.len, target.len - start.len);
     lapse_result result = make(making, &target, "name", error);
     if (lapse_is_ok(result) && target.len <= LIMIT_PRINCIPAL)
-        command->name = arena_copy(making->arena, lock_name(LOCK_SUBJECT, target, name));
+        command->unlock.name = arena_copy(making->arena, lock_name(LOCK_SUBJECT, target, name));
     return result;
 }
 
@@ -276,13 +276,13 @@ lapse_result change_item_canonical(struct change_item *item, struct slice own, s
     struct command one = change_item_command(&(struct command){0}, &(struct change_set){0}, item);
     lapse_result result = command_canonical(&one, own, arena, error);
     if (item->kind == ITEM_ROLES)
-        item->name = one.member;
-    if (one.type == COMMAND_SET_ROLE_TERM)
-        item->roles.owner = one.name;
+        item->name = command_role_change(&one).member;
+    if (one.type == COMMAND_SET_ROLE_EXPIRY)
+        item->roles.owner = one.set_role_expiry.owner;
     if (one.type == COMMAND_APPLY_POLICY)
-        item->policy = one.value;
+        item->policy = one.apply_policy.policy;
     if (one.type == COMMAND_PUT_ELIGIBILITY)
-        item->eligibility = one.value;
+        item->eligibility = one.put_eligibility.eligibility;
     return result;
 }
 
@@ -292,7 +292,8 @@ static lapse_result make_items(struct command *command, struct making *making, s
     struct change_set set = {0};
     struct change_item item;
     struct buf own, items, made;
-    if (command->value.len > LIMIT_CHANGE_BYTES || !change_set_read(command->value, &set))
+    if (command->apply_changes.changes.len > LIMIT_CHANGE_BYTES ||
+        !change_set_read(command->apply_changes.changes, &set))
         return lapse_ok();
     buf_init(&own, making->own.len + LIMIT_CHANGE_BYTES);
     buf_init(&items, LIMIT_MESSAGE_OUT);
@@ -311,7 +312,7 @@ static lapse_result make_items(struct command *command, struct making *making, s
     if (lapse_is_ok(result) && (writer.failed || !lapse_is_ok(change_set_encode(&set, &made))))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "changes: too long; send fewer items");
     if (lapse_is_ok(result))
-        command->value = arena_copy(making->arena, buf_slice(&made));
+        command->apply_changes.changes = arena_copy(making->arena, buf_slice(&made));
     buf_free(&made);
     buf_free(&items);
     buf_free(&own);
@@ -323,20 +324,33 @@ lapse_result command_canonical(struct command *command, struct slice own, struct
 {
     struct making making = {own, arena};
     struct names names = {.visit = make, .arg = &making, .error = error, .result = lapse_ok()};
-    if (command->type == COMMAND_APPLY_CHANGES)
+    switch (command->type) {
+    case COMMAND_REQUEST:
+        tell(&names, &command->request.terms.subject, "subject");
+        tell(&names, &command->request.terms.binding.spiffe_id, "binding.spiffe_id");
+        tell(&names, &command->request.terms.responsible, "responsible");
+        break;
+    case COMMAND_SET_ROLES:
+        tell(&names, &command->set_roles.member, "member");
+        break;
+    case COMMAND_SET_ROLE_EXPIRY:
+        tell(&names, &command->set_role_expiry.member, "member");
+        tell(&names, &command->set_role_expiry.owner, "owner");
+        break;
+    case COMMAND_OFFBOARD:
+        tell(&names, &command->offboard.subject, "subject");
+        break;
+    case COMMAND_LOG_OUT:
+        tell(&names, &command->log_out.subject, "subject");
+        break;
+    case COMMAND_REVOKE_MATCHING:
+        return filter_canonical(&command->revoke_matching.filter, own, arena, error);
+    case COMMAND_UNLOCK:
+        return make_lock_name(command, &making, error);
+    case COMMAND_APPLY_CHANGES:
         return make_items(command, &making, error);
-    if (command->type == COMMAND_REQUEST) {
-        tell(&names, &command->terms.subject, "subject");
-        tell(&names, &command->terms.binding.spiffe_id, "binding.spiffe_id");
-        tell(&names, &command->terms.responsible, "responsible");
+    default:
+        return make_value(command, &making, error);
     }
-    tell(&names, &command->member, command->type == COMMAND_OFFBOARD ? "subject" : "member");
-    if (command->type == COMMAND_SET_ROLE_TERM)
-        tell(&names, &command->name, "owner");
-    lapse_result result = names.result;
-    if (lapse_is_ok(result) && command->type == COMMAND_REVOKE_MATCHING)
-        result = filter_canonical(&command->filter, own, arena, error);
-    if (lapse_is_ok(result))
-        result = make_lock_name(command, &making, error);
-    return lapse_is_ok(result) ? make_value(command, &making, error) : result;
+    return names.result;
 }

@@ -3,9 +3,7 @@
 #define LAPSE_PROTO_POLICY_REVIEW_H
 
 #include "base/wire.h"
-#include "proto/grant/grant.h"
-
-enum review_verdict { REVIEW_JUSTIFIED = 1, REVIEW_MISUSED = 2 };
+#include "proto/command/fields.h"
 
 /* As lapse.v1.Review, where the members are explained; slices are borrowed. */
 struct review {

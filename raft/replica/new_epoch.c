@@ -177,10 +177,10 @@ static struct blob *build_epoch_entry(const struct epoch_base *base, const struc
                                       uint64_t epoch)
 {
     const struct command command = {.type = COMMAND_BEGIN_EPOCH,
-                                    .epoch = epoch,
-                                    .member = served,
-                                    .count = plan->keep_grants ? 1 : 0,
-                                    .text = slice_str(plan->reason)};
+                                    .begin_epoch = {.epoch = epoch,
+                                                    .recovery_operator = served,
+                                                    .keep_grants = plan->keep_grants,
+                                                    .reason = slice_str(plan->reason)}};
     struct entry_writer writer;
     struct buf bytes;
     buf_init(&bytes, LIMIT_COMMAND_BYTES);

@@ -29,9 +29,11 @@ static lapse_result decode_command(uint64_t index, const struct entry_item *item
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "entry %llu contains a command that this release does not support; upgrade this node first",
                           (unsigned long long)index);
-    bool sets_level = command->type == COMMAND_SET_LEVEL || command->type == COMMAND_INIT;
-    if (sets_level && command->count > level_newest())
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, LEVEL_TOO_OLD, command->count, level_newest());
+    const uint32_t level = command->type == COMMAND_SET_FEATURE_LEVEL ? command->set_feature_level.feature_level
+                           : command->type == COMMAND_INIT            ? command->init.feature_level
+                                                                      : 0;
+    if (level > level_newest())
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, LEVEL_TOO_OLD, level, level_newest());
     return lapse_ok();
 }
 
@@ -47,8 +49,8 @@ lapse_result replica_can_apply(const struct replica *replica, uint64_t index, co
     int64_t time_ms = lapse_is_ok(result) ? batch.time_ms : 0;
     while (lapse_is_ok(result) && entry_item_next(&batch.items, &item)) {
         result = decode_command(index, &item, &command, error);
-        if (lapse_is_ok(result) && command.type == COMMAND_SET_TIME && command.until_ms > time_ms)
-            time_ms = command.until_ms;
+        if (lapse_is_ok(result) && command.type == COMMAND_SET_TIME && command.set_time.time_ms > time_ms)
+            time_ms = command.set_time.time_ms;
     }
     if (lapse_is_ok(result) && replica_clock_is_plausible(replica, time_ms))
         return result;
@@ -72,7 +74,7 @@ static lapse_result apply_item(struct replica *replica, uint64_t index, const st
     store_apply(replica->store, &command, time_ms, replica->observer.on_event, replica->arg, &outcome);
     if (replica->observer.on_applied != NULL)
         replica->observer.on_applied(replica->arg, index, &command, &outcome);
-    if (command.type == COMMAND_SET_TIME || command.type == COMMAND_DOUBT_TIME)
+    if (command.type == COMMAND_SET_TIME || command.type == COMMAND_MARK_TIME_UNVERIFIED)
         replica_clock_set(replica, command.principal.len == 0);
     if (item->node == replica->options.node_id) {
         replica_write_applied(replica, item->sequence, &outcome);

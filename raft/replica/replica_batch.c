@@ -44,31 +44,34 @@ static bool makes_access(const struct replica *replica, const struct command *co
     struct scim_resource resource = {0};
     struct change_set set = {0};
     struct change_item item;
+    struct command_set_role_expiry change;
     switch (command->type) {
-    case COMMAND_END_SESSION:
+    case COMMAND_TERMINATE_SESSION:
     case COMMAND_RECORD_USE:  /* it waits where it was counted */
     case COMMAND_SET_CATALOG: /* its point says it again */
     case COMMAND_REQUEST:
     case COMMAND_APPROVE:
     case COMMAND_SET_TOKEN:
     case COMMAND_PUT_ELIGIBILITY:
-    case COMMAND_CERTIFY:
-    case COMMAND_ENABLE:
+    case COMMAND_CERTIFY_ELIGIBILITY:
+    case COMMAND_ENABLE_ACCOUNT:
         return true;
-    case COMMAND_SCIM_PUT: /* what can't disable anybody only takes room */
-        return !scim_resource_read(command->value, &resource) || !resource.inactive;
+    case COMMAND_PUT_SCIM_RESOURCE: /* what can't disable anybody only takes room */
+        return !scim_resource_read(command->put_scim_resource.resource, &resource) || !resource.inactive;
     case COMMAND_APPLY_CHANGES:
-        for (bool good = change_set_read(command->value, &set); good && change_item_next(&set.items, &item);) {
+        for (bool good = change_set_read(command->apply_changes.changes, &set);
+             good && change_item_next(&set.items, &item);) {
             const struct command one = change_item_command(command, &set, &item);
             if (makes_access(replica, &one))
                 return true;
         }
         return false;
-    case COMMAND_SCIM_MEMBERS:
-        return command->count != 0;
+    case COMMAND_UPDATE_SCIM_MEMBERS:
+        return command->update_scim_members.add;
     case COMMAND_SET_ROLES:
-    case COMMAND_SET_ROLE_TERM: /* a full disk takes nobody's role: they can still be certified */
-        return (command->roles & ~roles_bound_to(replica->store, command->member)) != 0;
+    case COMMAND_SET_ROLE_EXPIRY: /* a full disk takes nobody's role: they can still be certified */
+        change = command_role_change(command);
+        return (change.roles & ~roles_bound_to(replica->store, change.member)) != 0;
     default:
         return false;
     }
@@ -85,16 +88,16 @@ enum lane replica_lane_of(const struct replica *replica, const struct command *c
     case COMMAND_LOCK:
     case COMMAND_OFFBOARD:
     case COMMAND_CONFIRM_HOLD:
-    case COMMAND_REMOVE_SCIM_SENDER:
-    case COMMAND_SCIM_DELETE:
+    case COMMAND_REMOVE_SCIM_CLIENT:
+    case COMMAND_DELETE_SCIM_RESOURCE:
     case COMMAND_REMOVE_ELIGIBILITY:
-    case COMMAND_RECEIPTS:
-    case COMMAND_END_POINT:
+    case COMMAND_RECORD_RECEIPTS:
+    case COMMAND_DEREGISTER_POINT:
     case COMMAND_REPORT_EXPOSURES:
         return LANE_ENDS;
     case COMMAND_SET_ROLES:
-    case COMMAND_SCIM_PUT:
-    case COMMAND_SCIM_MEMBERS:
+    case COMMAND_PUT_SCIM_RESOURCE:
+    case COMMAND_UPDATE_SCIM_MEMBERS:
         return makes_access(replica, command) ? LANE_OTHERS : LANE_ENDS;
     default:
         return LANE_OTHERS;
@@ -113,9 +116,9 @@ lapse_result replica_admits(const struct replica *replica, struct slice bytes, s
 
 static bool is_the_clusters_own(enum command_type type)
 {
-    return type == COMMAND_ADVANCE || type == COMMAND_INIT || type == COMMAND_RECEIPTS || type == COMMAND_END_POINT ||
-           type == COMMAND_BEGIN_EPOCH || type == COMMAND_DOUBT_TIME || type == COMMAND_HOOK_DONE ||
-           type == COMMAND_ALLOW_FAR_NODES;
+    return type == COMMAND_ADVANCE || type == COMMAND_INIT || type == COMMAND_RECORD_RECEIPTS ||
+           type == COMMAND_DEREGISTER_POINT || type == COMMAND_BEGIN_EPOCH || type == COMMAND_MARK_TIME_UNVERIFIED ||
+           type == COMMAND_SET_WEBHOOK_CURSOR || type == COMMAND_ALLOW_DISTANT_NODES;
 }
 
 /* All that the node which took the call has checked, again: no node smuggles a command past the rules. */
@@ -136,7 +139,7 @@ static lapse_result check_forwarded(const struct replica *replica, struct slice 
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "only the cluster itself may issue this command");
     /* Only the leader knows whether all nodes can follow (node/core/core_upgrade.c), and whether their clocks agree with the
      * time that somebody says (replica_clock_admits), so nobody else asks for it. */
-    if (command.type == COMMAND_SET_LEVEL || command.type == COMMAND_SET_TIME)
+    if (command.type == COMMAND_SET_FEATURE_LEVEL || command.type == COMMAND_SET_TIME)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "only the leader may issue this command");
     /* The sender has applied more than this leader, if both are right: it sends the command again. */
     if (!lapse_is_ok(level_admits(store_level(replica->store), bytes, error)))
@@ -301,7 +304,8 @@ static uint32_t take_advance(struct replica *replica, int64_t time_ms, struct lo
     if (advance_due_us(replica) > replica->now.boot_us)
         return 0;
     entry_begin(&writer, time_ms);
-    replica_batch_add_own(&writer, &(struct command){.type = COMMAND_ADVANCE, .count = replica->throttle.slice},
+    replica_batch_add_own(&writer,
+                          &(struct command){.type = COMMAND_ADVANCE, .advance.max_timers = replica->throttle.slice},
                           replica->term);
     replica->batch.advancing = true;
     *entry = (struct log_entry){.type = RAFT_COMMAND, .data = entry_take(&writer)};

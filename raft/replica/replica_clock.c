@@ -5,7 +5,7 @@
  * adopted if it is plausible (raft/time/cluster_clock.h). Otherwise cluster time is unverified:
  *
  *   cold start --plausible wall clocks----------> verified <------------------------------------.
- *        '------implausible or unset clocks-----> DOUBT_TIME: all access is denied              |
+ *        '------implausible or unset clocks-----> MARK_TIME_UNVERIFIED: all access is denied              |
  *                                                   '--the clocks or an operator set the time: SET_TIME
  *
  * While it is unverified, cluster time continues from the last entry. Revocations, locks and all other writes still
@@ -94,7 +94,7 @@ static void try_verify_time(struct replica *replica, const struct clock_voters *
         return;
     }
     replica->batch.right_offset = time_us - replica->now.boot_us;
-    propose_time_command(replica, &(struct command){.type = COMMAND_SET_TIME, .until_ms = time_us / 1000});
+    propose_time_command(replica, &(struct command){.type = COMMAND_SET_TIME, .set_time.time_ms = time_us / 1000});
 }
 
 static struct clock_voters voters_of(const struct replica *replica, uint64_t ids[LIMIT_PEERS])
@@ -143,7 +143,7 @@ void replica_clock_check(struct replica *replica)
     } else if (cluster_clock_establish(&replica->clock, &voters, replica->now.boot_us,
                                        replica->options.election_timeout_ms * 1000ll) &&
                replica->clock.in_doubt) {
-        propose_time_command(replica, &(struct command){.type = COMMAND_DOUBT_TIME});
+        propose_time_command(replica, &(struct command){.type = COMMAND_MARK_TIME_UNVERIFIED});
     }
 }
 

@@ -145,7 +145,7 @@ struct forwarded_list {
 struct batch {
     struct forwarded_list lanes[LANES];
     bool advancing;       /* An unapplied ADVANCE of this term is in the log. */
-    bool setting_time;    /* An unapplied SET_TIME or DOUBT_TIME is in the log. */
+    bool setting_time;    /* An unapplied SET_TIME or MARK_TIME_UNVERIFIED is in the log. */
     int64_t right_offset; /* The offset of cluster time that this SET_TIME establishes. */
 };
 
@@ -356,7 +356,7 @@ bool replica_knows_time(const struct replica *replica);
 /* Establishes the leader's time, and keeps checking the wall clocks while it is unverified. It is called in every flush
  * of a leader. */
 void replica_clock_check(struct replica *replica);
-/* Handles an applied SET_TIME or DOUBT_TIME. `by_us` means that the cluster itself issued it. */
+/* Handles an applied SET_TIME or MARK_TIME_UNVERIFIED. `by_us` means that the cluster itself issued it. */
 void replica_clock_set(struct replica *replica, bool by_us);
 int64_t replica_clock_due_us(const struct replica *replica);
 /* Checks that a caller may set the time to `time_ms`. This node must be the leader, and the time must be within a day

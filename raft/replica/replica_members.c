@@ -182,17 +182,19 @@ static lapse_result build_bootstrap_entry(const char *cluster, const char *first
         principal_canonical(slice_str(first_operator), domain, "the first operator", buffer, &member, error);
     if (!lapse_is_ok(result))
         return result;
-    const struct command commands[] = {
-        {.type = COMMAND_INIT,
-         .epoch = BOOTSTRAP_EPOCH,
-         .count = level_newest(),
-         .cluster = slice_str(cluster),
-         .text = domain,
-         .member = member,
-         .roles = ROLE_OPERATOR,
-         .recovery_key = recovery_key},
-        /* INIT creates the list of local domains at revision 1. */
-        {.type = COMMAND_APPLY_POLICY, .principal = member, .names = domain.len > 0 ? 1 : 0, .value = policy}};
+    const struct command commands[] = {{.type = COMMAND_INIT,
+                                        .init = {.epoch = BOOTSTRAP_EPOCH,
+                                                 .feature_level = level_newest(),
+                                                 .cluster = slice_str(cluster),
+                                                 .local_domain = domain,
+                                                 .first_operator = member,
+                                                 .roles = ROLE_OPERATOR,
+                                                 .recovery_key = recovery_key}},
+                                       /* INIT creates the list of local domains at revision 1. */
+                                       {.type = COMMAND_APPLY_POLICY,
+                                        .principal = member,
+                                        .domains_revision = domain.len > 0 ? 1 : 0,
+                                        .apply_policy.policy = policy}};
     const size_t n = policy.len > 0 ? 2 : 1;
     for (size_t i = 0; i < n && lapse_is_ok(result); i++)
         result = command_validate(&commands[i], error);

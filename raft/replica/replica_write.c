@@ -197,7 +197,7 @@ static lapse_result admit_write(struct replica *replica, struct replica_write *w
     write->lane = (uint8_t)replica_lane_of(replica, command);
     if (command->type == COMMAND_SET_TIME) {
         write->leader_only = true;
-        lapse_result result = replica_clock_admits(replica, command->until_ms, error);
+        lapse_result result = replica_clock_admits(replica, command->set_time.time_ms, error);
         if (!lapse_is_ok(result))
             return result;
     }

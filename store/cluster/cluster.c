@@ -70,7 +70,7 @@ lapse_result far_nodes_apply(struct apply *apply)
 lapse_result preference_validate(const struct command *command, struct lapse_error *error)
 {
     struct leader_preference preference;
-    lapse_result result = preference_decode(command->value, &preference, error);
+    lapse_result result = preference_decode(command->prefer_leader.preference, &preference, error);
     if (lapse_is_ok(result) && preference.set_ms != 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "set_ms is the cluster's: leave it out");
     return result;
@@ -81,7 +81,7 @@ lapse_result preference_apply(struct apply *apply)
 {
     struct buf *scratch = &apply->store->scratch;
     struct leader_preference preference;
-    lapse_result result = preference_decode(apply->command->value, &preference, apply_error(apply));
+    lapse_result result = preference_decode(apply->command->prefer_leader.preference, &preference, apply_error(apply));
     if (!apply_acts(apply, result))
         return result;
     preference.set_ms = apply->now_ms;

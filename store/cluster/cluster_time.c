@@ -1,6 +1,6 @@
 /* What happens when cluster time is wrong.
  *
- *                                 .--DOUBT_TIME--> in doubt --SET_TIME--> later than it was: set forward
+ *                                 .--MARK_TIME_UNVERIFIED--> in doubt --SET_TIME--> later than it was: set forward
  *   all machines started anew ----'                                  \
  *   it is ahead of real time -------------------------------SET_TIME--+-> earlier: at half speed until real time is there
  *
@@ -43,10 +43,10 @@ static void change(struct apply *apply, enum store_event_type type, const struct
 
 lapse_result cluster_time_validate(const struct command *command, struct lapse_error *error)
 {
-    if (command->type == COMMAND_SET_TIME && (command->until_ms <= 0 || command->until_ms > CLUSTER_TIME_MS_MAX))
+    if (command->set_time.time_ms <= 0 || command->set_time.time_ms > CLUSTER_TIME_MS_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE,
                           "the time must be in milliseconds since 1970, and not so far ahead");
-    if (command->count > TIME_GRANTS_ENDED)
+    if (command->set_time.grants > TIME_GRANTS_REVOKE)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "grants are kept, or they end");
     return lapse_ok();
 }
@@ -76,7 +76,7 @@ static lapse_result check_running(struct apply *apply, int64_t ahead_ms)
     bool is_slow = slow_until_ms > apply->now_ms;
     if (apply->command->principal.len == 0)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "cluster time is known already");
-    if (is_slow && apply->command->count != TIME_GRANTS_ENDED &&
+    if (is_slow && apply->command->set_time.grants != TIME_GRANTS_REVOKE &&
         llabs(slow_until(apply->now_ms, ahead_ms) - slow_until_ms) <= RIGHT_MS)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "cluster time runs slower already, until it is right: wait");
@@ -100,9 +100,9 @@ static lapse_result check_grants(struct apply *apply, int64_t ahead_ms)
 {
     const struct store *store = apply->store;
     const struct command *command = apply->command;
-    if (ahead_ms <= RIGHT_MS || command->principal.len == 0 || command->count == TIME_GRANTS_KEPT)
+    if (ahead_ms <= RIGHT_MS || command->principal.len == 0 || command->set_time.grants == TIME_GRANTS_KEEP)
         return lapse_ok();
-    if (command->count == TIME_GRANTS_ENDED)
+    if (command->set_time.grants == TIME_GRANTS_REVOKE)
         return bulk_revocations_have_room(apply, &all_grants.filter);
     if (store->states[GRANT_ACTIVE] + store->states[GRANT_APPROVED] == 0)
         return lapse_ok();
@@ -116,7 +116,7 @@ static lapse_result check_grants(struct apply *apply, int64_t ahead_ms)
 static lapse_result set(struct apply *apply)
 {
     struct store *store = apply->store;
-    int64_t time_ms = apply->command->until_ms, ahead_ms = apply->now_ms - time_ms;
+    int64_t time_ms = apply->command->set_time.time_ms, ahead_ms = apply->now_ms - time_ms;
     lapse_result result = store->cluster_time.unverified ? lapse_ok() : check_running(apply, ahead_ms);
     if (lapse_is_ok(result))
         result = check_grants(apply, ahead_ms);
@@ -125,7 +125,7 @@ static lapse_result set(struct apply *apply)
     if (ahead_ms < 0 && store->cluster_time.unverified)
         store->time_ms = apply->now_ms = time_ms;
     change(apply, STORE_EVENT_TIME_SET, &(struct cluster_time){.slow_until_ms = slow_until(apply->now_ms, ahead_ms)});
-    if (apply->command->count == TIME_GRANTS_ENDED) {
+    if (apply->command->set_time.grants == TIME_GRANTS_REVOKE) {
         struct bulk_revocation all = all_grants;
         all.by = apply->command->principal;
         bulk_revocations_begin(apply, &all, false);
@@ -135,5 +135,5 @@ static lapse_result set(struct apply *apply)
 
 lapse_result cluster_time_apply(struct apply *apply)
 {
-    return apply->command->type == COMMAND_DOUBT_TIME ? doubt(apply) : set(apply);
+    return apply->command->type == COMMAND_MARK_TIME_UNVERIFIED ? doubt(apply) : set(apply);
 }

@@ -37,8 +37,8 @@ lapse_result epochs_permit(struct apply *apply)
     case COMMAND_APPROVE:
     case COMMAND_USE:
     case COMMAND_SET_TOKEN:
-    case COMMAND_REGISTER:
-    case COMMAND_SESSION_BEGIN:
+    case COMMAND_REGISTER_POINT:
+    case COMMAND_REPORT_SESSION_START:
         break;
     default:
         if (store_serves(apply->store, command->principal))
@@ -49,14 +49,17 @@ lapse_result epochs_permit(struct apply *apply)
 
 lapse_result epochs_validate(const struct command *command, struct lapse_error *error)
 {
-    if (command->epoch == 0 || command->epoch > INT64_MAX)
+    const uint64_t epoch =
+        command->type == COMMAND_BEGIN_EPOCH ? command->begin_epoch.epoch : command->open_cluster.epoch;
+    if (epoch == 0 || epoch > INT64_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "epoch must be between 1 and 2^63-1");
-    if (command->type == COMMAND_BEGIN_EPOCH && command->member.len > 0) {
-        lapse_result result = principal_validate(command->member, "operator", error);
+    if (command->type == COMMAND_BEGIN_EPOCH && command->begin_epoch.recovery_operator.len > 0) {
+        lapse_result result = principal_validate(command->begin_epoch.recovery_operator, "operator", error);
         if (!lapse_is_ok(result))
             return result;
     }
-    if (command->type == COMMAND_OPEN_CLUSTER && command->value.len != 0 && command->value.len != EPOCH_SIGNATURE_BYTES)
+    if (command->type == COMMAND_OPEN_CLUSTER && command->open_cluster.signature.len != 0 &&
+        command->open_cluster.signature.len != EPOCH_SIGNATURE_BYTES)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a signature has %d bytes", EPOCH_SIGNATURE_BYTES);
     return lapse_ok();
 }
@@ -77,30 +80,32 @@ static lapse_result begin(struct apply *apply)
     const struct command *command = apply->command;
     const struct chain_head head = store->chain;
     const struct epoch_start start = {.cluster = store_cluster(store),
-                                      .epoch = command->epoch,
+                                      .epoch = command->begin_epoch.epoch,
                                       .revision = store->revision,
                                       .hash = slice_of(head.hash, sizeof head.hash),
                                       .time_ms = apply->now_ms,
-                                      .opened_by = command->member};
-    if (command->epoch >> 32 <= store->epoch >> 32)
+                                      .opened_by = command->begin_epoch.recovery_operator};
+    if (command->begin_epoch.epoch >> 32 <= store->epoch >> 32)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "the cluster has reached that epoch already");
     if (!apply_acts(apply, lapse_ok()))
         return lapse_ok();
-    store->epoch = command->epoch;
+    store->epoch = command->begin_epoch.epoch;
     /* Its ids were those of other machines. */
     if (store_preference(store).set_ms != 0)
         object_remove(&store->objects, &store->sum, OBJECT_CLUSTER, slice_str(CLUSTER_PREFERENCE));
-    if (command->member.len > 0)
-        roles_set(&store->roles, command->member, roles_bound(&store->roles, command->member) | ROLE_OPERATOR,
-                  roles_scope(&store->roles, command->member), &store->sum);
+    if (command->begin_epoch.recovery_operator.len > 0)
+        roles_set(&store->roles, command->begin_epoch.recovery_operator,
+                  roles_bound(&store->roles, command->begin_epoch.recovery_operator) | ROLE_OPERATOR,
+                  roles_scope(&store->roles, command->begin_epoch.recovery_operator), &store->sum);
     put_start(apply, STORE_EVENT_EPOCH_STARTED, &start);
     apply->outcome->revision = store->revision;
-    if (command->member.len > 0)
-        role_expiries_renew(apply, command->member);
+    if (command->begin_epoch.recovery_operator.len > 0)
+        role_expiries_renew(apply, command->begin_epoch.recovery_operator);
     points_register_unknown(apply, slice_str(RESTORE_PRINCIPAL));
-    if (command->count == 0) {
-        const struct bulk_revocation all = {
-            .filter = {.resource = slice_str("*")}, .by = slice_str(RESTORE_PRINCIPAL), .reason = apply->command->text};
+    if (!command->begin_epoch.keep_grants) {
+        const struct bulk_revocation all = {.filter = {.resource = slice_str("*")},
+                                            .by = slice_str(RESTORE_PRINCIPAL),
+                                            .reason = apply->command->begin_epoch.reason};
         bulk_revocations_begin(apply, &all, false);
         tasks_stop_all(apply, all.by, all.reason);
     }
@@ -111,16 +116,17 @@ static lapse_result open(struct apply *apply)
 {
     const struct command *command = apply->command;
     struct epoch_start start = {0};
-    if (!store_epoch_start(apply->store, &start) || start.epoch != command->epoch)
+    if (!store_epoch_start(apply->store, &start) || start.epoch != command->open_cluster.epoch)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "that isn't the cluster's epoch, or it needs no opening: look at `lapse cluster status`");
-    if (start.opened_ms != 0 && (command->value.len == 0 || slice_equal(start.signature, command->value)))
+    if (start.opened_ms != 0 &&
+        (command->open_cluster.signature.len == 0 || slice_equal(start.signature, command->open_cluster.signature)))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "the cluster is open already");
     if (!apply_acts(apply, lapse_ok()))
         return lapse_ok();
     start.opened_ms = start.opened_ms == 0 ? apply->now_ms : start.opened_ms;
     start.opened_by = command->principal;
-    start.signature = command->value;
+    start.signature = command->open_cluster.signature;
     put_start(apply, STORE_EVENT_CLUSTER_OPENED, &start);
     apply->outcome->revision = apply->store->revision;
     return lapse_ok();

@@ -26,9 +26,10 @@ void level_set(struct store *store, uint32_t level)
 
 lapse_result level_validate(const struct command *command, struct lapse_error *error)
 {
-    struct slice rest = command->scope, id;
+    struct slice rest = command->set_feature_level.points_to_fence, id;
     lapse_result result = lapse_ok();
-    if (command->count <= LEVEL_FIRST || command->count > level_newest())
+    if (command->set_feature_level.feature_level <= LEVEL_FIRST ||
+        command->set_feature_level.feature_level > level_newest())
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "feature levels go from %u to %u here, and only up", LEVEL_FIRST,
                           level_newest());
     while (lapse_is_ok(result) && scope_next(&rest, &id))
@@ -64,7 +65,7 @@ static const struct point_item *find_live(const struct store *store, struct slic
 
 static lapse_result check_left_behind(struct apply *apply)
 {
-    struct slice rest = apply->command->scope, id;
+    struct slice rest = apply->command->set_feature_level.points_to_fence, id;
     while (scope_next(&rest, &id))
         if (find_live(apply->store, id) == NULL)
             return lapse_fail(&apply->outcome->error, LAPSE_NOT_FOUND,
@@ -75,7 +76,7 @@ static lapse_result check_left_behind(struct apply *apply)
 
 static void skip_points(struct apply *apply)
 {
-    struct slice rest = apply->command->scope, id;
+    struct slice rest = apply->command->set_feature_level.points_to_fence, id;
     while (scope_next(&rest, &id)) {
         const struct point_item *item = find_live(apply->store, id);
         if (item != NULL && is_behind(item, apply->store->level))
@@ -92,7 +93,8 @@ static lapse_result check_points(struct apply *apply)
     for (uint32_t i = 0; i < store->points.n; i++) {
         const struct point_item *item = points_at(&store->points, points_listed(&store->points, POINTS_BY_ID, i));
         struct slice id = store_string(store, item->id);
-        if (!is_behind(item, apply->command->count) || is_named(apply->command->scope, id) || n++ >= NAMED_MAX)
+        if (!is_behind(item, apply->command->set_feature_level.feature_level) ||
+            is_named(apply->command->set_feature_level.points_to_fence, id) || n++ >= NAMED_MAX)
             continue;
         len += (size_t)snprintf(names + len, sizeof names - len, "%s%.*s", len == 0 ? "" : ", ", (int)id.len,
                                 (const char *)id.data);
@@ -101,13 +103,13 @@ static lapse_result check_points(struct apply *apply)
         return lapse_ok();
     return lapse_fail(&apply->outcome->error, LAPSE_FAILED_PRECONDITION,
                       "%zu enforcement points are too old for level %u: upgrade them, or leave them behind: %.200s", n,
-                      apply->command->count, names);
+                      apply->command->set_feature_level.feature_level, names);
 }
 
 lapse_result level_apply(struct apply *apply)
 {
     const struct command *command = apply->command;
-    if (command->count <= apply->store->level)
+    if (command->set_feature_level.feature_level <= apply->store->level)
         return lapse_fail(&apply->outcome->error, LAPSE_ALREADY_EXISTS, "the cluster is at feature level %u already",
                           apply->store->level);
     lapse_result result = check_left_behind(apply);
@@ -115,7 +117,7 @@ lapse_result level_apply(struct apply *apply)
         result = check_points(apply);
     if (!apply_acts(apply, result))
         return result;
-    level_set(apply->store, command->count);
+    level_set(apply->store, command->set_feature_level.feature_level);
     events_emit(apply, &(struct store_event){.type = STORE_EVENT_LEVEL_RAISED});
     skip_points(apply);
     return lapse_ok();

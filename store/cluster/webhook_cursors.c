@@ -16,9 +16,9 @@ const struct object_module hook_module = {.check = check};
 
 lapse_result hooks_validate(const struct command *command, struct lapse_error *error)
 {
-    if (command->name.len == 0)
+    if (command->set_webhook_cursor.name.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "webhook is missing; name one");
-    return printable_validate(command->name, LIMIT_POLICY, "webhook", error);
+    return printable_validate(command->set_webhook_cursor.name, LIMIT_POLICY, "webhook", error);
 }
 
 lapse_result hooks_apply(struct apply *apply)
@@ -26,18 +26,19 @@ lapse_result hooks_apply(struct apply *apply)
     struct store *store = apply->store;
     const struct command *command = apply->command;
     struct lapse_error *error = &apply->outcome->error;
-    const struct object *was = object_find(&store->objects, OBJECT_HOOK, command->name);
+    const struct object *was = object_find(&store->objects, OBJECT_HOOK, command->set_webhook_cursor.name);
     uint8_t bytes[OBJECT_HOOK_BYTES];
-    if (command->revision > store->revision)
+    if (command->set_webhook_cursor.revision > store->revision)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "nothing has that revision yet");
     if (was == NULL && store->objects.kinds[OBJECT_HOOK].n == LIMIT_HOOKS)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%u webhooks are known, which is the limit", LIMIT_HOOKS);
     /* An earlier leader may repeat what its successor has gone past. */
-    if (was != NULL && object_hook_revision(was) >= command->revision)
+    if (was != NULL && object_hook_revision(was) >= command->set_webhook_cursor.revision)
         return lapse_ok();
     for (int i = 0; i < OBJECT_HOOK_BYTES; i++)
-        bytes[i] = (uint8_t)(command->revision >> (56 - 8 * i));
-    objects_write(store,
-                  &(struct object){.kind = OBJECT_HOOK, .name = command->name, .value = slice_of(bytes, sizeof bytes)});
+        bytes[i] = (uint8_t)(command->set_webhook_cursor.revision >> (56 - 8 * i));
+    objects_write(store, &(struct object){.kind = OBJECT_HOOK,
+                                          .name = command->set_webhook_cursor.name,
+                                          .value = slice_of(bytes, sizeof bytes)});
     return lapse_ok();
 }

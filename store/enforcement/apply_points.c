@@ -2,7 +2,7 @@
  *
  *   REGISTER --> others of its id are fenced --> POINT_REGISTERED; refused for a locked id
  *   RECEIPTS --> barrier by barrier, in the order given
- *   END_POINT -> POINT_ENDED; an exposure if its work may continue; a receipt for each barrier that waits for it
+ *   DEREGISTER_POINT -> POINT_ENDED; an exposure if its work may continue; a receipt for each barrier that waits for it
  *
  * A point repeats itself after each loss of its connection: what is so already is a success without an event. */
 #include "store/enforcement/apply_points.h"
@@ -33,10 +33,10 @@ static void tell_point(struct apply *apply, enum store_event_type type, uint32_t
     struct point point;
     point_read(points_at(&apply->store->points, item), apply->store->strings.chunks, &point);
     point.ended = ended;
-    if (type == STORE_EVENT_POINT_REGISTERED)
-        point.advisory = apply->command->advisory;
-    else
+    if (type != STORE_EVENT_POINT_REGISTERED)
         points_note_change(&apply->store->points, item);
+    else if (apply->command->type == COMMAND_REGISTER_POINT) /* BEGIN_EPOCH registers a point, too. */
+        point.advisory = apply->command->register_point.advisory;
     const struct store_event event = {.type = type, .point = &point};
     events_emit(apply, &event);
 }
@@ -71,14 +71,17 @@ static void retire_point(struct store *store, uint32_t item)
 
 static bool same_terms(const struct store *store, const struct point_item *item, const struct command *command)
 {
-    return slice_equal(store_string(store, item->id), command->text) &&
+    const struct command_register_point *registration = &command->register_point;
+    return slice_equal(store_string(store, item->id), registration->point) &&
            slice_equal(store_string(store, item->principal), command->principal) &&
-           slice_equal(store_string(store, item->scope), command->scope) && item->lease_ms == command->lease_ms &&
-           item->termination == command->ends && item->grace_ms == command->grace_ms &&
-           slice_equal(store_string(store, item->address), command->address) && item->level == command->count &&
-           slice_equal(store_string(store, item->locations), command->locations) &&
-           item->max_work_ms == command->max_work_ms && item->max_stale_ms == command->max_stale_ms &&
-           random_id_equal(&item->process, &command->process);
+           slice_equal(store_string(store, item->scope), registration->scope) &&
+           item->lease_ms == registration->lease_ms && item->termination == registration->ends &&
+           item->grace_ms == registration->grace_ms &&
+           slice_equal(store_string(store, item->address), registration->address) &&
+           item->level == registration->feature_level &&
+           slice_equal(store_string(store, item->locations), registration->locations) &&
+           item->max_work_ms == registration->max_work_ms && item->max_stale_ms == registration->max_stale_ms &&
+           random_id_equal(&item->process, &registration->process);
 }
 
 static lapse_result check_known(struct apply *apply, uint32_t item)
@@ -100,7 +103,7 @@ static lapse_result check_id(struct apply *apply)
     const struct points *points = &store->points;
     uint8_t *const *chunks = store->strings.chunks;
     uint32_t n = 0;
-    const struct slice id = apply->command->text;
+    const struct slice id = apply->command->register_point.point;
     for (uint32_t i = points_behind(points, chunks, id, 0), at; (at = points_with_id(points, chunks, id, i)) != 0;
          i++) {
         const struct point_item *item = points_at(points, at);
@@ -112,7 +115,7 @@ static lapse_result check_id(struct apply *apply)
     if (n >= LIMIT_POINT_INSTANCES)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%u instances of that id are not ended yet; wait until their leases have run out", n);
-    if (!point_owner_allows(store, apply->command->text, apply->command->principal))
+    if (!point_owner_allows(store, apply->command->register_point.point, apply->command->principal))
         return lapse_fail(
             apply_error(apply), LAPSE_PERMISSION_DENIED,
             "that id is another principal's: choose another id. When its machine was replaced, an operator "
@@ -156,33 +159,35 @@ void points_fence(struct apply *apply, struct slice id)
 static void insert_point(struct apply *apply, const struct command *command)
 {
     struct store *store = apply->store;
+    const struct command_register_point *registration = &command->register_point;
     struct point_item point = {
         .state = POINT_LIVE,
-        .instance = command->instance,
+        .instance = registration->instance,
         .revision = u48_of(store->revision + 1),
         .registered_ms = u48_of((uint64_t)apply->now_ms),
-        .lease_ms = command->lease_ms,
-        .termination = (uint8_t)command->ends,
-        .grace_ms = command->grace_ms,
-        .level = command->count,
-        .max_work_ms = command->max_work_ms,
-        .max_stale_ms = command->max_stale_ms,
-        .process = command->process,
-        .locations = strings_intern(&store->strings, command->locations),
-        .id = strings_intern(&store->strings, command->text),
+        .lease_ms = registration->lease_ms,
+        .termination = (uint8_t)registration->ends,
+        .grace_ms = registration->grace_ms,
+        .level = registration->feature_level,
+        .max_work_ms = registration->max_work_ms,
+        .max_stale_ms = registration->max_stale_ms,
+        .process = registration->process,
+        .locations = strings_intern(&store->strings, registration->locations),
+        .id = strings_intern(&store->strings, registration->point),
         .principal = strings_intern(&store->strings, command->principal),
-        .scope = strings_intern(&store->strings, command->scope),
-        .address = strings_intern(&store->strings, command->address),
+        .scope = strings_intern(&store->strings, registration->scope),
+        .address = strings_intern(&store->strings, registration->address),
     };
     uint32_t item = points_insert(&store->points, store->strings.chunks, &point);
     digest_add(&store->sum, point_digest(&point, store->strings.chunks));
-    point_owner_follow(store, command->text);
+    point_owner_follow(store, registration->point);
     tell_point(apply, STORE_EVENT_POINT_REGISTERED, item, 0);
 }
 
 static lapse_result level_permits_point(struct apply *apply)
 {
-    uint32_t known = apply->command->count > 0 ? apply->command->count : LEVEL_FIRST;
+    uint32_t known =
+        apply->command->register_point.feature_level > 0 ? apply->command->register_point.feature_level : LEVEL_FIRST;
     if (known >= apply->store->level)
         return lapse_ok();
     return lapse_fail(&apply->outcome->error, LAPSE_PERMISSION_DENIED,
@@ -195,17 +200,17 @@ lapse_result apply_register(struct apply *apply)
     struct store *store = apply->store;
     const struct command *command = apply->command;
     lapse_result result = apply_permit(apply);
-    if (lapse_is_ok(result) && !store_may_guard(store, command->principal, command->scope))
+    if (lapse_is_ok(result) && !store_may_guard(store, command->principal, command->register_point.scope))
         result = lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                             "the role enforcer doesn't let it guard all of this scope; ask an operator, or name less");
-    const struct object *lock = locks_of_point(store, command->text, apply->now_ms);
+    const struct object *lock = locks_of_point(store, command->register_point.point, apply->now_ms);
     if (lapse_is_ok(result) && lock != NULL)
         result = locks_refuse(lock, LAPSE_PERMISSION_DENIED, apply_error(apply));
     if (lapse_is_ok(result))
         result = level_permits_point(apply);
     if (!lapse_is_ok(result))
         return result;
-    uint32_t known = points_find(&store->points, &command->instance);
+    uint32_t known = points_find(&store->points, &command->register_point.instance);
     if (known != 0)
         return check_known(apply, known);
     result = check_id(apply);
@@ -213,25 +218,25 @@ lapse_result apply_register(struct apply *apply)
         result = check_points(apply);
     if (!apply_acts(apply, result))
         return result;
-    points_fence(apply, command->text);
+    points_fence(apply, command->register_point.point);
     insert_point(apply, command);
-    point_owner_keep(apply, command->text, command->principal);
+    point_owner_keep(apply, command->register_point.point, command->principal);
     return lapse_ok();
 }
 
 void points_register_unknown(struct apply *apply, struct slice principal)
 {
-    struct command command = {.type = COMMAND_REGISTER,
+    struct command command = {.type = COMMAND_REGISTER_POINT,
                               .principal = principal,
-                              .text = slice_str("before-restore"),
-                              .scope = slice_str("*"),
-                              .lease_ms = LIMIT_LEASE_MS_MAX,
-                              .grace_ms = LIMIT_GRACE_MS_MAX,
-                              .ends = TERMINATION_ALWAYS};
+                              .register_point = {.point = slice_str("before-restore"),
+                                                 .scope = slice_str("*"),
+                                                 .lease_ms = LIMIT_LEASE_MS_MAX,
+                                                 .grace_ms = LIMIT_GRACE_MS_MAX,
+                                                 .ends = TERMINATION_ALWAYS}};
     const struct exposure exposure = {
         .kind = EXPOSURE_RESTORE,
         .principal = principal,
-        .scope = command.scope,
+        .scope = command.register_point.scope,
         .reason = slice_str("the cluster was restored, and has no record of points that registered after the backup"),
         .since_ms = apply->now_ms,
         .until_ms = apply->now_ms,
@@ -246,11 +251,11 @@ void points_register_unknown(struct apply *apply, struct slice principal)
     if (points_of_principal(&apply->store->points, strings_find(&apply->store->strings, principal), &first) > 0)
         return;
     /* The epoch's number is in no other instance: those are drawn at random. */
-    memcpy(command.instance.bytes, &apply->store->epoch, sizeof apply->store->epoch);
+    memcpy(command.register_point.instance.bytes, &apply->store->epoch, sizeof apply->store->epoch);
     insert_point(apply, &command);
 }
 
-/* RECEIPTS, END_POINT */
+/* RECEIPTS, DEREGISTER_POINT */
 
 static void take_receipt(struct apply *apply, const struct receipt *receipt)
 {
@@ -261,7 +266,7 @@ static void take_receipt(struct apply *apply, const struct receipt *receipt)
 
 lapse_result apply_receipts(struct apply *apply)
 {
-    struct slice receipts = apply->command->receipts;
+    struct slice receipts = apply->command->record_receipts.receipts;
     struct receipt receipt;
     lapse_result result = apply_permit(apply);
     while (lapse_is_ok(result) && receipts_next(&receipts, &receipt)) {
@@ -277,15 +282,15 @@ lapse_result apply_end_point(struct apply *apply)
     lapse_result result = apply_permit(apply);
     if (!lapse_is_ok(result))
         return result;
-    uint32_t item = points_find(&apply->store->points, &apply->command->instance);
+    uint32_t item = points_find(&apply->store->points, &apply->command->deregister_point.instance);
     if (!points_is_registered(apply->store, item))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
                           "no such instance is registered; there is nothing to end");
     struct store *store = apply->store;
-    const enum point_end end = (enum point_end)apply->command->count;
+    const enum point_end end = apply->command->deregister_point.cause;
     const string_id id = strings_ref(&store->strings, points_at(&store->points, item)->id);
     tell_point(apply, STORE_EVENT_POINT_ENDED, item, end);
-    exposures_note_end(apply, item, end, apply->command->revision);
+    exposures_note_end(apply, item, end, apply->command->deregister_point.confirmed_revision);
     point_owner_left(apply, store_string(store, id));
     barriers_give_up(apply, item,
                      end == POINT_END_LEFT || end == POINT_END_LEFT_OPEN ? RECEIPT_LEFT : RECEIPT_LEASE_EXPIRED);
@@ -295,12 +300,12 @@ lapse_result apply_end_point(struct apply *apply)
     return lapse_ok();
 }
 
-/* SESSION_BEGIN, SESSION_END */
+/* REPORT_SESSION_START, REPORT_SESSION_END */
 
 static lapse_result check_session_grant(struct apply *apply, uint32_t point)
 {
     const struct store *store = apply->store;
-    uint32_t slot = slot_find(store, apply->command->grant);
+    uint32_t slot = slot_find(store, command_get_grant(apply->command));
     if (slot == 0)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
                           "the session's grant does not exist, or has passed its retention");
@@ -351,7 +356,13 @@ static lapse_result check_session_room(struct apply *apply, uint32_t point)
  * beginning. */
 static int64_t session_ended_ms(const struct apply *apply, int64_t started_ms)
 {
-    int64_t said_ms = apply->command->until_ms;
+    const struct command *command = apply->command;
+    /* A session that moves to another grant ends under the previous grant when it starts under the new one. */
+    int64_t said_ms = 0;
+    if (command->type == COMMAND_REPORT_SESSION_START)
+        said_ms = command->report_session_start.started_ms;
+    else if (command->type == COMMAND_REPORT_SESSION_END)
+        said_ms = command->report_session_end.ended_ms;
     if (said_ms == 0 || said_ms > apply->now_ms)
         return apply->now_ms;
     return max_i64(said_ms, started_ms);
@@ -363,13 +374,13 @@ static void emit_session(struct apply *apply, enum store_event_type type, struct
     if (type == STORE_EVENT_SESSION_ENDED)
         session.ended_ms = session_ended_ms(apply, session.started_ms);
     if (type == STORE_EVENT_SESSION_ENDING)
-        session.reason = command->text;
-    if (command->type == COMMAND_SESSION_END) {
-        session.record = command->text;
-        session.tool_call_outcome = (enum tool_call_outcome)command->count;
-        session.barrier = command->barrier;
-        session.advisory = command->advisory;
-        session.failure = command->failure;
+        session.reason = command->terminate_session.reason;
+    if (command->type == COMMAND_REPORT_SESSION_END) {
+        session.record = command->report_session_end.record;
+        session.tool_call_outcome = command->report_session_end.tool_call_outcome;
+        session.barrier = command->report_session_end.barrier;
+        session.advisory = command->report_session_end.advisory;
+        session.failure = command->report_session_end.failure;
     }
     events_emit(apply, &(struct store_event){.type = type, .session = &session});
 }
@@ -408,10 +419,10 @@ static void insert_session(struct apply *apply, uint32_t point, int64_t started_
     const struct command *command = apply->command;
     const struct session_item session = {
         .point = point,
-        .description = strings_intern(&store->strings, command->text),
+        .description = strings_intern(&store->strings, command->report_session_start.description),
         .started_ms = u48_of((uint64_t)started_ms),
-        .id = command->session,
-        .grant = command->grant,
+        .id = command->report_session_start.session,
+        .grant = command->report_session_start.grant,
     };
     struct store_digest digest = session_digest(&session, points_at(&store->points, point), store->strings.chunks);
     uint32_t item = sessions_insert(&store->sessions, &store->points, &session, digest);
@@ -427,10 +438,10 @@ static lapse_result continue_session(struct apply *apply, uint32_t item, uint32_
     const struct session_item *session = session_at(&store->sessions, item);
     struct grant_id left = session->grant;
     if (!is_own_session(store, item, point) ||
-        !slice_equal(store_string(store, session->description), apply->command->text))
+        !slice_equal(store_string(store, session->description), apply->command->report_session_start.description))
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
                           "this session has begun with other terms; draw a new id for each");
-    const bool has_moved = grant_id_compare(left, apply->command->grant) != 0;
+    const bool has_moved = grant_id_compare(left, apply->command->report_session_start.grant) != 0;
     if (!has_moved && session->point == point)
         return unchanged(apply, store->revision);
     lapse_result result = check_session_grant(apply, point);
@@ -440,7 +451,7 @@ static lapse_result continue_session(struct apply *apply, uint32_t item, uint32_
         return result;
     const int64_t started_ms = (int64_t)u48_get(session->started_ms);
     if (has_moved)
-        tell_session(apply, STORE_EVENT_SESSION_ENDED, item, apply->command->grant);
+        tell_session(apply, STORE_EVENT_SESSION_ENDED, item, apply->command->report_session_start.grant);
     drop_session(store, item);
     insert_session(apply, point, has_moved ? session_ended_ms(apply, started_ms) : started_ms,
                    has_moved ? left : (struct grant_id){{0}});
@@ -454,7 +465,7 @@ lapse_result apply_session_begin(struct apply *apply)
     lapse_result result = points_find_reporter(apply, &point);
     if (!lapse_is_ok(result))
         return result;
-    uint32_t item = sessions_find(&store->sessions, &store->points, &apply->command->session);
+    uint32_t item = sessions_find(&store->sessions, &store->points, &apply->command->report_session_start.session);
     if (item != 0)
         return continue_session(apply, item, point);
     result = check_session_grant(apply, point);
@@ -474,12 +485,12 @@ static lapse_result end_forgotten_session(struct apply *apply, uint32_t point)
     lapse_result result = check_session_grant(apply, point);
     if (apply_acts(apply, result))
         emit_session(apply, STORE_EVENT_SESSION_ENDED,
-                     (struct session){.id = command->session,
-                                      .grant = command->grant,
+                     (struct session){.id = command->report_session_end.session,
+                                      .grant = command->report_session_end.grant,
                                       .instance = reporter->instance,
                                       .point = store_string(store, reporter->id),
-                                      .description = command->description,
-                                      .started_ms = min_i64(command->started_ms, apply->now_ms)});
+                                      .description = command->report_session_end.description,
+                                      .started_ms = min_i64(command->report_session_end.started_ms, apply->now_ms)});
     return result;
 }
 
@@ -490,8 +501,8 @@ lapse_result apply_session_end(struct apply *apply)
     lapse_result result = points_find_reporter(apply, &point);
     if (!lapse_is_ok(result))
         return result;
-    uint32_t item = sessions_find(&store->sessions, &store->points, &apply->command->session);
-    if (item == 0 && !grant_id_is_zero(apply->command->grant))
+    uint32_t item = sessions_find(&store->sessions, &store->points, &apply->command->report_session_end.session);
+    if (item == 0 && !grant_id_is_zero(apply->command->report_session_end.grant))
         return end_forgotten_session(apply, point);
     if (item == 0 || !is_own_session(store, item, point))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "this instance has no such session open");
@@ -503,7 +514,7 @@ lapse_result apply_session_end(struct apply *apply)
     return lapse_ok();
 }
 
-/* END_SESSION */
+/* TERMINATE_SESSION */
 
 /* Changes nothing in the store: the session is open until its point reports the end. The caller's node asks a point
  * again that missed the event. */
@@ -511,13 +522,13 @@ lapse_result apply_end_session(struct apply *apply)
 {
     const struct store *store = apply->store;
     const struct command *command = apply->command;
-    uint32_t item = sessions_find(&store->sessions, &store->points, &command->session);
+    uint32_t item = sessions_find(&store->sessions, &store->points, &command->terminate_session.session);
     if (item == 0)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
                           "no such session is open: it is over, or the id is wrong (`lapse sessions` lists them)");
     uint32_t slot = slot_find(store, session_at(&store->sessions, item)->grant);
-    lapse_result result =
-        transitions_permit(store, transitions_find(COMMAND_END_SESSION, GRANT_NONE), command, slot, apply_error(apply));
+    lapse_result result = transitions_permit(store, transitions_find(COMMAND_TERMINATE_SESSION, GRANT_NONE), command,
+                                             slot, apply_error(apply));
     if (!apply_acts(apply, result))
         return result;
     apply->outcome->grant = session_at(&store->sessions, item)->grant;

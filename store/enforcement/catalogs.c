@@ -34,7 +34,7 @@ static lapse_result check_room(struct apply *apply, const struct object **former
 lapse_result catalogs_validate(const struct command *command, struct lapse_error *error)
 {
     struct catalog catalog;
-    return catalog_decode(command->value, &catalog, error);
+    return catalog_decode(command->set_catalog.catalog, &catalog, error);
 }
 
 lapse_result catalogs_apply(struct apply *apply)
@@ -42,7 +42,7 @@ lapse_result catalogs_apply(struct apply *apply)
     struct store *store = apply->store;
     const struct command *command = apply->command;
     struct catalog catalog;
-    lapse_result result = catalog_decode(command->value, &catalog, apply_error(apply));
+    lapse_result result = catalog_decode(command->set_catalog.catalog, &catalog, apply_error(apply));
     if (!lapse_is_ok(result))
         return result;
     const struct object *owner = object_find(&store->objects, OBJECT_POINT_OWNER, catalog.point);
@@ -55,7 +55,8 @@ lapse_result catalogs_apply(struct apply *apply)
                               "the role enforcer doesn't let it guard %.*s; ask an operator, or leave it out",
                               SHOWN(catalog.entries[i].resource));
     const struct object *was = object_find(&store->objects, OBJECT_CATALOG, catalog.point), *former = NULL;
-    if (was != NULL && slice_equal(was->value, command->value)) { /* as after most restarts: the log is spared */
+    if (was != NULL &&
+        slice_equal(was->value, command->set_catalog.catalog)) { /* as after most restarts: the log is spared */
         apply->outcome->repeated = true;
         apply->outcome->revision = store->revision;
         return result;
@@ -66,7 +67,8 @@ lapse_result catalogs_apply(struct apply *apply)
         return result;
     if (former != NULL)
         catalogs_forget(store, former->name);
-    objects_write(store, &(struct object){.kind = OBJECT_CATALOG, .name = catalog.point, .value = command->value});
+    objects_write(
+        store, &(struct object){.kind = OBJECT_CATALOG, .name = catalog.point, .value = command->set_catalog.catalog});
     return result;
 }
 

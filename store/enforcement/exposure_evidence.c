@@ -244,7 +244,7 @@ static void apply_scan(struct apply *apply, uint32_t i, struct slice scanned)
 lapse_result exposures_validate_report(const struct command *command, struct lapse_error *error)
 {
     struct exposure_report report;
-    return exposure_report_decode(command->value, &report, error);
+    return exposure_report_decode(command->report_exposures.report, &report, error);
 }
 
 /* The loops run backwards, because resolving an exposure moves the later ones. */
@@ -274,7 +274,7 @@ lapse_result exposures_apply_report(struct apply *apply)
     lapse_result result = points_find_reporter(apply, &item);
     if (!lapse_is_ok(result))
         return result;
-    CHECK(lapse_is_ok(exposure_report_decode(apply->command->value, &report, NULL)));
+    CHECK(lapse_is_ok(exposure_report_decode(apply->command->report_exposures.report, &report, NULL)));
     if (report.revision > store->revision || report.scan_revision > store->revision)
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE,
                           "the report names a revision that the cluster has not reached");

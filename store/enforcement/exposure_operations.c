@@ -44,12 +44,12 @@ static void selection_of_operator(const struct store *store, const struct exposu
 lapse_result exposures_validate_attestation(const struct command *command, struct lapse_error *error)
 {
     struct exposure_selector selector;
-    if (command->revision == 0)
+    if (command->resolve_exposure.id == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "id is missing; `lapse exposures` lists the IDs");
-    if (command->text.len == 0)
+    if (command->resolve_exposure.reason.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "reason is missing; state how you verified that the access has ended");
-    return exposure_selector_decode(command->value, &selector, error);
+    return exposure_selector_decode(command->resolve_exposure.selector, &selector, error);
 }
 
 /* Returns true if the selector leaves nothing of the exposure unselected, whatever grants the exposure lists. */
@@ -84,7 +84,7 @@ static void divide_grants(const struct selection *selection, const struct exposu
 static void attest_whole(struct apply *apply, uint32_t i)
 {
     struct exposure exposure = *exposure_at(apply->store, i);
-    exposure_emit_resolved(apply, exposure, RESOLUTION_ATTESTED, apply->command->text);
+    exposure_emit_resolved(apply, exposure, RESOLUTION_ATTESTED, apply->command->resolve_exposure.reason);
     const bool is_reported =
         exposure.revision == 0 && !random_id_is_zero(&exposure.instance) && !exposure.session.abandoned;
     if (!is_reported) {
@@ -113,7 +113,7 @@ static lapse_result attest_part(struct apply *apply, uint32_t i, const struct se
                             part.id);
     if (apply_acts(apply, result)) {
         part.grants = buf_slice(&covered);
-        exposure_emit_resolved(apply, part, RESOLUTION_ATTESTED, apply->command->text);
+        exposure_emit_resolved(apply, part, RESOLUTION_ATTESTED, apply->command->resolve_exposure.reason);
         apply->outcome->revision = apply->store->revision;
         part.grants = buf_slice(&rest);
         if (rest.len > 0)
@@ -135,7 +135,7 @@ static bool is_selected(const struct exposure_selector *selector, const struct s
 lapse_result exposures_apply_attestation(struct apply *apply)
 {
     const struct store *store = apply->store;
-    const uint64_t id = apply->command->revision;
+    const uint64_t id = apply->command->resolve_exposure.id;
     const struct exposure *exposure;
     uint32_t i = 0;
     while ((exposure = exposure_at(store, i)) != NULL && (exposure->id != id || !exposure_is_open(exposure)))
@@ -147,7 +147,7 @@ lapse_result exposures_apply_attestation(struct apply *apply)
                           id);
     struct exposure_selector selector;
     struct selection selection;
-    CHECK(lapse_is_ok(exposure_selector_decode(apply->command->value, &selector, NULL)));
+    CHECK(lapse_is_ok(exposure_selector_decode(apply->command->resolve_exposure.selector, &selector, NULL)));
     selection_of_operator(store, &selector, &selection);
     if (!is_selected(&selector, &selection, exposure))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,

@@ -1,7 +1,7 @@
 /* What probes have reported: for each prober and door the last report, a day long. The story is in the audit log; what is
  * here bounds how much anybody can write there.
  *
- *   REPORT_DOOR --> PROBE_RESULT, "PROBER DOOR" --a day without another one--> forgotten
+ *   REPORT_PROBE_RESULT --> PROBE_RESULT, "PROBER DOOR" --a day without another one--> forgotten
  *
  * Each prober's reports stand for themselves: nobody else's replaces them, or stops them. */
 #include "store/enforcement/probe_results.h"
@@ -53,7 +53,7 @@ static lapse_result check_room(struct apply *apply, const struct object *was)
 lapse_result doors_validate(const struct command *command, struct lapse_error *error)
 {
     struct probe_report report;
-    return probe_report_decode(command->value, &report, error);
+    return probe_report_decode(command->report_probe_result.result, &report, error);
 }
 
 lapse_result doors_apply(struct apply *apply)
@@ -61,12 +61,12 @@ lapse_result doors_apply(struct apply *apply)
     const struct command *command = apply->command;
     struct probe_report report;
     char name[DOOR_NAME_SIZE];
-    lapse_result result = probe_report_decode(command->value, &report, apply_error(apply));
+    lapse_result result = probe_report_decode(command->report_probe_result.result, &report, apply_error(apply));
     if (!lapse_is_ok(result))
         return result;
     struct object object = {.kind = OBJECT_PROBE_REPORT,
                             .name = door_name(command->principal, report.target, name),
-                            .value = command->value,
+                            .value = command->report_probe_result.result,
                             .due_ms = apply->now_ms + LIMIT_DOOR_KEPT_MS};
     result = check_room(apply, object_find(&apply->store->objects, OBJECT_PROBE_REPORT, object.name));
     if (apply_acts(apply, result))

@@ -117,7 +117,7 @@ static void record(struct apply *apply, struct standing_scan *scan)
 lapse_result standing_validate(const struct command *command, struct lapse_error *error)
 {
     struct standing_scan scan;
-    return standing_scan_decode(command->value, false, &scan, error);
+    return standing_scan_decode(command->report_standing_access.scan, false, &scan, error);
 }
 
 lapse_result standing_apply(struct apply *apply)
@@ -125,7 +125,7 @@ lapse_result standing_apply(struct apply *apply)
     const struct command *command = apply->command;
     struct standing_scan scan, before = {.first_ms = 0};
     char name[STANDING_SCAN_LEN + 1];
-    lapse_result result = standing_scan_decode(command->value, false, &scan, apply_error(apply));
+    lapse_result result = standing_scan_decode(command->report_standing_access.scan, false, &scan, apply_error(apply));
     if (!lapse_is_ok(result))
         return result;
     if (!roles_guard_all(&apply->store->roles, command->principal, scan.resource))

@@ -114,7 +114,7 @@ static lapse_result take_nodes_batch(struct apply *apply, struct use_batch *batc
     if (!is_known)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "none of these grants is kept any more; drop the batch");
     if (apply_acts(apply, lapse_ok()))
-        record_all(apply, batch, apply->command->text);
+        record_all(apply, batch, apply->command->record_use.node);
     return lapse_ok();
 }
 
@@ -123,7 +123,7 @@ lapse_result apply_record_use(struct apply *apply)
     const struct command *command = apply->command;
     struct use_batch batch;
     uint32_t item = 0;
-    CHECK(lapse_is_ok(use_batch_decode(command->value, &batch, NULL)));
+    CHECK(lapse_is_ok(use_batch_decode(command->record_use.batch, &batch, NULL)));
     if (command->principal.len == 0)
         return take_nodes_batch(apply, &batch);
     lapse_result result = points_find_reporter(apply, &item);

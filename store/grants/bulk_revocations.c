@@ -219,7 +219,7 @@ lapse_result bulk_revocations_apply(struct apply *apply)
 {
     const struct command *command = apply->command;
     const struct bulk_revocation bulk_revocation = {
-        .filter = command->filter, .by = command->principal, .reason = command->text};
+        .filter = command->revoke_matching.filter, .by = command->principal, .reason = command->revoke_matching.reason};
     lapse_result result = apply_permit(apply);
     if (lapse_is_ok(result))
         result = bulk_revocations_have_room(apply, &bulk_revocation.filter);

@@ -107,9 +107,9 @@ const struct object_module review_module = {.check = check, .due = due};
 
 lapse_result reviews_validate(const struct command *command, struct lapse_error *error)
 {
-    if (command->count != REVIEW_JUSTIFIED && command->count != REVIEW_MISUSED)
+    if (command->close_review.verdict != REVIEW_JUSTIFIED && command->close_review.verdict != REVIEW_MISUSED)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "verdict is missing; give justified or misused");
-    if (command->text.len == 0)
+    if (command->close_review.comment.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "comment is missing; say what you have found");
     return lapse_ok();
 }
@@ -146,7 +146,7 @@ lapse_result reviews_apply(struct apply *apply)
     const struct command *command = apply->command;
     char id[GRANT_ID_TEXT_SIZE];
     struct review review;
-    grant_id_format(command->grant, id);
+    grant_id_format(command->close_review.grant, id);
     const struct object *object = object_find(&store->objects, OBJECT_REVIEW, slice_str(id));
     if (object == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
@@ -155,8 +155,8 @@ lapse_result reviews_apply(struct apply *apply)
     lapse_result result = check_reviewer(apply, &review);
     if (!apply_acts(apply, result))
         return result;
-    review.verdict = command->count;
-    review.comment = command->text;
+    review.verdict = command->close_review.verdict;
+    review.comment = command->close_review.comment;
     review.closed_by = command->principal;
     review.closed_ms = apply->now_ms;
     const struct object closed = object_of(apply, &review);

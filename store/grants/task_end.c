@@ -40,7 +40,7 @@ static lapse_result permit_end(struct apply *apply, const struct task *task, uin
 lapse_result tasks_apply_end(struct apply *apply, struct task *task)
 {
     const struct command *command = apply->command;
-    const uint32_t root = slot_find(apply->store, command->grant);
+    const uint32_t root = slot_find(apply->store, command_get_grant(command));
     const enum task_state state = tasks_state_at(apply->store, task, apply->now_ms);
     char id[GRANT_ID_TEXT_SIZE];
     grant_id_format(task->id, id);
@@ -48,17 +48,17 @@ lapse_result tasks_apply_end(struct apply *apply, struct task *task)
     if (lapse_is_ok(result) && (task->ended_ms > 0 || state == TASK_EXPIRED))
         result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                             "can't %s: task %s %s already; `lapse task show` says how it ended",
-                            command_name((int)command->type), id, tasks_state_name(state));
+                            command_type_name(command->type), id, tasks_state_name(state));
     if (!apply_acts(apply, result))
         return result;
     if (task->state == TASK_ACTIVE) {
         task->state = command->type == COMMAND_COMPLETE && state == TASK_ACTIVE ? TASK_COMPLETED : TASK_REVOKED;
         task->ended_by = command->principal;
-        task->reason = command->text;
+        task->reason = command_get_reason(command);
     }
     if (task->state == TASK_COMPLETED && root != 0 && state_at(apply->store, root, apply->now_ms) == GRANT_ACTIVE)
         transition_end(apply, root, transitions_find(COMMAND_COMPLETE, GRANT_ACTIVE), command->principal,
-                       command->text);
+                       command_get_reason(command));
     end(apply, task, true);
     return lapse_ok();
 }

@@ -19,11 +19,11 @@
 
 lapse_result tokens_validate(const struct command *command, struct lapse_error *error)
 {
-    if (command->value.len != TOKEN_HASH_BYTES)
+    if (command->set_token.token_sha256.len != TOKEN_HASH_BYTES)
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
             "token_sha256 has %zu bytes; send the SHA-256 of the whole token, \"lps_\" included: %d bytes",
-            command->value.len, TOKEN_HASH_BYTES);
+            command->set_token.token_sha256.len, TOKEN_HASH_BYTES);
     return lapse_ok();
 }
 
@@ -62,7 +62,7 @@ static lapse_result check_rule(struct apply *apply, uint32_t slot)
     if (grant.token_sha256.len > 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "the grant has a token already, and there is no second one; request a new grant");
-    if (tokens_find(apply->store, apply->command->value) != 0)
+    if (tokens_find(apply->store, apply->command->set_token.token_sha256) != 0)
         return lapse_fail(error, LAPSE_ALREADY_EXISTS, "another live grant has this token; draw a new one");
     return lapse_ok();
 }
@@ -75,8 +75,8 @@ static lapse_result find(struct apply *apply, uint32_t *slot)
     struct lapse_error *error = &apply->outcome->error;
     const struct transition *transition = transitions_find(COMMAND_SET_TOKEN, GRANT_ACTIVE);
     char id[GRANT_ID_TEXT_SIZE];
-    grant_id_format(command->grant, id);
-    *slot = slot_find(store, command->grant);
+    grant_id_format(command->set_token.grant, id);
+    *slot = slot_find(store, command->set_token.grant);
     if (*slot == 0)
         return lapse_fail(error, LAPSE_NOT_FOUND, "no grant %s here; check the id", id);
     lapse_result result = transitions_permit(store, transition, command, *slot, error);
@@ -98,7 +98,7 @@ lapse_result tokens_apply(struct apply *apply)
         result = check_rule(apply, slot);
     if (!apply_acts(apply, result))
         return result;
-    extra_approvals_set_token(apply->store, slot, apply->command->value);
+    extra_approvals_set_token(apply->store, slot, apply->command->set_token.token_sha256);
     tokens_add(apply->store, slot);
     (void)transition_edit(apply, slot);
     transition_move(apply, slot, transitions_find(COMMAND_SET_TOKEN, GRANT_ACTIVE));

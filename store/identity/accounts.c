@@ -2,7 +2,7 @@
  *
  *   LOG_IN, its name is nobody's ----------------.
  *   ADD_ACCOUNT by an operator ------------------+--> bound --LOG_IN, RENEW_LOGIN--> bound: name and groups of today
- *   ADD_ACCOUNT with a certificate: a key        |      '--REMOVE_ACCOUNT, FREE_NAME--> nobody's
+ *   ADD_ACCOUNT with a certificate: a key        |      '--REMOVE_ACCOUNT, RELEASE_NAME--> nobody's
  *      '--LOG_IN with that key in time ----------'
  *
  * The name that a provider gives a person counts once, for a new account, and only if nothing here is for that name. */
@@ -257,10 +257,10 @@ lapse_result accounts_validate(const struct command *command, struct lapse_error
 {
     struct account account;
     if (command->type == COMMAND_ADD_ACCOUNT)
-        return account_decode(command->value, false, &account, error);
-    if (command->name.len == 0)
+        return account_decode(command->add_account.account, false, &account, error);
+    if (command->remove_account.name.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name is missing; the list of accounts has it");
-    return printable_validate(command->name, LIMIT_OBJECT_NAME, "name", error);
+    return printable_validate(command->remove_account.name, LIMIT_OBJECT_NAME, "name", error);
 }
 
 /* A name leads to its person in one step: who has accounts can't be another name of somebody. */
@@ -371,7 +371,7 @@ static lapse_result expect(struct apply *apply, struct account *account)
 static void remove_with_logins(struct apply *apply, const struct object *object)
 {
     struct account account = accounts_read(object);
-    struct slice name = apply->command->name;
+    struct slice name = apply->command->remove_account.name;
     char person[LIMIT_PRINCIPAL], sub[LIMIT_PRINCIPAL];
     account.person = copy(account.person, person);
     account.sub = copy(account.sub, sub);
@@ -422,7 +422,8 @@ static lapse_result check_removed(struct apply *apply, const struct account *acc
 
 static lapse_result remove_one(struct apply *apply)
 {
-    const struct object *object = object_find(&apply->store->objects, OBJECT_ACCOUNT, apply->command->name);
+    const struct object *object =
+        object_find(&apply->store->objects, OBJECT_ACCOUNT, apply->command->remove_account.name);
     if (object == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no such account; look at `lapse account list`");
     const struct account account = accounts_read(object);
@@ -437,7 +438,7 @@ lapse_result accounts_apply(struct apply *apply)
     struct account account;
     if (apply->command->type == COMMAND_REMOVE_ACCOUNT)
         return remove_one(apply);
-    lapse_result result = account_decode(apply->command->value, false, &account, apply_error(apply));
+    lapse_result result = account_decode(apply->command->add_account.account, false, &account, apply_error(apply));
     if (!lapse_is_ok(result))
         return result;
     return account.key.len > 0 ? expect(apply, &account) : add(apply, &account);

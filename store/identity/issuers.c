@@ -11,8 +11,8 @@ lapse_result issuers_validate(const struct command *command, struct lapse_error 
 {
     struct issuer *issuer;
     if (command->type == COMMAND_REMOVE_ISSUER)
-        return object_name_validate(command->name, "issuer", error);
-    lapse_result result = issuer_decode(command->value, &issuer, error);
+        return object_name_validate(command->remove_issuer.name, "issuer", error);
+    lapse_result result = issuer_decode(command->put_issuer.issuer, &issuer, error);
     if (!lapse_is_ok(result))
         return result;
     if (issuer->version != 0 || issuer->applied_by.len > 0 || issuer->applied_ms != 0 || issuer->revision != 0 ||
@@ -68,7 +68,7 @@ static lapse_result check_accounts(struct apply *apply, const struct object *was
 static lapse_result check_put(struct apply *apply, const struct issuer *issuer)
 {
     const struct object *was = find(apply->store, issuer->name);
-    uint64_t expected = apply->command->revision, version = expected == 0 ? 0 : issuers_version(was);
+    uint64_t expected = apply->command->put_issuer.expected_version, version = expected == 0 ? 0 : issuers_version(was);
     if (expected != version)
         return lapse_fail(
             apply_error(apply), LAPSE_FAILED_PRECONDITION,
@@ -97,7 +97,7 @@ static lapse_result put(struct apply *apply)
 {
     struct issuer *issuer;
     struct object object;
-    lapse_result result = issuer_decode(apply->command->value, &issuer, apply_error(apply));
+    lapse_result result = issuer_decode(apply->command->put_issuer.issuer, &issuer, apply_error(apply));
     if (!lapse_is_ok(result))
         return result;
     result = check_put(apply, issuer);
@@ -115,32 +115,33 @@ static lapse_result put(struct apply *apply)
 static lapse_result remove_one(struct apply *apply)
 {
     const struct command *command = apply->command;
-    const struct object *was = find(apply->store, command->name);
+    const struct object *was = find(apply->store, command->remove_issuer.name);
     struct issuer *issuer;
     struct object last;
     if (was == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no issuer %.*s; look at `lapse issuer list`",
-                          SHOWN(command->name));
-    if (accounts_by(apply->store, command->name))
+                          SHOWN(command->remove_issuer.name));
+    if (accounts_by(apply->store, command->remove_issuer.name))
         return lapse_fail(
             apply_error(apply), LAPSE_FAILED_PRECONDITION,
             "people are known by their accounts at %.*s: move these to another issuer (lapse account move), or "
             "remove them, too (lapse issuer remove --accounts)",
-            SHOWN(command->name));
-    if (scim_clients_of(apply->store, command->name))
+            SHOWN(command->remove_issuer.name));
+    if (scim_clients_of(apply->store, command->remove_issuer.name))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "a SCIM sender speaks for %.*s: remove it first (lapse scim remove)", SHOWN(command->name));
-    if (logins_by(apply->store, command->name))
+                          "a SCIM sender speaks for %.*s: remove it first (lapse scim remove)",
+                          SHOWN(command->remove_issuer.name));
+    if (logins_by(apply->store, command->remove_issuer.name))
         return lapse_fail(
             apply_error(apply), LAPSE_FAILED_PRECONDITION,
             "people or workloads are logged in by %.*s; log them out first (lapse logout --issuer), or wait until "
             "their logins end",
-            SHOWN(command->name));
+            SHOWN(command->remove_issuer.name));
     if (!apply_acts(apply, lapse_ok()))
         return lapse_ok();
     lapse_result result = issuer_decode(was->value, &issuer, apply_error(apply));
     CHECK(lapse_is_ok(result));
-    issuer->removed = command->text;
+    issuer->removed = command->remove_issuer.reason;
     result = object_of(apply, issuer, &last);
     objects_delete(apply, STORE_EVENT_ISSUER_REMOVED, OBJECT_ISSUER, was->name, lapse_is_ok(result) ? &last : NULL);
     issuer_free(issuer);

@@ -13,9 +13,7 @@
 
 lapse_result domains_validate(const struct command *command, struct lapse_error *error)
 {
-    if (command->count > 1)
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "count must be 0 or 1");
-    return domain_validate(command->name, error);
+    return domain_validate(command->set_local_domain.domain, error);
 }
 
 /* --- who is named under a domain
@@ -165,7 +163,7 @@ void domains_begin(struct store *store, struct slice domain)
 static lapse_result check(struct apply *apply, bool is_there)
 {
     const struct command *command = apply->command;
-    if (command->count == 0)
+    if (!command->set_local_domain.add)
         return is_there ? lapse_ok()
                         : lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
                                      "this is no own domain of the cluster; `lapse cluster domains list` shows them");
@@ -174,7 +172,7 @@ static lapse_result check(struct apply *apply, bool is_there)
     if (count(&apply->store->own_domains) == LIMIT_LOCAL_DOMAINS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "there are %d own domains, which is the limit; remove one", LIMIT_LOCAL_DOMAINS);
-    return check_unnamed(apply, command->name);
+    return check_unnamed(apply, command->set_local_domain.domain);
 }
 
 lapse_result domains_apply(struct apply *apply)
@@ -182,14 +180,14 @@ lapse_result domains_apply(struct apply *apply)
     const struct command *command = apply->command;
     struct own_domains *own = &apply->store->own_domains;
     size_t at;
-    bool is_there = find(own, command->name, &at);
+    bool is_there = find(own, command->set_local_domain.domain, &at);
     lapse_result result = check(apply, is_there);
     if (!apply_acts(apply, result))
         return result;
     if (is_there)
-        take_out(own, at, command->name.len);
+        take_out(own, at, command->set_local_domain.domain.len);
     else
-        insert(own, at, command->name);
+        insert(own, at, command->set_local_domain.domain);
     own->revision = apply->store->revision + 1;
     events_emit(apply, &(struct store_event){.type = STORE_EVENT_DOMAINS_CHANGED});
     return lapse_ok();

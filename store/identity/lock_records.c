@@ -71,7 +71,7 @@ void locks_update_names(struct apply *apply, struct slice principal)
 void locks_put_login(struct apply *apply, const struct login *login)
 {
     char hex[2 * LOGIN_KEY_BYTES + 1];
-    struct slice why = apply->command->text;
+    struct slice why = command_get_reason(apply->command);
     const char *otherwise =
         apply->command->type == COMMAND_LOG_IN ? "its token was shown with a new key" : "logged out";
     slice_to_hex(login->key, hex);

@@ -48,7 +48,7 @@ static lapse_result reason_validate(struct slice reason, struct lapse_error *err
 static lapse_result validate_lock(const struct command *command, struct lapse_error *error)
 {
     struct lock lock;
-    lapse_result result = lock_decode(command->value, &lock, error);
+    lapse_result result = lock_decode(command->lock.lock, &lock, error);
     if (!lapse_is_ok(result))
         return result;
     if (lock.name.len > 0 || lock.locked_by.len > 0 || lock.locked_ms != 0 || lock.revision != 0 || lock.offboarded ||
@@ -66,12 +66,12 @@ lapse_result locks_validate(const struct command *command, struct lapse_error *e
     if (command->type == COMMAND_LOCK)
         return validate_lock(command, error);
     if (command->type == COMMAND_OFFBOARD) {
-        lapse_result result = principal_validate(command->member, "subject", error);
-        return lapse_is_ok(result) ? reason_validate(command->text, error) : result;
+        lapse_result result = principal_validate(command->offboard.subject, "subject", error);
+        return lapse_is_ok(result) ? reason_validate(command->offboard.reason, error) : result;
     }
-    if (command->name.len == 0)
+    if (command->unlock.name.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name is missing; the list of locks has it");
-    return printable_validate(command->name, LIMIT_OBJECT_NAME, "name", error);
+    return printable_validate(command->unlock.name, LIMIT_OBJECT_NAME, "name", error);
 }
 
 /* --- LOCK, UNLOCK ------------------------------------------------------------------------------------------------- */
@@ -123,7 +123,7 @@ static lapse_result check_until(struct apply *apply, const struct lock *lock)
 static lapse_result apply_lock(struct apply *apply)
 {
     struct lock lock;
-    lapse_result result = lock_decode(apply->command->value, &lock, apply_error(apply));
+    lapse_result result = lock_decode(apply->command->lock.lock, &lock, apply_error(apply));
     if (!lapse_is_ok(result))
         return result;
     lock.until_ms = cluster_time_of_caller(apply, lock.until_ms);
@@ -160,7 +160,7 @@ static lapse_result apply_lock(struct apply *apply)
 
 static lapse_result apply_unlock(struct apply *apply)
 {
-    const struct object *object = object_find(&apply->store->objects, OBJECT_LOCK, apply->command->name);
+    const struct object *object = object_find(&apply->store->objects, OBJECT_LOCK, apply->command->unlock.name);
     if (object == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no lock of that name; look at the list of locks");
     if (locks_read(object).kind == LOCK_LOGIN)
@@ -177,9 +177,9 @@ static lapse_result apply_unlock(struct apply *apply)
     for (uint32_t i = 0; i < lock.n_other_names && lock.offboarded; i++) {
         const struct object *other = locks_find(apply->store, LOCK_SUBJECT, lock.other_names[i], apply->now_ms);
         if (other != NULL && locks_read(other).offboarded)
-            locks_lift(apply, other, apply->command->text);
+            locks_lift(apply, other, apply->command->unlock.reason);
     }
-    locks_lift(apply, object, apply->command->text);
+    locks_lift(apply, object, apply->command->unlock.reason);
     return lapse_ok();
 }
 
@@ -199,7 +199,8 @@ void locks_strip(struct apply *apply, struct slice principal)
 
 static struct lock offboarding_of(const struct apply *apply, struct slice name)
 {
-    return (struct lock){.kind = LOCK_SUBJECT, .target = name, .reason = apply->command->text, .offboarded = true};
+    return (struct lock){
+        .kind = LOCK_SUBJECT, .target = name, .reason = apply->command->offboard.reason, .offboarded = true};
 }
 
 static void offboard(struct apply *apply, struct slice name)
@@ -214,19 +215,19 @@ static void offboard(struct apply *apply, struct slice name)
 static lapse_result apply_offboard(struct apply *apply)
 {
     const struct command *command = apply->command;
-    const struct lock lock = offboarding_of(apply, command->member);
-    const struct person_names person = accounts_names(apply->store, command->member);
+    const struct lock lock = offboarding_of(apply, command->offboard.subject);
+    const struct person_names person = accounts_names(apply->store, command->offboard.subject);
     const struct bulk_revocation bulk_revocation = {
-        .filter = {.person = command->member}, .by = command->principal, .reason = command->text};
+        .filter = {.person = command->offboard.subject}, .by = command->principal, .reason = command->offboard.reason};
     lapse_result result = check_target(apply, &lock);
     if (lapse_is_ok(result))
         result = bulk_revocations_have_room(apply, &bulk_revocation.filter);
     if (!apply_acts(apply, result))
         return result;
-    offboard(apply, command->member);
+    offboard(apply, command->offboard.subject);
     /* Each name by itself: neither the next owner of one of them nor the person who left gets any access back. */
     for (uint32_t i = 0; i < person.n; i++)
-        if (!slice_equal(person.names[i], command->member))
+        if (!slice_equal(person.names[i], command->offboard.subject))
             offboard(apply, person.names[i]);
     /* Last, so that its barrier waits for all of the above. */
     bulk_revocations_begin(apply, &bulk_revocation, false);

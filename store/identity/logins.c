@@ -28,21 +28,22 @@ lapse_result logins_validate(const struct command *command, struct lapse_error *
     switch (command->type) {
     case COMMAND_LOG_IN:
     case COMMAND_RENEW_LOGIN:
-        return login_decode(command->value, false, &login, error);
-    case COMMAND_FREE_NAME:
-        return principal_validate(command->name, "name", error);
+        return login_decode(command_get_object(command), false, &login, error);
+    case COMMAND_RELEASE_NAME:
+        return principal_validate(command->release_name.name, "name", error);
     default:
-        if ((command->name.len == 0) == (command->member.len == 0))
+        if ((command->log_out.name.len == 0) == (command->log_out.subject.len == 0))
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "give a subject, or the name of one login");
-        return command->name.len > 0 ? lapse_ok() : principal_validate(command->member, "subject", error);
+        return command->log_out.name.len > 0 ? lapse_ok()
+                                             : principal_validate(command->log_out.subject, "subject", error);
     }
 }
 
-/* --- FREE_NAME ---------------------------------------------------------------------------------------------------- */
+/* --- RELEASE_NAME ---------------------------------------------------------------------------------------------------- */
 
 static lapse_result free_name(struct apply *apply)
 {
-    struct slice name = apply->command->name;
+    struct slice name = apply->command->release_name.name;
     struct login login;
     if (accounts_remove_all(apply, name, false) == 0)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "nobody has logged in as %.*s; the name is free",
@@ -188,7 +189,7 @@ static lapse_result log_out(struct apply *apply)
     lapse_result result = slice_equal(subject, command->principal) ? lapse_ok() : apply_permit(apply);
     if (!lapse_is_ok(result))
         return result;
-    const struct login_filter which = {.subject = subject, .name = command->name};
+    const struct login_filter which = {.subject = subject, .name = command->log_out.name};
     if (subject.len == 0 || subject.len > LIMIT_PRINCIPAL || logins_end_matching(apply, &which, false) == 0)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "%.*s is not logged in; look at `lapse logins`",
                           SHOWN(subject));
@@ -204,12 +205,12 @@ lapse_result logins_apply(struct apply *apply)
     struct login login;
     if (command->type == COMMAND_LOG_OUT)
         return log_out(apply);
-    if (command->type == COMMAND_FREE_NAME)
+    if (command->type == COMMAND_RELEASE_NAME)
         return free_name(apply);
-    lapse_result result = login_decode(command->value, false, &login, apply_error(apply));
+    lapse_result result = login_decode(command_get_object(command), false, &login, apply_error(apply));
     if (!lapse_is_ok(result))
         return result;
-    if (command->names != apply->store->own_domains.revision)
+    if (command->domains_revision != apply->store->own_domains.revision)
         return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE, OWN_DOMAINS_CHANGED);
     return command->type == COMMAND_LOG_IN ? log_in(apply, &login) : renew(apply, &login);
 }

@@ -11,7 +11,7 @@ lapse_result certificates_validate(const struct command *command, struct lapse_e
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "this is a login's certificate, and ends with the login: call with the one that you keep "
                           "offline (--cert and --key)");
-    if (command->until_ms <= 0 || command->until_ms > LIMIT_TIME_MS_MAX)
+    if (command->register_certificate.expires_ms <= 0 || command->register_certificate.expires_ms > LIMIT_TIME_MS_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "this certificate has no end that can be told");
     return lapse_ok();
 }
@@ -36,7 +36,7 @@ lapse_result certificates_apply(struct apply *apply)
     if (!apply_acts(apply, result))
         return result;
     groups_arrive(apply, command->principal);
-    roles_set_certificate(&store->roles, command->principal, command->until_ms, &store->sum);
+    roles_set_certificate(&store->roles, command->principal, command->register_certificate.expires_ms, &store->sum);
     events_emit(apply, &(struct store_event){.type = STORE_EVENT_ROLES_CHANGED,
                                              .member = command->principal,
                                              .roles = roles_bound(&store->roles, command->principal),

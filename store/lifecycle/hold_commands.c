@@ -14,9 +14,9 @@ static const struct hold_module *const modules[] = {
 
 lapse_result holds_validate(const struct command *command, struct lapse_error *error)
 {
-    if (command->name.len == 0)
+    if (command_get_name(command).len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name is missing; `lapse lifecycle show` has it");
-    return printable_validate(command->name, LIMIT_HOLD_NAME, "name", error);
+    return printable_validate(command_get_name(command), LIMIT_HOLD_NAME, "name", error);
 }
 
 lapse_result holds_apply(struct apply *apply)
@@ -25,25 +25,26 @@ lapse_result holds_apply(struct apply *apply)
     struct store *store = apply->store;
     struct hold hold;
     bool confirms = command->type == COMMAND_CONFIRM_HOLD;
-    if (!holds_find(store, command->name, &hold))
+    if (!holds_find(store, command_get_name(command), &hold))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "no hold %.*s: it may be resolved; look at `lapse lifecycle show`", SHOWN(command->name));
-    if (confirms && command->count > 0 && hold.people > command->count)
+                          "no hold %.*s: it may be resolved; look at `lapse lifecycle show`",
+                          SHOWN(command_get_name(command)));
+    if (confirms && command->confirm_hold.max_people > 0 && hold.people > command->confirm_hold.max_people)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "this hold lists %u people, not %u; look at them again (lapse lifecycle show)", hold.people,
-                          command->count);
+                          command->confirm_hold.max_people);
     const struct hold_module *module = modules[hold.kind];
     lapse_result result = module->check == NULL ? lapse_ok() : module->check(apply, &hold);
     if (!apply_acts(apply, result))
         return result;
-    if (command->text.len > 0)
-        hold.reason = command->text;
-    holds_close(apply, command->name, &hold, confirms ? "CONFIRMED" : "DISMISSED");
+    if (command_get_reason(command).len > 0)
+        hold.reason = command_get_reason(command);
+    holds_close(apply, command_get_name(command), &hold, confirms ? "CONFIRMED" : "DISMISSED");
     void (*const act)(struct apply *, struct slice) = confirms ? module->confirm : module->dismiss;
     if (act != NULL)
-        act(apply, command->name);
+        act(apply, command_get_name(command));
     /* From the last one on: then only other holds' people have to move up. */
-    uint32_t first, n = holds_people(store, command->name, &first);
+    uint32_t first, n = holds_people(store, command_get_name(command), &first);
     while (n > 0)
         object_remove(&store->objects, &store->sum, OBJECT_HELD,
                       object_at(&store->objects, OBJECT_HELD, first + --n)->name);

@@ -122,14 +122,16 @@ static void remove_one(struct apply *apply, const struct object *object, struct 
 
 /* --- disabling ---------------------------------------------------------------------------------------------------- */
 
-/* Does the same to each of the person's names. What it ends takes its reason from the command, which may be an ADVANCE. */
+/* Calls `end` for each of the person's names. It reads the principal and the reason from the current command, which
+ * may be an ADVANCE, so a command with a reason replaces it meanwhile. */
 static void end_each(struct apply *apply, const struct leaver *leaver, void (*end)(struct apply *, struct slice))
 {
     const struct command *command = apply->command;
     const struct person_names person = accounts_names(apply->store, leaver->person);
     char reason[LIMIT_REASON];
-    const struct command with_reason = {
-        .type = command->type, .principal = slice_str(SCIM_PRINCIPAL), .text = leavers_reason(leaver, reason)};
+    const struct command with_reason = {.type = COMMAND_LOG_OUT,
+                                        .principal = slice_str(SCIM_PRINCIPAL),
+                                        .log_out.reason = leavers_reason(leaver, reason)};
     apply->command = &with_reason;
     for (uint32_t i = 0; i < person.n; i++)
         end(apply, person.names[i]);
@@ -275,14 +277,14 @@ void leavers_enable(struct apply *apply, const struct scim_client *sender, struc
 
 lapse_result leavers_validate(const struct command *command, struct lapse_error *error)
 {
-    return command->name.len > 0
+    return command->enable_account.name.len > 0
                ? lapse_ok()
                : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name is missing; `lapse scim leavers` has issuer and id");
 }
 
 lapse_result leavers_apply(struct apply *apply)
 {
-    const struct object *object = store_object(apply->store, OBJECT_LEAVER, apply->command->name);
+    const struct object *object = store_object(apply->store, OBJECT_LEAVER, apply->command->enable_account.name);
     if (object == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
                           "this account is not disabled; look at `lapse scim leavers`");
@@ -290,7 +292,7 @@ lapse_result leavers_apply(struct apply *apply)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "their grants are still being revoked; try again in a moment");
     if (apply_acts(apply, lapse_ok()))
-        remove_one(apply, object, apply->command->text);
+        remove_one(apply, object, apply->command->enable_account.reason);
     return lapse_ok();
 }
 
@@ -342,7 +344,7 @@ static void confirm(struct apply *apply, struct slice hold)
 {
     const struct bulk_revocation all = {.id = apply->store->revision + 1,
                                         .by = apply->command->principal,
-                                        .reason = apply->command->text,
+                                        .reason = apply->command->confirm_hold.reason,
                                         .hold = hold};
     events_emit(apply, &(struct store_event){.type = STORE_EVENT_BULK_REVOCATION_STARTED, .bulk_revocation = &all});
     apply->outcome->revision = all.id;

@@ -22,8 +22,9 @@ static lapse_result decode(struct slice bytes, struct lifecycle_settings *settin
 lapse_result lifecycle_validate(const struct command *command, struct lapse_error *error)
 {
     struct lifecycle_settings settings;
-    lapse_result result = decode(command->value, &settings, error);
-    if (lapse_is_ok(result) && (command->value.len == 0 || settings.set_by.len > 0 || settings.revision != 0))
+    lapse_result result = decode(command->set_lifecycle.settings, &settings, error);
+    if (lapse_is_ok(result) &&
+        (command->set_lifecycle.settings.len == 0 || settings.set_by.len > 0 || settings.revision != 0))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "settings: give at least one; set_by and revision are the cluster's, leave them out");
     return result;
@@ -33,7 +34,7 @@ lapse_result lifecycle_apply(struct apply *apply)
 {
     struct store *store = apply->store;
     struct lifecycle_settings asked, settings = store_lifecycle(store);
-    lapse_result result = decode(apply->command->value, &asked, apply_error(apply));
+    lapse_result result = decode(apply->command->set_lifecycle.settings, &asked, apply_error(apply));
     if (!apply_acts(apply, result))
         return result;
     settings.movers_max = asked.movers_max > 0 ? asked.movers_max : settings.movers_max;

@@ -469,7 +469,7 @@ static void confirm(struct apply *apply, struct slice hold)
     const struct movers_work confirmed = {.round = work.round + 1,
                                           .revision = store->revision + 1,
                                           .by = apply->command->principal,
-                                          .reason = apply->command->text};
+                                          .reason = apply->command->confirm_hold.reason};
     movers_put(store, movers_name(&room, CONFIRMED, hold, (struct slice){0}), &confirmed, 0);
     movers_remove_all(store, movers_name(&room, ADMITTED, hold, (struct slice){0}));
     tell_confirmed(apply, STORE_EVENT_BULK_REVOCATION_STARTED, hold, &confirmed);

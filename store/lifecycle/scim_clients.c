@@ -16,11 +16,12 @@
 lapse_result scim_clients_validate(const struct command *command, struct lapse_error *error)
 {
     struct scim_client sender;
-    if (command->type == COMMAND_REMOVE_SCIM_SENDER)
-        return object_name_validate(command->name, "name", error);
-    lapse_result result = scim_client_decode(command->value, false, &sender, error);
-    if (lapse_is_ok(result) && (command->count != (sender.issuer.len == 0) || command->until_ms > 0 ||
-                                command->until_ms < (command->count == 0 ? 0 : -LIMIT_SCIM_OVERLAP_MS_MAX)))
+    if (command->type == COMMAND_REMOVE_SCIM_CLIENT)
+        return object_name_validate(command_get_name(command), "name", error);
+    const struct command_put_scim_client *change = &command->put_scim_client;
+    lapse_result result = scim_client_decode(change->client, false, &sender, error);
+    if (lapse_is_ok(result) && (change->rotate != (sender.issuer.len == 0) || change->overlap_ms < 0 ||
+                                change->overlap_ms > (change->rotate ? LIMIT_SCIM_OVERLAP_MS_MAX : 0)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "a new sender has an issuer and no overlap; one that rotates its token has no issuer");
     return result;
@@ -78,11 +79,12 @@ static lapse_result add(struct apply *apply, struct scim_client *sender)
 lapse_result scim_clients_apply(struct apply *apply)
 {
     const struct command *command = apply->command;
-    bool removes = command->type == COMMAND_REMOVE_SCIM_SENDER;
-    struct scim_client asked = {.name = command->name, .removed = true}, was;
-    lapse_result result = removes ? lapse_ok() : scim_client_decode(command->value, false, &asked, apply_error(apply));
+    bool removes = command->type == COMMAND_REMOVE_SCIM_CLIENT;
+    struct scim_client asked = {.name = command_get_name(command), .removed = true}, was;
+    lapse_result result =
+        removes ? lapse_ok() : scim_client_decode(command->put_scim_client.client, false, &asked, apply_error(apply));
     CHECK(lapse_is_ok(result));
-    if (!removes && command->count == 0)
+    if (!removes && !command->put_scim_client.rotate)
         return add(apply, &asked);
     if (!scim_clients_find(apply->store, asked.name, &was))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no sender %.*s; look at `lapse scim list`",
@@ -97,9 +99,9 @@ lapse_result scim_clients_apply(struct apply *apply)
     if (!apply_acts(apply, result))
         return result;
     asked.issuer = was.issuer;
-    if (!removes && command->until_ms != 0) {
+    if (!removes && command->put_scim_client.overlap_ms != 0) {
         asked.old_token_sha256 = was.token_sha256;
-        asked.old_until_ms = cluster_time_of_caller(apply, command->until_ms);
+        asked.old_until_ms = cluster_time_of_caller(apply, -command->put_scim_client.overlap_ms);
     }
     put(apply, &asked);
     return result;

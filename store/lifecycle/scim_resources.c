@@ -152,7 +152,7 @@ static lapse_result check_put(struct apply *apply, const struct change *change, 
     const struct store *store = apply->store;
     const struct scim_place *place = &change->place;
     char room[SCIM_NAME_SIZE];
-    if (change->was.revision != apply->command->revision)
+    if (change->was.revision != apply->command->put_scim_resource.expected_revision)
         return lapse_fail(apply_error(apply), LAPSE_ABORTED, "it has changed meanwhile: send the request again");
     if (count_others(store, place, SCIM_BY_NAME, now->external_name) > 0)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "another %s",
@@ -265,9 +265,9 @@ static void leave(struct apply *apply, const struct change *change, const struct
 static lapse_result change_members(struct apply *apply, const struct change *change)
 {
     struct store *store = apply->store;
-    const struct slice ids = apply->command->value;
+    const struct slice ids = apply->command->update_scim_members.user_ids;
     struct scim_resource told = change->was, user;
-    bool join = apply->command->count != 0;
+    bool join = apply->command->update_scim_members.add;
     uint32_t n = (uint32_t)(ids.len / SCIM_ID_LEN);
     char room[SCIM_NAME_SIZE];
     lapse_result result = join ? check_share(apply, change, OBJECT_SCIM_MEMBER, n) : lapse_ok();
@@ -321,7 +321,7 @@ static lapse_result delete_one(struct apply *apply, const struct change *change)
     change_keys(store, place, &last, &(struct scim_resource){0});
     if (!is_user)
         objects_discard(store, OBJECT_SCIM_KEY, former_key(place, room));
-    objects_discard(store, OBJECT_SCIM_RESOURCE, apply->command->name);
+    objects_discard(store, OBJECT_SCIM_RESOURCE, apply->command->delete_scim_resource.name);
     return result;
 }
 
@@ -331,14 +331,14 @@ lapse_result scim_resources_validate(const struct command *command, struct lapse
 {
     struct scim_resource resource;
     struct scim_place place;
-    const struct slice ids = command->value;
-    if (command->type == COMMAND_SCIM_PUT)
-        return scim_resource_decode(command->value, false, &resource, error);
-    if (!scim_place_parse(command->name, &place))
+    if (command->type == COMMAND_PUT_SCIM_RESOURCE)
+        return scim_resource_decode(command->put_scim_resource.resource, false, &resource, error);
+    if (!scim_place_parse(command_get_name(command), &place))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name: not that of a user or a group");
-    if (command->type == COMMAND_SCIM_DELETE)
+    if (command->type == COMMAND_DELETE_SCIM_RESOURCE)
         return lapse_ok();
-    bool good = place.type == SCIM_GROUPS && command->count <= 1 && ids.len > 0 && ids.len % SCIM_ID_LEN == 0 &&
+    const struct slice ids = command->update_scim_members.user_ids;
+    bool good = place.type == SCIM_GROUPS && ids.len > 0 && ids.len % SCIM_ID_LEN == 0 &&
                 ids.len <= LIMIT_SCIM_MEMBERS_PER_COMMAND * SCIM_ID_LEN;
     for (size_t at = 0; good && at < ids.len; at += SCIM_ID_LEN)
         good = scim_id_is_valid(slice_of(ids.data + at, SCIM_ID_LEN));
@@ -350,17 +350,18 @@ lapse_result scim_resources_validate(const struct command *command, struct lapse
 lapse_result scim_resources_apply(struct apply *apply)
 {
     const struct command *command = apply->command;
-    struct scim_resource now = {.name = command->name};
+    struct scim_resource now = {.name = command_get_name(command)};
     struct change change;
-    bool puts = command->type == COMMAND_SCIM_PUT;
-    CHECK((!puts || scim_resource_read(command->value, &now)) && scim_place_parse(now.name, &change.place));
+    bool puts = command->type == COMMAND_PUT_SCIM_RESOURCE;
+    CHECK((!puts || scim_resource_read(command->put_scim_resource.resource, &now)) &&
+          scim_place_parse(now.name, &change.place));
     if (!scim_clients_find(apply->store, change.place.scim_client, &change.sender))
         return lapse_fail(apply_error(apply), LAPSE_UNAUTHENTICATED, "this sender was removed");
-    if (!find(apply->store, &change.place, &change.was) && (!puts || command->revision != 0))
+    if (!find(apply->store, &change.place, &change.was) && (!puts || command->put_scim_resource.expected_revision != 0))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "there is no such user or group");
     if (puts)
         return put(apply, &change, &now);
-    return command->type == COMMAND_SCIM_DELETE ? delete_one(apply, &change) : change_members(apply, &change);
+    return command->type == COMMAND_DELETE_SCIM_RESOURCE ? delete_one(apply, &change) : change_members(apply, &change);
 }
 
 /* --- the modules -------------------------------------------------------------------------------------------------- */

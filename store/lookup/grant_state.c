@@ -28,14 +28,14 @@ lapse_result transitions_wrong_state(const struct store *store, int command, uin
     grant_id_format(record->id, id);
     if (seen == (enum grant_state)record->state)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "can't %s: grant %s is %s since revision %llu; %s",
-                          command_name(command), id, grant_state_name(seen),
+                          command_type_name(command), id, grant_state_name(seen),
                           (unsigned long long)u48_get(record->revision), advice(command, seen));
     const char *why = seen == GRANT_EXPIRED                ? "is past its deadline"
                       : seen == GRANT_TIMED_OUT            ? "was not decided in time"
                       : bulk_revocations_take(store, slot) ? "was revoked with others"
                                                            : "has lost its parent";
-    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "can't %s: grant %s %s (%s); %s", command_name(command), id,
-                      why, grant_state_name(seen), advice(command, seen));
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "can't %s: grant %s %s (%s); %s", command_type_name(command),
+                      id, why, grant_state_name(seen), advice(command, seen));
 }
 
 enum grant_state own_state_at(const struct store *store, uint32_t slot, int64_t now_ms)

@@ -106,24 +106,27 @@ bool logins_by(const struct store *store, struct slice issuer)
 /* The principals that the command is about, where only a person or a workload makes sense: patterns may name groups. */
 static uint32_t persons_of(const struct command *command, struct slice names[5])
 {
-    const struct store_filter *filter = &command->filter;
+    const struct store_filter *filter;
     struct lock lock;
     switch (command->type) {
     case COMMAND_REQUEST:
-        names[0] = command->terms.subject;
+        names[0] = command->request.terms.subject;
         return 1;
     case COMMAND_OFFBOARD:
-    case COMMAND_LOG_OUT:
-        names[0] = command->member;
+        names[0] = command->offboard.subject;
         return 1;
-    case COMMAND_FREE_NAME:
-        names[0] = command->name;
+    case COMMAND_LOG_OUT:
+        names[0] = command->log_out.subject;
+        return 1;
+    case COMMAND_RELEASE_NAME:
+        names[0] = command->release_name.name;
         return 1;
     case COMMAND_LOCK:
-        CHECK(lapse_is_ok(lock_decode(command->value, &lock, NULL)));
+        CHECK(lapse_is_ok(lock_decode(command->lock.lock, &lock, NULL)));
         names[0] = lock.target;
         return lock.kind == LOCK_SUBJECT;
     case COMMAND_REVOKE_MATCHING:
+        filter = &command->revoke_matching.filter;
         names[0] = filter->subject, names[1] = filter->requester, names[2] = filter->approver;
         names[3] = filter->person, names[4] = filter->responsible;
         return 5;
@@ -165,5 +168,6 @@ bool login_is_by(const struct login *login, const struct account *account)
 struct slice logins_subject_of(const struct command *command)
 {
     const size_t key = 1 + 2 * LOGIN_KEY_BYTES;
-    return command->name.len > key ? slice_of(command->name.data, command->name.len - key) : command->member;
+    return command->log_out.name.len > key ? slice_of(command->log_out.name.data, command->log_out.name.len - key)
+                                           : command->log_out.subject;
 }

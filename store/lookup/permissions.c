@@ -90,7 +90,7 @@ static lapse_result permit(const struct store *store, const struct transition *t
     /* The name is cut so that the advice behind it always fits. */
     int len = principal.len > 100 ? 100 : (int)principal.len;
     return lapse_fail(error, LAPSE_PERMISSION_DENIED, "%.*s may not %s: %s", len,
-                      len == 0 ? "" : (const char *)principal.data, command_name(transition->command),
+                      len == 0 ? "" : (const char *)principal.data, command_type_name(transition->command),
                       transition->refusal);
 }
 
@@ -123,10 +123,10 @@ static lapse_result refuse_state(struct apply *apply, uint32_t slot)
 lapse_result apply_find(struct apply *apply, uint32_t *slot, const struct transition **transition)
 {
     const struct command *command = apply->command;
-    *slot = slot_find(apply->store, command->grant);
+    *slot = slot_find(apply->store, command_get_grant(command));
     if (*slot == 0) {
         char id[GRANT_ID_TEXT_SIZE];
-        grant_id_format(apply->command->grant, id);
+        grant_id_format(command_get_grant(apply->command), id);
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
                           "no grant %s here; check the id, or look into the audit log if it ended a while ago", id);
     }

@@ -20,7 +20,8 @@ lapse_result points_find_reporter(struct apply *apply, uint32_t *point)
     lapse_result result = apply_permit(apply);
     if (!lapse_is_ok(result))
         return result;
-    *point = points_find(&store->points, &apply->command->instance);
+    const struct random_id instance = command_get_instance(apply->command);
+    *point = points_find(&store->points, &instance);
     if (!points_is_registered(store, *point))
         return lapse_fail(apply_error(apply), LAPSE_ABORTED,
                           "this instance is not registered; register a new instance and send the report again");

@@ -200,9 +200,9 @@ static const char *find_obstacle_in_policy(const struct store *store, const stru
     struct policy *policy = NULL, *was = NULL;
     const char *obstacle = NULL;
     if (command->type == COMMAND_APPLY_POLICY)
-        CHECK(lapse_is_ok(policy_decode(command->value, &policy, NULL)));
+        CHECK(lapse_is_ok(policy_decode(command->apply_policy.policy, &policy, NULL)));
     const struct object *object =
-        object_find(&store->objects, OBJECT_POLICY, policy != NULL ? policy->name : command->name);
+        object_find(&store->objects, OBJECT_POLICY, policy != NULL ? policy->name : command->remove_policy.name);
     if (object != NULL)
         CHECK(lapse_is_ok(policy_decode(object->value, &was, NULL)));
     if (decides_power(was) || decides_power(policy))
@@ -234,9 +234,9 @@ static bool names_role(const struct eligibility *eligibility)
 
 static bool changes_eligibility_for_power(const struct store *store, const struct command *command)
 {
-    struct eligibility put = {.name = command->name}, was = {0};
+    struct eligibility put = {.name = command_get_name(command)}, was = {0};
     if (command->type == COMMAND_PUT_ELIGIBILITY)
-        CHECK(lapse_is_ok(eligibility_decode(command->value, false, &put, NULL)));
+        CHECK(lapse_is_ok(eligibility_decode(command->put_eligibility.eligibility, false, &put, NULL)));
     const struct object *object = object_find(&store->objects, OBJECT_ELIGIBILITY, put.name);
     if (object != NULL)
         was = eligibility_of(object);
@@ -251,23 +251,24 @@ static const char *find_obstacle(const struct store *store, const struct command
 {
     struct lock lock;
     char name[LOCK_NAME_SIZE];
-    struct slice subject = command->member;
+    struct slice subject;
     switch (command->type) {
     case COMMAND_DENY:
     case COMMAND_CANCEL:
     case COMMAND_REVOKE:
     case COMMAND_REVOKE_MATCHING:
-    case COMMAND_END_SESSION:
+    case COMMAND_TERMINATE_SESSION:
     case COMMAND_PREFER_LEADER:
     case COMMAND_RESOLVE_EXPOSURE:
     case COMMAND_APPLY_CHANGES: /* each of its items is asked about */
         return NULL;
     case COMMAND_CLOSE_REVIEW:
-        return reviews_role(store, command->grant) ? "review how somebody took a role" : NULL;
+        return reviews_role(store, command->close_review.grant) ? "review how somebody took a role" : NULL;
     case COMMAND_APPROVE: /* neither their own next term, nor that of who approves theirs */
         return role_of(store, slot) != 0 ? "approve a request for a role" : NULL;
     case COMMAND_SET_ROLES:
-        return ((command->roles | roles_bound(&store->roles, subject)) & ~(uint32_t)ROLE_REQUESTER) != 0
+        return ((command->set_roles.roles | roles_bound(&store->roles, command->set_roles.member)) &
+                ~(uint32_t)ROLE_REQUESTER) != 0
                    ? "give or take another role than requester"
                    : NULL;
     case COMMAND_APPLY_POLICY:
@@ -275,12 +276,12 @@ static const char *find_obstacle(const struct store *store, const struct command
         return find_obstacle_in_policy(store, command);
     case COMMAND_PUT_ELIGIBILITY:
     case COMMAND_REMOVE_ELIGIBILITY:
-    case COMMAND_CERTIFY:
+    case COMMAND_CERTIFY_ELIGIBILITY:
         return changes_eligibility_for_power(store, command) ? "change who is eligible for a role" : NULL;
     case COMMAND_UNLOCK:
-        return lock_holds_power(store, command->name) ? LIFTS_LOCK : NULL;
+        return lock_holds_power(store, command->unlock.name) ? LIFTS_LOCK : NULL;
     case COMMAND_LOCK:
-        CHECK(lapse_is_ok(lock_decode(command->value, &lock, NULL)));
+        CHECK(lapse_is_ok(lock_decode(command->lock.lock, &lock, NULL)));
         if (lock_holds_power(store, lock_name(lock.kind, lock.target, name)))
             return LIFTS_LOCK;
         if (lock.kind != LOCK_SUBJECT)
@@ -288,6 +289,7 @@ static const char *find_obstacle(const struct store *store, const struct command
         subject = lock.target;
         break;
     case COMMAND_OFFBOARD:
+        subject = command->offboard.subject;
         if ((standing_power_of(store, subject) & ROLE_OPERATOR) == 0 &&
             (own_roles_of(store, subject) & ~(uint32_t)ROLE_REQUESTER) != 0)
             return "offboard somebody with another role than requester (lock them now)";

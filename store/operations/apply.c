@@ -64,15 +64,15 @@ static lapse_result apply_end(struct apply *apply)
         return result;
     tasks_note_denial(apply, slot);
     if (apply->command->type == COMMAND_COMPLETE || apply->command->type == COMMAND_REVOKE)
-        transition_end_series(apply, slot, transition, apply->command->text);
+        transition_end_series(apply, slot, transition, command_get_reason(apply->command));
     else
-        transition_end_family(apply, slot, transition, apply->command->text);
+        transition_end_family(apply, slot, transition, command_get_reason(apply->command));
     return lapse_ok();
 }
 
 static lapse_result apply_use(struct apply *apply)
 {
-    uint32_t slot, count = apply->command->count;
+    uint32_t slot, count = apply->command->use.count;
     const struct transition *transition = NULL;
     struct grant terms;
     lapse_result result = apply_find(apply, &slot, &transition);
@@ -99,7 +99,7 @@ static lapse_result apply_use(struct apply *apply)
         transition_move(apply, slot, transition);
     }
     /* A use that lasts is under way still: until it is over, the grant has to be there to be revoked. */
-    if (uses == max && (count == 0 || !apply->command->lasts))
+    if (uses == max && (count == 0 || !apply->command->use.in_progress))
         transition_end_family(apply, slot, transitions_find(TRANSITION_LAST_USE, GRANT_ACTIVE), (struct slice){0});
     return lapse_ok();
 }
@@ -165,7 +165,8 @@ static uint32_t advance_timers(struct apply *apply, uint32_t count)
 static lapse_result apply_advance(struct apply *apply)
 {
     struct store *store = apply->store;
-    uint32_t count = apply->command->count < LIMIT_ADVANCE_BATCH ? apply->command->count : LIMIT_ADVANCE_BATCH;
+    uint32_t count = apply->command->advance.max_timers < LIMIT_ADVANCE_BATCH ? apply->command->advance.max_timers
+                                                                              : LIMIT_ADVANCE_BATCH;
     lapse_result result = apply_permit(apply);
     if (!lapse_is_ok(result))
         return result;
@@ -176,13 +177,13 @@ static lapse_result apply_advance(struct apply *apply)
     return lapse_ok();
 }
 
-/* SET_ROLES, SET_ROLE_TERM, INIT */
+/* SET_ROLES, SET_ROLE_EXPIRY, INIT */
 
 /* What probers report is believed, so nobody gets the role by a name that they choose, or by a group. */
-static lapse_result check_prober(struct apply *apply)
+static lapse_result check_prober(struct apply *apply, const struct command_set_role_expiry *change)
 {
-    const struct slice member = apply->command->member;
-    if ((apply->command->roles & ROLE_PROBER) == 0)
+    const struct slice member = change->member;
+    if ((change->roles & ROLE_PROBER) == 0)
         return lapse_ok();
     if (principal_is_group(member) || member.data[member.len - 1] == '*')
         return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
@@ -190,40 +191,40 @@ static lapse_result check_prober(struct apply *apply)
     return lapse_ok();
 }
 
-static lapse_result check_binding(struct apply *apply)
+static lapse_result check_binding(struct apply *apply, const struct command_set_role_expiry *change)
 {
     const struct roles *roles = &apply->store->roles;
-    const struct command *command = apply->command;
-    uint32_t bound = roles_bound(roles, command->member);
-    if (principal_is_group(command->member) && (command->roles & ROLE_ENFORCER) != 0)
+    uint32_t bound = roles_bound(roles, change->member);
+    if (principal_is_group(change->member) && (change->roles & ROLE_ENFORCER) != 0)
         return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
                           "a group can't be an enforcer: name each enforcement point");
-    if (bound == 0 && command->roles == 0)
+    if (bound == 0 && change->roles == 0)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "that member has no binding; look at the list of roles");
     if (bound == 0 && roles->n >= LIMIT_ROLE_BINDINGS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%u bindings exist, which is the limit; bind prefixes ended by an asterisk instead",
                           LIMIT_ROLE_BINDINGS);
-    return check_prober(apply);
+    return check_prober(apply, change);
 }
 
 static lapse_result apply_set_roles(struct apply *apply)
 {
     struct store *store = apply->store;
     const struct command *command = apply->command;
+    const struct command_set_role_expiry change = command_role_change(command);
     lapse_result result = apply_permit(apply);
     if (lapse_is_ok(result))
-        result = check_binding(apply);
-    const bool keeps = command->type == COMMAND_SET_ROLE_TERM && command->roles == 0;
-    const uint32_t roles = keeps ? roles_bound(&store->roles, command->member) : command->roles;
+        result = check_binding(apply, &change);
+    const bool keeps = command->type == COMMAND_SET_ROLE_EXPIRY && change.roles == 0;
+    const uint32_t roles = keeps ? roles_bound(&store->roles, change.member) : change.roles;
     if (lapse_is_ok(result))
         result = role_expiries_check(apply, roles);
     if (!apply_acts(apply, result))
         return result;
     if (!apply->is_item) /* a change set does it once */
-        role_expiries_begin(apply, command->member);
-    role_expiries_bind(apply, STORE_EVENT_ROLES_CHANGED, command->member, roles,
-                       keeps ? roles_scope(&store->roles, command->member) : command->scope);
+        role_expiries_begin(apply, change.member);
+    role_expiries_bind(apply, STORE_EVENT_ROLES_CHANGED, change.member, roles,
+                       keeps ? roles_scope(&store->roles, change.member) : change.scope);
     return lapse_ok();
 }
 
@@ -237,15 +238,16 @@ static lapse_result apply_init(struct apply *apply)
     if (store->epoch != 0)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "this cluster is initialised already; start a new one on empty nodes");
-    store->epoch = command->epoch;
-    memcpy(store->cluster, command->cluster.data, command->cluster.len);
-    store->cluster_len = (uint32_t)command->cluster.len;
-    domains_begin(store, command->text);
-    level_set(store, command->count > LEVEL_FIRST ? command->count : LEVEL_FIRST);
-    if (command->recovery_key.len > 0)
+    store->epoch = command->init.epoch;
+    memcpy(store->cluster, command->init.cluster.data, command->init.cluster.len);
+    store->cluster_len = (uint32_t)command->init.cluster.len;
+    domains_begin(store, command->init.local_domain);
+    level_set(store, command->init.feature_level > LEVEL_FIRST ? command->init.feature_level : LEVEL_FIRST);
+    if (command->init.recovery_key.len > 0)
         objects_write(store,
-                      &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_RECOVERY_KEY), command->recovery_key, 0});
-    role_expiries_bind(apply, STORE_EVENT_INITIALIZED, command->member, command->roles | ROLE_OPERATOR, command->scope);
+                      &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_RECOVERY_KEY), command->init.recovery_key, 0});
+    role_expiries_bind(apply, STORE_EVENT_INITIALIZED, command->init.first_operator,
+                       command->init.roles | ROLE_OPERATOR, (struct slice){0});
     return lapse_ok();
 }
 
@@ -254,7 +256,7 @@ static lapse_result apply_init(struct apply *apply)
 /* Whether the command's names were made by another list of own domains than the store has now. */
 static bool has_other_names(const struct apply *apply)
 {
-    return apply->command->principal.len > 0 && apply->command->names != apply->store->own_domains.revision;
+    return apply->command->principal.len > 0 && apply->command->domains_revision != apply->store->own_domains.revision;
 }
 
 static lapse_result dispatch(struct apply *apply)
@@ -269,15 +271,15 @@ static lapse_result dispatch(struct apply *apply)
         [COMMAND_REVOKE] = apply_end,
         [COMMAND_ADVANCE] = apply_advance,
         [COMMAND_SET_ROLES] = apply_set_roles,
-        [COMMAND_SET_ROLE_TERM] = apply_set_roles,
+        [COMMAND_SET_ROLE_EXPIRY] = apply_set_roles,
         [COMMAND_INIT] = apply_init,
         [COMMAND_REVOKE_MATCHING] = bulk_revocations_apply,
-        [COMMAND_REGISTER] = apply_register,
-        [COMMAND_RECEIPTS] = apply_receipts,
-        [COMMAND_END_POINT] = apply_end_point,
-        [COMMAND_SESSION_BEGIN] = apply_session_begin,
-        [COMMAND_SESSION_END] = apply_session_end,
-        [COMMAND_END_SESSION] = apply_end_session,
+        [COMMAND_REGISTER_POINT] = apply_register,
+        [COMMAND_RECORD_RECEIPTS] = apply_receipts,
+        [COMMAND_DEREGISTER_POINT] = apply_end_point,
+        [COMMAND_REPORT_SESSION_START] = apply_session_begin,
+        [COMMAND_REPORT_SESSION_END] = apply_session_end,
+        [COMMAND_TERMINATE_SESSION] = apply_end_session,
         [COMMAND_RECORD_USE] = apply_record_use,
     };
     enum command_type type = apply->command->type;
@@ -383,7 +385,7 @@ static lapse_result decide(struct apply *apply)
     outcome->repeated = false;
     outcome->revision = 0;
     outcome->n_events = 0;
-    outcome->grant = apply->command->grant;
+    outcome->grant = command_get_grant(apply->command);
     outcome->time_ms = apply->now_ms;
     slot_paths(apply->store, apply->command, &paths);
     lapse_result result = command_validate(apply->command, apply_error(apply));

@@ -92,7 +92,7 @@ static void add_approval(struct apply *apply, uint32_t slot, bool last)
     struct store *store = apply->store;
     const struct grant_approval approval = {.approver = apply->command->principal,
                                             .time_ms = apply->now_ms,
-                                            .comment = apply->command->text,
+                                            .comment = apply->command->approve.comment,
                                             .revision = store->revision + 1};
     uint32_t i = store_record(store, slot)->n_approvals;
     approvals_add(store, slot, &approval, last);

@@ -188,7 +188,7 @@ static lapse_result narrow_depth(struct apply *apply, struct grant *terms, uint3
 static bool has_review(const struct apply *apply)
 {
     char id[GRANT_ID_TEXT_SIZE];
-    grant_id_format(apply->command->grant, id);
+    grant_id_format(apply->command->request.grant, id);
     return object_find(&apply->store->objects, OBJECT_REVIEW, slice_str(id)) != NULL;
 }
 
@@ -209,9 +209,9 @@ static lapse_result check_room(struct apply *apply, const struct grant *terms)
             apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
             "%u requests of %.*s wait for an approver, which is the limit; cancel those that aren't needed",
             requester->pending, SHOWN(apply->command->principal));
-    if (slot_find(store, apply->command->grant) != 0 || (terms->break_glass && has_review(apply))) {
+    if (slot_find(store, apply->command->request.grant) != 0 || (terms->break_glass && has_review(apply))) {
         char id[GRANT_ID_TEXT_SIZE];
-        grant_id_format(apply->command->grant, id);
+        grant_id_format(apply->command->request.grant, id);
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "grant %s exists already; request with a new id",
                           id);
     }
@@ -225,7 +225,7 @@ static uint32_t insert_grant(struct apply *apply, const struct grant *terms, uin
 {
     struct store *store = apply->store;
     const struct command *command = apply->command;
-    uint32_t slot = slot_take(store, command->grant);
+    uint32_t slot = slot_take(store, command->request.grant);
     slot_set_terms(store, slot, terms, command->principal);
     digest_add(&store->sum, digest_grant_terms(store_record(store, slot), store->strings.chunks));
     for (int kind = 0; kind < INDEX_APPROVER; kind++)
@@ -290,7 +290,7 @@ lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t pa
 lapse_result apply_request(struct apply *apply)
 {
     const struct transition *transition = transitions_find(COMMAND_REQUEST, GRANT_NONE);
-    struct grant terms = apply->command->terms;
+    struct grant terms = apply->command->request.terms;
     int64_t *const times[] = {&terms.deadline_ms, &terms.not_before_ms, &terms.pending_until_ms};
     for (size_t i = 0; i < ARRAY_LEN(times); i++)
         *times[i] = cluster_time_of_caller(apply, *times[i]);

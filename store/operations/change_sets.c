@@ -33,9 +33,7 @@ lapse_result change_sets_validate(const struct command *command, change_validate
     struct change_set set;
     struct change_item item;
     struct lapse_error why;
-    if (command->count > 1)
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "count must be 0 or 1");
-    lapse_result result = change_set_decode(command->value, &set, error);
+    lapse_result result = change_set_decode(command->apply_changes.changes, &set, error);
     while (lapse_is_ok(result) && change_item_next(&set.items, &item)) {
         const struct command one = change_item_command(command, &set, &item);
         if (!lapse_is_ok(validate(&one, &why)))
@@ -113,7 +111,7 @@ static lapse_result run(struct apply *whole, const struct change_set *set, const
     struct command command = change_item_command(whole->command, set, item);
     struct apply apply = {whole->store, &command,       whole->now_ms,   whole->on_event,
                           whole->arg,   whole->outcome, .is_item = true, .rehearses = rehearses};
-    command.names = whole->store->own_domains.revision;
+    command.domains_revision = whole->store->own_domains.revision;
     if (item->kind == ITEM_ROLES && !*terms_begun) {
         role_expiries_begin(&apply, item->name);
         *terms_begun = true;
@@ -224,13 +222,13 @@ lapse_result change_sets_apply(struct apply *apply, dispatch_fn dispatch)
 {
     struct change_set set = {0};
     struct change_item item;
-    CHECK(change_set_read(apply->command->value, &set));
+    CHECK(change_set_read(apply->command->apply_changes.changes, &set));
     lapse_result result = apply_permit(apply);
     if (lapse_is_ok(result))
         result = check_items(apply, set.items);
     if (lapse_is_ok(result))
         result = rehearse(apply, &set, dispatch);
-    if (lapse_is_ok(result) && apply->command->count == 1) {
+    if (lapse_is_ok(result) && apply->command->apply_changes.dry_run) {
         /* Like all that changes nothing, a dry run stays out of the log. */
         apply->outcome->repeated = true;
         apply->outcome->revision = apply->store->revision;

@@ -43,40 +43,40 @@ static const struct {
     [COMMAND_OFFBOARD] = {locks_validate, locks_apply},
     [COMMAND_PUT_ELIGIBILITY] = {eligibility_validate, eligibility_apply},
     [COMMAND_REMOVE_ELIGIBILITY] = {eligibility_validate, eligibility_apply},
-    [COMMAND_CERTIFY] = {eligibility_validate, eligibility_apply},
+    [COMMAND_CERTIFY_ELIGIBILITY] = {eligibility_validate, eligibility_apply},
     [COMMAND_START_CAMPAIGN] = {eligibility_validate, campaign_start},
     [COMMAND_CLOSE_CAMPAIGN] = {eligibility_validate, campaign_close},
     [COMMAND_CLOSE_REVIEW] = {reviews_validate, reviews_apply},
     [COMMAND_SET_TOKEN] = {tokens_validate, tokens_apply, true},
-    [COMMAND_HOOK_DONE] = {hooks_validate, hooks_apply},
-    [COMMAND_SET_DOMAIN] = {domains_validate, domains_apply},
+    [COMMAND_SET_WEBHOOK_CURSOR] = {hooks_validate, hooks_apply},
+    [COMMAND_SET_LOCAL_DOMAIN] = {domains_validate, domains_apply},
     [COMMAND_BEGIN_EPOCH] = {epochs_validate, epochs_apply},
     [COMMAND_OPEN_CLUSTER] = {epochs_validate, epochs_apply},
-    [COMMAND_SET_LEVEL] = {level_validate, level_apply},
+    [COMMAND_SET_FEATURE_LEVEL] = {level_validate, level_apply},
     [COMMAND_SET_TIME] = {cluster_time_validate, cluster_time_apply},
-    [COMMAND_DOUBT_TIME] = {cluster_time_validate, cluster_time_apply},
+    [COMMAND_MARK_TIME_UNVERIFIED] = {NULL, cluster_time_apply},
     [COMMAND_LOG_IN] = {logins_validate, logins_apply},
     [COMMAND_RENEW_LOGIN] = {logins_validate, logins_apply},
     [COMMAND_LOG_OUT] = {logins_validate, logins_apply, true},
     [COMMAND_PUT_ISSUER] = {issuers_validate, issuers_apply},
     [COMMAND_REMOVE_ISSUER] = {issuers_validate, issuers_apply},
-    [COMMAND_FREE_NAME] = {logins_validate, logins_apply},
+    [COMMAND_RELEASE_NAME] = {logins_validate, logins_apply},
     [COMMAND_REGISTER_CERTIFICATE] = {certificates_validate, certificates_apply},
     [COMMAND_ADD_ACCOUNT] = {accounts_validate, accounts_apply, true},
     [COMMAND_REMOVE_ACCOUNT] = {accounts_validate, accounts_apply},
-    [COMMAND_PUT_SCIM_SENDER] = {scim_clients_validate, scim_clients_apply},
-    [COMMAND_REMOVE_SCIM_SENDER] = {scim_clients_validate, scim_clients_apply},
-    [COMMAND_SCIM_PUT] = {scim_resources_validate, scim_resources_apply},
-    [COMMAND_SCIM_DELETE] = {scim_resources_validate, scim_resources_apply},
-    [COMMAND_SCIM_MEMBERS] = {scim_resources_validate, scim_resources_apply},
-    [COMMAND_ENABLE] = {leavers_validate, leavers_apply},
-    [COMMAND_ALLOW_FAR_NODES] = {NULL, far_nodes_apply},
-    [COMMAND_REPORT_DOOR] = {doors_validate, doors_apply},
+    [COMMAND_PUT_SCIM_CLIENT] = {scim_clients_validate, scim_clients_apply},
+    [COMMAND_REMOVE_SCIM_CLIENT] = {scim_clients_validate, scim_clients_apply},
+    [COMMAND_PUT_SCIM_RESOURCE] = {scim_resources_validate, scim_resources_apply},
+    [COMMAND_DELETE_SCIM_RESOURCE] = {scim_resources_validate, scim_resources_apply},
+    [COMMAND_UPDATE_SCIM_MEMBERS] = {scim_resources_validate, scim_resources_apply},
+    [COMMAND_ENABLE_ACCOUNT] = {leavers_validate, leavers_apply},
+    [COMMAND_ALLOW_DISTANT_NODES] = {NULL, far_nodes_apply},
+    [COMMAND_REPORT_PROBE_RESULT] = {doors_validate, doors_apply},
     [COMMAND_SET_CATALOG] = {catalogs_validate, catalogs_apply},
     [COMMAND_SET_LIFECYCLE] = {lifecycle_validate, lifecycle_apply},
     [COMMAND_CONFIRM_HOLD] = {holds_validate, holds_apply},
     [COMMAND_DISMISS_HOLD] = {holds_validate, holds_apply},
-    [COMMAND_REPORT_STANDING] = {standing_validate, standing_apply},
+    [COMMAND_REPORT_STANDING_ACCESS] = {standing_validate, standing_apply},
     [COMMAND_PREFER_LEADER] = {preference_validate, preference_apply},
     [COMMAND_REPORT_EXPOSURES] = {exposures_validate_report, exposures_apply_report, true},
     [COMMAND_RESOLVE_EXPOSURE] = {exposures_validate_attestation, exposures_apply_attestation},
@@ -84,10 +84,10 @@ static const struct {
 
 lapse_result dispatch_validate(const struct command *command, struct lapse_error *error)
 {
-    if (command->value.len > LIMIT_OBJECT_BYTES)
+    if (command_get_object(command).len > LIMIT_OBJECT_BYTES)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%zu bytes: a policy, lock or eligibility has at most %u",
-                          command->value.len, LIMIT_OBJECT_BYTES);
-    if (command->name.len > LIMIT_OBJECT_NAME)
+                          command_get_object(command).len, LIMIT_OBJECT_BYTES);
+    if (command_get_name(command).len > LIMIT_OBJECT_NAME)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name: at most %d bytes", LIMIT_OBJECT_NAME);
     if (commands[command->type].apply == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "unknown command %d", (int)command->type);

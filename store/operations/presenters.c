@@ -27,7 +27,7 @@ static lapse_result check_door(struct apply *apply)
 {
     const struct store *store = apply->store;
     const struct command *command = apply->command;
-    const struct slice resource = command->terms.resource;
+    const struct slice resource = command->request.terms.resource;
     if ((store_standing_roles(store, command->principal, command->login, apply->now_ms) & ROLE_ENFORCER) == 0 ||
         !resource_covers(slice_str(DOORS_ASK_FOR), resource) ||
         !roles_guard_all(&store->roles, command->principal, resource))
@@ -45,13 +45,13 @@ static lapse_result take_presenter(struct apply *apply, struct command *as)
     lapse_result result = check_door(apply);
     if (!lapse_is_ok(result))
         return result;
-    as->principal = as->terms.subject;
-    as->login = as->shown_login;
+    as->principal = as->request.terms.subject;
+    as->login = as->request.presented_login;
     if (!store_login_lives(store, as->principal, as->login))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED, "the presenter's login has ended; log in again");
-    if (as->shown_token.len == 0)
+    if (as->request.presented_token.len == 0)
         return lapse_ok();
-    const uint32_t slot = tokens_find(store, as->shown_token);
+    const uint32_t slot = tokens_find(store, as->request.presented_token);
     if (slot == 0 || state_at(store, slot, apply->now_ms) != GRANT_ACTIVE ||
         !slice_equal(store_string(store, store_record(store, slot)->subject), as->principal))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
@@ -128,7 +128,7 @@ static bool counts_here(const struct apply *apply, const struct grant *grant)
 
 static void consider(const struct apply *apply, uint32_t slot, const struct grant_query *shown, struct holdings *found)
 {
-    const struct grant *terms = &apply->command->terms;
+    const struct grant *terms = &apply->command->request.terms;
     struct grant grant;
     uint32_t actions = 0;
     slot_read(apply->store, slot, &grant);
@@ -163,7 +163,7 @@ static void consider(const struct apply *apply, uint32_t slot, const struct gran
 static uint32_t find_holdings(const struct apply *apply, const struct grant_query *shown, struct holdings *found)
 {
     const struct store *store = apply->store;
-    const struct grant *terms = &apply->command->terms;
+    const struct grant *terms = &apply->command->request.terms;
     const struct index_list *list = index_find(store, INDEX_SUBJECT, terms->subject);
     *found = (struct holdings){0};
     if (list == NULL)
@@ -200,7 +200,7 @@ static lapse_result request_as_presenter(struct apply *apply)
 lapse_result presenters_request(struct apply *apply)
 {
     const struct command *doors = apply->command;
-    if (doors->terms.requested_via.len == 0)
+    if (doors->request.terms.requested_via.len == 0)
         return apply_request(apply);
     struct command as = *doors;
     lapse_result result = take_presenter(apply, &as);
@@ -225,7 +225,7 @@ static void tell_steps(const struct grant *grant, struct access_preview *access_
 
 static lapse_result preview_request(struct apply *apply, struct access_preview *access_preview)
 {
-    struct grant terms = apply->command->terms;
+    struct grant terms = apply->command->request.terms;
     struct task_request task;
     lapse_result result = check_token(apply);
     if (lapse_is_ok(result))
@@ -237,7 +237,8 @@ static lapse_result preview_request(struct apply *apply, struct access_preview *
         return result;
     result = request_check(apply, &terms, 0, &task);
     if (!lapse_is_ok(result)) {
-        if (terms.resource.data[terms.resource.len - 1] == '*' && policies_allow_part(apply, &apply->command->terms))
+        if (terms.resource.data[terms.resource.len - 1] == '*' &&
+            policies_allow_part(apply, &apply->command->request.terms))
             access_preview->availability = AVAILABILITY_PARTIAL;
         return result;
     }
@@ -262,7 +263,7 @@ static lapse_result preview_request(struct apply *apply, struct access_preview *
 static uint32_t preview(struct apply *apply, const struct grant_query *shown, struct access_preview *access_preview)
 {
     const struct command *command = apply->command;
-    const struct slice resource = command->terms.resource;
+    const struct slice resource = command->request.terms.resource;
     struct holdings found;
     struct grant grant;
     /* A lock on a part of a subtree leaves the other parts: so it is asked about a path in it that nobody has. */
@@ -289,7 +290,7 @@ static uint32_t preview(struct apply *apply, const struct grant_query *shown, st
     }
     if (found.stopped != 0)
         access_preview->grant_id = store_record(apply->store, found.stopped)->id;
-    apply->stopped_slot = command->terms.requested_via.len > 0 ? found.stopped : 0;
+    apply->stopped_slot = command->request.terms.requested_via.len > 0 ? found.stopped : 0;
     if (lapse_is_ok(preview_request(apply, access_preview)))
         return looked;
     if (is_locked || found.part != 0)
@@ -305,14 +306,14 @@ lapse_result store_preview(const struct store *store, const struct store_preview
     struct command command = {.type = COMMAND_REQUEST,
                               .principal = who->caller,
                               .login = who->login,
-                              .shown_login = who->presenter.key,
-                              .shown_token = who->presenter.token_sha256,
-                              .terms = {.subject = is_door ? who->presenter.subject : who->caller,
-                                        .requested_via = is_door ? who->caller : (struct slice){0},
-                                        .resource = resource,
-                                        .actions = {action},
-                                        .n_actions = 1,
-                                        .duration_ms = PREVIEW_MS}};
+                              .request = {.presented_login = who->presenter.key,
+                                          .presented_token = who->presenter.token_sha256,
+                                          .terms = {.subject = is_door ? who->presenter.subject : who->caller,
+                                                    .requested_via = is_door ? who->caller : (struct slice){0},
+                                                    .resource = resource,
+                                                    .actions = {action},
+                                                    .n_actions = 1,
+                                                    .duration_ms = PREVIEW_MS}}};
     struct store_outcome outcome = {0};
     /* With `asks` nothing is written but scratch memory. */
     struct apply apply = {.store = (struct store *)(uintptr_t)store,

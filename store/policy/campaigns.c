@@ -68,7 +68,8 @@ lapse_result campaign_start(struct apply *apply)
 {
     struct store *store = apply->store;
     struct campaign campaign;
-    lapse_result result = campaign_decode(apply->command->value, false, &campaign, &apply->outcome->error);
+    lapse_result result =
+        campaign_decode(apply->command->start_campaign.campaign, false, &campaign, &apply->outcome->error);
     if (!lapse_is_ok(result))
         return result;
     campaign.due_ms = time_of_caller(campaign.due_ms, apply->now_ms);
@@ -95,12 +96,13 @@ static void end_campaign(struct apply *apply, const struct object *object, struc
 
 lapse_result campaign_close(struct apply *apply)
 {
-    const struct object *object = object_find(&apply->store->objects, OBJECT_CAMPAIGN, apply->command->name);
+    const struct object *object =
+        object_find(&apply->store->objects, OBJECT_CAMPAIGN, apply->command->close_campaign.name);
     if (object == NULL)
         return lapse_fail(&apply->outcome->error, LAPSE_NOT_FOUND,
                           "no campaign of this name is under way; look at the list of campaigns");
     if (apply_acts(apply, lapse_ok()))
-        end_campaign(apply, object, apply->command->text);
+        end_campaign(apply, object, apply->command->close_campaign.reason);
     return lapse_ok();
 }
 

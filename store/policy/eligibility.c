@@ -43,15 +43,15 @@ lapse_result eligibility_validate(const struct command *command, struct lapse_er
     struct campaign campaign;
     switch (command->type) {
     case COMMAND_PUT_ELIGIBILITY:
-        return eligibility_decode(command->value, false, &eligibility, error);
+        return eligibility_decode(command->put_eligibility.eligibility, false, &eligibility, error);
     case COMMAND_START_CAMPAIGN:
-        return campaign_decode(command->value, false, &campaign, error);
-    case COMMAND_CERTIFY:
-        if (command->until_ms == 0)
+        return campaign_decode(command->start_campaign.campaign, false, &campaign, error);
+    case COMMAND_CERTIFY_ELIGIBILITY:
+        if (command->certify_eligibility.expires_ms == 0)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "expires_ms is missing; say until when it is needed");
-        return object_name_validate(command->name, "name", error);
+        return object_name_validate(command->certify_eligibility.name, "name", error);
     default:
-        return object_name_validate(command->name, "name", error);
+        return object_name_validate(command_get_name(command), "name", error);
     }
 }
 
@@ -150,7 +150,8 @@ static lapse_result put(struct apply *apply)
 {
     struct store *store = apply->store;
     struct eligibility eligibility;
-    lapse_result result = eligibility_decode(apply->command->value, false, &eligibility, apply_error(apply));
+    lapse_result result =
+        eligibility_decode(apply->command->put_eligibility.eligibility, false, &eligibility, apply_error(apply));
     if (!lapse_is_ok(result))
         return result;
     eligibility.expires_ms = time_of_caller(eligibility.expires_ms, apply->now_ms);
@@ -172,7 +173,8 @@ static lapse_result put(struct apply *apply)
 /* The eligibility that the command names, if it hasn't ended. */
 static lapse_result find(struct apply *apply, const struct object **out)
 {
-    const struct object *object = object_find(&apply->store->objects, OBJECT_ELIGIBILITY, apply->command->name);
+    const struct object *object =
+        object_find(&apply->store->objects, OBJECT_ELIGIBILITY, command_get_name(apply->command));
     if (object == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
                           "no eligibility of this name; look at the list of eligibilities");
@@ -188,7 +190,7 @@ static lapse_result certify(struct apply *apply)
     struct store *store = apply->store;
     const struct command *command = apply->command;
     const struct object *object;
-    int64_t expires_ms = time_of_caller(command->until_ms, apply->now_ms);
+    int64_t expires_ms = time_of_caller(command->certify_eligibility.expires_ms, apply->now_ms);
     lapse_result result = find(apply, &object);
     if (lapse_is_ok(result))
         result = check_end(apply, expires_ms);
@@ -205,8 +207,8 @@ static lapse_result certify(struct apply *apply)
     eligibility.certified_by = command->principal;
     eligibility.certified_ms = apply->now_ms;
     eligibility.revision = store->revision + 1;
-    if (command->text.len > 0)
-        eligibility.reason = command->text;
+    if (command->certify_eligibility.reason.len > 0)
+        eligibility.reason = command->certify_eligibility.reason;
     const struct object certified = object_of(store, &eligibility);
     objects_publish(apply, STORE_EVENT_ELIGIBILITY_CERTIFIED, &certified);
     return lapse_ok();
@@ -228,7 +230,7 @@ static lapse_result remove_one(struct apply *apply)
     const struct object *object;
     lapse_result result = find(apply, &object);
     if (apply_acts(apply, result))
-        eligibility_end(apply, object, "REMOVED", apply->command->text);
+        eligibility_end(apply, object, "REMOVED", apply->command->remove_eligibility.reason);
     return result;
 }
 
@@ -240,7 +242,7 @@ lapse_result eligibility_apply(struct apply *apply)
     case COMMAND_REMOVE_ELIGIBILITY:
         return remove_one(apply);
     default:
-        CHECK(apply->command->type == COMMAND_CERTIFY);
+        CHECK(apply->command->type == COMMAND_CERTIFY_ELIGIBILITY);
         return certify(apply);
     }
 }
@@ -339,7 +341,7 @@ uint32_t eligibility_remove_all(struct apply *apply, struct slice principal)
     if (collection.n > 0)
         qsort(collection.objects, collection.n, sizeof collection.objects[0], compare_names);
     for (uint32_t i = 0; i < collection.n; i++)
-        eligibility_end(apply, collection.objects[i], "OFFBOARDED", apply->command->text);
+        eligibility_end(apply, collection.objects[i], "OFFBOARDED", command_get_reason(apply->command));
     free(collection.objects);
     return collection.n;
 }

@@ -49,8 +49,8 @@ lapse_result policies_validate(const struct command *command, struct lapse_error
 {
     struct policy *policy;
     if (command->type == COMMAND_REMOVE_POLICY)
-        return object_name_validate(command->name, "policy", error);
-    lapse_result result = policy_decode(command->value, &policy, error);
+        return object_name_validate(command->remove_policy.name, "policy", error);
+    lapse_result result = policy_decode(command->apply_policy.policy, &policy, error);
     if (!lapse_is_ok(result))
         return result;
     if (policy->version != 0 || policy->applied_by.len > 0 || policy->applied_ms != 0 || policy->revision != 0 ||
@@ -64,7 +64,7 @@ lapse_result policies_validate(const struct command *command, struct lapse_error
 
 static lapse_result check_version(struct apply *apply, const struct policy *was)
 {
-    uint64_t expected = apply->command->revision;
+    uint64_t expected = apply->command->apply_policy.expected_version;
     if (expected == 0 || (was != NULL && was->version == expected))
         return lapse_ok();
     if (was == NULL)
@@ -201,7 +201,7 @@ static lapse_result apply_policy(struct apply *apply)
 {
     struct policy *policy;
     bool same = false;
-    lapse_result result = policy_decode(apply->command->value, &policy, apply_error(apply));
+    lapse_result result = policy_decode(apply->command->apply_policy.policy, &policy, apply_error(apply));
     if (!lapse_is_ok(result))
         return result;
     const struct policy *was = policies_find(apply->store, policy->name);
@@ -218,22 +218,23 @@ static lapse_result apply_policy(struct apply *apply)
 static lapse_result remove_policy(struct apply *apply)
 {
     const struct command *command = apply->command;
-    const struct policy *was = policies_find(apply->store, command->name);
+    const struct policy *was = policies_find(apply->store, command->remove_policy.name);
     struct buf bytes;
     if (was == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "no policy %.*s is applied; look at the list of policies", (int)command->name.len,
-                          (const char *)command->name.data);
+                          "no policy %.*s is applied; look at the list of policies",
+                          (int)command->remove_policy.name.len, (const char *)command->remove_policy.name.data);
     if (!apply_acts(apply, lapse_ok()))
         return lapse_ok();
     struct policy last = *was;
-    last.removed = command->text;
+    last.removed = command->remove_policy.reason;
     /* The reason comes on top of what was kept. */
     buf_init(&bytes, LIMIT_OBJECT_BYTES + LIMIT_REASON + 8);
     lapse_result result = policy_encode(&last, &bytes);
     CHECK(lapse_is_ok(result));
-    objects_delete(apply, STORE_EVENT_POLICY_REMOVED, OBJECT_POLICY, command->name,
-                   &(struct object){.kind = OBJECT_POLICY, .name = command->name, .value = buf_slice(&bytes)});
+    objects_delete(
+        apply, STORE_EVENT_POLICY_REMOVED, OBJECT_POLICY, command->remove_policy.name,
+        &(struct object){.kind = OBJECT_POLICY, .name = command->remove_policy.name, .value = buf_slice(&bytes)});
     movers_lost(apply, slice_str("*"));
     buf_free(&bytes);
     return result;

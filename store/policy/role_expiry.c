@@ -66,7 +66,8 @@ static const struct object *find_in_force(const struct store *store, struct slic
 static int64_t end_asked(const struct apply *apply)
 {
     const struct command *command = apply->command;
-    return command->type == COMMAND_SET_ROLE_TERM ? cluster_time_of_caller(apply, command->until_ms) : 0;
+    return command->type == COMMAND_SET_ROLE_EXPIRY ? cluster_time_of_caller(apply, command->set_role_expiry.expires_ms)
+                                                    : 0;
 }
 
 static bool is_brief(const struct apply *apply, int64_t expires_ms)
@@ -76,7 +77,7 @@ static bool is_brief(const struct apply *apply, int64_t expires_ms)
 
 static lapse_result check_term(struct apply *apply, uint32_t roles, int64_t expires_ms)
 {
-    const struct slice member = apply->command->member;
+    const struct slice member = apply->command->set_role_expiry.member;
     const struct object *was = find_in_force(apply->store, member);
     if ((roles & POWER_ROLES) == 0)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
@@ -97,10 +98,10 @@ static lapse_result check_term(struct apply *apply, uint32_t roles, int64_t expi
 lapse_result role_expiries_check(struct apply *apply, uint32_t roles)
 {
     const struct store *store = apply->store;
-    const struct slice member = apply->command->member;
+    const struct slice member = command_role_change(apply->command).member;
     const int64_t expires_ms = end_asked(apply);
     lapse_result result =
-        apply->command->type == COMMAND_SET_ROLE_TERM ? check_term(apply, roles, expires_ms) : lapse_ok();
+        apply->command->type == COMMAND_SET_ROLE_EXPIRY ? check_term(apply, roles, expires_ms) : lapse_ok();
     bool stays = (roles & ROLE_OPERATOR) != 0 && (expires_ms == 0 || !is_brief(apply, expires_ms));
     if (!lapse_is_ok(result) || stays || !role_expiries_is_lasting_operator(store, member) ||
         role_expiries_has_operator(store, member, OTHER_BINDING, apply->now_ms))
@@ -143,11 +144,11 @@ static struct role_expiry next_term(const struct apply *apply, struct slice memb
     struct role_expiry term = was != NULL ? role_expiries_read(was) : default_term(apply, member);
     const uint64_t certified = term.revision;
     term.member = member;
-    if (command->type != COMMAND_SET_ROLE_TERM)
+    if (command->type != COMMAND_SET_ROLE_EXPIRY)
         return term;
-    term.owner = command->name.len > 0 ? command->name : term.owner;
-    term.reason = command->text.len > 0 ? command->text : term.reason;
-    if (command->until_ms != 0)
+    term.owner = command->set_role_expiry.owner.len > 0 ? command->set_role_expiry.owner : term.owner;
+    term.reason = command->set_role_expiry.reason.len > 0 ? command->set_role_expiry.reason : term.reason;
+    if (command->set_role_expiry.expires_ms != 0)
         set_end(apply, &term, end_asked(apply));
     if (was != NULL && eligibility_is_own(apply, member)) /* an earlier end is no certification */
         term.revision = certified;

@@ -37,11 +37,11 @@ void slot_paths(const struct store *store, const struct command *command, struct
     paths->n = 0;
     if (!request_key_is_zero(&command->key))
         paths->paths[paths->n++] = keys_path(&store->keys, &command->key);
-    paths->paths[paths->n++] = table_path(&store->ids, hash_id(store, command->grant));
+    paths->paths[paths->n++] = table_path(&store->ids, hash_id(store, command_get_grant(command)));
     if (command->type != COMMAND_REQUEST)
         return;
-    const struct slice texts[] = {command->terms.justification, command->terms.subject, command->terms.resource,
-                                  command->terms.ticket};
+    const struct slice texts[] = {command->request.terms.justification, command->request.terms.subject,
+                                  command->request.terms.resource, command->request.terms.ticket};
     _Static_assert(2 + ARRAY_LEN(texts) <= COMMAND_PATHS, "a path for each");
     /* Not validated yet: texts that are too long will be refused. */
     for (size_t i = 0; i < ARRAY_LEN(texts); i++)

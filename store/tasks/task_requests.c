@@ -38,7 +38,7 @@ static struct grant_id task_above(const struct apply *apply, struct grant *terms
 /* A workload always does. A person does at a door for agents, and has other business elsewhere. */
 static bool acts_as_agent(const struct apply *apply)
 {
-    return !principal_is_person(apply->command->principal) || apply->command->terms.requested_via.len > 0;
+    return !principal_is_person(apply->command->principal) || apply->command->request.terms.requested_via.len > 0;
 }
 
 /* An active task comes before a pause, and the caller's own before one that it helps in: others choose those. Among
@@ -210,7 +210,7 @@ static lapse_result begin(struct apply *apply, struct grant *terms, struct task_
 {
     const struct command *command = apply->command;
     struct task before;
-    if (tasks_find(apply->store, command->grant, &before))
+    if (tasks_find(apply->store, command->request.grant, &before))
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "a task has that id; request with a new one");
     if (!grant_id_is_zero(terms->extends)) /* the task's end would leave the earlier grant */
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
@@ -218,10 +218,10 @@ static lapse_result begin(struct apply *apply, struct grant *terms, struct task_
     if (request->manual_approval_reason[0] != '\0')
         hold(terms, request);
     request->relation = TASK_BEGINS;
-    terms->task_id = command->grant;
+    terms->task_id = command->request.grant;
     terms->task_root = true;
     /* Who passes on a grant of their own is the agent: otherwise each helper would get a budget. */
-    request->task = (struct task){.id = command->grant,
+    request->task = (struct task){.id = command->request.grant,
                                   .state = TASK_ACTIVE,
                                   .agent = grant_id_is_zero(terms->parent) ? terms->subject : command->principal,
                                   .requester = command->principal,
@@ -306,7 +306,8 @@ lapse_result tasks_cut_deadline(struct apply *apply, const struct grant *terms, 
     struct grant extended = {.deadline_ms = 0};
     if (grant_id_is_zero(terms->task_id))
         return lapse_ok();
-    if (apply->command->type == COMMAND_REQUEST && grant_id_compare(terms->task_id, apply->command->grant) == 0 &&
+    if (apply->command->type == COMMAND_REQUEST &&
+        grant_id_compare(terms->task_id, apply->command->request.grant) == 0 &&
         !tasks_find(apply->store, terms->task_id, &task)) {
         task.budget = apply->rule->budget; /* this command begins it */
     } else {

@@ -269,8 +269,9 @@ void tasks_note_denial(struct apply *apply, uint32_t slot)
     if (apply->store->task_grants.n == 0 || (command->type != COMMAND_DENY && command->type != COMMAND_REVOKE))
         return;
     slot_read(apply->store, slot, &grant);
-    const struct task_refusal refusal = {grant.subject, grant.resource, command->principal, task_text(command->text),
-                                         apply->now_ms, grant.id};
+    const struct task_refusal refusal = {grant.subject,      grant.resource,
+                                         command->principal, task_text(command_get_reason(command)),
+                                         apply->now_ms,      grant.id};
     if (!tasks_find(apply->store, grant.task_id, &task) || task.state != TASK_ACTIVE)
         return;
     /* To be a helper is not enough: the agent could make one of whoever watches it. */
@@ -291,9 +292,9 @@ bool tasks_named(const struct apply *apply, struct task *task)
     if (apply->store->objects.kinds[OBJECT_TASK].n == 0 ||
         (command->type != COMMAND_REVOKE && command->type != COMMAND_COMPLETE))
         return false;
-    uint32_t slot = slot_find(apply->store, command->grant);
+    uint32_t slot = slot_find(apply->store, command_get_grant(command));
     if (slot == 0)
-        return tasks_find(apply->store, command->grant, task);
+        return tasks_find(apply->store, command_get_grant(command), task);
     slot_read_shared(apply->store, slot, &terms);
     return terms.task_root && tasks_find(apply->store, terms.task_id, task);
 }

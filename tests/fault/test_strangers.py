@@ -84,7 +84,7 @@ class Link:
 
 def make_operator(name):
     """What a leader would write into the log if an operator had made `name` one."""
-    wanted = command.Command(type=command.COMMAND_TYPE_SET_ROLES, principal=principal("operator"), member=principal(name), roles=4)
+    wanted = command.Command(principal=principal("operator"), set_roles=command.SetRolesCommand(member=principal(name), roles=4))
     item = entry.Entry.Item(node=1, sequence=7, command=wanted.SerializeToString())
     return entry.Entry(version=1, time_ms=int(time.time() * 1000), items=[item]).SerializeToString()
 

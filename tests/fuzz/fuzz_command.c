@@ -19,41 +19,44 @@ static void apply(struct store *store, const struct command *command, int64_t ti
 /* A point with a session under an active grant, a barrier that waits for it, and an ended point's exposure. */
 static void add_point(struct store *store)
 {
-    struct command join = {.type = COMMAND_REGISTER, .principal = slice_str("user:a"), .text = slice_str("edge-1")};
+    struct command join = {
+        .type = COMMAND_REGISTER_POINT, .principal = slice_str("user:a"), .register_point.point = slice_str("edge-1")};
     struct command request = {.type = COMMAND_REQUEST, .principal = slice_str("user:a")};
     struct command approve = {.type = COMMAND_APPROVE, .principal = slice_str("user:c")};
-    struct command session = {.type = COMMAND_SESSION_BEGIN, .principal = slice_str("user:a")};
-    struct command revoke = {.type = COMMAND_REVOKE, .principal = slice_str("user:a"), .grant = {{5}}};
-    join.instance.bytes[0] = 1;
-    join.scope = slice_str("db/*");
-    join.lease_ms = 3000;
-    join.ends = TERMINATION_WHILE_RUNNING;
-    join.locations = slice_str("db/* db-1");
+    struct command session = {.type = COMMAND_REPORT_SESSION_START, .principal = slice_str("user:a")};
+    struct command revoke = {.type = COMMAND_REVOKE, .principal = slice_str("user:a"), .revoke.grant = {{5}}};
+    join.register_point.instance.bytes[0] = 1;
+    join.register_point.scope = slice_str("db/*");
+    join.register_point.lease_ms = 3000;
+    join.register_point.ends = TERMINATION_WHILE_RUNNING;
+    join.register_point.locations = slice_str("db/* db-1");
     apply(store, &join, 1000);
-    request.terms.subject = slice_str("user:b");
-    request.terms.resource = slice_str("db/x");
-    request.terms.actions[0] = slice_str("read");
-    request.terms.n_actions = 1;
-    request.terms.justification = slice_str("to be used");
-    request.terms.duration_ms = 1000000;
+    request.request.terms.subject = slice_str("user:b");
+    request.request.terms.resource = slice_str("db/x");
+    request.request.terms.actions[0] = slice_str("read");
+    request.request.terms.n_actions = 1;
+    request.request.terms.justification = slice_str("to be used");
+    request.request.terms.duration_ms = 1000000;
     for (uint8_t id = FUZZ_ACTIVE_GRANT; id <= 5; id++) {
-        request.grant.bytes[0] = approve.grant.bytes[0] = id;
+        request.request.grant.bytes[0] = approve.approve.grant.bytes[0] = id;
         apply(store, &request, 1000);
         apply(store, &approve, 1000);
     }
-    session.instance = join.instance;
-    session.session.bytes[0] = 1;
-    session.grant.bytes[0] = FUZZ_ACTIVE_GRANT;
+    session.report_session_start.instance = join.register_point.instance;
+    session.report_session_start.session.bytes[0] = 1;
+    session.report_session_start.grant.bytes[0] = FUZZ_ACTIVE_GRANT;
     apply(store, &session, 1000);
     apply(store, &revoke, 1000);
     CHECK(store_revision(store) == FUZZ_BARRIER);
 
-    join.instance.bytes[0] = 9;
-    join.text = slice_str("edge-9");
-    join.scope = slice_str("db/* web");
-    join.locations = slice_str("db/* db-1\ndb/* db-2\nweb web-1");
+    join.register_point.instance.bytes[0] = 9;
+    join.register_point.point = slice_str("edge-9");
+    join.register_point.scope = slice_str("db/* web");
+    join.register_point.locations = slice_str("db/* db-1\ndb/* db-2\nweb web-1");
     apply(store, &join, 1000);
-    apply(store, &(struct command){.type = COMMAND_END_POINT, .instance = {{9}}, .count = POINT_END_LEASE_EXPIRED},
+    apply(store,
+          &(struct command){.type = COMMAND_DEREGISTER_POINT,
+                            .deregister_point = {.instance = {{9}}, .cause = POINT_END_LEASE_EXPIRED}},
           1000);
     CHECK(store_revision(store) == FUZZ_EXPOSURE && store_exposures_open(store) == 1);
 }
@@ -74,11 +77,12 @@ static void add_login(struct store *store)
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(issuer_encode(&issuer, &value)));
     apply(store,
-          &(struct command){.type = COMMAND_PUT_ISSUER, .principal = slice_str("user:a"), .value = buf_slice(&value)},
+          &(struct command){
+              .type = COMMAND_PUT_ISSUER, .principal = slice_str("user:a"), .put_issuer.issuer = buf_slice(&value)},
           1000);
     buf_clear(&value);
     CHECK(lapse_is_ok(login_encode(&login, &value)));
-    apply(store, &(struct command){.type = COMMAND_LOG_IN, .value = buf_slice(&value)}, 1000);
+    apply(store, &(struct command){.type = COMMAND_LOG_IN, .log_in.login = buf_slice(&value)}, 1000);
     CHECK(store_login_lives(store, login.subject, login.key));
     buf_free(&value);
 }
@@ -86,21 +90,22 @@ static void add_login(struct store *store)
 static struct store *seeded_store(void)
 {
     struct store *store = store_new(NULL);
-    struct command init = {.type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("fuzz"), .roles = ROLE_ALL};
-    struct command bind = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:a"), .roles = ROLE_APPROVER};
-    init.member = slice_str("user:a");
+    struct command init = {.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("fuzz"), .roles = ROLE_ALL}};
+    struct command bind = {
+        .type = COMMAND_SET_ROLES, .principal = slice_str("user:a"), .set_roles.roles = ROLE_APPROVER};
+    init.init.first_operator = slice_str("user:a");
     apply(store, &init, 1000);
-    bind.member = slice_str("user:c"); /* what nobody could approve is refused */
+    bind.set_roles.member = slice_str("user:c"); /* what nobody could approve is refused */
     apply(store, &bind, 1000);
-    struct command request = {.type = COMMAND_REQUEST, .principal = slice_str("user:a"), .grant = {{1}}};
-    request.terms.subject = slice_str("user:b");
-    request.terms.resource = slice_str("db/*");
-    request.terms.actions[0] = slice_str("read");
-    request.terms.n_actions = 1;
-    request.terms.justification = slice_str("to be asked");
-    request.terms.duration_ms = 1000;
+    struct command request = {.type = COMMAND_REQUEST, .principal = slice_str("user:a"), .request.grant = {{1}}};
+    request.request.terms.subject = slice_str("user:b");
+    request.request.terms.resource = slice_str("db/*");
+    request.request.terms.actions[0] = slice_str("read");
+    request.request.terms.n_actions = 1;
+    request.request.terms.justification = slice_str("to be asked");
+    request.request.terms.duration_ms = 1000;
     apply(store, &request, 1000);
-    request.grant.bytes[0] = 2;
+    request.request.grant.bytes[0] = 2;
     apply(store, &request, 1000);
     add_point(store);
     add_login(store);
@@ -131,10 +136,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct store *store = seeded_store();
     apply(store, &command, 2000);
     if (command.type == COMMAND_REPORT_EXPOSURES) /* completes the barrier against what was reported */
-        apply(store, &(struct command){.type = COMMAND_END_POINT, .instance = {{1}}, .count = POINT_END_LEASE_EXPIRED},
+        apply(store,
+              &(struct command){.type = COMMAND_DEREGISTER_POINT,
+                                .deregister_point = {.instance = {{1}}, .cause = POINT_END_LEASE_EXPIRED}},
               2000);
     apply(store, &command, 1LL << 40);
-    apply(store, &(struct command){.type = COMMAND_ADVANCE, .count = 100}, INT64_MAX);
+    apply(store, &(struct command){.type = COMMAND_ADVANCE, .advance.max_timers = 100}, INT64_MAX);
     store_free(store);
     return 0;
 }

@@ -16,8 +16,8 @@ static void use_request(const lapse_v1_RequestRequest *message)
     struct command command;
     if (!lapse_is_ok(proto_request_borrow(message, &command, NULL)))
         return;
-    for (uint32_t i = 1; i < command.terms.n_actions; i++)
-        CHECK(slice_compare(command.terms.actions[i - 1], command.terms.actions[i]) < 0);
+    for (uint32_t i = 1; i < command.request.terms.n_actions; i++)
+        CHECK(slice_compare(command.request.terms.actions[i - 1], command.request.terms.actions[i]) < 0);
 }
 
 static void use_list(const lapse_v1_ListRequest *message)

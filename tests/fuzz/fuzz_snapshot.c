@@ -86,18 +86,18 @@ static void go_on(struct store *store, struct store *again)
 {
     struct names names;
     struct slice who = find_operator(store, &names), whom = find_subject(store, &names);
-    const struct command advance = {.type = COMMAND_ADVANCE, .count = 1000};
+    const struct command advance = {.type = COMMAND_ADVANCE, .advance.max_timers = 1000};
     const struct command offboard = {
-        .type = COMMAND_OFFBOARD, .principal = who, .member = whom, .text = slice_str("left")};
+        .type = COMMAND_OFFBOARD, .principal = who, .offboard = {.subject = whom, .reason = slice_str("left")}};
     const struct command request = {.type = COMMAND_REQUEST,
                                     .principal = who,
-                                    .grant = {{255}},
-                                    .terms = {.subject = whom,
-                                              .resource = slice_str("db/x"),
-                                              .actions = {slice_str("read")},
-                                              .n_actions = 1,
-                                              .justification = slice_str("to be asked"),
-                                              .duration_ms = 1000}};
+                                    .request = {.grant = {{255}},
+                                                .terms = {.subject = whom,
+                                                          .resource = slice_str("db/x"),
+                                                          .actions = {slice_str("read")},
+                                                          .n_actions = 1,
+                                                          .justification = slice_str("to be asked"),
+                                                          .duration_ms = 1000}}};
     int64_t now_ms = store_time_ms(store);
     apply(store, again, &request, now_ms);
     apply(store, again, &offboard, now_ms + 1);

@@ -15,7 +15,7 @@
 
 #define NEXT_LEVEL 2u
 #define THIS_LEVEL (NEXT_LEVEL - 1)
-/* The numbers of the command, its field, the event, and that one's field. */
+/* The number of the command, of the event, and of the event's field. */
 #define NEXT_NUMBER 120u
 
 /* The simulator has nodes of several releases in one process, and sets this before each runs. An older release can't

@@ -15,7 +15,7 @@ lapse_result __wrap_dispatch_apply(struct apply *apply);
 lapse_result __wrap_command_decode(struct slice bytes, struct command *command)
 {
     lapse_result result = __real_command_decode(bytes, command);
-    bool knows_it = (uint32_t)command->type <= levels[next_level_known].highest[LEVEL_TYPE];
+    bool knows_it = level_of_field(&layout_disk_command, command->type) <= next_level_known;
     return knows_it ? result : lapse_failed(LAPSE_DATA_LOSS);
 }
 

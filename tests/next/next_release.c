@@ -9,7 +9,7 @@ const struct grpc_method *__wrap_service_cluster_methods(size_t *n);
 static lapse_result prepare_note(const struct unary_request *request, struct core_call *call, struct lapse_error *error)
 {
     (void)request;
-    struct command command = {.type = (enum command_type)NEXT_NUMBER, .address = slice_str("noted")};
+    struct command command = {.type = (enum command_type)NEXT_NUMBER, .unlock.name = slice_str("noted")};
     return parse_command(call, &command, "", NULL, error);
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The schemas of the next release, as a test needs it: next_schema.py PROTO_ROOT MODEL.ini PROTOC DESCRIPTORS.binpb MODEL.ini
+"""The schemas of the next release, as a test needs it: next_schema.py PROTO_ROOT PROTOC DESCRIPTORS.binpb MODEL.ini COMMANDS.ini
 
 One more type of command, with a field of its own, and one more event, likewise. proto/codecs.py makes the codecs of it."""
 
@@ -11,11 +11,11 @@ import tempfile
 
 NUMBER = 120  # NEXT_NUMBER of next.h
 ADDED = {
-    "lapse/disk/v1/command.proto": [("COMMAND_TYPE_UNSPECIFIED = 0;", f"COMMAND_TYPE_NOTE = {NUMBER};"), ("message Command {", f"string note = {NUMBER};")],
+    "lapse/disk/v1/command.proto": [("oneof type {", f"UnlockCommand note = {NUMBER};")],
     "lapse/v1/grant.proto": [("EVENT_TYPE_UNSPECIFIED = 0;", f"EVENT_NOTED = {NUMBER};"), ("message Event {", f"string noted_by = {NUMBER};")],
 }
 # Struct members that are there already will do: another struct would take another build.
-MEMBERS = {"lapse.disk.v1.Command": "note = address", "lapse.v1.Event": "noted_by = actor"}
+MEMBERS = [("model.ini", "lapse.v1.Event", "noted_by = actor"), ("command/commands.ini", "lapse.disk.v1.Command", "note = unlock")]
 
 
 def add(text, where, line):
@@ -24,7 +24,7 @@ def add(text, where, line):
 
 
 def main():
-    root, config, protoc, descriptors, next_config = sys.argv[1:]
+    root, protoc, descriptors, *next_configs = sys.argv[1:]
     files = ["lapse/disk/v1/command.proto", "lapse/disk/v1/snapshot.proto", "lapse/v1/grant.proto", "lapse/v1/objects.proto"]
     with tempfile.TemporaryDirectory() as temporary:
         protos = pathlib.Path(temporary) / "proto"
@@ -35,10 +35,10 @@ def main():
                 text = add(text, where, line)
             (protos / name).write_text(text)
         subprocess.run([protoc, "-I", protos, "--include_imports", f"--descriptor_set_out={descriptors}", *files], check=True)
-    text = pathlib.Path(config).read_text()
-    for section, line in MEMBERS.items():
-        text = add(text, f"[{section}]", f"{line} when:=={NUMBER}")
-    pathlib.Path(next_config).write_text(text)
+    for (config, section, line), next_config in zip(MEMBERS, next_configs):
+        text = (pathlib.Path(root) / config).read_text().replace("../model.ini", pathlib.Path(next_configs[0]).name)
+        assert text.count(f"[{section}]") == 1, section
+        pathlib.Path(next_config).write_text(text.replace(f"[{section}]", f"[{section}]\n{line}"))
 
 
 main()

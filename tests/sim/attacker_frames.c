@@ -83,16 +83,16 @@ static struct message_envelope draw_envelope(struct sim *sim, const struct attac
 /* In an operator's name. */
 static void draw_command(struct sim *sim, const struct attack_target *target, struct buf *out)
 {
-    struct command command = {.principal = slice_str("user:operator"), .names = target->names};
+    struct command command = {.principal = slice_str("user:operator"), .domains_revision = target->names};
     memcpy(command.key.bytes, forged_key, sizeof(forged_key));
     sim_random_bytes(sim, command.key.bytes + sizeof(forged_key), sizeof(command.key.bytes) - sizeof(forged_key));
     if (sim_chance(sim, 500000)) {
         command.type = COMMAND_SET_ROLES;
-        command.member = slice_str("user:thief");
-        command.roles = ROLE_ALL & ~ROLE_PROBER; /* which an older cluster refuses */
+        command.set_roles.member = slice_str("user:thief");
+        command.set_roles.roles = ROLE_ALL & ~ROLE_PROBER; /* which an older cluster refuses */
     } else {
         command.type = COMMAND_REVOKE_MATCHING;
-        command.text = slice_str("nobody asked for it");
+        command.revoke_matching.reason = slice_str("nobody asked for it");
     }
     lapse_result result = command_encode(&command, out);
     CHECK(lapse_is_ok(result));
@@ -185,11 +185,10 @@ static struct blob *save(struct store_view *view, const struct snapshot_meta *me
 /* Of a cluster in which a thief may do everything. */
 static struct blob *draw_snapshot(const struct snapshot_meta *meta)
 {
-    const struct command init = {.type = COMMAND_INIT,
-                                 .epoch = 1,
-                                 .cluster = slice_str("other-1"),
-                                 .member = slice_str("user:thief"),
-                                 .roles = ROLE_ALL};
+    const struct command init = {
+        .type = COMMAND_INIT,
+        .init = {
+            .epoch = 1, .cluster = slice_str("other-1"), .first_operator = slice_str("user:thief"), .roles = ROLE_ALL}};
     struct store *store = store_new(NULL);
     struct store_outcome outcome;
     store_apply(store, &init, SIM_EPOCH_WALL_MS, NULL, NULL, &outcome);

@@ -223,7 +223,7 @@ static void make_names(struct client *client, struct command *command, struct ar
         lapse_is_ok(name_canonical(&made.principal, "principal", own_domains_list(own), names, NULL))) {
         *command = made;
     }
-    command->names = own->revision;
+    command->domains_revision = own->revision;
 }
 
 /* For BREAK_REFUSAL: true when the node's own store refuses the command, which is then the answer. */
@@ -247,7 +247,7 @@ static void send_write(struct client *client, int64_t timeout_ms)
     struct arena names = {0};
     struct command command = client->op.command;
     make_names(client, &command, &names);
-    bool leader_only = command.type == COMMAND_SET_LEVEL;
+    bool leader_only = command.type == COMMAND_SET_FEATURE_LEVEL;
     client->write = (struct replica_write){.done = on_written, .owner = client, .leader_only = leader_only};
     client->known_until_ms = oracle_known_until_ms(client->clients->sim->oracle, command.key);
     oracle_read_begins(client->clients->sim->oracle, &client->seen);
@@ -280,10 +280,10 @@ static void send_read(struct client *client, int64_t timeout_ms)
 /* An old release has no call for a new command, and only leaders raise the level. */
 static bool takes(const struct sim_node *node, const struct command *command)
 {
-    if ((uint32_t)command->type > levels[node->level].highest[LEVEL_TYPE]) {
+    if (level_of_field(&layout_disk_command, command->type) > node->level) {
         return false;
     }
-    return command->type != COMMAND_SET_LEVEL || replica_is_ready(node->replica);
+    return command->type != COMMAND_SET_FEATURE_LEVEL || replica_is_ready(node->replica);
 }
 
 /* Runs on the node's loop. */

@@ -43,9 +43,9 @@ static void open_cluster(struct sim_node *node, void *arg, uint64_t tag)
     const struct store *store = replica_store(node->replica);
     struct command command = {.type = COMMAND_OPEN_CLUSTER,
                               .principal = slice_str("user:operator"),
-                              .names = store_own_domains(store)->revision,
-                              .epoch = store_epoch(store),
-                              .key = {{1}}};
+                              .domains_revision = store_own_domains(store)->revision,
+                              .key = {{1}},
+                              .open_cluster.epoch = store_epoch(store)};
     (void)tag;
     if (!store_is_closed(store)) {
         sim_fail(arg, RESTORE_FAILURE, "the cluster was open before anybody opened it");

@@ -176,7 +176,8 @@ static lapse_result commit_word(struct login_visit *visit, enum command_type typ
     const struct login login = login_of(visit, slice_str(visit->ask.identity.subject));
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(login_encode(&login, &value)));
-    struct command command = {.type = type, .value = buf_slice(&value), .names = own->revision};
+    struct command command = {.type = type, .domains_revision = own->revision};
+    command_set_object(&command, buf_slice(&value));
     result = commit(visit, &command, next);
     buf_free(&value);
     return result;
@@ -273,7 +274,7 @@ static lapse_result on_confirmed(struct login_visit *visit)
     char why[LIMIT_REASON / 2];
     (void)snprintf(why, sizeof why, "%.*s: %.200s", (int)login.issuer.len, (const char *)login.issuer.data,
                    visit->ask.error.message);
-    struct command command = {.type = COMMAND_LOG_OUT, .name = login.name, .text = slice_str(why)};
+    struct command command = {.type = COMMAND_LOG_OUT, .log_out = {.name = login.name, .reason = slice_str(why)}};
     return commit(visit, &command, on_logged_out);
 }
 

@@ -58,7 +58,8 @@ static bool commit_members(struct scim_visit *visit, struct slice group, const s
     for (size_t at = 0; at < ids->len; at += most) {
         const struct slice some = slice_of(ids->data + at, ids->len - at < most ? ids->len - at : most);
         if (!scim_commit(visit,
-                         &(struct command){.type = COMMAND_SCIM_MEMBERS, .name = group, .value = some, .count = join}))
+                         &(struct command){.type = COMMAND_UPDATE_SCIM_MEMBERS,
+                                           .update_scim_members = {.name = group, .user_ids = some, .add = join}}))
             return false;
     }
     return true;
@@ -102,7 +103,9 @@ static bool plan_put(struct scim_visit *visit, const struct scim_draft *draft, c
 
 static bool commit_put(struct scim_visit *visit, const struct buf *value, const struct scim_resource *was)
 {
-    const struct command put = {.type = COMMAND_SCIM_PUT, .value = buf_slice(value), .revision = was->revision};
+    const struct command put = {
+        .type = COMMAND_PUT_SCIM_RESOURCE,
+        .put_scim_resource = {.resource = buf_slice(value), .expected_revision = was->revision}};
     return value->len == 0 || scim_commit(visit, &put);
 }
 
@@ -139,7 +142,8 @@ static bool change(struct scim_visit *visit, const json_t *body, const struct sc
                             plan_put(visit, &draft, was, &value));
     good = good && plan_members(visit, &draft, scim_id_of(was->name), members) &&
            (was->revision == 0 || commit_members(visit, was->name, &members[0], false));
-    good = good && (deletes ? scim_commit(visit, &(struct command){.type = COMMAND_SCIM_DELETE, .name = was->name})
+    good = good && (deletes ? scim_commit(visit, &(struct command){.type = COMMAND_DELETE_SCIM_RESOURCE,
+                                                                   .delete_scim_resource.name = was->name})
                             : commit_put(visit, &value, was));
     if (!good && draft.disables && was->revision != 0 && (visit->error.status == 400 || visit->error.status == 409))
         good = only_disable(visit, &draft, was, &value);

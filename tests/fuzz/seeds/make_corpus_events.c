@@ -71,8 +71,12 @@ static void tell_seed(struct story *story, const char *name, struct command comm
 
 static struct command by_ops(enum command_type type, const char *name, const char *text)
 {
-    return (struct command){
-        .type = type, .principal = slice_str("user:ops"), .name = slice_str(name), .text = slice_str(text)};
+    struct command command = {.type = type, .principal = slice_str("user:ops")};
+    if (name[0] != '\0')
+        command_set_name(&command, slice_str(name));
+    if (text[0] != '\0')
+        command_set_reason(&command, slice_str(text));
+    return command;
 }
 
 /* Bytes that stay until the next call. */
@@ -87,7 +91,9 @@ static struct slice kept(lapse_result result, struct buf *bytes)
 
 static struct command with_value(enum command_type type, struct slice value)
 {
-    return (struct command){.type = type, .principal = slice_str("user:ops"), .value = value};
+    struct command command = {.type = type, .principal = slice_str("user:ops")};
+    command_set_object(&command, value);
+    return command;
 }
 
 /* --- chapters ----------------------------------------------------------------------------------------------------- */
@@ -129,8 +135,8 @@ static void eligibilities(struct story *story)
     put_eligibility(story, "once", "user:dev3");
     start_campaign(story, "quarter");
     start_campaign(story, "short");
-    struct command certify = by_ops(COMMAND_CERTIFY, "orders", "still on call");
-    certify.until_ms = T0 + 60 * DAY_MS;
+    struct command certify = by_ops(COMMAND_CERTIFY_ELIGIBILITY, "orders", "still on call");
+    certify.certify_eligibility.expires_ms = T0 + 60 * DAY_MS;
     tell_seed(story, "certify", certify);
     tell_seed(story, "close-campaign", by_ops(COMMAND_CLOSE_CAMPAIGN, "short", "a mistake"));
     tell_seed(story, "remove-eligibility", by_ops(COMMAND_REMOVE_ELIGIBILITY, "once", "over"));
@@ -141,17 +147,17 @@ static void reviews(struct story *story)
 {
     for (uint64_t i = 1; i <= 2; i++) {
         struct command request = fixture_request(i);
-        request.terms.break_glass = true;
-        request.terms.duration_ms = HOUR_MS;
+        request.request.terms.break_glass = true;
+        request.request.terms.duration_ms = HOUR_MS;
         tell(story, request);
     }
     struct command set_token = fixture_about(COMMAND_SET_TOKEN, 1, "user:req1");
-    set_token.value = slice_str("0123456789abcdef0123456789abcdef");
+    set_token.set_token.token_sha256 = slice_str("0123456789abcdef0123456789abcdef");
     tell_seed(story, "set-token", set_token);
     tell(story, fixture_about(COMMAND_REVOKE, 1, "user:ops"));
     struct command close = fixture_about(COMMAND_CLOSE_REVIEW, 1, "user:b1");
-    close.count = 1;
-    close.text = slice_str("the database was down");
+    close.close_review.verdict = 1;
+    close.close_review.comment = slice_str("the database was down");
     tell_seed(story, "close-review", close);
     story->now_ms += 31000;
     tell(story, fixture_advance(100));
@@ -176,7 +182,7 @@ static void locks(struct story *story)
     put_lock(story, "lock-resource-ended", LOCK_RESOURCE, "vm/a", 0);
     tell_seed(story, "unlock", by_ops(COMMAND_UNLOCK, "resource:vm/a", "found again"));
     struct command offboard = by_ops(COMMAND_OFFBOARD, "", "left the company");
-    offboard.member = slice_str("user:dev4");
+    offboard.offboard.subject = slice_str("user:dev4");
     tell_seed(story, "offboard", offboard);
 }
 
@@ -184,25 +190,18 @@ static void locks(struct story *story)
 static void enforcement(struct story *story)
 {
     struct command bind = by_ops(COMMAND_SET_ROLES, "", "");
-    struct command session = {.type = COMMAND_SESSION_BEGIN,
-                              .principal = slice_str("user:ep"),
-                              .text = slice_str("sshd pts/3"),
-                              .grant = fixture_id(2),
-                              .instance = fixture_random_id(1),
-                              .session = fixture_random_id(1)};
-    bind.member = slice_str("user:new");
-    bind.roles = ROLE_ENFORCER;
-    bind.scope = slice_str("db/* web/*");
+
+    bind.set_roles.member = slice_str("user:new");
+    bind.set_roles.roles = ROLE_ENFORCER;
+    bind.set_roles.scope = slice_str("db/* web/*");
     tell(story, bind);
-    tell(story, session);
-    session.type = COMMAND_SESSION_END;
-    session.text = (struct slice){0};
-    session.grant = (struct grant_id){{0}};
-    tell(story, session);
+    tell(story, fixture_session(COMMAND_REPORT_SESSION_START, 1, 1, 2, "sshd pts/3"));
+    tell(story, fixture_session(COMMAND_REPORT_SESSION_END, 1, 1, 0, ""));
     tell(story, fixture_about(COMMAND_REVOKE, 2, "user:ops"));
     tell(story, fixture_receipt(store_revision(story->store), 1, RECEIPT_FAILED, story->now_ms));
-    tell(story, (struct command){
-                    .type = COMMAND_END_POINT, .instance = fixture_random_id(1), .count = POINT_END_LEASE_EXPIRED});
+    tell(story,
+         (struct command){.type = COMMAND_DEREGISTER_POINT,
+                          .deregister_point = {.instance = fixture_random_id(1), .cause = POINT_END_LEASE_EXPIRED}});
 }
 
 static void put_issuer(struct story *story, const char *name)
@@ -233,7 +232,9 @@ static void word_of_issuer(struct story *story, const char *name, enum command_t
                                 .authenticated_by = slice_str("phr")};
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     lapse_result result = login_encode(&login, &bytes);
-    tell_seed(story, name, (struct command){.type = type, .value = kept(result, &bytes)});
+    struct command command = {.type = type};
+    command_set_object(&command, kept(result, &bytes));
+    tell_seed(story, name, command);
 }
 
 static void add_account(struct story *story, const char *name, struct account account)
@@ -262,7 +263,7 @@ static void accounts(struct story *story)
 static void logins(struct story *story)
 {
     struct command log_out = by_ops(COMMAND_LOG_OUT, "", "a laptop is gone");
-    log_out.member = slice_str("user:dev6");
+    log_out.log_out.subject = slice_str("user:dev6");
     put_issuer(story, "corp");
     put_issuer(story, "old");
     tell_seed(story, "remove-issuer", by_ops(COMMAND_REMOVE_ISSUER, "old", "moved"));
@@ -270,23 +271,24 @@ static void logins(struct story *story)
     word_of_issuer(story, "log-in-again", COMMAND_LOG_IN, "user:dev6", FUZZ_LOGIN_KEY);
     word_of_issuer(story, "renew-login", COMMAND_RENEW_LOGIN, "user:dev6", FUZZ_LOGIN_KEY);
     tell_seed(story, "log-out", log_out);
-    tell_seed(story, "free-name", by_ops(COMMAND_FREE_NAME, "user:dev6", ""));
+    tell_seed(story, "free-name", by_ops(COMMAND_RELEASE_NAME, "user:dev6", ""));
     struct command certificate = by_ops(COMMAND_REGISTER_CERTIFICATE, "", "");
-    certificate.until_ms = T0 + 365 * DAY_MS;
+    certificate.register_certificate.expires_ms = T0 + 365 * DAY_MS;
     tell_seed(story, "register-certificate", certificate);
 }
 
 static void webhook(struct story *story)
 {
     tell_seed(story, "hook-done",
-              (struct command){.type = COMMAND_HOOK_DONE, .name = slice_str("chat"), .revision = 3});
+              (struct command){.type = COMMAND_SET_WEBHOOK_CURSOR,
+                               .set_webhook_cursor = {.name = slice_str("chat"), .revision = 3}});
 }
 
 static void far_nodes(struct story *story)
 {
-    tell_seed(story, "allow-far-nodes", (struct command){.type = COMMAND_ALLOW_FAR_NODES});
+    tell_seed(story, "allow-far-nodes", (struct command){.type = COMMAND_ALLOW_DISTANT_NODES});
     struct command prefer = by_ops(COMMAND_PREFER_LEADER, "", "");
-    prefer.value = slice_str("\n\2\10\2\n\2\10\1"); /* node 2, then 1 */
+    prefer.prefer_leader.preference = slice_str("\n\2\10\2\n\2\10\1"); /* node 2, then 1 */
     tell_seed(story, "prefer-leader", prefer);
 }
 
@@ -300,8 +302,8 @@ static void door(struct story *story)
                                         .revoked_ms_max = 9,
                                         .finding = slice_str("a session went on")};
     struct command bind = by_ops(COMMAND_SET_ROLES, "", "");
-    bind.member = slice_str("user:ops");
-    bind.roles = ROLE_OPERATOR | ROLE_PROBER;
+    bind.set_roles.member = slice_str("user:ops");
+    bind.set_roles.roles = ROLE_OPERATOR | ROLE_PROBER;
     tell(story, bind);
     tell_seed(story, "report-door", fixture_report_door("user:ops", &report));
 }
@@ -319,19 +321,19 @@ static void tasks(struct story *story)
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(
         policy_encode(&(struct policy){.name = slice_str("agents"), .rules = &rule, .n_rules = 1}, &bytes)));
-    policy.value = buf_slice(&bytes);
+    policy.apply_policy.policy = buf_slice(&bytes);
     tell_seed(story, "apply-policy-with-budget", policy);
     buf_free(&bytes);
     request.principal = slice_str("user:req2");
-    request.terms.subject = slice_str("spiffe://a/agent");
-    request.terms.resource = slice_str("mcp/db/query");
-    request.terms.policy = slice_str("agents");
+    request.request.terms.subject = slice_str("spiffe://a/agent");
+    request.request.terms.resource = slice_str("mcp/db/query");
+    request.request.terms.policy = slice_str("agents");
     tell(story, request);
-    request.grant = fixture_id(6702);
+    request.request.grant = fixture_id(6702);
     tell(story, request);
-    request.grant = fixture_id(6703);
-    request.terms.task_id = fixture_id(6701);
-    request.terms.subject = slice_str("spiffe://a/helper");
+    request.request.grant = fixture_id(6703);
+    request.request.terms.task_id = fixture_id(6701);
+    request.request.terms.subject = slice_str("spiffe://a/helper");
     tell_seed(story, "request-in-task", request);
     tell(story, fixture_about(COMMAND_REVOKE, 6703, "user:ops"));
     tell(story, fixture_about(COMMAND_REVOKE, 6702, "user:ops"));
@@ -346,17 +348,17 @@ static void standing(struct story *story)
                                        .program = slice_str("proxy"),
                                        .database = slice_str("orders"),
                                        .interval_ms = 3600000};
-    struct command bind = by_ops(COMMAND_SET_ROLES, "", ""), command = by_ops(COMMAND_REPORT_STANDING, "", "");
+    struct command bind = by_ops(COMMAND_SET_ROLES, "", ""), command = by_ops(COMMAND_REPORT_STANDING_ACCESS, "", "");
     struct buf bytes;
     buf_init(&bytes, sizeof room);
     struct wire_writer writer = wire_writer(&bytes);
     standing_scan_write(&writer, &scan);
     standing_finding_put(&writer, FIELD_STANDING_SCAN_CHANGES, &finding);
     CHECK(!writer.failed);
-    command.value = slice_of(memcpy(room, bytes.data, bytes.len), bytes.len);
+    command.report_standing_access.scan = slice_of(memcpy(room, bytes.data, bytes.len), bytes.len);
     buf_free(&bytes);
-    bind.member = command.principal = slice_str("spiffe://a/proxy");
-    bind.roles = ROLE_ENFORCER;
+    bind.set_roles.member = command.principal = slice_str("spiffe://a/proxy");
+    bind.set_roles.roles = ROLE_ENFORCER;
     tell(story, bind);
     tell_seed(story, "report-standing", command);
 }
@@ -365,7 +367,7 @@ static void used(struct story *story)
 {
     const struct grant_use use = {.count = 3, .first_ms = T0, .last_ms = T0 + 1};
     struct command request = fixture_request(53);
-    request.principal = request.terms.subject = slice_str("user:req2");
+    request.principal = request.request.terms.subject = slice_str("user:req2");
     fixture_open(story->store, "use");
     tell(story, request);
     tell(story, fixture_about(COMMAND_APPROVE, 53, "user:app1"));
@@ -374,19 +376,21 @@ static void used(struct story *story)
 
 static void role_expiry(struct story *story)
 {
-    struct command command = by_ops(COMMAND_SET_ROLE_TERM, "user:ops", "for the yearly audit");
-    command.member = slice_str("group:auditors");
-    command.roles = ROLE_AUDITOR;
-    command.until_ms = -LIMIT_ROLE_EXPIRY_BRIEF_MS;
+    struct command command = by_ops(COMMAND_SET_ROLE_EXPIRY, "", "for the yearly audit");
+    command.set_role_expiry.owner = slice_str("user:ops");
+    command.set_role_expiry.member = slice_str("group:auditors");
+    command.set_role_expiry.roles = ROLE_AUDITOR;
+    command.set_role_expiry.expires_ms = -LIMIT_ROLE_EXPIRY_BRIEF_MS;
     tell_seed(story, "set-role-term", command);
 }
 
 static void changes(struct story *story, struct policy_rule *rule)
 {
-    struct command singles[] = {governed_policy(rule, 1), by_ops(COMMAND_SET_ROLE_TERM, "user:ops", "")};
-    singles[1].member = slice_str("group:reviewers");
-    singles[1].roles = ROLE_APPROVER;
-    singles[1].until_ms = T0 + 90 * DAY_MS;
+    struct command singles[] = {governed_policy(rule, 1), by_ops(COMMAND_SET_ROLE_EXPIRY, "", "")};
+    singles[1].set_role_expiry.owner = slice_str("user:ops");
+    singles[1].set_role_expiry.member = slice_str("group:reviewers");
+    singles[1].set_role_expiry.roles = ROLE_APPROVER;
+    singles[1].set_role_expiry.expires_ms = T0 + 90 * DAY_MS;
     tell_seed(story, "apply-changes", fixture_changes(story->store, singles, 2));
 }
 
@@ -395,22 +399,22 @@ static void holds(struct story *story)
 {
     static const uint8_t one_mover[] = {1 << 3, 1};
     struct command set = by_ops(COMMAND_SET_LIFECYCLE, "", ""), bind = by_ops(COMMAND_SET_ROLES, "", "");
-    set.value = slice_of(one_mover, sizeof one_mover);
+    set.set_lifecycle.settings = slice_of(one_mover, sizeof one_mover);
     tell_seed(story, "set-lifecycle", set);
     struct policy_rule rule = governed_rule("any", "*");
     tell(story, governed_policy(&rule, 1));
-    bind.member = slice_str("user:mover*");
+    bind.set_roles.member = slice_str("user:mover*");
     for (uint64_t round = 0; round < 3; round++) {
-        bind.roles = ROLE_REQUESTER;
+        bind.set_roles.roles = ROLE_REQUESTER;
         tell(story, bind);
         tell(story, fixture_advance(1000));
         for (uint64_t i = 0; round < 2 && i < 2; i++) {
             struct command request = fixture_request(900 + 2 * round + i);
-            request.principal = request.terms.subject = slice_str(i == 0 ? "user:mover1" : "user:mover2");
-            request.terms.resource = slice_str("moved/x");
+            request.principal = request.request.terms.subject = slice_str(i == 0 ? "user:mover1" : "user:mover2");
+            request.request.terms.resource = slice_str("moved/x");
             tell(story, request);
         }
-        bind.roles = 0;
+        bind.set_roles.roles = 0;
         tell(story, bind);
         tell(story, fixture_advance(1000));
         if (round == 0)
@@ -427,7 +431,9 @@ static void tell_resource(struct story *story, const char *seed, struct scim_res
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     struct wire_writer writer = wire_writer(&bytes);
     scim_resource_write(&writer, &resource);
-    tell_seed(story, seed, (struct command){.type = COMMAND_SCIM_PUT, .value = kept(lapse_ok(), &bytes)});
+    tell_seed(
+        story, seed,
+        (struct command){.type = COMMAND_PUT_SCIM_RESOURCE, .put_scim_resource.resource = kept(lapse_ok(), &bytes)});
 }
 
 /* One person is disabled; another one is enabled again. */
@@ -436,7 +442,8 @@ static void leavers(struct story *story)
     const struct slice user = slice_str("hr Users 00000000000000000000000000000001"),
                        other = slice_str("hr Users 00000000000000000000000000000002"),
                        group = slice_str("hr Groups 00000000000000000000000000000003");
-    struct command members = {.type = COMMAND_SCIM_MEMBERS, .name = group, .value = scim_id_of(user)};
+    struct command members = {.type = COMMAND_UPDATE_SCIM_MEMBERS,
+                              .update_scim_members = {.name = group, .user_ids = scim_id_of(user)}};
     static const char *const senders[] = {"hr", "old"};
     for (size_t i = 0; i < ARRAY_LEN(senders); i++) {
         const uint8_t token[32] = {(uint8_t)i};
@@ -445,18 +452,19 @@ static void leavers(struct story *story)
         struct wire_writer writer = wire_writer(&bytes);
         scim_client_write(
             &writer, &(struct scim_client){slice_str(senders[i]), slice_str("corp"), slice_of(token, sizeof token)});
-        tell_seed(story, "put-scim-sender", with_value(COMMAND_PUT_SCIM_SENDER, kept(lapse_ok(), &bytes)));
+        tell_seed(story, "put-scim-sender", with_value(COMMAND_PUT_SCIM_CLIENT, kept(lapse_ok(), &bytes)));
     }
-    tell_seed(story, "remove-scim-sender", by_ops(COMMAND_REMOVE_SCIM_SENDER, "old", "moved"));
+    tell_seed(story, "remove-scim-sender", by_ops(COMMAND_REMOVE_SCIM_CLIENT, "old", "moved"));
     tell_resource(story, "scim-put-group", (struct scim_resource){group, slice_str("dba")});
     tell_resource(story, "scim-put-user",
                   (struct scim_resource){user, slice_str("dev5"), slice_str("00u5"), true, slice_str("{}")});
     tell_resource(story, "scim-put-user", (struct scim_resource){other, slice_str("dev7"), slice_str("00u7")});
     tell(story, members);
-    members.count = 1;
+    members.update_scim_members.add = 1;
     tell_seed(story, "scim-members", members);
-    tell_seed(story, "scim-delete", (struct command){.type = COMMAND_SCIM_DELETE, .name = other});
-    tell_seed(story, "enable", by_ops(COMMAND_ENABLE, "corp 00u7", "deleted by mistake"));
+    tell_seed(story, "scim-delete",
+              (struct command){.type = COMMAND_DELETE_SCIM_RESOURCE, .delete_scim_resource.name = other});
+    tell_seed(story, "enable", by_ops(COMMAND_ENABLE_ACCOUNT, "corp 00u7", "deleted by mistake"));
 }
 
 static void new_epoch(struct story *story)
@@ -464,16 +472,17 @@ static void new_epoch(struct story *story)
     const uint64_t epoch = epoch_after(store_epoch(story->store), 0, 1);
     struct command open = by_ops(COMMAND_OPEN_CLUSTER, "", "");
     tell_seed(story, "begin-epoch",
-              (struct command){.type = COMMAND_BEGIN_EPOCH, .epoch = epoch, .count = 1, .text = slice_str("restored")});
-    open.epoch = epoch;
+              (struct command){.type = COMMAND_BEGIN_EPOCH,
+                               .begin_epoch = {.epoch = epoch, .keep_grants = 1, .reason = slice_str("restored")}});
+    open.open_cluster.epoch = epoch;
     tell_seed(story, "open-cluster", open);
 }
 
 static void wrong_clocks(struct story *story)
 {
     struct command set = by_ops(COMMAND_SET_TIME, "", "");
-    set.until_ms = story->now_ms + DAY_MS;
-    tell_seed(story, "doubt-time", (struct command){.type = COMMAND_DOUBT_TIME});
+    set.set_time.time_ms = story->now_ms + DAY_MS;
+    tell_seed(story, "doubt-time", (struct command){.type = COMMAND_MARK_TIME_UNVERIFIED});
     tell_seed(story, "set-time", set);
 }
 

@@ -27,11 +27,11 @@ const char *sample_command_name(enum command_type type)
         [COMMAND_ADVANCE] = "advance",
         [COMMAND_SET_ROLES] = "set-roles",
         [COMMAND_INIT] = "init",
-        [COMMAND_REGISTER] = "register",
-        [COMMAND_RECEIPTS] = "receipts",
-        [COMMAND_END_POINT] = "end-point",
-        [COMMAND_SESSION_BEGIN] = "session-begin",
-        [COMMAND_SESSION_END] = "session-end",
+        [COMMAND_REGISTER_POINT] = "register",
+        [COMMAND_RECORD_RECEIPTS] = "receipts",
+        [COMMAND_DEREGISTER_POINT] = "end-point",
+        [COMMAND_REPORT_SESSION_START] = "session-begin",
+        [COMMAND_REPORT_SESSION_END] = "session-end",
         [COMMAND_REVOKE_MATCHING] = "revoke-matching",
     };
     return names[type];
@@ -40,38 +40,42 @@ const char *sample_command_name(enum command_type type)
 /* A grant that fuzz_command.c has in its store, so that most commands take effect there. */
 static struct command about_grant(enum command_type type)
 {
-    struct command command = {.type = type, .key = fixture_key(9), .principal = slice_str("user:a"), .grant = {{1}}};
+    struct command command = {.type = type, .key = fixture_key(9), .principal = slice_str("user:a")};
+    command_set_grant(&command, (struct grant_id){{1}});
     if (type == COMMAND_USE)
-        command.count = 1;
-    else
-        command.text = slice_str("as asked");
+        command.use.count = 1;
+    fixture_set_comment(&command, "as asked");
     return command;
 }
 
 /* About the point that fuzz_command.c has in its store; its revocation has opened the barrier. */
 static struct command about_point(enum command_type type)
 {
-    struct command command = {.type = type, .principal = slice_str("user:a"), .instance = {{1}}};
+    struct command command = {.type = type, .principal = slice_str("user:a")};
     switch (type) {
-    case COMMAND_REGISTER:
-        command.text = slice_str("edge-1");
-        command.instance.bytes[0] = 2;
-        command.scope = slice_str("db/* web/shop");
-        command.lease_ms = LIMIT_LEASE_MS_DEFAULT;
-        command.address = slice_str("postgresql://db-1:5432");
-        command.locations = slice_str("db/* db-1:5432\nweb/shop web-1:/var/lib/lapse");
-        command.max_work_ms = LIMIT_MAX_WORK_MS_MIN;
+    case COMMAND_REGISTER_POINT:
+        command.register_point.point = slice_str("edge-1");
+        command.register_point.instance.bytes[0] = 2;
+        command.register_point.scope = slice_str("db/* web/shop");
+        command.register_point.lease_ms = LIMIT_LEASE_MS_DEFAULT;
+        command.register_point.address = slice_str("postgresql://db-1:5432");
+        command.register_point.locations = slice_str("db/* db-1:5432\nweb/shop web-1:/var/lib/lapse");
+        command.register_point.max_work_ms = LIMIT_MAX_WORK_MS_MIN;
         return command;
-    case COMMAND_RECEIPTS:
+    case COMMAND_RECORD_RECEIPTS:
         return fixture_receipt(FUZZ_BARRIER, 1, RECEIPT_FAILED, T0);
-    case COMMAND_END_POINT:
-        return (struct command){.type = type, .instance = {{1}}, .count = POINT_END_LEASE_EXPIRED};
-    case COMMAND_SESSION_BEGIN:
-        command.text = slice_str("sshd pts/3");
-        command.grant.bytes[0] = FUZZ_ACTIVE_GRANT;
-        /* fall through */
+    case COMMAND_DEREGISTER_POINT:
+        return (struct command){.type = COMMAND_DEREGISTER_POINT,
+                                .deregister_point = {.instance = {{1}}, .cause = POINT_END_LEASE_EXPIRED}};
+    case COMMAND_REPORT_SESSION_START:
+        command.report_session_start.description = slice_str("sshd pts/3");
+        command.report_session_start.grant.bytes[0] = FUZZ_ACTIVE_GRANT;
+        command.report_session_start.instance.bytes[0] = 1;
+        command.report_session_start.session.bytes[0] = 2;
+        return command;
     default:
-        command.session.bytes[0] = type == COMMAND_SESSION_BEGIN ? 2 : 1;
+        command.report_session_end.instance.bytes[0] = 1;
+        command.report_session_end.session.bytes[0] = 1;
         return command;
     }
 }
@@ -81,10 +85,10 @@ static struct command bulk_revocation(void)
     return (struct command){.type = COMMAND_REVOKE_MATCHING,
                             .key = fixture_key(9),
                             .principal = slice_str("user:a"),
-                            .text = slice_str("they left"),
-                            .filter = {.subject = slice_str("user:b"),
-                                       .resource = slice_str("db/*"),
-                                       .states = 1u << GRANT_PENDING | 1u << GRANT_ACTIVE}};
+                            .revoke_matching = {.reason = slice_str("they left"),
+                                                .filter = {.subject = slice_str("user:b"),
+                                                           .resource = slice_str("db/*"),
+                                                           .states = 1u << GRANT_PENDING | 1u << GRANT_ACTIVE}}};
 }
 
 struct command sample_command(enum command_type type)
@@ -93,31 +97,31 @@ struct command sample_command(enum command_type type)
     switch (type) {
     case COMMAND_REQUEST:
         command.key = fixture_key(9);
-        command.grant.bytes[0] = 3;
-        command.terms = sample_terms();
-        command.terms.resource = slice_str("db/x");
-        command.terms.actions[0] = slice_str("read");
-        command.terms.n_actions = 1;
-        command.terms.subject = slice_str("user:b");
-        command.terms.not_before_ms = 5000;
-        command.terms.pending_until_ms = 4000;
+        command.request.grant.bytes[0] = 3;
+        command.request.terms = sample_terms();
+        command.request.terms.resource = slice_str("db/x");
+        command.request.terms.actions[0] = slice_str("read");
+        command.request.terms.n_actions = 1;
+        command.request.terms.subject = slice_str("user:b");
+        command.request.terms.not_before_ms = 5000;
+        command.request.terms.pending_until_ms = 4000;
         return command;
     case COMMAND_ADVANCE:
-        return (struct command){.type = type, .count = 100};
+        return (struct command){.type = COMMAND_ADVANCE, .advance.max_timers = 100};
     case COMMAND_SET_ROLES:
-        command.member = slice_str("spiffe://example.org/user/*");
-        command.roles = ROLE_REQUESTER | ROLE_APPROVER;
+        command.set_roles.member = slice_str("spiffe://example.org/user/*");
+        command.set_roles.roles = ROLE_REQUESTER | ROLE_APPROVER;
         return command;
     case COMMAND_INIT:
-        return (struct command){.type = type,
-                                .epoch = 7,
-                                .cluster = slice_str(FIXTURE_CLUSTER),
-                                .member = slice_str("user:a"),
-                                .roles = ROLE_ALL};
+        return (struct command){.type = COMMAND_INIT,
+                                .init = {.epoch = 7,
+                                         .cluster = slice_str(FIXTURE_CLUSTER),
+                                         .first_operator = slice_str("user:a"),
+                                         .roles = ROLE_ALL}};
     case COMMAND_REVOKE_MATCHING:
         return bulk_revocation();
     default:
-        return type >= COMMAND_REGISTER ? about_point(type) : about_grant(type);
+        return type >= COMMAND_REGISTER_POINT ? about_point(type) : about_grant(type);
     }
 }
 
@@ -138,15 +142,15 @@ static struct command widest_request(void)
     struct command command = sample_command(COMMAND_REQUEST);
     for (uint32_t i = 0; i < LIMIT_LABELS; i++) {
         (void)snprintf(names[i], sizeof names[i], "n%02u", i);
-        command.terms.labels[i] = (struct grant_label){slice_str(names[i]), slice_str("v")};
+        command.request.terms.labels[i] = (struct grant_label){slice_str(names[i]), slice_str("v")};
     }
     for (uint32_t i = 0; i < LIMIT_ACTIONS; i++)
-        command.terms.actions[i] = slice_str(names[i]);
+        command.request.terms.actions[i] = slice_str(names[i]);
     for (uint32_t i = 0; i < LIMIT_NETWORKS; i++)
-        command.terms.binding.networks[i] = slice_str("10.0.0.0/8");
-    command.terms.n_labels = LIMIT_LABELS;
-    command.terms.n_actions = LIMIT_ACTIONS;
-    command.terms.binding.n_networks = LIMIT_NETWORKS;
+        command.request.terms.binding.networks[i] = slice_str("10.0.0.0/8");
+    command.request.terms.n_labels = LIMIT_LABELS;
+    command.request.terms.n_actions = LIMIT_ACTIONS;
+    command.request.terms.binding.n_networks = LIMIT_NETWORKS;
     return command;
 }
 
@@ -157,20 +161,20 @@ void seed_commands(void)
         seed_command(sample_command_name(type), &command);
     }
     struct command command = sample_command(COMMAND_REQUEST);
-    command.terms.parent.bytes[0] = 1;
+    command.request.terms.parent.bytes[0] = 1;
     seed_command("request-below-another", &command);
     command = sample_command(COMMAND_REQUEST);
-    command.terms.requested_via = command.principal;
-    command.terms.resource = slice_str("mcp/files/read");
-    command.shown_login = command.shown_token = slice_str("0123456789abcdef0123456789abcdef");
+    command.request.terms.requested_via = command.principal;
+    command.request.terms.resource = slice_str("mcp/files/read");
+    command.request.presented_login = command.request.presented_token = slice_str("0123456789abcdef0123456789abcdef");
     seed_command("request-through-a-door", &command);
     command = about_grant(COMMAND_USE);
-    command.lasts = true;
+    command.use.in_progress = true;
     seed_command("use-that-lasts", &command);
     command = widest_request();
     seed_command("request-widest", &command);
     command = sample_command(COMMAND_SET_ROLES);
-    command.roles = 0;
+    command.set_roles.roles = 0;
     seed_command("set-roles-none", &command);
     command = about_grant(COMMAND_REVOKE);
     memset(&command.key, 0, sizeof command.key);
@@ -203,7 +207,8 @@ void seed_commands(void)
     struct buf receipts;
     buf_init(&receipts, LIMIT_COMMAND_BYTES);
     CHECK(lapse_is_ok(receipts_add(&receipts, &batch)));
-    seed_command("receipts-in-a-batch", &(struct command){.type = COMMAND_RECEIPTS, .receipts = buf_slice(&receipts)});
+    seed_command("receipts-in-a-batch",
+                 &(struct command){.type = COMMAND_RECORD_RECEIPTS, .record_receipts.receipts = buf_slice(&receipts)});
     buf_free(&receipts);
 }
 
@@ -214,14 +219,14 @@ static void request(struct store *store, uint64_t number, struct grant terms)
     struct command command = fixture_request(number);
     command.key = fixture_key(number);
     if (terms.subject.len > 0) {
-        command.terms = terms;
-        command.terms.policy = (struct slice){0}; /* none is applied here */
+        command.request.terms = terms;
+        command.request.terms.policy = (struct slice){0}; /* none is applied here */
     } else {
-        command.terms.duration_ms = terms.duration_ms > 0 ? terms.duration_ms : 1800000;
-        command.terms.not_before_ms = terms.not_before_ms;
-        command.terms.pending_until_ms = terms.pending_until_ms;
-        command.terms.max_uses = terms.max_uses;
-        command.terms.parent = terms.parent;
+        command.request.terms.duration_ms = terms.duration_ms > 0 ? terms.duration_ms : 1800000;
+        command.request.terms.not_before_ms = terms.not_before_ms;
+        command.request.terms.pending_until_ms = terms.pending_until_ms;
+        command.request.terms.max_uses = terms.max_uses;
+        command.request.terms.parent = terms.parent;
     }
     fixture_must(store, command, T0);
 }
@@ -229,8 +234,7 @@ static void request(struct store *store, uint64_t number, struct grant terms)
 static void about(struct store *store, enum command_type type, uint64_t number, const char *principal)
 {
     struct command command = fixture_about(type, number, principal);
-    if (type != COMMAND_USE)
-        command.text = slice_str("why");
+    fixture_set_comment(&command, "why");
     fixture_must(store, command, T0 + 1000);
 }
 
@@ -288,11 +292,11 @@ static struct store *store_of_approvals(void)
         about(store, COMMAND_APPROVE, i, "user:a2");
     about(store, COMMAND_APPROVE, 4, "user:b1");
     struct command command = fixture_request(5);
-    command.terms.resource = slice_str("web/shop");
+    command.request.terms.resource = slice_str("web/shop");
     fixture_must(store, command, T0);
     for (uint64_t i = 6; i <= 7; i++) {
         command = fixture_request(i);
-        command.terms.break_glass = true;
+        command.request.terms.break_glass = true;
         fixture_must(store, command, T0 + (int64_t)(i - 6) * 25000);
     }
     fixture_must(store, fixture_advance(100), T0 + 31000);
@@ -310,12 +314,12 @@ static struct store *store_of_a_family(void)
 
 static struct command session(uint64_t number, uint64_t instance, uint64_t grant)
 {
-    return (struct command){.type = COMMAND_SESSION_BEGIN,
+    return (struct command){.type = COMMAND_REPORT_SESSION_START,
                             .principal = slice_str("user:ep"),
-                            .text = slice_str("sshd pts/3"),
-                            .grant = fixture_id(grant),
-                            .instance = fixture_random_id(instance),
-                            .session = fixture_random_id(number)};
+                            .report_session_start = {.description = slice_str("sshd pts/3"),
+                                                     .grant = fixture_id(grant),
+                                                     .instance = fixture_random_id(instance),
+                                                     .session = fixture_random_id(number)}};
 }
 
 /* Points in each state, barriers open and done, receipts of each level but one, sessions. */
@@ -336,10 +340,10 @@ static struct store *store_of_points(void)
         struct command revoke = fixture_about(COMMAND_REVOKE, i + 1, "user:ops");
         barriers[i] = fixture_must(store, revoke, T0 + 1000).revision;
     }
-    fixture_must(
-        store,
-        (struct command){.type = COMMAND_END_POINT, .instance = fixture_random_id(1), .count = POINT_END_LEFT_OPEN},
-        T0 + 1000);
+    fixture_must(store,
+                 (struct command){.type = COMMAND_DEREGISTER_POINT,
+                                  .deregister_point = {.instance = fixture_random_id(1), .cause = POINT_END_LEFT_OPEN}},
+                 T0 + 1000);
     fixture_must(store, fixture_receipt(barriers[0], 2, RECEIPT_ENFORCED, T0 + 1000), T0 + 1000);
     fixture_must(store, fixture_receipt(barriers[0], 3, RECEIPT_FAILED, T0 + 1000), T0 + 1000);
     fixture_must(store, fixture_receipt(barriers[1], 2, RECEIPT_ENFORCED, T0 + 1000), T0 + 1000);

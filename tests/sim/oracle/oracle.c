@@ -419,7 +419,7 @@ void oracle_applied(struct oracle *oracle, uint32_t place, uint64_t index, const
     }
     if (cursor->next == oracle->n_commands) {
         if (outcome->error.code == LAPSE_OK &&
-            (command->type == COMMAND_SET_TIME || command->type == COMMAND_DOUBT_TIME)) {
+            (command->type == COMMAND_SET_TIME || command->type == COMMAND_MARK_TIME_UNVERIFIED)) {
             clock_model_set(&oracle->clock, store_cluster_time(store)->slow_until_ms);
         }
         first_application(oracle, applied, command, outcome, time_ms);

@@ -316,7 +316,7 @@ static void ended(struct enforcement_model *model, const struct command *command
     uint64_t first = model->revision - outcome->n_events + 1, end = outcome->revision;
     for (uint64_t revision = end; revision >= first; revision--) {
         const struct known_grant *grant = ended_at(model, revision);
-        bool named = grant != NULL && grant_id_compare(grant->id, command->grant) == 0;
+        bool named = grant != NULL && grant_id_compare(grant->id, command_get_grant(command)) == 0;
         if (grant == NULL) {
             end = revision - 1; /* the previous family's barrier was done at once */
             continue;
@@ -339,7 +339,7 @@ static void ended(struct enforcement_model *model, const struct command *command
 static void locked(struct enforcement_model *model, const struct command *command, const struct store_outcome *outcome)
 {
     struct lock lock;
-    lapse_result decoded = lock_decode(command->value, &lock, NULL);
+    lapse_result decoded = lock_decode(command->lock.lock, &lock, NULL);
     CHECK(lapse_is_ok(decoded));
     if (lock.kind == LOCK_POINT) {
         return;
@@ -382,8 +382,8 @@ void enforcement_model_applied(struct enforcement_model *model, const struct com
                 (command->type == COMMAND_REMOVE_ACCOUNT && outcome->n_events > 1)) &&
                works) {
         logged_out(model, outcome);
-    } else if (command->type == COMMAND_RECEIPTS) {
-        note_receipts(model, command->receipts);
+    } else if (command->type == COMMAND_RECORD_RECEIPTS) {
+        note_receipts(model, command->record_receipts.receipts);
     }
     for (uint32_t i = 0; i < model->n_barriers; i++) {
         if (model->barriers[i].closing) {

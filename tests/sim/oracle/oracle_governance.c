@@ -463,12 +463,12 @@ void governance_model_first(struct governance_model *model, uint32_t place, cons
                             const struct store_outcome *outcome, const struct store *store)
 {
     if (command->type == COMMAND_OFFBOARD && outcome->error.code == LAPSE_OK && !outcome->repeated) {
-        check_offboarded(model, place, command->member, store);
+        check_offboarded(model, place, command->offboard.subject, store);
         model->counts.offboarded++;
     }
     if ((command->type == COMMAND_REVOKE || command->type == COMMAND_COMPLETE) && outcome->error.code == LAPSE_OK &&
         !outcome->repeated) {
-        access_given_up(model, command->grant, store);
+        access_given_up(model, command_get_grant(command), store);
     }
     if (outcome->error.code == LAPSE_OK && !outcome->repeated) {
         login_applied(model, command, store);

@@ -79,7 +79,7 @@ void login_lock_event(struct governance_model *model, const struct store_event *
 static void take_groups(struct governance_model *model, const struct command *command)
 {
     struct login login;
-    lapse_result decoded = login_decode(command->value, false, &login, NULL);
+    lapse_result decoded = login_decode(command_get_object(command), false, &login, NULL);
     CHECK(lapse_is_ok(decoded));
     struct seen_login *seen = login_find(model, login.key);
     seen->in_group = false;

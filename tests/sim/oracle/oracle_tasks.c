@@ -202,7 +202,7 @@ void tasks_model_applied(struct tasks_model *model, const struct command *comman
 {
     const bool ends = command->type == COMMAND_REVOKE || command->type == COMMAND_COMPLETE;
     const struct seen_task *task =
-        ends && outcome->error.code == LAPSE_OK && !outcome->repeated ? find(model, command->grant) : NULL;
+        ends && outcome->error.code == LAPSE_OK && !outcome->repeated ? find(model, command_get_grant(command)) : NULL;
     for (uint32_t i = 0; task != NULL && i < task->n_grants; i++) {
         if (task->grants[i].until_ms > outcome->time_ms) {
             sim_fail(model->sim, "tasks", "a task is ended at revision %" PRIu64 ", and one of its grants goes on",

@@ -73,7 +73,7 @@ static const struct lease_leader_io *real_leader_io;
 
 static void propose_unless_far_nodes(void *arg, const struct command *command)
 {
-    if (command->type != COMMAND_ALLOW_FAR_NODES)
+    if (command->type != COMMAND_ALLOW_DISTANT_NODES)
         real_leader_io->propose(arg, command);
 }
 
@@ -167,7 +167,7 @@ WRAP(lapse_result, exposure_report_decode,
 
 WRAP(lapse_result, exposures_apply_report, (struct apply * apply))
 {
-    const uint32_t point = points_find(&apply->store->points, &apply->command->instance);
+    const uint32_t point = points_find(&apply->store->points, &apply->command->report_exposures.instance);
     committed_version = point == 0 ? 0 : points_at(&apply->store->points, point)->report_version;
     faults_keep_report(apply->command);
     is_reporting = true;

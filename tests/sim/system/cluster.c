@@ -246,7 +246,7 @@ bool cluster_commit(enum core_op op, struct command *command)
     call->answered = wake_caller;
     call->method = "/simulation";
     core_own_domains(node->core, &domains);
-    command->names = op != CORE_OWN_WRITE ? domains.revision : 0;
+    command->domains_revision = op != CORE_OWN_WRITE ? domains.revision : 0;
     if (op != CORE_WRITE)
         random_bytes(command->key.bytes, sizeof command->key.bytes);
     CHECK(lapse_is_ok(command_encode(command, &call->command)));

@@ -257,10 +257,10 @@ static void forge_report(struct random_id instance)
     struct wire_writer writer = wire_writer(&value);
     exposure_report_write(
         &writer, &(struct exposure_report){.version = UINT32_MAX, .revision = revision, .scan_revision = revision});
-    (void)cluster_commit(CORE_WRITE, &(struct command){.type = COMMAND_REPORT_EXPOSURES,
-                                                       .principal = slice_str(ENFORCER),
-                                                       .instance = instance,
-                                                       .value = buf_slice(&value)});
+    (void)cluster_commit(CORE_WRITE,
+                         &(struct command){.type = COMMAND_REPORT_EXPOSURES,
+                                           .principal = slice_str(ENFORCER),
+                                           .report_exposures = {.instance = instance, .report = buf_slice(&value)}});
 }
 
 /* A lock on an enforcement point fences its instance, which then exits. An attacker may report in its name. */
@@ -357,13 +357,16 @@ void faults_keep_report(const struct command *command)
     if (!feature_is_enabled(WITH_DELAYED_REPORTS) || n_kept_reports == ARRAY_LEN(kept_reports))
         return;
     for (const struct command *kept = kept_reports; kept < kept_reports + n_kept_reports; kept++)
-        if (random_id_equal(&kept->instance, &command->instance) && slice_equal(kept->value, command->value))
+        if (random_id_equal(&kept->report_exposures.instance, &command->report_exposures.instance) &&
+            slice_equal(kept->report_exposures.report, command->report_exposures.report))
             return;
-    void *value = memcpy(mem_alloc(command->value.len), command->value.data, command->value.len);
-    kept_reports[n_kept_reports++] = (struct command){.type = COMMAND_REPORT_EXPOSURES,
-                                                      .principal = slice_str(ENFORCER),
-                                                      .instance = command->instance,
-                                                      .value = slice_of(value, command->value.len)};
+    void *value = memcpy(mem_alloc(command->report_exposures.report.len), command->report_exposures.report.data,
+                         command->report_exposures.report.len);
+    kept_reports[n_kept_reports++] =
+        (struct command){.type = COMMAND_REPORT_EXPOSURES,
+                         .principal = slice_str(ENFORCER),
+                         .report_exposures = {.instance = command->report_exposures.instance,
+                                              .report = slice_of(value, command->report_exposures.report.len)}};
 }
 
 /* A slow node can commit its copy of a report after the point has sent that report and later ones to another node. */

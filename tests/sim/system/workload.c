@@ -123,7 +123,7 @@ bool workload_log_in(struct person *person)
     struct buf value;
     buf_init(&value, SIZE_MAX);
     CHECK(lapse_is_ok(login_encode(&login, &value)));
-    command.value = buf_slice(&value);
+    command_set_object(&command, buf_slice(&value));
     const bool is_committed = cluster_commit(CORE_LOG_IN, &command);
     if (is_committed && command.type == COMMAND_LOG_IN)
         person->login = known;

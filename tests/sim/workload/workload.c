@@ -74,8 +74,8 @@ static struct slice name_resource(struct workload_op *op, uint32_t resource, con
 
 static void name_target(struct workload_op *op, uint32_t subject, uint32_t resource, const char *suffix)
 {
-    op->command.terms.subject = name_in(op->subject, "user:sub", subject);
-    op->command.terms.resource = name_resource(op, resource, suffix);
+    op->command.request.terms.subject = name_in(op->subject, "user:sub", subject);
+    op->command.request.terms.resource = name_resource(op, resource, suffix);
 }
 
 /* --- Choosing --- */
@@ -117,8 +117,8 @@ static void give_role(struct workload *workload, struct workload_op *op)
     act_as_operator(op);
     op->command.type = COMMAND_SET_ROLES;
     snprintf(op->member, sizeof(op->member), "%s", bindings[i].member);
-    op->command.member = slice_str(op->member);
-    op->command.roles = bindings[i].roles;
+    op->command.set_roles.member = slice_str(op->member);
+    op->command.set_roles.roles = bindings[i].roles;
 }
 
 static void begin_op(struct workload *workload, struct workload_op *op)
@@ -145,7 +145,7 @@ static void extend(struct workload *workload, struct workload_op *op)
     if (sim_chance(workload->sim, 800000)) {
         act_as(op, "user:req", known->requester);
     }
-    op->command.terms = (struct grant){.extends = known->id};
+    op->command.request.terms = (struct grant){.extends = known->id};
 }
 
 static void request(struct workload *workload, struct workload_op *op)
@@ -157,7 +157,7 @@ static void request(struct workload *workload, struct workload_op *op)
         extend(workload, op);
     } else if (workload->n_known > 0 && sim_chance(sim, 250000)) {
         const struct known_grant *parent = draw_known(workload);
-        op->command.terms.parent = parent->id;
+        op->command.request.terms.parent = parent->id;
         name_target(op, parent->subject, parent->resource, "/x");
     } else {
         name_target(op, (uint32_t)sim_below(sim, SUBJECTS), (uint32_t)sim_below(sim, RESOURCES), "/*");
@@ -167,7 +167,7 @@ static void request(struct workload *workload, struct workload_op *op)
 static void bulk_revoke(struct workload *workload, struct workload_op *op)
 {
     struct sim *sim = workload->sim;
-    struct store_filter *filter = &op->command.filter;
+    struct store_filter *filter = &op->command.revoke_matching.filter;
     op->command.type = COMMAND_REVOKE_MATCHING;
     act_as_operator(op);
     if (sim_chance(sim, 600000)) {
@@ -224,7 +224,7 @@ static void record_use(struct workload *workload, struct workload_op *op, struct
     use_batch_write(&writer, &(struct use_batch){.sequence = 1});
     grant_use_put(&writer, FIELD_USE_BATCH_USES,
                   &(struct grant_use){.grant_id = slice_str(id), .count = 1 + sim_below(workload->sim, 100)});
-    op->command.value = slice_of(memcpy(op->value, bytes.data, bytes.len), bytes.len);
+    command_set_object(&op->command, slice_of(memcpy(op->value, bytes.data, bytes.len), bytes.len));
     buf_free(&bytes);
 }
 
@@ -233,7 +233,9 @@ static void act_on(struct workload *workload, struct workload_op *op, enum comma
     struct sim *sim = workload->sim;
     const struct known_grant *known = draw_known(workload);
     op->command.type = type;
-    op->command.grant = known->id;
+    if (command_has_grant(type)) {
+        command_set_grant(&op->command, known->id);
+    }
     switch (type) {
     case COMMAND_APPROVE:
     case COMMAND_DENY:
@@ -241,9 +243,9 @@ static void act_on(struct workload *workload, struct workload_op *op, enum comma
         break;
     case COMMAND_USE:
         act_as(op, "user:ep", 1);
-        op->command.count = 1 + (uint32_t)sim_below(sim, 2);
-        op->command.lasts = op->command.key.bytes[0] % 4 == 0;
-        op->command.count -= op->command.lasts;
+        op->command.use.count = 1 + (uint32_t)sim_below(sim, 2);
+        op->command.use.in_progress = op->command.key.bytes[0] % 4 == 0;
+        op->command.use.count -= op->command.use.in_progress;
         break;
     case COMMAND_RECORD_USE:
         record_use(workload, op, known->id);
@@ -273,13 +275,13 @@ static void upgrade(struct workload *workload, struct workload_op *op)
 {
     struct sim *sim = workload->sim;
     act_as_operator(op);
-    op->command.type = (enum command_type)NEXT_NUMBER;
-    op->command.address = slice_str("noted");
     if (all_know_the_next_level(sim) && sim_chance(sim, 200000)) {
         sim->raises_level = true;
-        op->command.type = COMMAND_SET_LEVEL;
-        op->command.address = (struct slice){0};
-        op->command.count = nodes_new_level(sim);
+        op->command.type = COMMAND_SET_FEATURE_LEVEL;
+        op->command.set_feature_level.feature_level = nodes_new_level(sim);
+    } else {
+        op->command.type = (enum command_type)NEXT_NUMBER;
+        op->command.unlock.name = slice_str("noted"); /* See tests/next/next_schema.py. */
     }
 }
 
@@ -353,10 +355,10 @@ void workload_fill(struct workload *workload, struct workload_op *op, int64_t no
     if (op->is_read || op->command.type != COMMAND_REQUEST) {
         return;
     }
-    struct grant *terms = &op->command.terms;
+    struct grant *terms = &op->command.request.terms;
     uint8_t random[10];
     sim_random_bytes(sim, random, sizeof(random));
-    op->command.grant = grant_id_make(now_ms, random);
+    op->command.request.grant = grant_id_make(now_ms, random);
     if (!grant_id_is_zero(terms->extends)) {
         terms->justification = slice_str("not done yet");
         terms->duration_ms = sim_chance(sim, 800000) ? draw_duration_ms(sim) : 0;
@@ -397,17 +399,18 @@ void workload_succeeded(struct workload *workload, const struct workload_op *op)
         return;
     }
     struct known_grant *known = &workload->recent[workload->n_known++ % RECENT];
-    known->id = op->command.grant;
+    known->id = op->command.request.grant;
     known->requester = (uint32_t)(op->principal[8] - '0');
     known->subject = (uint32_t)(op->subject[8] - '0');
     known->resource = (uint32_t)(op->resource[4] - '0');
-    known->break_glass = op->command.terms.break_glass;
+    known->break_glass = op->command.request.terms.break_glass;
 }
 
 void workload_query(const struct workload_op *op, struct grant_query *query)
 {
-    *query = (struct grant_query){
-        .subject = op->command.terms.subject, .resource = op->command.terms.resource, .action = slice_str("read")};
+    *query = (struct grant_query){.subject = op->command.request.terms.subject,
+                                  .resource = op->command.request.terms.resource,
+                                  .action = slice_str("read")};
     query->key = op->command.login;
     if (op->by_token) {
         query->subject = (struct slice){0};

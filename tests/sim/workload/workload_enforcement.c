@@ -38,17 +38,18 @@ static void register_instance(struct sim_node *node)
     char principal[32], locations[32];
     snprintf(locations, sizeof(locations), "%.*s host", (int)strcspn(scopes[number], " "), scopes[number]);
     snprintf(principal, sizeof(principal), "user:ep%u", number);
-    struct command command = {.type = COMMAND_REGISTER,
-                              .principal = slice_str(principal),
-                              .names = store_own_domains(replica_store(node->replica))->revision,
-                              .text = slice_str(principal + strlen("user:")),
-                              .scope = slice_str(scopes[number]),
-                              .locations = slice_str(locations),
-                              .lease_ms = 1500,
-                              .max_work_ms = sim_chance(node->sim, 300000) ? LIMIT_MAX_WORK_MS_MIN : 0,
-                              .count = nodes_new_level(node->sim),
-                              .ends = ends[number % ARRAY_LEN(ends)]};
-    sim_random_bytes(node->sim, command.instance.bytes, sizeof(command.instance.bytes));
+    struct command command = {
+        .type = COMMAND_REGISTER_POINT,
+        .principal = slice_str(principal),
+        .domains_revision = store_own_domains(replica_store(node->replica))->revision,
+        .register_point = {.point = slice_str(principal + strlen("user:")),
+                           .scope = slice_str(scopes[number]),
+                           .locations = slice_str(locations),
+                           .lease_ms = 1500,
+                           .max_work_ms = sim_chance(node->sim, 300000) ? LIMIT_MAX_WORK_MS_MIN : 0,
+                           .feature_level = nodes_new_level(node->sim),
+                           .ends = ends[number % ARRAY_LEN(ends)]}};
+    sim_random_bytes(node->sim, command.register_point.instance.bytes, sizeof(command.register_point.instance.bytes));
     sim_random_bytes(node->sim, command.key.bytes, sizeof(command.key.bytes));
     submit_command(node, &command);
 }
@@ -59,7 +60,8 @@ static void end_instance(struct sim_node *node)
     struct point point;
     if (store_point_at(store, (uint32_t)sim_below(node->sim, store_points(store) + 1), &point)) {
         uint32_t reason = (uint32_t)sim_between(node->sim, POINT_END_LEASE_EXPIRED, POINT_END_LEFT_OPEN);
-        submit_command(node, &(struct command){.type = COMMAND_END_POINT, .instance = point.instance, .count = reason});
+        submit_command(node, &(struct command){.type = COMMAND_DEREGISTER_POINT,
+                                               .deregister_point = {.instance = point.instance, .cause = reason}});
     }
 }
 
@@ -69,8 +71,8 @@ static void submit_value(struct sim_node *node, struct command command, struct s
     char name[LIMIT_PRINCIPAL + 1];
     CHECK(slice_to_cstr(principal, name, sizeof(name)));
     command.principal = slice_str(name);
-    command.names = store_own_domains(replica_store(node->replica))->revision;
-    command.value = buf_slice(value);
+    command.domains_revision = store_own_domains(replica_store(node->replica))->revision;
+    command_set_object(&command, buf_slice(value));
     submit_command(node, &command);
     buf_free(value);
 }
@@ -106,8 +108,8 @@ static void report_exposures(struct sim_node *node)
                                                              .sessions = buf_slice(&sessions)});
     buf_free(&grants);
     buf_free(&sessions);
-    submit_value(node, (struct command){.type = COMMAND_REPORT_EXPOSURES, .instance = point.instance}, point.principal,
-                 &value);
+    submit_value(node, (struct command){.type = COMMAND_REPORT_EXPOSURES, .report_exposures.instance = point.instance},
+                 point.principal, &value);
 }
 
 static void attest_exposure(struct sim_node *node)
@@ -121,7 +123,8 @@ static void attest_exposure(struct sim_node *node)
         return;
     }
     CHECK(exposure_read(object->value, &exposure));
-    struct command command = {.type = COMMAND_RESOLVE_EXPOSURE, .revision = exposure.id, .text = slice_str("verified")};
+    struct command command = {.type = COMMAND_RESOLVE_EXPOSURE,
+                              .resolve_exposure = {.id = exposure.id, .reason = slice_str("verified")}};
     sim_random_bytes(node->sim, command.key.bytes, sizeof(command.key.bytes));
     buf_init(&value, LIMIT_OBJECT_BYTES);
     struct wire_writer writer = wire_writer(&value);
@@ -152,7 +155,8 @@ static void submit_receipts(struct sim_node *node)
         }
     }
     if (n > 0) {
-        submit_command(node, &(struct command){.type = COMMAND_RECEIPTS, .receipts = buf_slice(&receipts)});
+        submit_command(
+            node, &(struct command){.type = COMMAND_RECORD_RECEIPTS, .record_receipts.receipts = buf_slice(&receipts)});
     }
     buf_free(&receipts);
 }

@@ -33,17 +33,28 @@ static enum command_type draw_kind(struct sim *sim)
     static const struct {
         enum command_type type;
         uint32_t weight;
-    } kinds[] = {{COMMAND_LOCK, 12},          {COMMAND_UNLOCK, 20},
-                 {COMMAND_OFFBOARD, 2},       {COMMAND_APPLY_POLICY, 16},
-                 {COMMAND_REMOVE_POLICY, 4},  {COMMAND_PUT_ELIGIBILITY, 12},
-                 {COMMAND_CERTIFY, 6},        {COMMAND_REMOVE_ELIGIBILITY, 2},
-                 {COMMAND_START_CAMPAIGN, 4}, {COMMAND_CLOSE_CAMPAIGN, 1},
-                 {COMMAND_CLOSE_REVIEW, 25},  {COMMAND_SET_TOKEN, 12},
-                 {COMMAND_SET_ROLES, 4},      {COMMAND_SET_ROLE_TERM, 3},
-                 {COMMAND_SET_DOMAIN, 1},     {COMMAND_REPORT_STANDING, 4},
-                 {COMMAND_SET_LIFECYCLE, 4},  {COMMAND_CONFIRM_HOLD, 8},
-                 {COMMAND_DISMISS_HOLD, 2},   {COMMAND_SET_CATALOG, 2},
-                 {COMMAND_APPLY_CHANGES, 8},  {COMMAND_PREFER_LEADER, 2}};
+    } kinds[] = {{COMMAND_LOCK, 12},
+                 {COMMAND_UNLOCK, 20},
+                 {COMMAND_OFFBOARD, 2},
+                 {COMMAND_APPLY_POLICY, 16},
+                 {COMMAND_REMOVE_POLICY, 4},
+                 {COMMAND_PUT_ELIGIBILITY, 12},
+                 {COMMAND_CERTIFY_ELIGIBILITY, 6},
+                 {COMMAND_REMOVE_ELIGIBILITY, 2},
+                 {COMMAND_START_CAMPAIGN, 4},
+                 {COMMAND_CLOSE_CAMPAIGN, 1},
+                 {COMMAND_CLOSE_REVIEW, 25},
+                 {COMMAND_SET_TOKEN, 12},
+                 {COMMAND_SET_ROLES, 4},
+                 {COMMAND_SET_ROLE_EXPIRY, 3},
+                 {COMMAND_SET_LOCAL_DOMAIN, 1},
+                 {COMMAND_REPORT_STANDING_ACCESS, 4},
+                 {COMMAND_SET_LIFECYCLE, 4},
+                 {COMMAND_CONFIRM_HOLD, 8},
+                 {COMMAND_DISMISS_HOLD, 2},
+                 {COMMAND_SET_CATALOG, 2},
+                 {COMMAND_APPLY_CHANGES, 8},
+                 {COMMAND_PREFER_LEADER, 2}};
     uint32_t total = 0;
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
         total += kinds[i].weight;
@@ -89,8 +100,8 @@ static void draw_roles(struct sim *sim, struct workload_op *op)
     static const char *const members[] = {"user:req0", "user:sub0", "spiffe://sim.test/user/req0",
                                           "spiffe://sim.test/user/app0", "spiffe://sim.test/user/sub1"};
     snprintf(op->member, sizeof(op->member), "%s", PICK(sim, members));
-    op->command.member = slice_str(op->member);
-    op->command.roles = sim_chance(sim, 700000) ? ROLE_REQUESTER | ROLE_APPROVER : 0;
+    op->command.set_roles.member = slice_str(op->member);
+    op->command.set_roles.roles = sim_chance(sim, 700000) ? ROLE_REQUESTER | ROLE_APPROVER : 0;
 }
 
 /* Chooses the kind and writes the target to op->member. */
@@ -128,14 +139,14 @@ static void name_lock(struct governance *governance, struct workload_op *op)
         enum lock_kind kind = draw_lock(sim, op);
         put_lock_name(kind, op->member, op->name);
     }
-    op->command.name = slice_str(op->name);
+    op->command.unlock.name = slice_str(op->name);
 }
 
 static void close_review(struct sim *sim, struct workload_op *op, const struct governed_grant *grant)
 {
-    op->command.grant = grant->id;
-    op->command.count = REVIEW_JUSTIFIED;
-    op->command.text = slice_str("looked at");
+    op->command.close_review.grant = grant->id;
+    op->command.close_review.verdict = REVIEW_JUSTIFIED;
+    op->command.close_review.comment = slice_str("looked at");
     if (sim_chance(sim, 150000)) {
         act_as(op, "user:req", grant->requester);
     } else {
@@ -152,38 +163,37 @@ static void name_what(struct governance *governance, struct workload_op *op)
         name_lock(governance, op);
         break;
     case COMMAND_OFFBOARD:
-        command->member = draw_person(sim, op);
+        command->offboard.subject = draw_person(sim, op);
         break;
     case COMMAND_REMOVE_POLICY:
-        command->name = governance_is_heavy(sim) && sim_chance(sim, 100000)
-                            ? slice_str("base")
-                            : name_object(op, "p", sim_below(sim, POLICIES));
+        command->remove_policy.name = governance_is_heavy(sim) && sim_chance(sim, 100000)
+                                          ? slice_str("base")
+                                          : name_object(op, "p", sim_below(sim, POLICIES));
         break;
     case COMMAND_REMOVE_ELIGIBILITY:
-    case COMMAND_CERTIFY:
-        command->name = name_object(op, "e", sim_below(sim, ELIGIBILITIES));
+    case COMMAND_CERTIFY_ELIGIBILITY:
+        command_set_name(command, name_object(op, "e", sim_below(sim, ELIGIBILITIES)));
         break;
     case COMMAND_CLOSE_CAMPAIGN:
-        command->name = name_object(op, "c", sim_below(sim, CAMPAIGNS));
+        command->close_campaign.name = name_object(op, "c", sim_below(sim, CAMPAIGNS));
         break;
     case COMMAND_SET_LIFECYCLE:
-        command->value = slice_str("\x08\x01"); /* one mover: so that holds open among so few */
-        command->text = (struct slice){0};
+        command->set_lifecycle.settings = slice_str("\x08\x01"); /* one mover: so that holds open among so few */
         break;
     case COMMAND_PREFER_LEADER: /* up to three of the nodes 3, 1, 2, 3, 1 in a row */
-        command->value =
+        command->prefer_leader.preference =
             slice_of(&"\n\2\10\3\n\2\10\1\n\2\10\2\n\2\10\3\n\2\10\1"[4 * sim_below(sim, 3)], 4 * sim_below(sim, 4));
-        command->text = (struct slice){0};
         break;
     case COMMAND_CONFIRM_HOLD:
     case COMMAND_DISMISS_HOLD:
-        command->name = sim_chance(sim, 600000) ? name_object(op, "policy:p", sim_below(sim, POLICIES))
-                                                : slice_str(sim_chance(sim, 500000) ? "eligibility" : "roles");
+        command_set_name(command, sim_chance(sim, 600000)
+                                      ? name_object(op, "policy:p", sim_below(sim, POLICIES))
+                                      : slice_str(sim_chance(sim, 500000) ? "eligibility" : "roles"));
         break;
-    case COMMAND_SET_DOMAIN:
-        command->name = sim_chance(sim, 500000) ? slice_str("corp.example") : slice_str("other.example");
-        command->count = (uint32_t)sim_below(sim, 2);
-        command->text = (struct slice){0};
+    case COMMAND_SET_LOCAL_DOMAIN:
+        command->set_local_domain.domain =
+            sim_chance(sim, 500000) ? slice_str("corp.example") : slice_str("other.example");
+        command->set_local_domain.add = (uint32_t)sim_below(sim, 2);
         break;
     default:
         break;
@@ -203,23 +213,22 @@ void governance_next(struct governance *governance, struct workload_op *op, cons
         command->type = COMMAND_LOCK;
     }
     act_as_operator(op);
-    command->text = slice_str("as planned");
+    if (command_has_reason(command->type)) {
+        command_set_reason(command, slice_str("as planned"));
+    }
     if (command->type == COMMAND_CLOSE_REVIEW) {
         close_review(sim, op, grant);
     } else if (command->type == COMMAND_SET_TOKEN) {
-        command->grant = grant->id;
-        command->text = (struct slice){0};
+        command->set_token.grant = grant->id;
         act_as(op, "user:req", grant->requester);
-    } else if (command->type == COMMAND_REPORT_STANDING || command->type == COMMAND_SET_CATALOG) {
-        command->text = (struct slice){0};
+    } else if (command->type == COMMAND_REPORT_STANDING_ACCESS || command->type == COMMAND_SET_CATALOG) {
         act_as(op, "user:ep", sim_below(sim, 2));
     } else if (command->type == COMMAND_SET_ROLES) {
-        command->text = (struct slice){0};
         draw_roles(sim, op);
-    } else if (command->type == COMMAND_SET_ROLE_TERM) {
-        command->member = slice_str("user:stand-in");
-        command->roles = sim_chance(sim, 500000) ? ROLE_AUDITOR : ROLE_AUDITOR | ROLE_OPERATOR;
-        command->until_ms = -sim_between(sim, 100, 3000);
+    } else if (command->type == COMMAND_SET_ROLE_EXPIRY) {
+        command->set_role_expiry.member = slice_str("user:stand-in");
+        command->set_role_expiry.roles = sim_chance(sim, 500000) ? ROLE_AUDITOR : ROLE_AUDITOR | ROLE_OPERATOR;
+        command->set_role_expiry.expires_ms = -sim_between(sim, 100, 3000);
     } else if (command->type == COMMAND_LOCK) {
         op->lock_kind = draw_lock(sim, op);
     } else {
@@ -234,7 +243,7 @@ static void end_value(struct workload_op *op, struct buf *out, lapse_result enco
 {
     CHECK(lapse_is_ok(encoded) && out->len <= sizeof(op->value));
     memcpy(op->value, out->data, out->len);
-    op->command.value = slice_of(op->value, out->len);
+    command_set_object(&op->command, slice_of(op->value, out->len));
     buf_free(out);
 }
 
@@ -244,7 +253,6 @@ static void fill_lock(struct sim *sim, struct workload_op *op, int64_t now_ms)
     if (lock.kind == LOCK_POINT || !governance_is_heavy(sim) || sim_chance(sim, 800000)) {
         lock.until_ms = now_ms + sim_between(sim, 20, 800);
     }
-    op->command.text = (struct slice){0};
     struct buf out;
     buf_init(&out, sizeof(op->value));
     end_value(op, &out, lock_encode(&lock, &out));
@@ -377,7 +385,6 @@ static void fill_policy(struct governance *governance, struct workload_op *op)
     policy.revoke_disallowed = sim_chance(sim, 300000);
     policy.rules = draft.rules;
     policy.n_rules = draft.n_rules;
-    op->command.text = (struct slice){0};
     buf_init(&out, sizeof(op->value));
     end_value(op, &out, policy_encode(&policy, &out));
 }
@@ -393,7 +400,6 @@ static void fill_eligibility(struct sim *sim, struct workload_op *op, int64_t no
                                       .reason = slice_str("on the rota"),
                                       .expires_ms = now_ms + sim_between(sim, 100, 8000)};
     struct buf out;
-    op->command.text = (struct slice){0};
     buf_init(&out, sizeof(op->value));
     end_value(op, &out, eligibility_encode(&eligibility, &out));
 }
@@ -413,7 +419,6 @@ static void fill_campaign(struct sim *sim, struct workload_op *op, int64_t now_m
         campaign.resources[campaign.n_resources++] = slice_str(PICK(sim, scopes));
     }
     struct buf out;
-    op->command.text = (struct slice){0};
     buf_init(&out, sizeof(op->value));
     end_value(op, &out, campaign_encode(&campaign, &out));
 }
@@ -424,7 +429,7 @@ static void fill_token(struct governance *governance, struct workload_op *op)
     if (!sim_chance(governance->sim, 150000) || !governance_draw_token(governance, op->value)) {
         sim_random_bytes(governance->sim, op->value, 32);
     }
-    op->command.value = slice_of(op->value, 32);
+    op->command.set_token.token_sha256 = slice_of(op->value, 32);
 }
 
 /* Few accounts, so that they come and go again. */
@@ -468,13 +473,15 @@ static void fill_changes(struct governance *governance, struct workload_op *op, 
     struct wire_writer writer = wire_writer(&out);
     change_set_write(&writer, &(struct change_set){.reason = slice_str("as planned")});
     fill_policy(governance, op);
-    if (op->name[0] == 'p' && op->command.value.len < sizeof(op->value) - 200) {
-        change_item_put(&writer, FIELD_CHANGE_SET_ITEMS,
-                        &(struct change_item){ITEM_POLICY, slice_str(op->name), .policy = op->command.value});
+    if (op->name[0] == 'p' && command_get_object(&op->command).len < sizeof(op->value) - 200) {
+        change_item_put(
+            &writer, FIELD_CHANGE_SET_ITEMS,
+            &(struct change_item){ITEM_POLICY, slice_str(op->name), .policy = command_get_object(&op->command)});
     }
     fill_eligibility(sim, op, now_ms);
-    change_item_put(&writer, FIELD_CHANGE_SET_ITEMS,
-                    &(struct change_item){ITEM_ELIGIBILITY, slice_str(op->name), .eligibility = op->command.value});
+    change_item_put(
+        &writer, FIELD_CHANGE_SET_ITEMS,
+        &(struct change_item){ITEM_ELIGIBILITY, slice_str(op->name), .eligibility = command_get_object(&op->command)});
     if (sim_chance(sim, 200000)) {
         change_item_put(&writer, FIELD_CHANGE_SET_ITEMS, &(struct change_item){ITEM_ISSUER, slice_str("none"), true});
     }
@@ -494,8 +501,8 @@ void governance_fill(struct governance *governance, struct workload_op *op, int6
     case COMMAND_PUT_ELIGIBILITY:
         fill_eligibility(sim, op, now_ms);
         break;
-    case COMMAND_CERTIFY:
-        op->command.until_ms = now_ms + sim_between(sim, 100, 8000);
+    case COMMAND_CERTIFY_ELIGIBILITY:
+        op->command.certify_eligibility.expires_ms = now_ms + sim_between(sim, 100, 8000);
         break;
     case COMMAND_START_CAMPAIGN:
         fill_campaign(sim, op, now_ms);
@@ -503,7 +510,7 @@ void governance_fill(struct governance *governance, struct workload_op *op, int6
     case COMMAND_SET_CATALOG:
         fill_catalog(sim, op);
         break;
-    case COMMAND_REPORT_STANDING:
+    case COMMAND_REPORT_STANDING_ACCESS:
         fill_standing(sim, op);
         break;
     case COMMAND_APPLY_CHANGES:

@@ -67,7 +67,7 @@ static enum command_type draw_type(struct sim *sim)
            : ball < 92 ? COMMAND_PUT_ISSUER
            : ball < 98 ? COMMAND_SET_ROLES
            : ball < 99 ? (sim_chance(sim, 500000) ? COMMAND_REMOVE_ISSUER : COMMAND_REGISTER_CERTIFICATE)
-                       : COMMAND_FREE_NAME;
+                       : COMMAND_RELEASE_NAME;
 }
 
 /* Writes the provider's present name of somebody to op->subject. */
@@ -129,14 +129,14 @@ static void log_out(struct logins *logins, struct workload_op *op, const struct 
     if (sim_chance(sim, 500000)) {
         struct slice key = slice_of(known->key, sizeof(known->key));
         CHECK(slice_to_cstr(login_name(slice_str(known->subject), key, name), op->name, sizeof(op->name)));
-        op->command.name = slice_str(op->name);
+        op->command.log_out.name = slice_str(op->name);
     } else {
-        op->command.member = slice_str(op->member);
+        op->command.log_out.subject = slice_str(op->member);
     }
     if (sim_chance(sim, 400000)) {
         snprintf(op->principal, sizeof(op->principal), "%s", known->subject);
     }
-    op->command.text = slice_str("a laptop is gone");
+    op->command.log_out.reason = slice_str("a laptop is gone");
 }
 
 void logins_next(struct logins *logins, struct workload_op *op)
@@ -159,18 +159,18 @@ void logins_next(struct logins *logins, struct workload_op *op)
     } else if (command->type == COMMAND_REMOVE_ACCOUNT) {
         draw_person(sim, op->member);
         snprintf(op->name, sizeof(op->name), ISSUER " %s", op->member);
-        command->name = slice_str(op->name);
+        command->remove_account.name = slice_str(op->name);
     } else if (command->type == COMMAND_LOG_OUT) {
         log_out(logins, op, known);
     } else if (command->type == COMMAND_SET_ROLES) {
-        command->member = slice_str(SIM_GROUP);
-        command->roles = ROLE_APPROVER;
+        command->set_roles.member = slice_str(SIM_GROUP);
+        command->set_roles.roles = ROLE_APPROVER;
     } else if (command->type == COMMAND_REMOVE_ISSUER) {
-        command->name = slice_str(ISSUER);
+        command->remove_issuer.name = slice_str(ISSUER);
     } else if (command->type == COMMAND_REGISTER_CERTIFICATE) {
-        command->until_ms = 1 + (int64_t)sim_below(sim, 1000000);
-    } else if (command->type == COMMAND_FREE_NAME) {
-        command->name = draw_person(sim, op->member);
+        command->register_certificate.expires_ms = 1 + (int64_t)sim_below(sim, 1000000);
+    } else if (command->type == COMMAND_RELEASE_NAME) {
+        command->release_name.name = draw_person(sim, op->member);
     }
     bool by_issuer = command->type == COMMAND_LOG_IN || command->type == COMMAND_RENEW_LOGIN;
     command->principal = by_issuer ? (struct slice){0} : slice_str(op->principal);
@@ -182,7 +182,7 @@ static void end_value(struct workload_op *op, struct buf *out, lapse_result enco
 {
     CHECK(lapse_is_ok(encoded) && out->len <= sizeof(op->value));
     memcpy(op->value, out->data, out->len);
-    op->command.value = slice_of(op->value, out->len);
+    command_set_object(&op->command, slice_of(op->value, out->len));
     buf_free(out);
 }
 

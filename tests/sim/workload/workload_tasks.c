@@ -55,7 +55,7 @@ static void apply_policy(struct sim *sim, struct workload_op *op)
     lapse_result encoded = policy_encode(&policy, &bytes);
     CHECK(lapse_is_ok(encoded));
     op->command.type = COMMAND_APPLY_POLICY;
-    op->command.value = slice_of(memcpy(op->value, bytes.data, bytes.len), bytes.len);
+    op->command.apply_policy.policy = slice_of(memcpy(op->value, bytes.data, bytes.len), bytes.len);
     buf_free(&bytes);
 }
 
@@ -64,7 +64,7 @@ static void request(struct tasks *tasks, struct workload_op *op, uint64_t known)
     static const char *const resources[] = {"db/r4/*", "db/r4/*",    "db/r4/*",    "db/r4/x",   "db/r4/x",
                                             "db/r0",   SIM_HARMLESS, SIM_HARMLESS, SIM_HARMFUL, SIM_DENIED};
     struct sim *sim = tasks->sim;
-    struct grant *terms = &op->command.terms;
+    struct grant *terms = &op->command.request.terms;
     const uint64_t ball = tasks->n_grants == 0 ? 0 : sim_below(sim, 100);
     op->command.type = COMMAND_REQUEST;
     op->command.principal =
@@ -93,8 +93,8 @@ void tasks_next(struct tasks *tasks, struct workload_op *op)
     command->principal = name(op->principal, "user:operator");
     if (!tasks->has_role) {
         command->type = COMMAND_SET_ROLES;
-        command->member = slice_str(AGENTS "*");
-        command->roles = ROLE_REQUESTER;
+        command->set_roles.member = slice_str(AGENTS "*");
+        command->set_roles.roles = ROLE_REQUESTER;
         return;
     }
     if (!tasks->has_policy || ball < 1) {
@@ -105,10 +105,9 @@ void tasks_next(struct tasks *tasks, struct workload_op *op)
         request(tasks, op, known);
         return;
     }
-    command->grant = tasks->grants[known].id;
     if (ball < 72) {
         command->type = COMMAND_USE;
-        command->count = 1 + (uint32_t)sim_below(sim, 2);
+        command->use.count = 1 + (uint32_t)sim_below(sim, 2);
         command->principal = name(op->principal, "user:ep1");
     } else if (ball < 88) {
         command->type = ball < 85 ? COMMAND_APPROVE : COMMAND_DENY;
@@ -119,6 +118,7 @@ void tasks_next(struct tasks *tasks, struct workload_op *op)
         command->type = COMMAND_COMPLETE;
         command->principal = name(op->principal, tasks->grants[known].subject);
     }
+    command_set_grant(command, tasks->grants[known].id);
 }
 
 void tasks_succeeded(struct tasks *tasks, const struct workload_op *op)
@@ -127,7 +127,7 @@ void tasks_succeeded(struct tasks *tasks, const struct workload_op *op)
     tasks->has_policy |= op->command.type == COMMAND_APPLY_POLICY;
     if (op->command.type == COMMAND_REQUEST) {
         const uint64_t at = tasks->n_grants++ % KNOWN_TASK_GRANTS;
-        tasks->grants[at].id = op->command.grant;
+        tasks->grants[at].id = op->command.request.grant;
         (void)name(tasks->grants[at].subject, op->subject);
     }
 }

@@ -28,15 +28,16 @@ struct store_outcome export_fixture_do(struct export_fixture *fixture, struct co
 
 static void set_roles(struct export_fixture *fixture, const char *member, uint32_t roles)
 {
-    struct command command = {
-        .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .member = slice_str(member), .roles = roles};
+    struct command command = {.type = COMMAND_SET_ROLES,
+                              .principal = slice_str("user:ops"),
+                              .set_roles = {.member = slice_str(member), .roles = roles}};
     export_fixture_do(fixture, command);
 }
 
 void export_fixture_init(struct export_fixture *fixture)
 {
-    struct command init = {
-        .type = COMMAND_INIT, .cluster = slice_str("test"), .epoch = 7, .member = slice_str("user:ops")};
+    struct command init = {.type = COMMAND_INIT,
+                           .init = {.cluster = slice_str("test"), .epoch = 7, .first_operator = slice_str("user:ops")}};
     memset(fixture, 0, sizeof *fixture);
     fixture->store = store_new(NULL);
     fixture->now_ms = T0;

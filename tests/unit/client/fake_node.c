@@ -191,9 +191,9 @@ static void on_request(struct grpc_call *call, struct slice message)
         return;
     }
     struct position position = point_now(node->cluster);
-    command.terms.state = GRANT_PENDING;
+    command.request.terms.state = GRANT_PENDING;
     buf_init(&answer, LIMIT_MESSAGE_OUT);
-    CHECK(lapse_is_ok(PROTO_ENCODE(&answer, mutation_response, PROTO_POINT(position), .grant = &command.terms,
+    CHECK(lapse_is_ok(PROTO_ENCODE(&answer, mutation_response, PROTO_POINT(position), .grant = &command.request.terms,
                                    .replayed = false, .barrier = NULL)));
     grpc_call_reply(call, buf_slice(&answer));
     buf_free(&answer);

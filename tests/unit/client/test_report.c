@@ -98,12 +98,8 @@ static uint64_t revoke_at_point(uint64_t number, uint64_t instance, int64_t ms, 
 
 static struct command session(enum command_type type, uint64_t number, uint64_t instance)
 {
-    return (struct command){.type = type,
-                            .principal = slice_str("user:ep"),
-                            .grant = type == COMMAND_SESSION_BEGIN ? fixture_id(number) : (struct grant_id){{0}},
-                            .instance = fixture_random_id(instance),
-                            .session = fixture_random_id(100 + number),
-                            .text = slice_str(type == COMMAND_SESSION_BEGIN ? "psql from 10.2.0.9" : "")};
+    const bool starts = type == COMMAND_REPORT_SESSION_START;
+    return fixture_session(type, 100 + number, instance, starts ? number : 0, starts ? "psql from 10.2.0.9" : "");
 }
 
 static char *render(void (*print)(FILE *out, const struct layout *layout), layout_builder build, const json_t *document)
@@ -249,9 +245,10 @@ Test(evidence, does_not_take_a_nodes_word_for_receipts)
 
 Test(evidence, finds_the_revocation_of_many_that_ended_it)
 {
-    struct command sweep = {
-        .type = COMMAND_REVOKE_MATCHING, .principal = slice_str("user:ops"), .text = slice_str("left")};
-    sweep.filter.subject = slice_str("user:dev1");
+    struct command sweep = {.type = COMMAND_REVOKE_MATCHING,
+                            .principal = slice_str("user:ops"),
+                            .revoke_matching.reason = slice_str("left")};
+    sweep.revoke_matching.filter.subject = slice_str("user:dev1");
     export_fixture_grant(&fixture, 1);
     export_fixture_grant(&fixture, 2);
     export_fixture_do(&fixture, fixture_register("edge-5", 5, "db/*"));
@@ -274,13 +271,13 @@ Test(evidence, tells_sessions_and_which_outlived_the_grant)
 {
     export_fixture_grant(&fixture, 1);
     export_fixture_do(&fixture, fixture_register("edge-5", 5, "db/*"));
-    export_fixture_do(&fixture, session(COMMAND_SESSION_BEGIN, 1, 5));
+    export_fixture_do(&fixture, session(COMMAND_REPORT_SESSION_START, 1, 5));
     export_fixture_do(&fixture, fixture_about(COMMAND_COMPLETE, 1, "user:dev1"));
     json_t *document = document_from(1, 1);
     must_stand(document, "Sessions", "MISSING");
     json_decref(document);
     fixture.now_ms += 3700;
-    export_fixture_do(&fixture, session(COMMAND_SESSION_END, 1, 5));
+    export_fixture_do(&fixture, session(COMMAND_REPORT_SESSION_END, 1, 5));
     document = document_from(1, 1);
     const json_t *told = json_array_get(audit_member(document, "sessions"), 0);
     must_stand(document, "Sessions", "PRESENT");
@@ -293,10 +290,10 @@ Test(evidence, gives_a_point_its_lease_to_end_a_session)
 {
     export_fixture_grant(&fixture, 1);
     export_fixture_do(&fixture, fixture_register("edge-5", 5, "db/*"));
-    export_fixture_do(&fixture, session(COMMAND_SESSION_BEGIN, 1, 5));
+    export_fixture_do(&fixture, session(COMMAND_REPORT_SESSION_START, 1, 5));
     export_fixture_do(&fixture, fixture_about(COMMAND_COMPLETE, 1, "user:dev1"));
     fixture.now_ms += 3000;
-    export_fixture_do(&fixture, session(COMMAND_SESSION_END, 1, 5));
+    export_fixture_do(&fixture, session(COMMAND_REPORT_SESSION_END, 1, 5));
     json_t *document = document_from(1, 1);
     const json_t *told = json_array_get(audit_member(document, "sessions"), 0);
     expect_null(audit_member(told, "after_end_ms"));
@@ -340,8 +337,8 @@ Test(evidence, of_a_child_is_complete_however_its_parent_ended)
     for (uint64_t i = 0; i < ARRAY_LEN(ends); i++) {
         uint64_t parent = 10 * i + 1, child = 10 * i + 2;
         struct command request = fixture_request(parent), derived = fixture_request(child);
-        request.terms.max_uses = 1;
-        derived.terms.parent = fixture_id(parent);
+        request.request.terms.max_uses = 1;
+        derived.request.terms.parent = fixture_id(parent);
         export_fixture_do(&fixture, request);
         export_fixture_do(&fixture, fixture_about(COMMAND_APPROVE, parent, "user:app1"));
         export_fixture_do(&fixture, derived);
@@ -368,7 +365,7 @@ Test(report, counts_the_parents_barrier_for_children_that_are_revoked_later)
     export_fixture_grant(&fixture, 1);
     for (uint64_t child = 2; child <= last; child++) {
         struct command request = fixture_request(child);
-        request.terms.parent = fixture_id(1);
+        request.request.terms.parent = fixture_id(1);
         export_fixture_do(&fixture, request);
         export_fixture_do(&fixture, fixture_about(COMMAND_APPROVE, child, "user:app1"));
     }
@@ -465,8 +462,8 @@ static void must_be_harmless(const char *page)
 Test(evidence, makes_a_page_that_loads_and_runs_nothing_whatever_people_write)
 {
     struct command request = fixture_request(1);
-    request.terms.justification = slice_str(hostile);
-    request.terms.ticket = slice_str("<b>T</b>");
+    request.request.terms.justification = slice_str(hostile);
+    request.request.terms.ticket = slice_str("<b>T</b>");
     export_fixture_do(&fixture, request);
     export_fixture_do(&fixture, fixture_about(COMMAND_APPROVE, 1, "user:app1"));
     revoke_at_point(1, 5, 12, RECEIPT_FAILED);
@@ -602,10 +599,10 @@ Test(report, names_sessions_that_outlived_their_grant)
 {
     export_fixture_grant(&fixture, 1);
     export_fixture_do(&fixture, fixture_register("edge-5", 5, "db/*"));
-    export_fixture_do(&fixture, session(COMMAND_SESSION_BEGIN, 1, 5));
+    export_fixture_do(&fixture, session(COMMAND_REPORT_SESSION_START, 1, 5));
     export_fixture_do(&fixture, fixture_about(COMMAND_COMPLETE, 1, "user:dev1"));
     fixture.now_ms += 5000;
-    export_fixture_do(&fixture, session(COMMAND_SESSION_END, 1, 5));
+    export_fixture_do(&fixture, session(COMMAND_REPORT_SESSION_END, 1, 5));
     json_t *document = report_of(0, INT64_MAX, 1);
     must_count(document, "sessions", 1);
     must_count(document, "outlived_grant", 1);
@@ -822,7 +819,7 @@ Test(ocsf, gives_every_record_what_the_schema_requires)
 {
     export_fixture_grant(&fixture, 1);
     export_fixture_do(&fixture, fixture_register("edge-5", 5, "db/*"));
-    export_fixture_do(&fixture, session(COMMAND_SESSION_BEGIN, 1, 5));
+    export_fixture_do(&fixture, session(COMMAND_REPORT_SESSION_START, 1, 5));
     export_fixture_do(&fixture, fixture_about(COMMAND_REVOKE, 1, "user:ops"));
     for (uint64_t revision = 1; revision <= fixture.n; revision++) {
         static const char *const required[] = {"class_uid",        "category_uid",         "activity_id",

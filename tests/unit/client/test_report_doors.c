@@ -16,8 +16,7 @@ static void bind(const char *member, uint32_t roles)
 {
     export_fixture_do(&fixture, (struct command){.type = COMMAND_SET_ROLES,
                                                  .principal = slice_str("user:ops"),
-                                                 .member = slice_str(member),
-                                                 .roles = roles});
+                                                 .set_roles = {.member = slice_str(member), .roles = roles}});
 }
 
 static void setup(void)
@@ -54,9 +53,9 @@ static void report(const char *prober, struct probe_report report)
 static void grant(uint64_t number, const char *who, const char *resource, int64_t duration_ms)
 {
     struct command request = fixture_request(number);
-    request.principal = request.terms.subject = slice_str(who);
-    request.terms.resource = slice_str(resource);
-    request.terms.duration_ms = duration_ms;
+    request.principal = request.request.terms.subject = slice_str(who);
+    request.request.terms.resource = slice_str(resource);
+    request.request.terms.duration_ms = duration_ms;
     fixture.now_ms += 1000;
     export_fixture_do(&fixture, request);
     export_fixture_do(&fixture, fixture_about(COMMAND_APPROVE, number, "user:app1"));

@@ -62,7 +62,7 @@ static void must_tell(int64_t from_ms, int64_t to_ms, const uint64_t *numbers, c
 static void grant_for(uint64_t number, const char *resource)
 {
     struct command request = fixture_request(number);
-    request.terms.resource = slice_str(resource);
+    request.request.terms.resource = slice_str(resource);
     export_fixture_do(&fixture, request);
     export_fixture_do(&fixture, fixture_about(COMMAND_APPROVE, number, "user:app1"));
 }
@@ -139,15 +139,16 @@ Test(who, had_access_by_a_subtree_and_to_anything_in_one)
 Test(who, had_access_by_a_derived_grant_and_by_the_one_that_extends_it)
 {
     struct command derived = fixture_request(2);
-    struct command more = {.type = COMMAND_REQUEST, .grant = fixture_id(3), .principal = slice_str("user:req1")};
+    struct command more = {
+        .type = COMMAND_REQUEST, .principal = slice_str("user:req1"), .request.grant = fixture_id(3)};
     int64_t began = fixture.now_ms;
     grant_for(1, "db/prod/*");
-    derived.terms.parent = fixture_id(1);
+    derived.request.terms.parent = fixture_id(1);
     export_fixture_do(&fixture, derived);
     export_fixture_do(&fixture, fixture_about(COMMAND_APPROVE, 2, "user:app1"));
-    more.terms.extends = fixture_id(1);
-    more.terms.justification = slice_str("one more");
-    more.terms.duration_ms = 60000;
+    more.request.terms.extends = fixture_id(1);
+    more.request.terms.justification = slice_str("one more");
+    more.request.terms.duration_ms = 60000;
     fixture.now_ms += 10000;
     export_fixture_do(&fixture, more);
     export_fixture_do(&fixture, fixture_about(COMMAND_APPROVE, 3, "user:app1"));
@@ -157,25 +158,21 @@ Test(who, had_access_by_a_derived_grant_and_by_the_one_that_extends_it)
 
 static struct command session(enum command_type type, uint64_t grant, uint64_t number)
 {
-    return (struct command){.type = type,
-                            .principal = slice_str("user:ep"),
-                            .grant = type == COMMAND_SESSION_BEGIN ? fixture_id(grant) : (struct grant_id){{0}},
-                            .instance = fixture_random_id(5),
-                            .session = fixture_random_id(number),
-                            .text = slice_str(type == COMMAND_SESSION_BEGIN ? "psql" : "statements=3")};
+    const bool starts = type == COMMAND_REPORT_SESSION_START;
+    return fixture_session(type, number, 5, starts ? grant : 0, starts ? "psql" : "statements=3");
 }
 
 Test(who, is_told_with_the_sessions_of_the_period_and_the_points_that_stopped)
 {
     export_fixture_do(&fixture, fixture_register("edge-5", 5, "db/*"));
     grant_for(1, "db/prod/orders");
-    export_fixture_do(&fixture, session(COMMAND_SESSION_BEGIN, 1, 101));
+    export_fixture_do(&fixture, session(COMMAND_REPORT_SESSION_START, 1, 101));
     fixture.now_ms += 1000;
-    export_fixture_do(&fixture, session(COMMAND_SESSION_END, 1, 101));
+    export_fixture_do(&fixture, session(COMMAND_REPORT_SESSION_END, 1, 101));
     int64_t from = fixture.now_ms += 1000;
-    export_fixture_do(&fixture, session(COMMAND_SESSION_BEGIN, 1, 102));
+    export_fixture_do(&fixture, session(COMMAND_REPORT_SESSION_START, 1, 102));
     fixture.now_ms += 1000;
-    export_fixture_do(&fixture, session(COMMAND_SESSION_END, 1, 102));
+    export_fixture_do(&fixture, session(COMMAND_REPORT_SESSION_END, 1, 102));
     export_fixture_do(&fixture, fixture_about(COMMAND_REVOKE, 1, "user:ops"));
     fixture.now_ms += 25;
     export_fixture_do(&fixture, fixture_receipt(fixture.n, 5, RECEIPT_ENFORCED, fixture.now_ms));

@@ -130,10 +130,17 @@ static void note_command(const struct core_call *call)
     struct command *command = &f.written[f.n_written];
     CHECK(f.n_written < ASKED_MAX);
     expect(lapse_is_ok(command_decode(buf_slice(&call->command), command)));
-    expect(slice_to_cstr(command->text, f.texts[f.n_written], sizeof f.texts[0]));
-    if (command->type == COMMAND_REGISTER)
-        expect(slice_to_cstr(command->scope, f.scope, sizeof f.scope));
-    command->text = slice_of(NULL, 0); /* borrowed from the call */
+    /* The slices of the command become invalid when the call is freed. */
+    struct slice text = command_get_reason(command);
+    if (command->type == COMMAND_REGISTER_POINT) {
+        text = command->register_point.point;
+        expect(slice_to_cstr(command->register_point.scope, f.scope, sizeof f.scope));
+    } else if (command->type == COMMAND_REPORT_SESSION_START) {
+        text = command->report_session_start.description;
+    } else if (command->type == COMMAND_REPORT_SESSION_END) {
+        text = command->report_session_end.record;
+    }
+    expect(slice_to_cstr(text, f.texts[f.n_written], sizeof f.texts[0]));
     f.n_written++;
 }
 
@@ -143,7 +150,7 @@ static void take_write(struct core_call *call)
     if (f.holds_writes)
         return;
     uint64_t quorum = f.quorum_revision;
-    if (f.written[f.n_written - 1].type == COMMAND_REGISTER)
+    if (f.written[f.n_written - 1].type == COMMAND_REGISTER_POINT)
         f.quorum_revision = f.registered_revision;
     answer(call, &f.write);
     f.quorum_revision = quorum;

@@ -157,14 +157,12 @@ static struct store_outcome apply(const struct command *command)
 static struct random_id point_that_ends(const char *id, enum termination_mode ends)
 {
     struct random_id instance = {{(uint8_t)++next_instance}};
-    const struct command command = {.type = COMMAND_REGISTER,
-                                    .key = fixture_key(1000 + next_instance),
-                                    .principal = slice_str("user:ep"),
-                                    .text = slice_str(id),
-                                    .instance = instance,
-                                    .scope = slice_str("db/*"),
-                                    .lease_ms = 3000,
-                                    .ends = ends};
+    const struct command command = {
+        .type = COMMAND_REGISTER_POINT,
+        .key = fixture_key(1000 + next_instance),
+        .principal = slice_str("user:ep"),
+        .register_point = {
+            .point = slice_str(id), .instance = instance, .scope = slice_str("db/*"), .lease_ms = 3000, .ends = ends}};
     (void)apply(&command);
     return instance;
 }
@@ -196,7 +194,7 @@ static void receipt(uint64_t barrier, struct random_id instance, enum receipt_le
     struct buf bytes;
     buf_init(&bytes, 4096);
     CHECK(lapse_is_ok(receipts_add(&bytes, &receipt)));
-    const struct command command = {.type = COMMAND_RECEIPTS, .receipts = buf_slice(&bytes)};
+    const struct command command = {.type = COMMAND_RECORD_RECEIPTS, .record_receipts.receipts = buf_slice(&bytes)};
     (void)apply(&command);
     buf_free(&bytes);
 }
@@ -209,8 +207,7 @@ static void fail_session(uint64_t barrier, struct random_id instance, const char
     encode_exposure_report(&report, 2, fixture_id(next_grant), reason);
     (void)apply(&(struct command){.type = COMMAND_REPORT_EXPOSURES,
                                   .principal = slice_str("user:ep"),
-                                  .instance = instance,
-                                  .value = buf_slice(&report)});
+                                  .report_exposures = {.instance = instance, .report = buf_slice(&report)}});
     buf_free(&report);
     receipt(barrier, instance, RECEIPT_ENFORCED);
 }
@@ -298,7 +295,8 @@ Test(core_barrier, a_wait_ends_with_the_last_receipt_and_tells_the_barrier)
     receipt(outcome.revision, one, RECEIPT_ENFORCED);
     flush();
     expect_not(answered);
-    (void)apply(&(struct command){.type = COMMAND_END_POINT, .instance = two, .count = POINT_END_LEASE_EXPIRED});
+    (void)apply(&(struct command){.type = COMMAND_DEREGISTER_POINT,
+                                  .deregister_point = {.instance = two, .cause = POINT_END_LEASE_EXPIRED}});
     flush();
     expect(answered);
     says(call, LAPSE_OK, "");
@@ -499,11 +497,11 @@ Test(core_barrier, a_revocation_of_many_is_done_when_its_bulk_revocation_and_its
     struct random_id one = point("edge-1");
     for (int i = 0; i < 3; i++)
         (void)active_grant();
-    const struct command command = {.type = COMMAND_REVOKE_MATCHING,
-                                    .key = fixture_key(99),
-                                    .principal = slice_str("user:ops"),
-                                    .text = slice_str("left"),
-                                    .filter = {.subject = slice_str("user:dev1")}};
+    const struct command command = {
+        .type = COMMAND_REVOKE_MATCHING,
+        .key = fixture_key(99),
+        .principal = slice_str("user:ops"),
+        .revoke_matching = {.reason = slice_str("left"), .filter = {.subject = slice_str("user:dev1")}}};
     struct store_outcome outcome = apply(&command);
     bool answered;
     struct core_call *call = new_call(CORE_BULK_REVOKE, ENFORCED, 1000, &answered);

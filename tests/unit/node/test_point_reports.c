@@ -66,12 +66,12 @@ Test(point_reports, a_session_is_written_in_the_name_of_its_instance)
     send_session(true, 5);
     send_session(false, 5);
     expect_eq(f.n_written, 3);
-    expect_eq(f.written[1].type, COMMAND_SESSION_BEGIN);
+    expect_eq(f.written[1].type, COMMAND_REPORT_SESSION_START);
     expect_str_eq(f.texts[1], "sshd pts/5");
-    expect_arr_eq(f.written[1].instance.bytes, instance, 16);
-    expect_eq(grant_id_compare(f.written[1].grant, some_grant()), 0);
-    expect_eq(f.written[2].type, COMMAND_SESSION_END);
-    expect_arr_eq(f.written[2].session.bytes, f.written[1].session.bytes, 16);
+    expect_arr_eq(f.written[1].report_session_start.instance.bytes, instance, 16);
+    expect_eq(grant_id_compare(f.written[1].report_session_start.grant, some_grant()), 0);
+    expect_eq(f.written[2].type, COMMAND_REPORT_SESSION_END);
+    expect_arr_eq(f.written[2].report_session_end.session.bytes, f.written[1].report_session_start.session.bytes, 16);
 }
 
 Test(point_reports, the_end_of_a_session_never_overtakes_its_beginning)
@@ -88,7 +88,7 @@ Test(point_reports, the_end_of_a_session_never_overtakes_its_beginning)
     answer(f.asked[0], &f.write);
     fixture_run();
     expect_eq(f.n_asked, 1);
-    expect_eq(f.written[f.n_written - 1].type, COMMAND_SESSION_END);
+    expect_eq(f.written[f.n_written - 1].type, COMMAND_REPORT_SESSION_END);
 }
 
 Test(point_reports, a_session_that_is_not_recorded_is_counted_and_the_stream_goes_on)
@@ -150,8 +150,8 @@ Test(point_reports, G8_bounded_reports_of_all_streams_share_the_core_and_each_ha
     answer(f.asked[0], &f.write);
     fixture_run();
     expect_eq(f.n_asked, 2);
-    expect_eq(f.written[f.n_written - 2].type, COMMAND_SESSION_BEGIN, "who came first");
-    expect_eq(f.written[f.n_written - 1].type, COMMAND_REGISTER, "and not all that he has before the next one");
+    expect_eq(f.written[f.n_written - 2].type, COMMAND_REPORT_SESSION_START, "who came first");
+    expect_eq(f.written[f.n_written - 1].type, COMMAND_REGISTER_POINT, "and not all that he has before the next one");
     f.edge.reports.asked = 2;
 }
 
@@ -205,12 +205,12 @@ Test(point_reports, a_use_is_answered_by_its_request_id)
     be_served();
     send_use("u-1", grant_text(), 0);
     expect_eq(f.written[1].type, COMMAND_USE);
-    expect_eq(f.written[1].count, 1, "0 means one");
+    expect_eq(f.written[1].use.count, 1, "0 means one");
     expect_str_eq(last_seen(KIND(write_result))->text, "u-1");
     expect_eq(last_seen(KIND(write_result))->number, LAPSE_OK);
     (void)lapse_fail(&f.write, LAPSE_FAILED_PRECONDITION, "it is used up");
     send_use("u-2", grant_text(), 5);
-    expect_eq(f.written[2].count, 5);
+    expect_eq(f.written[2].use.count, 5);
     expect_str_eq(last_seen(KIND(write_result))->text, "u-2");
     expect_eq(last_seen(KIND(write_result))->number, LAPSE_FAILED_PRECONDITION);
     send_use("u-3", "no id", 1);
@@ -279,7 +279,7 @@ Test(point_reports, G8_what_people_have_a_point_refuse_takes_nothing_from_its_re
     expect_eq(f.n_refusals, 2 * LIMIT_GUARD_REFUSAL_SETS, "a second's worth, and the rest is forgotten");
     send_session(true, 5);
     expect_eq(f.n_written, 2, "more than its principal's requests of a second were said before");
-    expect_eq(f.written[1].type, COMMAND_SESSION_BEGIN);
+    expect_eq(f.written[1].type, COMMAND_REPORT_SESSION_START);
 }
 
 Test(point_reports, a_session_report_gets_its_result_only_after_the_commit)
@@ -310,7 +310,8 @@ Test(point_reports, an_exposure_report_overtakes_other_reports_and_gets_its_resu
         send_session(true, i);
     send_exposures(2);
     expect_eq(f.written[f.n_written - 1].type, COMMAND_REPORT_EXPOSURES);
-    expect_arr_eq(f.written[f.n_written - 1].instance.bytes, f.written[0].instance.bytes, 16);
+    expect_arr_eq(f.written[f.n_written - 1].report_exposures.instance.bytes,
+                  f.written[0].register_point.instance.bytes, 16);
     expect_eq(count_seen(KIND(write_result)), 0);
     answer(f.asked[f.n_asked - 1], &f.write);
     fixture_run();

@@ -50,10 +50,10 @@ Test(point_stream, a_new_point_is_checked_registered_admitted_and_gets_a_snapsho
     f.registered_revision = 90;
     subscribe(&first);
     expect_eq(f.n_guard, 1);
-    expect_eq(f.written[0].type, COMMAND_REGISTER);
+    expect_eq(f.written[0].type, COMMAND_REGISTER_POINT);
     expect_str_eq(f.scope, "db/prod/* db/test/*", "sorted, each once");
     expect_str_eq(f.texts[0], "edge-1");
-    expect_eq(f.written[0].lease_ms, LIMIT_LEASE_MS_DEFAULT);
+    expect_eq(f.written[0].register_point.lease_ms, LIMIT_LEASE_MS_DEFAULT);
     expect_eq(f.n_opened, 1);
     expect_eq(f.n_seen, 0, "nothing before the leader has admitted it");
     f.point->on_admitted(f.owner, 100, false);
@@ -123,7 +123,7 @@ Test(point_stream, a_lease_is_as_long_as_the_node_allows)
     lapse_v1_SubscribeRequest first = registration();
     first.kind.registration.lease_ms = 60000;
     subscribe(&first);
-    expect_eq(f.written[0].lease_ms, 15000, "a revocation waits for a silent point no longer");
+    expect_eq(f.written[0].register_point.lease_ms, 15000, "a revocation waits for a silent point no longer");
     f.point->on_admitted(f.owner, 100, false);
     fixture_run();
     expect_eq(last_seen(KIND(registered))->number, 15000, "and the point is told");

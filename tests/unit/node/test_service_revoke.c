@@ -76,7 +76,7 @@ Test(service_revoke, a_revocation_of_many_says_which)
     expect_eq(parse_bulk_revoke(call, &message, NULL).code, LAPSE_OK);
     expect(lapse_is_ok(command_decode(buf_slice(&call->command), &command)));
     expect_eq(command.type, COMMAND_REVOKE_MATCHING);
-    expect(slice_equal(command.filter.subject, slice_str("user:dev1")));
-    expect(slice_equal(command.text, slice_str("left")));
+    expect(slice_equal(command.revoke_matching.filter.subject, slice_str("user:dev1")));
+    expect(slice_equal(command.revoke_matching.reason, slice_str("left")));
     core_call_free(call);
 }

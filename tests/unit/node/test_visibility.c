@@ -33,11 +33,10 @@ TestSuite(visibility, .init = begin, .fini = end);
 
 static void set_roles(const char *member, uint32_t roles, const char *scope)
 {
-    const struct command command = {.type = COMMAND_SET_ROLES,
-                                    .principal = slice_str("user:ops"),
-                                    .member = slice_str(member),
-                                    .roles = roles,
-                                    .scope = slice_str(scope)};
+    const struct command command = {
+        .type = COMMAND_SET_ROLES,
+        .principal = slice_str("user:ops"),
+        .set_roles = {.member = slice_str(member), .roles = roles, .scope = slice_str(scope)}};
     (void)fixture_must(store, command, T0);
 }
 

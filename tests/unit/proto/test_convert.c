@@ -154,25 +154,25 @@ Test(convert, a_request_becomes_a_command_with_sorted_terms)
     struct command command;
     expect(lapse_is_ok(proto_request_borrow(&request, &command, NULL)));
     expect_eq(command.type, COMMAND_REQUEST);
-    expect_eq(command.terms.n_actions, 2);
-    expect(slice_equal(command.terms.actions[0], slice_str("read")));
-    expect(slice_equal(command.terms.actions[1], slice_str("write")));
-    expect(slice_equal(command.terms.labels[0].key, slice_str("a")));
-    expect(slice_equal(command.terms.binding.networks[0], slice_str("10.0.0.0/8")));
-    expect_not(grant_id_is_zero(command.terms.parent));
-    expect_lt(grant_id_compare(command.terms.extends, command.terms.parent), 0);
-    expect_eq(command.terms.duration_ms, 5000);
-    expect_eq(command.terms.max_uses, 3);
+    expect_eq(command.request.terms.n_actions, 2);
+    expect(slice_equal(command.request.terms.actions[0], slice_str("read")));
+    expect(slice_equal(command.request.terms.actions[1], slice_str("write")));
+    expect(slice_equal(command.request.terms.labels[0].key, slice_str("a")));
+    expect(slice_equal(command.request.terms.binding.networks[0], slice_str("10.0.0.0/8")));
+    expect_not(grant_id_is_zero(command.request.terms.parent));
+    expect_lt(grant_id_compare(command.request.terms.extends, command.request.terms.parent), 0);
+    expect_eq(command.request.terms.duration_ms, 5000);
+    expect_eq(command.request.terms.max_uses, 3);
 }
 
 Test(convert, a_malformed_parent_is_an_invalid_argument_that_names_it)
 {
     lapse_v1_RequestRequest request = {.parent = "not an id"};
-    struct command command = {.count = 17};
+    struct command command = {.domains_revision = 17};
     struct lapse_error error = {0};
     expect_eq(proto_request_borrow(&request, &command, &error).code, LAPSE_INVALID_ARGUMENT);
     expect_not_null(strstr(error.message, "parent"));
-    expect_eq(command.count, 17, "outputs are untouched on failure");
+    expect_eq(command.domains_revision, 17, "outputs are untouched on failure");
 }
 
 Test(convert, a_filter_survives_both_ways)

@@ -14,7 +14,7 @@ from grpc_tools import protoc
 
 ROOT = pathlib.Path(sys.argv[1])
 MAKE_CORPUS = sys.argv[2]
-FILES = ["lapse/disk/v1/command", "lapse/disk/v1/entry", "lapse/disk/v1/snapshot", "lapse/disk/v1/log", "lapse/peer/v1/peer", "lapse/peer/v1/lease", "lapse/v1/objects"]
+FILES = ["lapse/disk/v1/command", "lapse/disk/v1/entry", "lapse/disk/v1/snapshot", "lapse/disk/v1/log", "lapse/peer/v1/peer", "lapse/peer/v1/lease", "lapse/v1/objects", "lapse/v1/grant"]
 
 
 def generated(file, name, out):

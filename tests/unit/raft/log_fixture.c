@@ -111,7 +111,7 @@ lapse_result node_vote(struct node *node, uint64_t term, uint64_t voted_for)
 struct store *store_at(int64_t time_ms)
 {
     struct store *store = store_new(NULL);
-    struct command command = {.type = COMMAND_ADVANCE, .count = 1};
+    struct command command = {.type = COMMAND_ADVANCE, .advance.max_timers = 1};
     struct store_outcome outcome;
     store_apply(store, &command, time_ms, NULL, NULL, &outcome);
     CHECK(store_time_ms(store) == time_ms);

@@ -398,8 +398,7 @@ void fixture_write(struct fixture_node *node, struct fixture_write *write, uint3
     (void)snprintf(member, sizeof member, "user:dev%u", principal);
     struct command command = {.type = COMMAND_SET_ROLES,
                               .principal = slice_str("user:operator"),
-                              .member = slice_str(member),
-                              .roles = ROLE_REQUESTER};
+                              .set_roles = {.member = slice_str(member), .roles = ROLE_REQUESTER}};
     memcpy(command.key.bytes, &key, sizeof key);
     fixture_command(node, write, &command, timeout_ms);
 }

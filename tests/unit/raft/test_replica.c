@@ -188,8 +188,7 @@ Test(replica, a_write_is_not_sent_again_when_its_key_may_be_forgotten)
     struct fixture_write given, taken;
     const struct command take = {.type = COMMAND_SET_ROLES,
                                  .principal = slice_str("user:operator"),
-                                 .member = slice_str("user:dev1"),
-                                 .roles = 0};
+                                 .set_roles = {.member = slice_str("user:dev1"), .roles = 0}};
     fixture_run(fixture, 50);
     fixture->way_us = 10000;
     fixture_write(follower, &given, 1, 77, LIMIT_CALL_MS);
@@ -217,8 +216,7 @@ Test(replica, a_refusal_by_the_store_reaches_the_caller_on_a_follower)
     struct fixture_write write;
     struct command command = {.type = COMMAND_SET_ROLES,
                               .principal = slice_str("user:nobody"),
-                              .member = slice_str("user:dev1"),
-                              .roles = ROLE_REQUESTER};
+                              .set_roles = {.member = slice_str("user:dev1"), .roles = ROLE_REQUESTER}};
     fixture_command(fixture_follower(fixture), &write, &command, 1000);
     fixture_run(fixture, 10);
     expect_eq(write.done, 1);
@@ -227,11 +225,11 @@ Test(replica, a_refusal_by_the_store_reaches_the_caller_on_a_follower)
 }
 
 /* By somebody without a role. */
-static const struct command no_right = {.type = COMMAND_SET_ROLES,
-                                        .principal = {(const uint8_t *)"user:nobody", 11},
-                                        .key = {{1}},
-                                        .member = {(const uint8_t *)"user:dev1", 9},
-                                        .roles = ROLE_REQUESTER};
+static const struct command no_right = {
+    .type = COMMAND_SET_ROLES,
+    .principal = {(const uint8_t *)"user:nobody", 11},
+    .key = {{1}},
+    .set_roles = {.member = {(const uint8_t *)"user:dev1", 9}, .roles = ROLE_REQUESTER}};
 
 Test(replica, a_command_that_would_fail_never_enters_the_log)
 {
@@ -291,14 +289,13 @@ Test(replica, a_command_that_only_a_late_node_would_refuse_takes_effect)
     struct command command = {.type = COMMAND_SET_ROLES,
                               .principal = slice_str("user:operator"),
                               .key = {{1}},
-                              .member = slice_str("user:second"),
-                              .roles = ROLE_OPERATOR};
+                              .set_roles = {.member = slice_str("user:second"), .roles = ROLE_OPERATOR}};
     late->cut_off = true;
     fixture_command(fixture_leader(fixture), &role, &command, 1000);
     fixture_run(fixture, 20);
     expect_eq(role.outcome.error.code, LAPSE_OK, "%s", role.outcome.error.message);
     command.principal = slice_str("user:second");
-    command.member = slice_str("user:third");
+    command.set_roles.member = slice_str("user:third");
     command.key.bytes[0] = 2;
     fixture_command(late, &use, &command, 1000);
     late->cut_off = false;
@@ -311,10 +308,11 @@ Test(replica, a_command_that_only_a_late_node_would_refuse_takes_effect)
 Test(replica, a_follower_cannot_smuggle_in_a_command_of_the_cluster_itself)
 {
     static const struct command commands[] = {
-        {.type = COMMAND_ADVANCE, .count = 1},
-        {.type = COMMAND_DOUBT_TIME},
-        {.type = COMMAND_ALLOW_FAR_NODES},
-        {.type = COMMAND_HOOK_DONE, .name = {(const uint8_t *)"chat", 4}, .revision = 1}};
+        {.type = COMMAND_ADVANCE, .advance.max_timers = 1},
+        {.type = COMMAND_MARK_TIME_UNVERIFIED},
+        {.type = COMMAND_ALLOW_DISTANT_NODES},
+        {.type = COMMAND_SET_WEBHOOK_CURSOR,
+         .set_webhook_cursor = {.name = {(const uint8_t *)"chat", 4}, .revision = 1}}};
     struct fixture *fixture = three();
     for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
         struct fixture_write write;
@@ -349,14 +347,14 @@ Test(replica, a_low_disk_stops_what_makes_new_access_and_nothing_else)
     struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
     struct fixture_write request, before, same, more, none;
     const struct command fewer = {
-        .type = COMMAND_SET_ROLES, .principal = slice_str("user:operator"), .member = slice_str("user:dev1")};
-    struct command command = {.type = COMMAND_REQUEST, .principal = slice_str("user:dev1"), .grant = {{1}}};
-    command.terms.subject = slice_str("user:dev1");
-    command.terms.resource = slice_str("db/prod");
-    command.terms.actions[0] = slice_str("read");
-    command.terms.n_actions = 1;
-    command.terms.duration_ms = 1000;
-    command.terms.justification = slice_str("a test");
+        .type = COMMAND_SET_ROLES, .principal = slice_str("user:operator"), .set_roles.member = slice_str("user:dev1")};
+    struct command command = {.type = COMMAND_REQUEST, .principal = slice_str("user:dev1"), .request.grant = {{1}}};
+    command.request.terms.subject = slice_str("user:dev1");
+    command.request.terms.resource = slice_str("db/prod");
+    command.request.terms.actions[0] = slice_str("read");
+    command.request.terms.n_actions = 1;
+    command.request.terms.duration_ms = 1000;
+    command.request.terms.justification = slice_str("a test");
     fixture_write(follower, &before, 1, 1, 1000);
     fixture_run(fixture, 10);
     replica_set_low_on_space(leader->replica, true);
@@ -378,13 +376,13 @@ Test(replica, a_low_disk_stops_what_makes_new_access_and_nothing_else)
 
 static struct command a_request(const char *requester, uint8_t id)
 {
-    struct command command = {.type = COMMAND_REQUEST, .principal = slice_str(requester), .grant = {{id}}};
-    command.terms.subject = command.principal;
-    command.terms.resource = slice_str("db/prod");
-    command.terms.actions[0] = slice_str("read");
-    command.terms.n_actions = 1;
-    command.terms.duration_ms = 1000;
-    command.terms.justification = slice_str("a test");
+    struct command command = {.type = COMMAND_REQUEST, .principal = slice_str(requester), .request.grant = {{id}}};
+    command.request.terms.subject = command.principal;
+    command.request.terms.resource = slice_str("db/prod");
+    command.request.terms.actions[0] = slice_str("read");
+    command.request.terms.n_actions = 1;
+    command.request.terms.duration_ms = 1000;
+    command.request.terms.justification = slice_str("a test");
     return command;
 }
 
@@ -402,7 +400,7 @@ Test(replica, G8_a_voter_short_of_memory_stops_what_makes_new_access_on_all_node
     struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
     const struct command request = a_request("user:dev1", 1), fewer = {.type = COMMAND_SET_ROLES,
                                                                        .principal = slice_str("user:operator"),
-                                                                       .member = slice_str("user:dev1")};
+                                                                       .set_roles.member = slice_str("user:dev1")};
     struct fixture_write write;
     fixture_write(follower, &write, 1, 1, 1000);
     fixture_run(fixture, 10);
@@ -425,23 +423,23 @@ Test(replica, G8_when_memory_gets_tight_whoever_holds_much_is_refused_first)
     struct fixture_write write;
     char text[LIMIT_JUSTIFICATION + 1];
     struct command much = a_request("user:dev1", 0), little = a_request("user:dev2", 0);
-    const struct command roles = {.type = COMMAND_SET_ROLES,
-                                  .principal = slice_str("user:operator"),
-                                  .member = slice_str("user:*"),
-                                  .roles = ROLE_REQUESTER | ROLE_APPROVER};
+    const struct command roles = {
+        .type = COMMAND_SET_ROLES,
+        .principal = slice_str("user:operator"),
+        .set_roles = {.member = slice_str("user:*"), .roles = ROLE_REQUESTER | ROLE_APPROVER}};
     fixture_write(leader, &write, 1, 1, 1000);
     fixture_run(fixture, 10);
     expect_eq(outcome_of(fixture, leader, &roles), LAPSE_OK);
     memset(text, 'x', sizeof text - 1);
     text[sizeof text - 1] = '\0';
-    much.terms.justification = slice_str(text);
-    much.terms.duration_ms = 3600 * 1000;
+    much.request.terms.justification = slice_str(text);
+    much.request.terms.duration_ms = 3600 * 1000;
     for (uint32_t i = 1; i <= LIMIT_MEMORY_SHARE_MIN / LIMIT_JUSTIFICATION; i++) {
-        memcpy(much.grant.bytes, &i, sizeof i);
+        memcpy(much.request.grant.bytes, &i, sizeof i);
         expect_eq(outcome_of(fixture, leader, &much), LAPSE_OK);
     }
     replica_set_memory(leader->replica, REPLICA_MEMORY_TIGHT, 256 << 20);
-    much.grant.bytes[8] = little.grant.bytes[9] = 1;
+    much.request.grant.bytes[8] = little.request.grant.bytes[9] = 1;
     expect_eq(outcome_of(fixture, leader, &much), LAPSE_RESOURCE_EXHAUSTED);
     expect_eq(outcome_of(fixture, leader, &little), LAPSE_OK);
     fixture_free(fixture);
@@ -455,7 +453,7 @@ static void end_role(struct fixture_node *node, struct fixture_write *write, uin
     char member[32];
     (void)snprintf(member, sizeof member, "user:dev%u", principal);
     const struct command command = {
-        .type = COMMAND_SET_ROLES, .principal = slice_str("user:operator"), .member = slice_str(member)};
+        .type = COMMAND_SET_ROLES, .principal = slice_str("user:operator"), .set_roles.member = slice_str(member)};
     fixture_command(node, write, &command, 5000);
 }
 

@@ -111,9 +111,8 @@ static void write_own(struct fixture_node *node, struct own_write *own)
 {
     struct command command = {.type = COMMAND_SET_ROLES,
                               .principal = slice_str("user:operator"),
-                              .member = slice_str("user:only"),
-                              .roles = ROLE_AUDITOR,
-                              .key = {{9, 9, 9}}};
+                              .key = {{9, 9, 9}},
+                              .set_roles = {.member = slice_str("user:only"), .roles = ROLE_AUDITOR}};
     *own = (struct own_write){.write = {.done = own_done, .owner = own, .leader_only = true}};
     replica_write(node->replica, &own->write, &command, 2000);
 }

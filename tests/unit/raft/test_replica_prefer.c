@@ -41,8 +41,8 @@ static void prefer(struct fixture *fixture, const struct fixture_node *best, con
         i++;
     const struct command command = {.type = COMMAND_PREFER_LEADER,
                                     .principal = operator.member,
-                                    .names = store_own_domains(replica_store(leader->replica))->revision,
-                                    .value = buf_slice(&value)};
+                                    .domains_revision = store_own_domains(replica_store(leader->replica))->revision,
+                                    .prefer_leader.preference = buf_slice(&value)};
     fixture_command(leader, &write, &command, 1000);
     fixture_run(fixture, 10);
     expect_eq(write.done, 1);

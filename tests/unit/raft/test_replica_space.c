@@ -59,7 +59,7 @@ Test(replica_space, two_full_disks_of_three_stop_new_access_and_nothing_else)
     struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
     struct fixture_write fewer;
     const struct command command = {
-        .type = COMMAND_SET_ROLES, .principal = slice_str("user:operator"), .member = slice_str("user:dev1")};
+        .type = COMMAND_SET_ROLES, .principal = slice_str("user:operator"), .set_roles.member = slice_str("user:dev1")};
     char who[REPLICA_SPACE_SIZE];
     uint64_t term = fixture_status(leader).term;
     run_full(fixture, 3000, leader, follower);

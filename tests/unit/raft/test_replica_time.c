@@ -11,25 +11,24 @@ static void activate_grant(struct fixture *fixture, int64_t duration_ms)
     struct fixture_write write;
     struct command command = {.type = COMMAND_SET_ROLES,
                               .principal = slice_str("user:operator"),
-                              .member = slice_str("user:dev1"),
-                              .roles = ROLE_REQUESTER};
+                              .set_roles = {.member = slice_str("user:dev1"), .roles = ROLE_REQUESTER}};
     fixture_command(leader, &write, &command, 1000);
     fixture_run(fixture, 3);
-    command.member = slice_str("user:oncall");
-    command.roles = ROLE_APPROVER;
+    command.set_roles.member = slice_str("user:oncall");
+    command.set_roles.roles = ROLE_APPROVER;
     fixture_command(leader, &write, &command, 1000);
     fixture_run(fixture, 3);
-    struct command request = {.type = COMMAND_REQUEST, .principal = slice_str("user:dev1"), .grant = {{1}}};
-    request.terms.subject = slice_str("user:dev1");
-    request.terms.resource = slice_str("db/prod");
-    request.terms.actions[0] = slice_str("read");
-    request.terms.n_actions = 1;
-    request.terms.duration_ms = duration_ms;
-    request.terms.justification = slice_str("a test");
+    struct command request = {.type = COMMAND_REQUEST, .principal = slice_str("user:dev1"), .request.grant = {{1}}};
+    request.request.terms.subject = slice_str("user:dev1");
+    request.request.terms.resource = slice_str("db/prod");
+    request.request.terms.actions[0] = slice_str("read");
+    request.request.terms.n_actions = 1;
+    request.request.terms.duration_ms = duration_ms;
+    request.request.terms.justification = slice_str("a test");
     fixture_command(leader, &write, &request, 1000);
     fixture_run(fixture, 3);
     expect_eq(write.outcome.error.code, LAPSE_OK, "%s", write.outcome.error.message);
-    struct command approve = {.type = COMMAND_APPROVE, .principal = slice_str("user:oncall"), .grant = {{1}}};
+    struct command approve = {.type = COMMAND_APPROVE, .principal = slice_str("user:oncall"), .approve.grant = {{1}}};
     fixture_command(leader, &write, &approve, 1000);
     fixture_run(fixture, 3);
     expect_eq(write.outcome.error.code, LAPSE_OK, "%s", write.outcome.error.message);
@@ -276,8 +275,7 @@ static struct fixture_write say_time(struct fixture_node *node, int64_t time_ms)
     struct fixture_write write;
     const struct command command = {.type = COMMAND_SET_TIME,
                                     .principal = slice_str("user:operator"),
-                                    .until_ms = time_ms,
-                                    .count = TIME_GRANTS_KEPT};
+                                    .set_time = {.time_ms = time_ms, .grants = TIME_GRANTS_KEEP}};
     fixture_command(node, &write, &command, 1000);
     fixture_run(node->fixture, 50);
     expect_eq(write.done, 1);

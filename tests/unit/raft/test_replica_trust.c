@@ -28,8 +28,9 @@ static enum lapse_code lead_with(struct fixture_node *node, uint64_t from, uint6
     static uint64_t stamp;
     struct buf entries, frame;
     struct lapse_error error;
-    struct log_entry entry = {
-        .term = term, .type = 1, .data = entry_of(&(struct command){.type = COMMAND_ADVANCE, .count = 1}, 1)};
+    struct log_entry entry = {.term = term,
+                              .type = 1,
+                              .data = entry_of(&(struct command){.type = COMMAND_ADVANCE, .advance.max_timers = 1}, 1)};
     buf_init(&entries, 4096);
     buf_init(&frame, 8192);
     for (uint32_t i = 1; i <= n; i++)
@@ -140,8 +141,10 @@ Test(replica, an_entry_that_can_not_be_applied_is_never_written)
     struct fixture_node *follower = fixture_follower(fixture), *leader = fixture_leader(fixture);
     fixture_fill(leader, 3, 1);
     struct replica_status status = fixture_status(follower);
-    struct command newer = {.type = COMMAND_SET_LEVEL, .principal = slice_str("user:operator"), .count = 1000000};
-    struct command late = {.type = COMMAND_ADVANCE, .count = 1};
+    struct command newer = {.type = COMMAND_SET_FEATURE_LEVEL,
+                            .principal = slice_str("user:operator"),
+                            .set_feature_level.feature_level = 1000000};
+    struct command late = {.type = COMMAND_ADVANCE, .advance.max_timers = 1};
     struct blob *wrong[] = {blob_new(slice_str("no entry of ours")), entry_of(&newer, 1),
                             entry_of(&late, ENTRY_TIME_MS_MAX)};
     for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {
@@ -381,10 +384,10 @@ static void forward_by_hand(struct fixture_node *leader, uint64_t from, const st
 
 Test(replica, a_node_that_is_no_member_can_not_write)
 {
-    const struct command command = {.type = COMMAND_SET_ROLES,
-                                    .principal = slice_str("spiffe://example.org/user/operator"),
-                                    .member = slice_str("spiffe://example.org/user/mallory"),
-                                    .roles = ROLE_OPERATOR};
+    const struct command command = {
+        .type = COMMAND_SET_ROLES,
+        .principal = slice_str("spiffe://example.org/user/operator"),
+        .set_roles = {.member = slice_str("spiffe://example.org/user/mallory"), .roles = ROLE_OPERATOR}};
     struct fixture *fixture = three_of_four();
     struct fixture_node *leader = fixture_leader(fixture);
     fixture_run(fixture, 50);
@@ -409,8 +412,7 @@ Test(replica, a_follower_can_not_say_what_time_it_is)
     for (size_t i = 0; i < ARRAY_LEN(names); i++) {
         const struct command command = {.type = COMMAND_SET_TIME,
                                         .principal = slice_str(names[i]),
-                                        .until_ms = FIXTURE_WALL_MS - 3600000,
-                                        .count = TIME_GRANTS_KEPT};
+                                        .set_time = {.time_ms = FIXTURE_WALL_MS - 3600000, .grants = TIME_GRANTS_KEEP}};
         forward_by_hand(leader, fixture_follower(fixture)->id, &command);
         fixture_run(fixture, 50);
     }

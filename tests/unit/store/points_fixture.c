@@ -41,16 +41,16 @@ struct store_outcome points_told(struct store *store, struct command command, in
 
 struct command points_bind(const char *member, uint32_t roles, const char *scope)
 {
-    struct command command = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .roles = roles};
-    command.member = slice_str(member);
-    command.scope = slice_str(scope);
+    struct command command = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = roles};
+    command.set_roles.member = slice_str(member);
+    command.set_roles.scope = slice_str(scope);
     return command;
 }
 
 void points_activate_on(struct store *store, uint64_t number, const char *resource)
 {
     struct command command = fixture_request(number);
-    command.terms.resource = slice_str(resource);
+    command.request.terms.resource = slice_str(resource);
     fixture_must(store, command, T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, number, "user:app1"), T0);
 }
@@ -75,7 +75,8 @@ struct barrier points_barrier(const struct store *store, uint64_t id)
 
 struct command points_end(uint64_t instance, enum point_end how)
 {
-    return (struct command){.type = COMMAND_END_POINT, .instance = fixture_random_id(instance), .count = (uint32_t)how};
+    return (struct command){.type = COMMAND_DEREGISTER_POINT,
+                            .deregister_point = {.instance = fixture_random_id(instance), .cause = (uint32_t)how}};
 }
 
 void points_finish(struct store *store)
@@ -95,12 +96,7 @@ void points_finish(struct store *store)
 
 struct command points_session(enum command_type type, uint64_t id, uint64_t instance, uint64_t grant)
 {
-    return (struct command){.type = type,
-                            .principal = slice_str("user:ep"),
-                            .grant = grant == 0 ? (struct grant_id){{0}} : fixture_id(grant),
-                            .instance = fixture_random_id(instance),
-                            .session = fixture_random_id(id),
-                            .text = type == COMMAND_SESSION_BEGIN ? slice_str("sshd pts/3") : (struct slice){0}};
+    return fixture_session(type, id, instance, grant, type == COMMAND_REPORT_SESSION_START ? "sshd pts/3" : "");
 }
 
 struct store *points_store(uint32_t n)
@@ -112,7 +108,7 @@ struct store *points_store(uint32_t n)
         struct command command = fixture_register(id, 1000 + i, i % 2 == 0 ? "db/*" : "db/prod/*");
         (void)snprintf(id, sizeof id, "edge-%u", i);
         (void)snprintf(principal, sizeof principal, "user:e%u", i / LIMIT_POINTS_PER_PRINCIPAL);
-        command.text = slice_str(id);
+        command.register_point.point = slice_str(id);
         command.principal = slice_str(principal);
         fixture_must(store, command, T0);
     }

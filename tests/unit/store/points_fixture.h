@@ -40,7 +40,7 @@ void points_activate(struct store *store, uint64_t number);
 uint64_t points_revoke(struct store *store, uint64_t number);
 struct barrier points_barrier(const struct store *store, uint64_t id);
 struct command points_end(uint64_t instance, enum point_end how);
-/* SESSION_BEGIN or SESSION_END of user:ep; `grant` 0 names none. */
+/* REPORT_SESSION_START or REPORT_SESSION_END of user:ep; `grant` 0 names none. */
 struct command points_session(enum command_type type, uint64_t id, uint64_t instance, uint64_t grant);
 /* A store with `n` points, instances 1000 and up, of as many principals as necessary. */
 struct store *points_store(uint32_t n);

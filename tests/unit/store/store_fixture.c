@@ -17,7 +17,7 @@ void fixture_open(struct store *store, const char *name)
     struct buf bytes;
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(policy_encode(&policy, &bytes)));
-    command.value = buf_slice(&bytes);
+    command.apply_policy.policy = buf_slice(&bytes);
     fixture_must(store, command, T0);
     buf_free(&bytes);
 }
@@ -40,26 +40,62 @@ struct request_key fixture_key(uint64_t number)
 struct command fixture_request(uint64_t number)
 {
     struct command command = {
-        .type = COMMAND_REQUEST, .grant = fixture_id(number), .principal = slice_str("user:req1")};
-    command.terms.subject = slice_str("user:dev1");
-    command.terms.resource = slice_str("db/prod/orders");
-    command.terms.actions[0] = slice_str("read");
-    command.terms.n_actions = 1;
-    command.terms.justification = slice_str("restore one order");
-    command.terms.duration_ms = 60000;
+        .type = COMMAND_REQUEST, .principal = slice_str("user:req1"), .request.grant = fixture_id(number)};
+    command.request.terms.subject = slice_str("user:dev1");
+    command.request.terms.resource = slice_str("db/prod/orders");
+    command.request.terms.actions[0] = slice_str("read");
+    command.request.terms.n_actions = 1;
+    command.request.terms.justification = slice_str("restore one order");
+    command.request.terms.duration_ms = 60000;
     return command;
 }
 
 struct command fixture_about(enum command_type type, uint64_t number, const char *principal)
 {
-    struct command command = {.type = type, .grant = fixture_id(number), .principal = slice_str(principal)};
-    command.count = type == COMMAND_USE ? 1 : 0;
+    struct command command = {.type = type, .principal = slice_str(principal)};
+    if (command_has_grant(type))
+        command_set_grant(&command, fixture_id(number));
+    if (type == COMMAND_USE)
+        command.use.count = 1;
+    return command;
+}
+
+struct command fixture_named(enum command_type type, const char *principal, const char *name)
+{
+    struct command command = {.type = type, .principal = slice_str(principal)};
+    if (name != NULL)
+        command_set_name(&command, slice_str(name));
+    return command;
+}
+
+void fixture_set_comment(struct command *command, const char *comment)
+{
+    if (command->type == COMMAND_APPROVE)
+        command->approve.comment = slice_str(comment);
+    else if (command->type == COMMAND_CLOSE_REVIEW)
+        command->close_review.comment = slice_str(comment);
+    else if (command_has_reason(command->type))
+        command_set_reason(command, slice_str(comment));
+}
+
+struct command fixture_session(enum command_type type, uint64_t id, uint64_t instance, uint64_t grant, const char *text)
+{
+    struct command command = {.type = type, .principal = slice_str("user:ep")};
+    if (type == COMMAND_REPORT_SESSION_START)
+        command.report_session_start =
+            (struct command_report_session_start){.session = fixture_random_id(id), .description = slice_str(text)};
+    else
+        command.report_session_end =
+            (struct command_report_session_end){.session = fixture_random_id(id), .record = slice_str(text)};
+    command_set_instance(&command, fixture_random_id(instance));
+    if (grant != 0)
+        command_set_grant(&command, fixture_id(grant));
     return command;
 }
 
 struct command fixture_advance(uint32_t count)
 {
-    return (struct command){.type = COMMAND_ADVANCE, .count = count};
+    return (struct command){.type = COMMAND_ADVANCE, .advance.max_timers = count};
 }
 
 struct random_id fixture_random_id(uint64_t number)
@@ -71,13 +107,13 @@ struct random_id fixture_random_id(uint64_t number)
 
 struct command fixture_register(const char *id, uint64_t instance, const char *scope)
 {
-    return (struct command){.type = COMMAND_REGISTER,
+    return (struct command){.type = COMMAND_REGISTER_POINT,
                             .principal = slice_str("user:ep"),
-                            .text = slice_str(id),
-                            .instance = fixture_random_id(instance),
-                            .scope = slice_str(scope),
-                            .lease_ms = 3000,
-                            .ends = TERMINATION_ALWAYS};
+                            .register_point = {.point = slice_str(id),
+                                               .instance = fixture_random_id(instance),
+                                               .scope = slice_str(scope),
+                                               .lease_ms = 3000,
+                                               .ends = TERMINATION_ALWAYS}};
 }
 
 struct command fixture_receipt(uint64_t barrier, uint64_t instance, enum receipt_level level, int64_t time_ms)
@@ -89,7 +125,7 @@ struct command fixture_receipt(uint64_t barrier, uint64_t instance, enum receipt
     buf_init(&bytes, LIMIT_COMMAND_BYTES);
     lapse_result result = receipts_add(&bytes, &receipt);
     CHECK(lapse_is_ok(result));
-    return (struct command){.type = COMMAND_RECEIPTS, .receipts = buf_slice(&bytes)};
+    return (struct command){.type = COMMAND_RECORD_RECEIPTS, .record_receipts.receipts = buf_slice(&bytes)};
 }
 
 struct unverified_session fixture_unverified(uint64_t id, uint64_t grant)
@@ -126,8 +162,7 @@ struct command fixture_report(uint64_t instance, struct exposure_report report,
     buf_free(&list);
     return (struct command){.type = COMMAND_REPORT_EXPOSURES,
                             .principal = slice_str("user:ep"),
-                            .instance = fixture_random_id(instance),
-                            .value = buf_slice(&bytes)};
+                            .report_exposures = {.instance = fixture_random_id(instance), .report = buf_slice(&bytes)}};
 }
 
 struct command fixture_attest(uint64_t id, struct exposure_selector selector)
@@ -139,9 +174,9 @@ struct command fixture_attest(uint64_t id, struct exposure_selector selector)
     exposure_selector_write(&writer, &selector);
     return (struct command){.type = COMMAND_RESOLVE_EXPOSURE,
                             .principal = slice_str("user:ops"),
-                            .revision = id,
-                            .text = slice_str("pg_stat_activity lists no backend"),
-                            .value = buf_slice(&bytes)};
+                            .resolve_exposure = {.id = id,
+                                                 .reason = slice_str("pg_stat_activity lists no backend"),
+                                                 .selector = buf_slice(&bytes)}};
 }
 
 struct command fixture_report_door(const char *prober, const struct probe_report *report)
@@ -152,7 +187,9 @@ struct command fixture_report_door(const char *prober, const struct probe_report
     struct wire_writer writer = wire_writer(&bytes);
     probe_report_write(&writer, report);
     CHECK(!writer.failed);
-    return (struct command){.type = COMMAND_REPORT_DOOR, .principal = slice_str(prober), .value = buf_slice(&bytes)};
+    return (struct command){.type = COMMAND_REPORT_PROBE_RESULT,
+                            .principal = slice_str(prober),
+                            .report_probe_result.result = buf_slice(&bytes)};
 }
 
 struct command fixture_set_catalog(const char *principal, const struct catalog *catalog)
@@ -163,7 +200,8 @@ struct command fixture_set_catalog(const char *principal, const struct catalog *
     struct wire_writer writer = wire_writer(&bytes);
     catalog_write(&writer, catalog);
     CHECK(!writer.failed);
-    return (struct command){.type = COMMAND_SET_CATALOG, .principal = slice_str(principal), .value = buf_slice(&bytes)};
+    return (struct command){
+        .type = COMMAND_SET_CATALOG, .principal = slice_str(principal), .set_catalog.catalog = buf_slice(&bytes)};
 }
 
 struct command fixture_record_use(uint64_t instance, struct use_batch batch, uint64_t grant, struct grant_use use)
@@ -184,8 +222,7 @@ struct command fixture_record_use(uint64_t instance, struct use_batch batch, uin
     buf_free(&uses);
     return (struct command){.type = COMMAND_RECORD_USE,
                             .principal = slice_str("user:ep"),
-                            .instance = fixture_random_id(instance),
-                            .value = buf_slice(&bytes)};
+                            .record_use = {.instance = fixture_random_id(instance), .batch = buf_slice(&bytes)}};
 }
 
 struct store_outcome fixture_apply(struct store *store, struct command command, int64_t time_ms)
@@ -205,16 +242,16 @@ struct store_outcome fixture_must(struct store *store, struct command command, i
 
 static void bind(struct store *store, const char *member, uint32_t roles)
 {
-    struct command command = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .roles = roles};
-    command.member = slice_str(member);
+    struct command command = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = roles};
+    command.set_roles.member = slice_str(member);
     fixture_must(store, command, T0);
 }
 
 struct store *fixture_store(const struct store_options *options)
 {
     struct store *store = store_new(options);
-    struct command init = {.type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("test-1")};
-    init.member = slice_str("user:ops");
+    struct command init = {.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("test-1")}};
+    init.init.first_operator = slice_str("user:ops");
     fixture_must(store, init, T0);
     bind(store, "user:req*", ROLE_REQUESTER);
     bind(store, "user:app1", ROLE_APPROVER);
@@ -291,13 +328,14 @@ static struct member_roles member_roles_of(uint32_t bits, struct slice scope, st
 
 static struct change_item roles_item(const struct store *store, const struct command *command)
 {
-    struct change_item item = {.kind = ITEM_ROLES, .name = command->member, .remove = command->roles == 0};
+    const struct command_set_role_expiry change = command_role_change(command);
+    struct change_item item = {.kind = ITEM_ROLES, .name = change.member, .remove = change.roles == 0};
     const struct object *object = store_object(store, OBJECT_ROLE_EXPIRY, item.name);
     struct role_expiry term = {0};
     struct role_binding binding;
     CHECK(object == NULL || role_expiry_read(object->value, &term));
     if (!item.remove)
-        item.roles = member_roles_of(command->roles, command->scope, command->name, command->until_ms);
+        item.roles = member_roles_of(change.roles, change.scope, change.owner, change.expires_ms);
     for (uint32_t i = 0; store_role_at(store, i, &binding); i++)
         if (slice_equal(binding.member, item.name))
             item.expected_roles = member_roles_of(binding.roles, binding.scope, term.owner, term.expires_ms);
@@ -317,29 +355,29 @@ static struct wire_field field_of(struct slice message, uint32_t number)
 
 static struct change_item item_of(const struct store *store, const struct command *command)
 {
-    struct change_item item = {.name = command->name, .remove = command->value.len == 0};
+    struct change_item item = {.name = command_get_name(command), .remove = command_get_object(command).len == 0};
     enum object_kind kind = OBJECT_POLICY;
     uint32_t version = FIELD_POLICY_VERSION;
-    if (command->type == COMMAND_SET_ROLES || command->type == COMMAND_SET_ROLE_TERM)
+    if (command->type == COMMAND_SET_ROLES || command->type == COMMAND_SET_ROLE_EXPIRY)
         return roles_item(store, command);
-    if (command->type == COMMAND_SET_DOMAIN)
-        return (struct change_item){ITEM_DOMAIN, command->name, command->count == 0};
+    if (command->type == COMMAND_SET_LOCAL_DOMAIN)
+        return (struct change_item){ITEM_DOMAIN, command->set_local_domain.domain, !command->set_local_domain.add};
     if (command->type == COMMAND_PUT_ISSUER || command->type == COMMAND_REMOVE_ISSUER) {
         item.kind = ITEM_ISSUER;
-        item.issuer = command->value;
+        item.issuer = command_get_object(command);
         kind = OBJECT_ISSUER;
         version = FIELD_ISSUER_VERSION;
     } else if (command->type == COMMAND_PUT_ELIGIBILITY || command->type == COMMAND_REMOVE_ELIGIBILITY) {
         item.kind = ITEM_ELIGIBILITY;
-        item.eligibility = command->value;
+        item.eligibility = command_get_object(command);
         kind = OBJECT_ELIGIBILITY;
         version = FIELD_ELIGIBILITY_REVISION;
     } else {
         item.kind = ITEM_POLICY;
-        item.policy = command->value;
+        item.policy = command_get_object(command);
     }
     if (!item.remove)
-        item.name = field_of(command->value, 1).bytes;
+        item.name = field_of(command_get_object(command), 1).bytes;
     const struct object *object = store_object(store, kind, item.name);
     item.version = object == NULL ? 0 : field_of(object->value, version).value;
     return item;
@@ -361,8 +399,8 @@ struct command fixture_changes(const struct store *store, const struct command *
     const struct command command = {.type = COMMAND_APPLY_CHANGES,
                                     .principal = commands[0].principal,
                                     .login = commands[0].login,
-                                    .names = store_own_domains(store)->revision,
-                                    .value = slice_of(memcpy(kept, bytes.data, bytes.len), bytes.len)};
+                                    .domains_revision = store_own_domains(store)->revision,
+                                    .apply_changes.changes = slice_of(memcpy(kept, bytes.data, bytes.len), bytes.len)};
     buf_free(&bytes);
     return command;
 }

@@ -18,14 +18,23 @@ void fixture_open(struct store *store, const char *name);
 struct grant_id fixture_id(uint64_t number);
 /* A request by user:req1 for user:dev1 to read db/prod/orders, for one minute. */
 struct command fixture_request(uint64_t number);
+/* Returns a command about the grant `number`. The number is ignored if the command has no grant. */
 struct command fixture_about(enum command_type type, uint64_t number, const char *principal);
+/* Returns a command about the object `name`, which may be NULL. */
+struct command fixture_named(enum command_type type, const char *principal, const char *name);
+/* Sets the comment or the reason, if the command has one. */
+void fixture_set_comment(struct command *command, const char *comment);
 struct command fixture_advance(uint32_t count);
 struct request_key fixture_key(uint64_t number);
 
 struct random_id fixture_random_id(uint64_t number);
 /* Of user:ep, with a lease of 3 s. */
 struct command fixture_register(const char *id, uint64_t instance, const char *scope);
-/* COMMAND_RECEIPTS with one receipt of that time. Its bytes are valid until the next call. */
+/* Returns REPORT_SESSION_START with the description `text`, or REPORT_SESSION_END with the record `text`, by user:ep.
+ * `grant` may be 0. */
+struct command fixture_session(enum command_type type, uint64_t id, uint64_t instance, uint64_t grant,
+                               const char *text);
+/* COMMAND_RECORD_RECEIPTS with one receipt of that time. Its bytes are valid until the next call. */
 struct command fixture_receipt(uint64_t barrier, uint64_t instance, enum receipt_level level, int64_t time_ms);
 
 /* Returns a session of user:dev1 on db/prod/orders that could not be terminated. Its list of grants is valid for the
@@ -37,7 +46,7 @@ struct command fixture_report(uint64_t instance, struct exposure_report report,
 /* Returns RESOLVE_EXPOSURE by user:ops. Its bytes are valid until the next call. */
 struct command fixture_attest(uint64_t id, struct exposure_selector selector);
 
-/* REPORT_DOOR and SET_CATALOG, likewise. */
+/* REPORT_PROBE_RESULT and SET_CATALOG, likewise. */
 struct command fixture_set_catalog(const char *principal, const struct catalog *catalog);
 struct command fixture_report_door(const char *prober, const struct probe_report *report);
 

@@ -236,7 +236,8 @@ static enum lapse_code advance(struct model *model, const struct command *comman
 {
     if (command->principal.len > 0)
         return LAPSE_PERMISSION_DENIED;
-    uint32_t limit = command->count < LIMIT_ADVANCE_BATCH ? command->count : LIMIT_ADVANCE_BATCH;
+    uint32_t limit =
+        command->advance.max_timers < LIMIT_ADVANCE_BATCH ? command->advance.max_timers : LIMIT_ADVANCE_BATCH;
     for (uint32_t done = 0; done < limit; done++) {
         int64_t due_ms;
         struct model_grant *grant = first_due(model, &due_ms);
@@ -448,8 +449,8 @@ static enum lapse_code extend(struct model *model, const struct grant *terms, st
 static enum lapse_code request(struct model *model, const struct command *command)
 {
     int64_t decided_start, decided_deadline;
-    const struct grant *terms = &command->terms;
-    struct model_grant grant = {.present = true, .id = command->grant, .parent = terms->parent};
+    const struct grant *terms = &command->request.terms;
+    struct model_grant grant = {.present = true, .id = command->request.grant, .parent = terms->parent};
     int64_t now = model->now_ms, start = terms->not_before_ms > now ? terms->not_before_ms : now;
     text_of(command->principal, grant.requester);
     text_of(terms->subject, grant.subject);
@@ -502,7 +503,7 @@ static enum lapse_code request(struct model *model, const struct command *comman
         return LAPSE_PERMISSION_DENIED;
     if (count(model, false) >= model->live_max)
         return LAPSE_RESOURCE_EXHAUSTED;
-    if (model_find(model, command->grant) != NULL)
+    if (model_find(model, command->request.grant) != NULL)
         return LAPSE_ALREADY_EXISTS;
     grant.not_before_ms = terms->not_before_ms;
     grant.max_uses = terms->max_uses;
@@ -608,7 +609,7 @@ static bool permitted(struct model *model, struct model_grant *grant, int type, 
 static enum lapse_code about(struct model *model, const struct command *command)
 {
     char who[32];
-    struct model_grant *grant = model_find(model, command->grant);
+    struct model_grant *grant = model_find(model, command_get_grant(command));
     text_of(command->principal, who);
     if (grant == NULL)
         return LAPSE_NOT_FOUND;
@@ -620,7 +621,7 @@ static enum lapse_code about(struct model *model, const struct command *command)
     case COMMAND_APPROVE:
         return pending ? approve(model, grant, who) : LAPSE_FAILED_PRECONDITION;
     case COMMAND_USE:
-        return active ? use(model, grant, command->count, who) : LAPSE_FAILED_PRECONDITION;
+        return active ? use(model, grant, command->use.count, who) : LAPSE_FAILED_PRECONDITION;
     case COMMAND_DENY:
         if (!pending)
             return LAPSE_FAILED_PRECONDITION;
@@ -686,7 +687,7 @@ static enum lapse_code set_roles(struct model *model, const struct command *comm
     uint32_t bound = 0;
     bool other_operator = false;
     text_of(command->principal, who);
-    text_of(command->member, member);
+    text_of(command->set_roles.member, member);
     if ((roles_of(model, who) & ROLE_OPERATOR) == 0)
         return LAPSE_PERMISSION_DENIED;
     for (uint32_t i = 0; i < model->n_roles; i++) {
@@ -695,15 +696,15 @@ static enum lapse_code set_roles(struct model *model, const struct command *comm
         else if (strchr(model->roles[i].member, '*') == NULL)
             other_operator |= (model->roles[i].roles & ROLE_OPERATOR) != 0;
     }
-    if (bound == 0 && command->roles == 0)
+    if (bound == 0 && command->set_roles.roles == 0)
         return LAPSE_NOT_FOUND;
-    if ((command->roles & ROLE_OPERATOR) == 0 && (bound & ROLE_OPERATOR) != 0 && !other_operator)
+    if ((command->set_roles.roles & ROLE_OPERATOR) == 0 && (bound & ROLE_OPERATOR) != 0 && !other_operator)
         return LAPSE_FAILED_PRECONDITION;
     /* The first operator's binding gets its expiry time with the first change of any roles. */
     for (struct model_role *role = model->roles; role < model->roles + model->n_roles; role++)
         if ((role->roles & ADMIN_ROLES) != 0 && role->expires_ms == 0 && strcmp(role->member, member) != 0)
             bind(model, role->member, role->roles);
-    bind(model, member, command->roles);
+    bind(model, member, command->set_roles.roles);
     return LAPSE_OK;
 }
 
@@ -775,8 +776,8 @@ static enum lapse_code init(struct model *model, const struct command *command)
         return LAPSE_PERMISSION_DENIED;
     if (model->initialised)
         return LAPSE_FAILED_PRECONDITION;
-    text_of(command->member, member);
-    bind(model, member, command->roles | ROLE_OPERATOR);
+    text_of(command->init.first_operator, member);
+    bind(model, member, command->init.roles | ROLE_OPERATOR);
     model->initialised = true;
     return LAPSE_OK;
 }
@@ -829,7 +830,7 @@ static enum lapse_code apply_once(struct model *model, const struct command *com
     if (model->n_keys == model->keys_max)
         forget_first_key(model);
     model->keys[model->n_keys++] =
-        (struct model_key){command->key, content, command->grant, model->revision, model->now_ms};
+        (struct model_key){command->key, content, command_get_grant(command), model->revision, model->now_ms};
     return code;
 }
 
@@ -838,7 +839,7 @@ enum lapse_code model_apply(struct model *model, const struct command *command, 
     model->now_ms = time_ms > model->now_ms ? time_ms : model->now_ms;
     model->n_events = 0;
     model->repeated = false;
-    bool valid = command->type != COMMAND_REQUEST || command->terms.justification.len > 0;
+    bool valid = command->type != COMMAND_REQUEST || command->request.terms.justification.len > 0;
     enum lapse_code code = valid ? apply_once(model, command, content) : LAPSE_INVALID_ARGUMENT;
     (void)trim(model);
     return code;

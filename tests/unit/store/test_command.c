@@ -1,6 +1,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/command/command_internal.h"
 #include "proto/limits.h"
 #include "store/operations/command_validate.h"
 #include "tests/unit/store/store_fixture.h"
@@ -11,7 +12,7 @@ static struct command full_request(void)
     static const char *const networks[] = {"10.0.0.0/8", "2001:db8::/32"};
     static uint8_t thumb[32] = {7};
     struct command command = fixture_request(5);
-    struct grant *terms = &command.terms;
+    struct grant *terms = &command.request.terms;
     command.key = fixture_key(9);
     terms->actions[0] = slice_str("connect");
     terms->actions[1] = slice_str("read");
@@ -61,16 +62,52 @@ Test(command, every_command_survives_its_bytes)
 {
     struct command request = full_request();
     survives(&request);
-    for (int type = COMMAND_APPROVE; type <= COMMAND_INIT; type++) {
-        struct command command = fixture_about((enum command_type)type, 3, "user:app1");
-        command.text = slice_str("why\nnot");
-        command.count = 12;
-        command.member = slice_str("user:*");
-        command.roles = 5;
-        command.epoch = 1ULL << 40;
-        command.cluster = slice_str("c1");
+    for (enum command_type type = COMMAND_REQUEST; type <= COMMAND_LAST; type++) {
+        struct command command = fixture_about(type, 3, "user:app1"), decoded;
+        fixture_set_comment(&command, "why\nnot");
+        if (command_has_name(type))
+            command_set_name(&command, slice_str("a name"));
+        if (command_has_instance(type))
+            command_set_instance(&command, fixture_random_id(7));
+        if (command_has_object(type))
+            command_set_object(&command, slice_str("\x08\x01"));
         survives(&command);
+        struct buf bytes = encode(&command);
+        expect(lapse_is_ok(command_decode(buf_slice(&bytes), &decoded)));
+        expect_eq(decoded.type, type);
+        expect(!command_has_key(buf_slice(&bytes)));
+        expect_eq(command_content_hash(&decoded), command_content_hash(&command));
+        buf_free(&bytes);
     }
+    survives(&(struct command){
+        .type = COMMAND_INIT,
+        .init = {
+            .cluster = slice_str("c1"), .epoch = 1ULL << 40, .first_operator = slice_str("user:ops"), .roles = 5}});
+}
+
+Test(command, the_content_hash_omits_only_what_differs_between_attempts)
+{
+    const struct command first = full_request();
+    struct command retry = first, other = first;
+    retry.key = fixture_key(1);
+    retry.login = slice_str("another login");
+    retry.domains_revision = 7;
+    retry.request.grant = fixture_id(77);
+    expect_eq(command_content_hash(&retry), command_content_hash(&first));
+    other.request.presented_token = slice_str("a token");
+    expect_neq(command_content_hash(&other), command_content_hash(&first));
+
+    struct command commands[] = {fixture_about(COMMAND_DENY, 3, "user:app1"),
+                                 fixture_about(COMMAND_DENY, 4, "user:app1"),
+                                 fixture_about(COMMAND_DENY, 3, "user:app2"),
+                                 fixture_about(COMMAND_CANCEL, 3, "user:app1"),
+                                 {.type = COMMAND_LOG_OUT, .log_out.subject = slice_str("a")},
+                                 {.type = COMMAND_LOG_OUT, .log_out.name = slice_str("a")},
+                                 {.type = COMMAND_APPLY_CHANGES},
+                                 {.type = COMMAND_APPLY_CHANGES, .apply_changes.dry_run = true}};
+    for (size_t i = 0; i < ARRAY_LEN(commands); i++)
+        for (size_t k = 0; k < i; k++)
+            expect_neq(command_content_hash(&commands[i]), command_content_hash(&commands[k]), "%zu, %zu", i, k);
 }
 
 static struct command full_register(void)
@@ -85,33 +122,29 @@ static struct command full_receipts(void)
 
 static struct command full_session(enum command_type type)
 {
-    struct command command = fixture_about(type, 3, "user:ep");
-    command.instance = fixture_random_id(7);
-    command.session = fixture_random_id(8);
-    command.text = slice_str("sshd pts/3");
-    return command;
+    return fixture_session(type, 8, 7, 3, "sshd pts/3");
 }
 
 static struct command full_bulk_revocation(void)
 {
     struct command command = {.type = COMMAND_REVOKE_MATCHING, .principal = slice_str("user:ops")};
     command.key = fixture_key(3);
-    command.text = slice_str("they left");
-    command.filter = (struct store_filter){.subject = slice_str("user:dev1"),
-                                           .resource = slice_str("db/*"),
-                                           .requester = slice_str("user:req1"),
-                                           .approver = slice_str("user:app1"),
-                                           .ticket = slice_str("OPS-1"),
-                                           .policy = slice_str("prod"),
-                                           .parent = fixture_id(4),
-                                           .states = 1u << GRANT_ACTIVE};
+    command.revoke_matching.reason = slice_str("they left");
+    command.revoke_matching.filter = (struct store_filter){.subject = slice_str("user:dev1"),
+                                                           .resource = slice_str("db/*"),
+                                                           .requester = slice_str("user:req1"),
+                                                           .approver = slice_str("user:app1"),
+                                                           .ticket = slice_str("OPS-1"),
+                                                           .policy = slice_str("prod"),
+                                                           .parent = fixture_id(4),
+                                                           .states = 1u << GRANT_ACTIVE};
     return command;
 }
 
 Test(command, the_commands_of_enforcement_survive_their_bytes)
 {
-    const struct command commands[] = {full_register(), full_receipts(), full_session(COMMAND_SESSION_BEGIN),
-                                       full_session(COMMAND_SESSION_END), full_bulk_revocation()};
+    const struct command commands[] = {full_register(), full_receipts(), full_session(COMMAND_REPORT_SESSION_START),
+                                       full_session(COMMAND_REPORT_SESSION_END), full_bulk_revocation()};
     for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
         expect_eq(command_validate(&commands[i], NULL).code, LAPSE_OK, "%zu", i);
         survives(&commands[i]);
@@ -124,10 +157,10 @@ Test(command, decoded_commands_of_enforcement_have_what_was_encoded)
     struct buf bytes = encode(&wanted);
     lapse_result result = command_decode(buf_slice(&bytes), &decoded);
     expect(lapse_is_ok(result));
-    expect(slice_equal(decoded.filter.approver, slice_str("user:app1")));
-    expect(slice_equal(decoded.filter.policy, slice_str("prod")));
-    expect_eq(grant_id_compare(decoded.filter.parent, fixture_id(4)), 0);
-    expect_eq(decoded.filter.states, 1u << GRANT_ACTIVE);
+    expect(slice_equal(decoded.revoke_matching.filter.approver, slice_str("user:app1")));
+    expect(slice_equal(decoded.revoke_matching.filter.policy, slice_str("prod")));
+    expect_eq(grant_id_compare(decoded.revoke_matching.filter.parent, fixture_id(4)), 0);
+    expect_eq(decoded.revoke_matching.filter.states, 1u << GRANT_ACTIVE);
     buf_free(&bytes);
     wanted = full_receipts();
     bytes = encode(&wanted);
@@ -135,12 +168,12 @@ Test(command, decoded_commands_of_enforcement_have_what_was_encoded)
     expect(lapse_is_ok(result));
     struct receipt receipt;
     struct random_id instance = fixture_random_id(7);
-    expect(receipts_next(&decoded.receipts, &receipt));
+    expect(receipts_next(&decoded.record_receipts.receipts, &receipt));
     expect_eq(receipt.barrier, 1ULL << 40);
     expect_eq(receipt.level, RECEIPT_FAILED);
     expect_eq(receipt.time_ms, T0);
     expect_eq(memcmp(receipt.instance.bytes, instance.bytes, sizeof instance.bytes), 0);
-    expect_not(receipts_next(&decoded.receipts, &receipt));
+    expect_not(receipts_next(&decoded.record_receipts.receipts, &receipt));
     buf_free(&bytes);
 }
 
@@ -163,7 +196,7 @@ Test(command, a_command_takes_so_many_receipts_and_no_more)
     do
         result = receipts_add(&bytes, &receipt);
     while (lapse_is_ok(result));
-    struct command command = {.type = COMMAND_RECEIPTS, .receipts = buf_slice(&bytes)};
+    struct command command = {.type = COMMAND_RECORD_RECEIPTS, .record_receipts.receipts = buf_slice(&bytes)};
     expect_gt(bytes.len, LIMIT_COMMAND_BYTES / 2);
     expect_eq(command_validate(&command, NULL).code, LAPSE_OK);
     survives(&command);
@@ -173,11 +206,11 @@ Test(command, a_command_takes_so_many_receipts_and_no_more)
 Test(command, a_decoded_request_has_all_its_terms)
 {
     struct command request = full_request(), decoded;
-    request.terms.extends = fixture_id(6);
+    request.request.terms.extends = fixture_id(6);
     struct buf bytes = encode(&request);
     lapse_result result = command_decode(buf_slice(&bytes), &decoded);
     expect(lapse_is_ok(result));
-    const struct grant *terms = &decoded.terms;
+    const struct grant *terms = &decoded.request.terms;
     expect_eq(terms->n_actions, 2);
     expect(slice_equal(terms->actions[1], slice_str("read")));
     expect(terms->break_glass);
@@ -207,32 +240,49 @@ Test(command, a_full_buffer_is_left_as_it_was)
 
 Test(command, bytes_that_are_no_command_are_refused)
 {
-    static const struct {
-        const char *bytes;
-        size_t len;
-    } cases[] = {
-        {"", 0},                                              /* no type */
-        {"\x08\x00", 2},                                      /* type 0 */
-        {"\x08\x63", 2},                                      /* an unknown type */
-        {"\x08\x02\x78\x01", 4},                              /* an unknown field */
-        {"\x08\x02\x08\x02", 4},                              /* twice */
-        {"\x30\x01\x08\x08", 4},                              /* out of order */
-        {"\x08\x02\x22\x01x", 5},                             /* an id of one byte */
-        {"\x08\x02\x3A\x00", 4},                              /* terms, but no request */
-        {"\x08\x07\x62\x01x", 5},                             /* a scope, but a revocation */
-        {"\x08\x0B\x8A\x01\x00", 5},                          /* a filter, but a registration */
-        {"\x08\x10\x82\x01\x00", 5},                          /* receipts, but a bulk revocation */
-        {"\x08\x0C\x82\x01\x02\x10\x01", 7},                  /* receipts with an unknown field */
-        {"\x08\x0C\x82\x01\x04\x0A\x02\x18\x05", 9},          /* a receipt of an unknown level */
-        {"\x08\x0C\x82\x01\x06\x0A\x04\x18\x01\x08\x01", 11}, /* a receipt out of order */
-        {"\x08\x10\x8A\x01\x02\x68\x01", 7},                  /* a filter with an unknown member */
-        {"\x08\x02\x1A\x05usr", 7},                           /* cut short */
-        {"\x08\x08\x32\x01x", 5},                             /* a number as bytes */
-        {"\x08\x08\x30\xFF\xFF\xFF\xFF\xFF\x01", 9},          /* a count past 32 bits */
+#define BYTES(literal)                                                                                                 \
+    {                                                                                                                  \
+        (const uint8_t *)(literal), sizeof(literal) - 1                                                                \
+    }
+    static const struct slice valid[] = {
+        BYTES("\x12\x00"),                         /* APPROVE */
+        BYTES("\x12\x00\xD2\x3E\x03usr"),          /* APPROVE with a principal */
+        BYTES("\x42\x02\x08\x01"),                 /* ADVANCE */
+        BYTES("\x62\x06\x0A\x04\x0A\x02\x18\x01"), /* RECORD_RECEIPTS */
+        BYTES("\x82\x01\x04\x0A\x02\x40\x01"),     /* REVOKE_MATCHING */
+        BYTES("\xA2\x02\x00"),                     /* MARK_TIME_UNVERIFIED */
     };
+    static const struct slice cases[] = {
+        BYTES(""),                                         /* nothing */
+        BYTES("\xD2\x3E\x03usr"),                          /* a principal, but no command */
+        BYTES("\x02\x00"),                                 /* field 0 */
+        BYTES("\x9A\x06\x00"),                             /* an unknown command */
+        BYTES("\x12\x00\xE8\x3E\x01"),                     /* an unknown field in the header */
+        BYTES("\x12\x02\x78\x01"),                         /* an unknown field in the command */
+        BYTES("\xA2\x02\x02\x08\x01"),                     /* a field in a command that has none */
+        BYTES("\x12\x00\x12\x00"),                         /* the same command twice */
+        BYTES("\x12\x00\x1A\x00"),                         /* two commands */
+        BYTES("\x42\x04\x08\x01\x08\x01"),                 /* a field twice */
+        BYTES("\xD2\x3E\x03usr\x12\x00"),                  /* out of order */
+        BYTES("\x10\x01"),                                 /* a command as a number */
+        BYTES("\x12\x03\x0A\x01x"),                        /* an ID of one byte */
+        BYTES("\x42\x02\x08\x00"),                         /* an explicit zero */
+        BYTES("\x2A\x02\x18\x02"),                         /* a boolean of 2 */
+        BYTES("\xDA\x01\x02\x10\x03"),                     /* an unknown verdict */
+        BYTES("\x62\x04\x0A\x02\x10\x01"),                 /* receipts with an unknown field */
+        BYTES("\x62\x06\x0A\x04\x0A\x02\x18\x05"),         /* a receipt of an unknown level */
+        BYTES("\x62\x08\x0A\x06\x0A\x04\x18\x01\x08\x01"), /* a receipt out of order */
+        BYTES("\x82\x01\x04\x0A\x02\x78\x01"),             /* a filter with an unknown field */
+        BYTES("\x12\x00\xD2\x3E\x05usr"),                  /* truncated */
+        BYTES("\x42\x03\x0A\x01x"),                        /* a number as bytes */
+        BYTES("\x42\x07\x08\xFF\xFF\xFF\xFF\xFF\x01"),     /* a count of more than 32 bits */
+    };
+#undef BYTES
     struct command command;
+    for (size_t i = 0; i < ARRAY_LEN(valid); i++)
+        expect_eq(command_decode(valid[i], &command).code, LAPSE_OK, "case %zu", i);
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-        lapse_result result = command_decode(slice_of(cases[i].bytes, cases[i].len), &command);
+        lapse_result result = command_decode(cases[i], &command);
         expect_eq(result.code, LAPSE_DATA_LOSS, "case %zu", i);
     }
 }
@@ -274,7 +324,7 @@ static enum lapse_code validate(const struct command *command)
 #define REQUEST_WITH(change)                                                                                           \
     ({                                                                                                                 \
         struct command command = full_request();                                                                       \
-        struct grant *terms = &command.terms;                                                                          \
+        struct grant *terms = &command.request.terms;                                                                  \
         terms->policy_version = 0;                                                                                     \
         change;                                                                                                        \
         validate(&command);                                                                                            \
@@ -303,8 +353,8 @@ Test(command, every_limit_of_a_request_is_checked)
     expect_eq(REQUEST_WITH(), LAPSE_OK);
     expect_eq(REQUEST_WITH(command.principal.len = 0), LAPSE_INVALID_ARGUMENT);
     expect_eq(REQUEST_WITH(command.principal = slice_of(text, LIMIT_PRINCIPAL + 1)), LAPSE_INVALID_ARGUMENT);
-    expect_eq(REQUEST_WITH(memset(&command.grant, 0, 16)), LAPSE_INVALID_ARGUMENT);
-    expect_eq(REQUEST_WITH(terms->parent = command.grant), LAPSE_INVALID_ARGUMENT);
+    expect_eq(REQUEST_WITH(memset(&command.request.grant, 0, 16)), LAPSE_INVALID_ARGUMENT);
+    expect_eq(REQUEST_WITH(terms->parent = command.request.grant), LAPSE_INVALID_ARGUMENT);
     expect_eq(REQUEST_WITH(terms->subject.len = 0), LAPSE_INVALID_ARGUMENT);
     expect_eq(REQUEST_WITH(terms->n_actions = 0), LAPSE_INVALID_ARGUMENT);
     expect_eq(REQUEST_WITH(terms->actions[1] = terms->actions[0]), LAPSE_INVALID_ARGUMENT);
@@ -345,21 +395,25 @@ Test(command, every_limit_of_the_others_is_checked)
     static char text[600];
     memset(text, 'a', sizeof text);
     expect_eq(WITH(COMMAND_APPROVE, ), LAPSE_OK);
-    expect_eq(WITH(COMMAND_REVOKE, command.text = slice_of(text, LIMIT_REASON + 1)), LAPSE_INVALID_ARGUMENT);
-    expect_eq(WITH(COMMAND_DENY, command.text = slice_str("\x1B[2J")), LAPSE_INVALID_ARGUMENT);
-    expect_eq(WITH(COMMAND_USE, command.count = 0), LAPSE_OUT_OF_RANGE);
-    expect_eq(WITH(COMMAND_USE, command.count = LIMIT_USES_MAX + 1), LAPSE_OUT_OF_RANGE);
-    expect_eq(WITH(COMMAND_ADVANCE, command.count = 0), LAPSE_OUT_OF_RANGE);
-    expect_eq(WITH(COMMAND_ADVANCE, command.count = 1; command.key = fixture_key(1)), LAPSE_INVALID_ARGUMENT);
-    expect_eq(WITH(COMMAND_SET_ROLES, command.member = slice_str("user:*"); command.roles = 31), LAPSE_OK);
-    expect_eq(WITH(COMMAND_SET_ROLES, command.member = slice_str("user:x"); command.roles = 64),
+    expect_eq(WITH(COMMAND_REVOKE, command.revoke.reason = slice_of(text, LIMIT_REASON + 1)), LAPSE_INVALID_ARGUMENT);
+    expect_eq(WITH(COMMAND_DENY, command.deny.reason = slice_str("\x1B[2J")), LAPSE_INVALID_ARGUMENT);
+    expect_eq(WITH(COMMAND_USE, command.use.count = 0), LAPSE_OUT_OF_RANGE);
+    expect_eq(WITH(COMMAND_USE, command.use.count = LIMIT_USES_MAX + 1), LAPSE_OUT_OF_RANGE);
+    expect_eq(WITH(COMMAND_ADVANCE, command.advance.max_timers = 0), LAPSE_OUT_OF_RANGE);
+    expect_eq(WITH(COMMAND_ADVANCE, command.advance.max_timers = 1; command.key = fixture_key(1)),
               LAPSE_INVALID_ARGUMENT);
-    expect_eq(WITH(COMMAND_SET_ROLES, command.member = slice_str("*")), LAPSE_INVALID_ARGUMENT);
-    expect_eq(WITH(COMMAND_SET_ROLES, command.member = slice_str("a*b")), LAPSE_INVALID_ARGUMENT);
-    expect_eq(WITH(COMMAND_SET_ROLES, command.member = slice_str("a**")), LAPSE_INVALID_ARGUMENT);
-    expect_eq(WITH(COMMAND_INIT, command.member = slice_str("user:ops"); command.epoch = 1), LAPSE_INVALID_ARGUMENT);
-    expect_eq(WITH(COMMAND_INIT, command.member = slice_str("user:ops"); command.cluster = slice_str("c")),
-              LAPSE_OUT_OF_RANGE);
+    expect_eq(WITH(COMMAND_SET_ROLES, command.set_roles.member = slice_str("user:*"); command.set_roles.roles = 31),
+              LAPSE_OK);
+    expect_eq(WITH(COMMAND_SET_ROLES, command.set_roles.member = slice_str("user:x"); command.set_roles.roles = 64),
+              LAPSE_INVALID_ARGUMENT);
+    expect_eq(WITH(COMMAND_SET_ROLES, command.set_roles.member = slice_str("*")), LAPSE_INVALID_ARGUMENT);
+    expect_eq(WITH(COMMAND_SET_ROLES, command.set_roles.member = slice_str("a*b")), LAPSE_INVALID_ARGUMENT);
+    expect_eq(WITH(COMMAND_SET_ROLES, command.set_roles.member = slice_str("a**")), LAPSE_INVALID_ARGUMENT);
+    expect_eq(WITH(COMMAND_INIT, command.init.first_operator = slice_str("user:ops"); command.init.epoch = 1),
+              LAPSE_INVALID_ARGUMENT);
+    expect_eq(
+        WITH(COMMAND_INIT, command.init.first_operator = slice_str("user:ops"); command.init.cluster = slice_str("c")),
+        LAPSE_OUT_OF_RANGE);
 }
 
 #define CHANGED(made, change)                                                                                          \
@@ -376,18 +430,22 @@ Test(command, every_limit_of_a_registration_is_checked)
     expect_eq(CHANGED(full_register(), ), LAPSE_OK);
     static const char *const ids[] = {"", "a b", "a/b", "a:b", "a*", "a\n", "\xC3\xA4"};
     for (size_t i = 0; i < ARRAY_LEN(ids); i++)
-        expect_eq(CHANGED(full_register(), command.text = slice_str(ids[i])), LAPSE_INVALID_ARGUMENT, "%zu", i);
-    expect_eq(CHANGED(full_register(), command.text = slice_of(text, LIMIT_POINT_ID)), LAPSE_OK);
-    expect_eq(CHANGED(full_register(), command.text = slice_of(text, LIMIT_POINT_ID + 1)), LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(full_register(), memset(&command.instance, 0, 16)), LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(full_register(), command.lease_ms = LIMIT_LEASE_MS_MIN - 1), LAPSE_OUT_OF_RANGE);
-    expect_eq(CHANGED(full_register(), command.lease_ms = LIMIT_LEASE_MS_MAX + 1), LAPSE_OUT_OF_RANGE);
+        expect_eq(CHANGED(full_register(), command.register_point.point = slice_str(ids[i])), LAPSE_INVALID_ARGUMENT,
+                  "%zu", i);
+    expect_eq(CHANGED(full_register(), command.register_point.point = slice_of(text, LIMIT_POINT_ID)), LAPSE_OK);
+    expect_eq(CHANGED(full_register(), command.register_point.point = slice_of(text, LIMIT_POINT_ID + 1)),
+              LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(full_register(), memset(&command.register_point.instance, 0, 16)), LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(full_register(), command.register_point.lease_ms = LIMIT_LEASE_MS_MIN - 1), LAPSE_OUT_OF_RANGE);
+    expect_eq(CHANGED(full_register(), command.register_point.lease_ms = LIMIT_LEASE_MS_MAX + 1), LAPSE_OUT_OF_RANGE);
     static const char *const scopes[] = {"",       " ",     "db ", " db", "db  web",
                                          "web db", "db db", "db/", "d*",  "a b c d e f g h i"};
     for (size_t i = 0; i < ARRAY_LEN(scopes); i++)
-        expect_eq(CHANGED(full_register(), command.scope = slice_str(scopes[i])), LAPSE_INVALID_ARGUMENT, "%zu", i);
-    expect_eq(CHANGED(full_register(), command.scope = slice_str("a b c d e f g h")), LAPSE_OK);
-    expect_eq(CHANGED(full_register(), command.scope = slice_of(text, sizeof text)), LAPSE_INVALID_ARGUMENT);
+        expect_eq(CHANGED(full_register(), command.register_point.scope = slice_str(scopes[i])), LAPSE_INVALID_ARGUMENT,
+                  "%zu", i);
+    expect_eq(CHANGED(full_register(), command.register_point.scope = slice_str("a b c d e f g h")), LAPSE_OK);
+    expect_eq(CHANGED(full_register(), command.register_point.scope = slice_of(text, sizeof text)),
+              LAPSE_INVALID_ARGUMENT);
 }
 
 Test(command, every_limit_of_receipts_ends_and_sessions_is_checked)
@@ -399,46 +457,59 @@ Test(command, every_limit_of_receipts_ends_and_sessions_is_checked)
     expect_eq(CHANGED(fixture_receipt(1, 1, (enum receipt_level)0, T0), ), LAPSE_INVALID_ARGUMENT);
     expect_eq(CHANGED(fixture_receipt(1, 1, RECEIPT_LEASE_EXPIRED, T0), ), LAPSE_INVALID_ARGUMENT);
     expect_eq(CHANGED(fixture_receipt(1, 1, RECEIPT_FAILED, LIMIT_TIME_MS_MAX + 1), ), LAPSE_OUT_OF_RANGE);
-    expect_eq(CHANGED(full_receipts(), command.receipts.len = 0), LAPSE_OUT_OF_RANGE);
-    expect_eq(CHANGED(full_receipts(), command.receipts.len--), LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(full_receipts(), command.record_receipts.receipts.len = 0), LAPSE_OUT_OF_RANGE);
+    expect_eq(CHANGED(full_receipts(), command.record_receipts.receipts.len--), LAPSE_INVALID_ARGUMENT);
     expect_eq(CHANGED(full_receipts(), command.key = fixture_key(1)), LAPSE_INVALID_ARGUMENT);
-    struct command end = {.type = COMMAND_END_POINT, .instance = fixture_random_id(1), .count = POINT_END_FENCED};
+    struct command end = {.type = COMMAND_DEREGISTER_POINT,
+                          .deregister_point = {.instance = fixture_random_id(1), .cause = POINT_END_FENCED}};
     expect_eq(CHANGED(end, ), LAPSE_OK);
-    expect_eq(CHANGED(end, command.count = POINT_END_LEFT_OPEN + 1), LAPSE_OUT_OF_RANGE);
-    expect_eq(CHANGED(end, command.count = 0), LAPSE_OUT_OF_RANGE);
+    expect_eq(CHANGED(end, command.deregister_point.cause = POINT_END_LEFT_OPEN + 1), LAPSE_OUT_OF_RANGE);
+    expect_eq(CHANGED(end, command.deregister_point.cause = 0), LAPSE_OUT_OF_RANGE);
     expect_eq(CHANGED(end, command.key = fixture_key(1)), LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(end, memset(&command.instance, 0, 16)), LAPSE_INVALID_ARGUMENT);
-    struct command begin = full_session(COMMAND_SESSION_BEGIN);
-    expect_eq(CHANGED(begin, memset(&command.instance, 0, 16)), LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(begin, memset(&command.session, 0, 16)), LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(begin, memset(&command.grant, 0, 16)), LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(begin, command.text = slice_str("a\nb")), LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(begin, command.text = slice_of(text, sizeof text)), LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(full_session(COMMAND_SESSION_END), memset(&command.grant, 0, 16)), LAPSE_OK);
-    expect_eq(CHANGED(full_session(COMMAND_SESSION_END), command.text = slice_str("3 statements\nsha256")), LAPSE_OK);
+    expect_eq(CHANGED(end, memset(&command.deregister_point.instance, 0, 16)), LAPSE_INVALID_ARGUMENT);
+    struct command begin = full_session(COMMAND_REPORT_SESSION_START);
+    expect_eq(CHANGED(begin, memset(&command.report_session_start.instance, 0, 16)), LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(begin, memset(&command.report_session_start.session, 0, 16)), LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(begin, memset(&command.report_session_start.grant, 0, 16)), LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(begin, command.report_session_start.description = slice_str("a\nb")), LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(begin, command.report_session_start.description = slice_of(text, sizeof text)),
+              LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(full_session(COMMAND_REPORT_SESSION_END), memset(&command.report_session_end.grant, 0, 16)),
+              LAPSE_OK);
+    expect_eq(CHANGED(full_session(COMMAND_REPORT_SESSION_END),
+                      command.report_session_end.record = slice_str("3 statements\nsha256")),
+              LAPSE_OK);
 }
 
 Test(command, every_member_of_a_filter_is_checked)
 {
-    expect_eq(CHANGED(full_bulk_revocation(), memset(&command.filter, 0, sizeof command.filter)),
+    expect_eq(CHANGED(full_bulk_revocation(),
+                      memset(&command.revoke_matching.filter, 0, sizeof command.revoke_matching.filter)),
               LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(full_bulk_revocation(), command.filter.states = 1u << GRANT_REVOKED), LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(full_bulk_revocation(), command.filter.subject = slice_str("a b")), LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(full_bulk_revocation(), command.filter.resource = slice_str("a//b")), LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(full_bulk_revocation(), command.filter.requester = slice_str("*")), LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(full_bulk_revocation(), command.filter.approver = slice_str("\"")), LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(full_bulk_revocation(), command.filter.ticket = slice_str("a\nb")), LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(full_bulk_revocation(), command.filter.policy = slice_str("\x01")), LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(full_bulk_revocation(), command.revoke_matching.filter.states = 1u << GRANT_REVOKED),
+              LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(full_bulk_revocation(), command.revoke_matching.filter.subject = slice_str("a b")),
+              LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(full_bulk_revocation(), command.revoke_matching.filter.resource = slice_str("a//b")),
+              LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(full_bulk_revocation(), command.revoke_matching.filter.requester = slice_str("*")),
+              LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(full_bulk_revocation(), command.revoke_matching.filter.approver = slice_str("\"")),
+              LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(full_bulk_revocation(), command.revoke_matching.filter.ticket = slice_str("a\nb")),
+              LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(full_bulk_revocation(), command.revoke_matching.filter.policy = slice_str("\x01")),
+              LAPSE_INVALID_ARGUMENT);
 }
 
 Test(command, a_scope_is_for_enforcers)
 {
     struct command bind = fixture_about(COMMAND_SET_ROLES, 0, "user:ops");
-    bind.member = slice_str("user:ep");
-    bind.roles = ROLE_ENFORCER | ROLE_AUDITOR;
-    bind.scope = slice_str("db/* web");
+    bind.set_roles.member = slice_str("user:ep");
+    bind.set_roles.roles = ROLE_ENFORCER | ROLE_AUDITOR;
+    bind.set_roles.scope = slice_str("db/* web");
     expect_eq(CHANGED(bind, ), LAPSE_OK);
     survives(&bind);
-    expect_eq(CHANGED(bind, command.roles = ROLE_AUDITOR), LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(bind, command.scope = slice_str("web db")), LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(bind, command.set_roles.roles = ROLE_AUDITOR), LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(bind, command.set_roles.scope = slice_str("web db")), LAPSE_INVALID_ARGUMENT);
 }

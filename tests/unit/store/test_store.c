@@ -47,7 +47,7 @@ Test(store, a_grant_for_later_waits_for_its_not_before)
 {
     struct store *store = fixture_store(NULL);
     struct command request = fixture_request(1);
-    request.terms.not_before_ms = T0 + 5000;
+    request.request.terms.not_before_ms = T0 + 5000;
     fixture_must(store, request, T0);
     expect_eq(approve(store, 1, T0).n_events, 1);
     expect_eq(get(store, 1).deadline_ms, T0 + 5000 + 60000);
@@ -85,8 +85,8 @@ Test(store, access_ends_at_its_deadline_however_late_that_is_recorded)
 {
     struct store *store = fixture_store(NULL);
     struct command undecided = fixture_request(2), later = fixture_request(3);
-    undecided.terms.pending_until_ms = T0 + 5000;
-    later.terms.not_before_ms = T0 + 30000;
+    undecided.request.terms.pending_until_ms = T0 + 5000;
+    later.request.terms.not_before_ms = T0 + 30000;
     fixture_must(store, fixture_request(1), T0);
     approve(store, 1, T0);
     fixture_must(store, undecided, T0);
@@ -107,8 +107,8 @@ Test(store, a_request_lapses_at_its_absolute_deadline)
 {
     struct store *store = fixture_store(NULL);
     struct command request = fixture_request(1);
-    request.terms.duration_ms = 0;
-    request.terms.deadline_ms = T0 + 1000;
+    request.request.terms.duration_ms = 0;
+    request.request.terms.deadline_ms = T0 + 1000;
     fixture_must(store, request, T0);
     expect_eq(store_next_due_ms(store), T0 + 1000);
     expect_eq(fixture_apply(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0 + 1000).error.code,
@@ -134,16 +134,16 @@ Test(store, uses_are_counted_and_the_last_one_ends_the_grant)
 {
     struct store *store = fixture_store(NULL);
     struct command request = fixture_request(1), use = fixture_about(COMMAND_USE, 1, "user:ep");
-    request.terms.max_uses = 5;
+    request.request.terms.max_uses = 5;
     fixture_must(store, request, T0);
     approve(store, 1, T0);
-    use.count = 4;
+    use.use.count = 4;
     expect_eq(fixture_must(store, use, T0).n_events, 1);
-    use.count = 2;
+    use.use.count = 2;
     struct store_outcome outcome = fixture_apply(store, use, T0);
     expect_eq(outcome.error.code, LAPSE_RESOURCE_EXHAUSTED);
     expect_eq(get(store, 1).uses, 4);
-    use.count = 1;
+    use.use.count = 1;
     expect_eq(fixture_must(store, use, T0).n_events, 2, "USED, then EXHAUSTED");
     expect_eq(fixture_state(store, 1), GRANT_EXHAUSTED);
     store_free(store);
@@ -157,14 +157,14 @@ Test(store, a_repeated_request_id_gets_the_first_outcome)
     struct store_outcome first = fixture_must(store, request, T0);
     fixture_must(store, fixture_request(2), T0 + 5);
     /* Another attempt chose another id. */
-    request.grant = fixture_id(3);
+    request.request.grant = fixture_id(3);
     struct store_outcome again = fixture_must(store, request, T0 + 10);
     expect(again.repeated);
     expect_eq(again.n_events, 0);
     expect_eq(again.revision, first.revision);
     expect_eq(again.time_ms, T0);
     expect_eq(grant_id_compare(again.grant, fixture_id(1)), 0);
-    request.terms.ticket = slice_str("OPS-2");
+    request.request.terms.ticket = slice_str("OPS-2");
     expect_eq(fixture_apply(store, request, T0 + 10).error.code, LAPSE_ALREADY_EXISTS);
     expect_not(fixture_must(store, request, T0 + LIMIT_REQUEST_ID_WINDOW_MS).repeated, "past the window");
     store_free(store);
@@ -177,8 +177,9 @@ Test(store, a_refused_command_is_not_remembered)
     request.key = fixture_key(1);
     request.principal = slice_str("user:new");
     expect_eq(fixture_apply(store, request, T0).error.code, LAPSE_PERMISSION_DENIED);
-    struct command bind = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .roles = ROLE_REQUESTER};
-    bind.member = slice_str("user:new");
+    struct command bind = {
+        .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = ROLE_REQUESTER};
+    bind.set_roles.member = slice_str("user:new");
     fixture_must(store, bind, T0);
     expect_not(fixture_must(store, request, T0).repeated);
     store_free(store);
@@ -194,7 +195,7 @@ Test(store, the_oldest_request_ids_are_forgotten_first)
     }
     struct command request = fixture_request(3);
     request.key = fixture_key(2);
-    request.grant = fixture_id(9);
+    request.request.grant = fixture_id(9);
     expect(fixture_must(store, request, T0).repeated);
     request.key = fixture_key(1);
     expect_not(fixture_must(store, request, T0).repeated);
@@ -205,15 +206,15 @@ Test(store, the_last_operator_stays)
 {
     struct store *store = fixture_store(NULL);
     struct command bind = {
-        .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .member = slice_str("user:ops")};
+        .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.member = slice_str("user:ops")};
     expect_eq(fixture_apply(store, bind, T0).error.code, LAPSE_FAILED_PRECONDITION);
-    bind.roles = ROLE_AUDITOR;
+    bind.set_roles.roles = ROLE_AUDITOR;
     expect_eq(fixture_apply(store, bind, T0).error.code, LAPSE_FAILED_PRECONDITION);
-    bind.member = slice_str("user:root2");
-    bind.roles = ROLE_OPERATOR;
+    bind.set_roles.member = slice_str("user:root2");
+    bind.set_roles.roles = ROLE_OPERATOR;
     fixture_must(store, bind, T0);
-    bind.member = slice_str("user:ops");
-    bind.roles = 0;
+    bind.set_roles.member = slice_str("user:ops");
+    bind.set_roles.roles = 0;
     fixture_must(store, bind, T0);
     expect_eq(store_roles_of(store, slice_str("user:ops")), 0);
     expect_eq(store_roles_of(store, slice_str("user:root2")), ROLE_OPERATOR);
@@ -229,8 +230,8 @@ Test(store, roles_are_the_union_of_all_bindings_that_match)
     struct store *store = fixture_store(NULL);
     for (size_t i = 0; i < ARRAY_LEN(bindings); i++) {
         struct command bind = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops")};
-        bind.member = slice_str(bindings[i].member);
-        bind.roles = bindings[i].roles;
+        bind.set_roles.member = slice_str(bindings[i].member);
+        bind.set_roles.roles = bindings[i].roles;
         fixture_must(store, bind, T0);
     }
     expect_eq(store_roles_of(store, slice_str("abc")), 15);
@@ -258,7 +259,7 @@ Test(store, roles_are_the_union_of_all_bindings_that_match)
 static struct command child_of(uint64_t parent, uint64_t number)
 {
     struct command request = fixture_request(number);
-    request.terms.parent = fixture_id(parent);
+    request.request.terms.parent = fixture_id(parent);
     return request;
 }
 
@@ -266,19 +267,19 @@ Test(store, a_child_has_no_more_than_its_parent)
 {
     struct store *store = fixture_store(NULL);
     struct command request = fixture_request(1);
-    request.terms.resource = slice_str("db/prod/*");
+    request.request.terms.resource = slice_str("db/prod/*");
     fixture_must(store, request, T0);
     expect_eq(fixture_apply(store, child_of(1, 2), T0).error.code, LAPSE_FAILED_PRECONDITION, "not decided yet");
     approve(store, 1, T0);
     request = child_of(1, 2);
-    request.terms.resource = slice_str("db/*");
+    request.request.terms.resource = slice_str("db/*");
     expect_eq(fixture_apply(store, request, T0).error.code, LAPSE_PERMISSION_DENIED);
     request = child_of(1, 2);
-    request.terms.actions[1] = slice_str("write");
-    request.terms.n_actions = 2;
+    request.request.terms.actions[1] = slice_str("write");
+    request.request.terms.n_actions = 2;
     expect_eq(fixture_apply(store, request, T0).error.code, LAPSE_PERMISSION_DENIED);
     request = child_of(1, 2);
-    request.terms.subject = slice_str("user:dev2");
+    request.request.terms.subject = slice_str("user:dev2");
     expect_eq(fixture_apply(store, request, T0).error.code, LAPSE_PERMISSION_DENIED, "somebody else's parent");
     expect_eq(fixture_apply(store, child_of(7, 2), T0).error.code, LAPSE_NOT_FOUND);
     fixture_must(store, child_of(1, 2), T0);
@@ -292,7 +293,7 @@ Test(store, what_is_passed_on_is_bound_to_whom_it_is_for)
 {
     struct store *store = fixture_store(NULL);
     struct command parent = fixture_request(1);
-    parent.terms.binding.spiffe_id = slice_str("spiffe://x/user/dev1");
+    parent.request.terms.binding.spiffe_id = slice_str("spiffe://x/user/dev1");
     fixture_must(store, parent, T0);
     approve(store, 1, T0);
     struct command child = child_of(1, 2);
@@ -302,14 +303,13 @@ Test(store, what_is_passed_on_is_bound_to_whom_it_is_for)
     child.principal = slice_str("user:dev1");
     struct command roles = {.type = COMMAND_SET_ROLES,
                             .principal = slice_str("user:ops"),
-                            .member = slice_str("user:dev1"),
-                            .roles = ROLE_REQUESTER};
+                            .set_roles = {.member = slice_str("user:dev1"), .roles = ROLE_REQUESTER}};
     fixture_must(store, roles, T0);
-    child.terms.subject = slice_str("spiffe://x/helper/a");
+    child.request.terms.subject = slice_str("spiffe://x/helper/a");
     fixture_must(store, child, T0);
     expect(slice_equal(get(store, 3).binding.spiffe_id, slice_str("spiffe://x/helper/a")));
-    child.grant = fixture_id(4);
-    child.terms.binding.spiffe_id = slice_str("spiffe://x/helper/b");
+    child.request.grant = fixture_id(4);
+    child.request.terms.binding.spiffe_id = slice_str("spiffe://x/helper/b");
     expect_eq(fixture_apply(store, child, T0).error.code, LAPSE_PERMISSION_DENIED);
     store_free(store);
 }
@@ -400,8 +400,8 @@ static struct command large_request(uint64_t i, const char *requester, char text
 {
     struct command request = fixture_request(i);
     (void)snprintf(text, LIMIT_JUSTIFICATION + 1, "%01024llu", (unsigned long long)i);
-    request.principal = request.terms.subject = slice_str(requester);
-    request.terms.justification = slice_str(text);
+    request.principal = request.request.terms.subject = slice_str(requester);
+    request.request.terms.justification = slice_str(text);
     return request;
 }
 
@@ -495,10 +495,10 @@ static struct store *listed_store(uint64_t n)
     fixture_open(store, "prod");
     for (uint64_t i = 1; i <= n; i++) {
         struct command request = fixture_request(i);
-        request.terms.resource = slice_str(resources[i % 3]);
-        request.terms.subject = slice_str(subjects[i % 2]);
-        request.terms.ticket = i % 5 == 0 ? slice_str("OPS-1") : (struct slice){0};
-        request.terms.policy = slice_str("prod");
+        request.request.terms.resource = slice_str(resources[i % 3]);
+        request.request.terms.subject = slice_str(subjects[i % 2]);
+        request.request.terms.ticket = i % 5 == 0 ? slice_str("OPS-1") : (struct slice){0};
+        request.request.terms.policy = slice_str("prod");
         fixture_must(store, request, T0);
         if (i % 4 == 0)
             approve(store, i, T0);
@@ -636,8 +636,8 @@ Test(store, a_check_finds_the_grant_with_the_latest_deadline_that_allows)
     struct store *store = fixture_store(NULL);
     for (uint64_t i = 1; i <= 3; i++) {
         struct command request = fixture_request(i);
-        request.terms.duration_ms = i == 2 ? 90000 : 60000;
-        request.terms.resource = i == 3 ? slice_str("db/*") : slice_str("db/prod/orders");
+        request.request.terms.duration_ms = i == 2 ? 90000 : 60000;
+        request.request.terms.resource = i == 3 ? slice_str("db/*") : slice_str("db/prod/orders");
         fixture_must(store, request, T0);
         approve(store, i, T0);
     }
@@ -662,9 +662,10 @@ Test(store, a_refusal_names_the_grant_that_would_have_allowed_and_has_just_ended
         uint64_t number, n = many ? 100 : 4;
         for (uint64_t i = 1; i <= n; i++) {
             struct command request = fixture_request(i);
-            request.terms.resource = i <= 3 ? slice_str(i == 1 ? "db/test" : "db/prod/orders") : slice_str("ssh/web1");
-            request.terms.actions[0] = slice_str(i == 2 ? "write" : "read");
-            request.terms.n_actions = 1;
+            request.request.terms.resource =
+                i <= 3 ? slice_str(i == 1 ? "db/test" : "db/prod/orders") : slice_str("ssh/web1");
+            request.request.terms.actions[0] = slice_str(i == 2 ? "write" : "read");
+            request.request.terms.n_actions = 1;
             fixture_must(store, request, T0);
             approve(store, i, T0);
         }
@@ -683,19 +684,19 @@ Test(store, relative_times_count_from_cluster_time)
     struct store *store = fixture_store(NULL);
     struct command request = fixture_request(1);
     struct grant grant;
-    request.terms.duration_ms = 0;
-    request.terms.deadline_ms = -60000;
-    request.terms.not_before_ms = -2000;
-    request.terms.pending_until_ms = -5000;
+    request.request.terms.duration_ms = 0;
+    request.request.terms.deadline_ms = -60000;
+    request.request.terms.not_before_ms = -2000;
+    request.request.terms.pending_until_ms = -5000;
     fixture_must(store, request, T0 + 7);
     expect(store_get(store, fixture_id(1), &grant));
     expect_eq(grant.deadline_ms, T0 + 60007);
     expect_eq(grant.not_before_ms, T0 + 2007);
     expect_eq(grant.pending_until_ms, T0 + 5007);
     request = fixture_request(2);
-    request.terms.duration_ms = 0;
-    request.terms.deadline_ms = -2000;
-    request.terms.not_before_ms = -60000;
+    request.request.terms.duration_ms = 0;
+    request.request.terms.deadline_ms = -2000;
+    request.request.terms.not_before_ms = -60000;
     struct store_outcome outcome = fixture_apply(store, request, T0 + 7);
     expect_eq(outcome.error.code, LAPSE_OUT_OF_RANGE);
     store_free(store);
@@ -705,17 +706,17 @@ Test(store, what_nobody_could_approve_is_refused_at_once)
 {
     struct store *store = fixture_store(NULL);
     struct command roles = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops")};
-    roles.member = slice_str("user:app1");
+    roles.set_roles.member = slice_str("user:app1");
     fixture_must(store, roles, T0);
     struct command request = fixture_request(1);
     fixture_must(store, request, T0); /* app2 can */
     request = fixture_request(2);
-    request.terms.subject = slice_str("user:app2");
+    request.request.terms.subject = slice_str("user:app2");
     struct store_outcome outcome = fixture_apply(store, request, T0);
     expect_eq(outcome.error.code, LAPSE_FAILED_PRECONDITION);
     expect_not_null(strstr(outcome.error.message, "nobody could approve this"), "%s", outcome.error.message);
-    roles.member = slice_str("user:lead*");
-    roles.roles = ROLE_APPROVER;
+    roles.set_roles.member = slice_str("user:lead*");
+    roles.set_roles.roles = ROLE_APPROVER;
     fixture_must(store, roles, T0);
     fixture_must(store, request, T0);
     store_free(store);
@@ -728,7 +729,7 @@ Test(store, a_check_answers_the_same_from_the_side_of_the_resource)
     for (uint64_t i = 1; i <= 200; i++) {
         struct command request = fixture_request(i);
         (void)snprintf(resource, sizeof resource, i == 150 ? "db/r150/*" : "db/r%d", (int)i);
-        request.terms.resource = slice_str(resource);
+        request.request.terms.resource = slice_str(resource);
         fixture_must(store, request, T0);
         approve(store, i, T0);
     }
@@ -747,17 +748,17 @@ Test(store, what_is_read_is_what_was_asked_for)
     struct store *store = fixture_store(NULL);
     fixture_open(store, "prod");
     struct command request = fixture_request(1);
-    request.terms.task = slice_str("task-7");
-    request.terms.ticket = slice_str("OPS-1");
-    request.terms.policy = slice_str("prod");
-    request.terms.labels[0] = (struct grant_label){slice_str("env"), slice_str("prod")};
-    request.terms.n_labels = 1;
-    request.terms.binding.networks[0] = slice_str("10.0.0.0/8");
-    request.terms.binding.n_networks = 1;
-    request.terms.pending_until_ms = T0 + 77;
+    request.request.terms.task = slice_str("task-7");
+    request.request.terms.ticket = slice_str("OPS-1");
+    request.request.terms.policy = slice_str("prod");
+    request.request.terms.labels[0] = (struct grant_label){slice_str("env"), slice_str("prod")};
+    request.request.terms.n_labels = 1;
+    request.request.terms.binding.networks[0] = slice_str("10.0.0.0/8");
+    request.request.terms.binding.n_networks = 1;
+    request.request.terms.pending_until_ms = T0 + 77;
     fixture_must(store, request, T0);
     struct grant grant = get(store, 1);
-    expect(slice_equal(grant.justification, request.terms.justification));
+    expect(slice_equal(grant.justification, request.request.terms.justification));
     expect(slice_equal(grant.task, slice_str("task-7")));
     expect(slice_equal(grant.policy, slice_str("prod")));
     expect(slice_equal(grant.requester, slice_str("user:req1")));

@@ -40,7 +40,7 @@ Test(store_barriers, points_confirm_the_end_of_what_was_derived)
     fixture_must(store, fixture_register("all", 1, "*"), T0);
     points_activate(store, 1);
     struct command child = fixture_request(2);
-    child.terms.parent = fixture_id(1);
+    child.request.terms.parent = fixture_id(1);
     fixture_must(store, child, T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 2, "user:app1"), T0);
     uint64_t id = fixture_must(store, fixture_about(COMMAND_COMPLETE, 1, "user:req1"), T0 + 1).revision;
@@ -286,7 +286,8 @@ Test(store_barriers, many_receipts_come_in_one_command)
         lapse_result result = receipts_add(&bytes, &receipt);
         expect(lapse_is_ok(result));
     }
-    points_told(store, (struct command){.type = COMMAND_RECEIPTS, .receipts = buf_slice(&bytes)}, T0, &log);
+    points_told(store, (struct command){.type = COMMAND_RECORD_RECEIPTS, .record_receipts.receipts = buf_slice(&bytes)},
+                T0, &log);
     expect_eq(log.n, 3);
     for (int i = 0; i < 3; i++)
         expect_eq(log.barriers[i], ids[2 - i], "in the order given");
@@ -326,7 +327,7 @@ Test(store_barriers, a_family_that_ends_together_has_one_barrier)
     points_activate(store, 1);
     for (uint64_t i = 2; i < 12; i++) {
         struct command child = fixture_request(i);
-        child.terms.parent = fixture_id(1);
+        child.request.terms.parent = fixture_id(1);
         fixture_must(store, child, T0);
     }
     uint64_t id = points_revoke(store, 1);
@@ -392,7 +393,7 @@ Test(store_barriers, a_bulk_revocation_counts_its_points_when_it_has_ended)
     struct barrier barrier;
     points_activate(store, 1);
     struct command bulk_revocation = {.type = COMMAND_REVOKE_MATCHING, .principal = slice_str("user:ops")};
-    bulk_revocation.filter.subject = slice_str("user:dev1");
+    bulk_revocation.revoke_matching.filter.subject = slice_str("user:dev1");
     fixture_must(store, fixture_register("edge-1", 1, "web"), T0);
     uint64_t id = fixture_must(store, bulk_revocation, T0 + 1).revision;
     for (int i = 0; i < 10; i++)
@@ -405,8 +406,8 @@ Test(store_barriers, a_bulk_revocation_counts_its_points_when_it_has_ended)
     expect(grant_id_is_zero(barrier.grant));
     fixture_must(store, fixture_receipt(id, 1, RECEIPT_ENFORCED, T0 + 1), T0 + 1);
     expect(points_barrier(store, id).done);
-    bulk_revocation.filter.subject = slice_str("user:nobody");
-    bulk_revocation.filter.resource = slice_str("db/*");
+    bulk_revocation.revoke_matching.filter.subject = slice_str("user:nobody");
+    bulk_revocation.revoke_matching.filter.resource = slice_str("db/*");
     id = fixture_must(store, bulk_revocation, T0 + 1).revision;
     for (int i = 0; i < 10; i++)
         fixture_must(store, fixture_advance(1000), T0 + 1);

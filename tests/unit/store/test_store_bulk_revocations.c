@@ -50,8 +50,7 @@ static struct command bulk_revocation_of(struct store_filter filter)
 {
     return (struct command){.type = COMMAND_REVOKE_MATCHING,
                             .principal = slice_str("user:ops"),
-                            .text = slice_str("laptop stolen"),
-                            .filter = filter};
+                            .revoke_matching = {.reason = slice_str("laptop stolen"), .filter = filter}};
 }
 
 static struct command by_subject(const char *subject)
@@ -67,7 +66,7 @@ static struct command by_resource(const char *resource)
 static void request(struct store *store, uint64_t number, const char *subject)
 {
     struct command command = fixture_request(number);
-    command.terms.subject = slice_str(subject);
+    command.request.terms.subject = slice_str(subject);
     fixture_must(store, command, T0);
 }
 
@@ -141,7 +140,7 @@ Test(store_bulk_revocations, only_operators_may_and_a_filter_must_say_something)
     command = bulk_revocation_of((struct store_filter){.states = 1u << GRANT_ACTIVE});
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_INVALID_ARGUMENT);
     command = by_subject("user:dev1");
-    command.filter.states = 1u << GRANT_EXPIRED;
+    command.revoke_matching.filter.states = 1u << GRANT_EXPIRED;
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_INVALID_ARGUMENT);
     store_free(store);
 }
@@ -153,10 +152,10 @@ Test(store_bulk_revocations, states_restrict_what_is_taken)
     request(store, 1, "user:dev1");
     request(store, 2, "user:dev1");
     approve(store, 2);
-    later.terms.not_before_ms = T0 + 1000;
+    later.request.terms.not_before_ms = T0 + 1000;
     fixture_must(store, later, T0);
     approve(store, 3);
-    bulk_revocation.filter.states = 1u << GRANT_APPROVED;
+    bulk_revocation.revoke_matching.filter.states = 1u << GRANT_APPROVED;
     fixture_must(store, bulk_revocation, T0);
     expect_eq(fixture_state(store, 1), GRANT_PENDING);
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
@@ -189,7 +188,7 @@ Test(store_bulk_revocations, a_repeated_request_id_has_the_first_outcome)
     expect(second.repeated);
     expect_eq(second.revision, first.revision);
     expect_eq(fixture_state(store, 10), GRANT_ACTIVE);
-    command.filter.subject = slice_str("user:dev2");
+    command.revoke_matching.filter.subject = slice_str("user:dev2");
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_ALREADY_EXISTS);
     store_free(store);
 }
@@ -228,7 +227,7 @@ Test(store_bulk_revocations, what_is_taken_counts_as_ended_before_its_event)
         expect_refused(store, fixture_about(COMMAND_REVOKE, MANY, "user:ops"), T0);
         expect_refused(store, fixture_about(COMMAND_COMPLETE, MANY, "user:dev1"), T0);
         expect_refused(store, fixture_about(COMMAND_APPROVE, MANY + 1, "user:app1"), T0);
-        below.terms.parent = fixture_id(MANY);
+        below.request.terms.parent = fixture_id(MANY);
         expect_refused(store, below, T0);
         activate(store, MANY + 2, 1);
         expect_eq(check(store), GRANT_ALLOWS, "what comes later is not touched");
@@ -246,19 +245,20 @@ Test(store_bulk_revocations, a_taken_grant_is_not_activated_while_it_waits_for_i
     struct store *store = fixture_store(NULL);
     struct telling telling = {0};
     struct command later = fixture_request(MANY + 1), child = fixture_request(MANY + 2);
-    struct command roles = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .roles = ROLE_REQUESTER};
+    struct command roles = {
+        .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = ROLE_REQUESTER};
     struct grant grant;
     activate(store, 1, MANY);
-    later.terms.not_before_ms = T0 + 10;
+    later.request.terms.not_before_ms = T0 + 10;
     fixture_must(store, later, T0);
     approve(store, MANY + 1);
     /* Not selected itself, but below a selected grant. */
-    roles.member = slice_str("user:dev1");
+    roles.set_roles.member = slice_str("user:dev1");
     fixture_must(store, roles, T0);
-    child.principal = roles.member;
-    child.terms.subject = slice_str("user:dev2");
-    child.terms.parent = fixture_id(MANY);
-    child.terms.not_before_ms = T0 + 10;
+    child.principal = roles.set_roles.member;
+    child.request.terms.subject = slice_str("user:dev2");
+    child.request.terms.parent = fixture_id(MANY);
+    child.request.terms.not_before_ms = T0 + 10;
     fixture_must(store, child, T0);
     approve(store, MANY + 2);
     expect_eq(tell(store, by_subject("user:dev1"), T0, &telling).error.code, LAPSE_OK);
@@ -301,11 +301,11 @@ Test(store_bulk_revocations, grants_below_end_with_those_above)
     struct command child = fixture_request(2);
     struct grant grant;
     struct command parent = fixture_request(1);
-    parent.terms.ticket = slice_str("T-1");
-    parent.terms.resource = slice_str("db/prod/*");
+    parent.request.terms.ticket = slice_str("T-1");
+    parent.request.terms.resource = slice_str("db/prod/*");
     fixture_must(store, parent, T0);
     approve(store, 1);
-    child.terms.parent = fixture_id(1);
+    child.request.terms.parent = fixture_id(1);
     fixture_must(store, child, T0);
     approve(store, 2);
     struct command bulk_revocation = bulk_revocation_of((struct store_filter){.ticket = slice_str("T-1")});
@@ -325,13 +325,13 @@ Test(store_bulk_revocations, a_short_bulk_revocation_does_not_wait_for_a_long_on
     struct grant grant;
     struct command mine = fixture_request(MANY + 1);
     activate(store, 1, MANY);
-    mine.terms.ticket = slice_str("T-1");
+    mine.request.terms.ticket = slice_str("T-1");
     fixture_must(store, mine, T0);
     approve(store, MANY + 1);
     (void)tell(store, by_resource("db/*"), T0, &telling);
     expect_eq(telling.ended, 0);
     struct command bulk_revocation = bulk_revocation_of((struct store_filter){.ticket = slice_str("T-1")});
-    bulk_revocation.text = slice_str("ticket closed");
+    bulk_revocation.revoke_matching.reason = slice_str("ticket closed");
     struct store_outcome outcome = tell(store, bulk_revocation, T0, &telling);
     expect_eq(telling.ended, outcome.revision + 2, "it ends what the long one takes, too: its barrier may not wait");
     expect(store_get(store, fixture_id(MANY + 1), &grant));
@@ -385,8 +385,7 @@ static struct command offboard(const char *who)
 {
     return (struct command){.type = COMMAND_OFFBOARD,
                             .principal = slice_str("user:ops"),
-                            .member = slice_str(who),
-                            .text = slice_str("left")};
+                            .offboard = {.subject = slice_str(who), .reason = slice_str("left")}};
 }
 
 Test(store_bulk_revocations, offboardings_go_through_when_others_have_reached_the_limit)
@@ -416,8 +415,8 @@ static void restored_goes_on_equally(struct command bulk_revocation, uint32_t n)
     struct store *store = fixture_store(NULL);
     struct telling a = {0}, b = {0};
     struct command root = fixture_request(1);
-    root.terms.resource = slice_str("db/*");
-    root.terms.duration_ms = 600000;
+    root.request.terms.resource = slice_str("db/*");
+    root.request.terms.duration_ms = 600000;
     fixture_open(store, "P");
     fixture_must(store, root, T0);
     approve(store, 1);
@@ -425,12 +424,12 @@ static void restored_goes_on_equally(struct command bulk_revocation, uint32_t n)
      * store. */
     for (uint64_t i = 0; i < n; i++) {
         struct command command = fixture_request(2 + (i * 7919) % n);
-        command.terms.subject = slice_str("user:dev1");
-        command.terms.ticket = slice_str("T-1");
-        command.terms.policy = slice_str("P");
-        command.terms.parent = fixture_id(1);
+        command.request.terms.subject = slice_str("user:dev1");
+        command.request.terms.ticket = slice_str("T-1");
+        command.request.terms.policy = slice_str("P");
+        command.request.terms.parent = fixture_id(1);
         if (i % 5 == 0)
-            command.terms.pending_until_ms = T0 + 3;
+            command.request.terms.pending_until_ms = T0 + 3;
         if (i % 50 == 7)
             command.principal = slice_str("user:req2");
         fixture_must(store, command, T0);
@@ -478,7 +477,7 @@ Test(store_bulk_revocations, restored_in_the_middle_of_a_walk_along_an_index)
 Test(store_bulk_revocations, restored_in_the_middle_of_a_walk_that_finds_little)
 {
     struct command bulk_revocation = by_subject("user:dev1");
-    bulk_revocation.filter.requester = slice_str("user:req2");
+    bulk_revocation.revoke_matching.filter.requester = slice_str("user:req2");
     restored_goes_on_equally(bulk_revocation, 3 * LIMIT_BULK_REVOCATION_LOOKS + 100);
 }
 

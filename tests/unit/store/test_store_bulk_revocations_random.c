@@ -145,23 +145,24 @@ static void request(struct world *world)
     struct command command = fixture_request(++world->n);
     struct grant parent;
     command.principal = PICK(world, requesters);
-    command.terms.subject = chance(world, 60) ? slice_str(subjects[0]) : PICK(world, subjects);
-    command.terms.resource = PICK(world, resources);
-    command.terms.ticket = PICK(world, words);
-    command.terms.policy = PICK(world, words);
-    command.terms.binding.spiffe_id = PICK(world, bindings);
+    command.request.terms.subject = chance(world, 60) ? slice_str(subjects[0]) : PICK(world, subjects);
+    command.request.terms.resource = PICK(world, resources);
+    command.request.terms.ticket = PICK(world, words);
+    command.request.terms.policy = PICK(world, words);
+    command.request.terms.binding.spiffe_id = PICK(world, bindings);
     if (chance(world, 40))
-        command.terms.labels[command.terms.n_labels++] = (struct grant_label){slice_str("team"), PICK(world, teams)};
-    command.terms.duration_ms = 1 + fixture_pick(&world->random, 4000);
+        command.request.terms.labels[command.request.terms.n_labels++] =
+            (struct grant_label){slice_str("team"), PICK(world, teams)};
+    command.request.terms.duration_ms = 1 + fixture_pick(&world->random, 4000);
     if (chance(world, 20))
-        command.terms.not_before_ms = world->now_ms + fixture_pick(&world->random, 200);
+        command.request.terms.not_before_ms = world->now_ms + fixture_pick(&world->random, 200);
     if (chance(world, 30))
-        command.terms.pending_until_ms = world->now_ms + 1 + fixture_pick(&world->random, 400);
+        command.request.terms.pending_until_ms = world->now_ms + 1 + fixture_pick(&world->random, 400);
     uint32_t other = 1 + fixture_pick(&world->random, world->n);
     if (chance(world, 15) && other < world->n && store_get(world->store, fixture_id(other), &parent)) {
-        command.terms.parent = fixture_id(other);
-        command.terms.subject = chance(world, 90) ? parent.subject : command.terms.subject;
-        command.terms.resource = parent.resource;
+        command.request.terms.parent = fixture_id(other);
+        command.request.terms.subject = chance(world, 90) ? parent.subject : command.request.terms.subject;
+        command.request.terms.resource = parent.resource;
     }
     (void)apply(world, &command);
     struct command decide = fixture_about(COMMAND_APPROVE, world->n, approvers[fixture_pick(&world->random, 2)]);
@@ -206,13 +207,13 @@ static void bulk_revocation(struct world *world)
 {
     struct grant grant;
     struct command command = {.type = COMMAND_REVOKE_MATCHING, .principal = slice_str("user:ops")};
-    command.text = slice_str("sweep");
-    command.filter = random_filter(world);
+    command.revoke_matching.reason = slice_str("sweep");
+    command.revoke_matching.filter = random_filter(world);
     CHECK(world->n_bulk_revocations < BULK_REVOCATIONS);
     struct naive_bulk_revocation *bulk_revocation = &world->bulk_revocations[world->n_bulk_revocations++];
     for (uint32_t i = 1; i <= world->n; i++)
         bulk_revocation->takes[i] = store_get(world->store, fixture_id(i), &grant) && is_live(world, &grant) &&
-                                    store_filter_matches(&command.filter, &grant);
+                                    store_filter_matches(&command.revoke_matching.filter, &grant);
     bulk_revocation->id = store_revision(world->store) + 1;
     expect_eq(apply(world, &command), LAPSE_OK);
     world->n_multiple += bulk_revocation->id != 0;
@@ -290,8 +291,8 @@ static struct store *new_store(void)
 {
     struct store *store = fixture_store(&options);
     struct command roles = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops")};
-    roles.member = slice_str("user:dev*");
-    roles.roles = ROLE_REQUESTER;
+    roles.set_roles.member = slice_str("user:dev*");
+    roles.set_roles.roles = ROLE_REQUESTER;
     fixture_must(store, roles, T0);
     for (size_t i = 0; *words[i] != '\0'; i++)
         fixture_open(store, words[i]);

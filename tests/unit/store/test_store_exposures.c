@@ -37,16 +37,16 @@ static void advance_to(struct store *store, int64_t time_ms)
 static struct command registration(const char *id, uint64_t instance, enum termination_mode ends)
 {
     struct command command = fixture_register(id, instance, SCOPE);
-    command.ends = ends;
-    command.locations = S(LOCATIONS);
-    command.process = fixture_random_id(instance);
+    command.register_point.ends = ends;
+    command.register_point.locations = S(LOCATIONS);
+    command.register_point.process = fixture_random_id(instance);
     return command;
 }
 
 static void add_point(struct store *store, const char *id, uint64_t instance, const char *scope)
 {
     struct command command = fixture_register(id, instance, scope);
-    command.ends = TERMINATION_WHILE_RUNNING;
+    command.register_point.ends = TERMINATION_WHILE_RUNNING;
     run(store, command);
 }
 
@@ -106,13 +106,15 @@ static struct command revocation(uint64_t grant)
 
 static struct command revocation_by(struct store_filter filter)
 {
-    return (struct command){.type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops"), .filter = filter};
+    return (struct command){
+        .type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops"), .revoke_matching.filter = filter};
 }
 
 static struct command offboarding(const char *person)
 {
-    return (struct command){
-        .type = COMMAND_OFFBOARD, .principal = S("user:ops"), .member = S(person), .text = S("left the company")};
+    return (struct command){.type = COMMAND_OFFBOARD,
+                            .principal = S("user:ops"),
+                            .offboard = {.subject = S(person), .reason = S("left the company")}};
 }
 
 static struct command locking(enum lock_kind kind, const char *target)
@@ -120,7 +122,7 @@ static struct command locking(enum lock_kind kind, const char *target)
     struct buf value;
     buf_init(&value, LIMIT_OBJECT_BYTES);
     expect(lapse_is_ok(lock_encode(&(struct lock){.kind = kind, .target = S(target), .reason = S("stolen")}, &value)));
-    const struct command command = {.type = COMMAND_LOCK, .principal = S("user:ops"), .value = keep(&value)};
+    const struct command command = {.type = COMMAND_LOCK, .principal = S("user:ops"), .lock.lock = keep(&value)};
     buf_free(&value);
     return command;
 }
@@ -182,12 +184,12 @@ static struct exposure only_exposure(const struct store *store)
 static void extend(struct store *store, uint64_t number, uint64_t old, const char *requester, const char *ticket)
 {
     run(store, (struct command){.type = COMMAND_REQUEST,
-                                .grant = fixture_id(number),
                                 .principal = S(requester),
-                                .terms = {.extends = fixture_id(old),
-                                          .justification = S("not done yet"),
-                                          .ticket = S(ticket),
-                                          .duration_ms = 10 * MINUTE_MS}});
+                                .request = {.grant = fixture_id(number),
+                                            .terms = {.extends = fixture_id(old),
+                                                      .justification = S("not done yet"),
+                                                      .ticket = S(ticket),
+                                                      .duration_ms = 10 * MINUTE_MS}}});
     expect_eq(fixture_state(store, number), GRANT_ACTIVE);
 }
 
@@ -297,7 +299,7 @@ Test(store_exposures, an_abandoned_session_that_the_same_process_reports_again_h
     const uint64_t id = only_exposure(store).id;
     run(store, points_end(1, POINT_END_LEASE_EXPIRED));
     struct command again = registration("edge-1", 2, TERMINATION_CANCEL_ONLY);
-    again.process = fixture_random_id(1);
+    again.register_point.process = fixture_random_id(1);
     run(store, again);
     report(store, 2, 2, &session);
     expect_eq(only_exposure(store).id, id);
@@ -368,8 +370,8 @@ Test(store_exposures, E3_absence_lists_only_the_grants_that_the_instance_may_hav
     points_activate_on(store, 4, "web/shop");
     run(store, fixture_request(5));
     struct command end = points_end(1, POINT_END_LEASE_EXPIRED);
-    end.revision = run(store, revocation(1));
-    expect_eq(confirm(store, end.revision), OUTCOME_ENFORCED);
+    end.deregister_point.confirmed_revision = run(store, revocation(1));
+    expect_eq(confirm(store, end.deregister_point.confirmed_revision), OUTCOME_ENFORCED);
     run(store, fixture_about(COMMAND_COMPLETE, 3, "user:req1"));
     run(store, end);
     points_activate(store, 6);
@@ -433,8 +435,10 @@ Test(store_exposures, E4_a_scan_counts_only_from_the_same_principal_and_location
         const uint64_t id = run(store, revocation(1));
         struct command command = registration("edge-2", 2, TERMINATION_WHILE_RUNNING);
         const struct slice principal = command.principal = S(i == OTHER_PRINCIPAL ? "user:ep2" : "user:ep");
-        command.scope = S(i == NARROWER ? "db/test/*" : SCOPE);
-        command.locations = S(i == NARROWER ? "db/test/* db-1" : i == OTHER_LOCATION ? "db/* db-2" : LOCATIONS);
+        command.register_point.scope = S(i == NARROWER ? "db/test/*" : SCOPE);
+        command.register_point.locations = S(i == NARROWER         ? "db/test/* db-1"
+                                             : i == OTHER_LOCATION ? "db/* db-2"
+                                                                   : LOCATIONS);
         run(store, command);
         if (i == FENCED)
             run(store, registration("edge-2", 3, TERMINATION_WHILE_RUNNING));
@@ -455,16 +459,16 @@ Test(store_exposures, E4_a_scan_of_some_locations_leaves_the_others)
     static const char *const scans[] = {"db/* db-1\ndb/test/* db-3", "db/* db-2"};
     struct store *store = new_store(TERMINATION_ALWAYS);
     struct command command = registration("wide", 2, TERMINATION_WHILE_RUNNING);
-    command.scope = S("db/prod/* db/test/*");
-    command.locations = S("db/prod/* db-1\ndb/prod/* db-2\ndb/test/* db-3");
+    command.register_point.scope = S("db/prod/* db/test/*");
+    command.register_point.locations = S("db/prod/* db-1\ndb/prod/* db-2\ndb/test/* db-3");
     run(store, command);
     run(store, points_end(2, POINT_END_LEASE_EXPIRED));
     const uint64_t prod = run(store, revocation(1)), test = run(store, revocation(2));
     expect(confirm(store, prod) == OUTCOME_NOT_ENDED && confirm(store, test) == OUTCOME_NOT_ENDED);
     for (uint64_t i = 0; i < ARRAY_LEN(scans); i++) {
         command = registration("scanner", 3 + i, TERMINATION_WHILE_RUNNING);
-        command.scope = S("db/* db/test/*");
-        command.locations = S(scans[i]);
+        command.register_point.scope = S("db/* db/test/*");
+        command.register_point.locations = S(scans[i]);
         run(store, scan(3 + i, run(store, command)));
         store = tasks_restored(store);
         expect_eq(outcome_of(store, test), OUTCOME_ENFORCED);
@@ -493,7 +497,7 @@ Test(store_exposures, E4_the_same_process_needs_no_scan_and_keeps_its_session_s_
     const uint64_t id = only_exposure(store).id;
     run(store, points_end(1, POINT_END_LEASE_EXPIRED));
     struct command again = registration("edge-1", 2, TERMINATION_WHILE_RUNNING);
-    again.process = fixture_random_id(1);
+    again.register_point.process = fixture_random_id(1);
     run(store, again);
     run(store, fixture_report(2, (struct exposure_report){.version = 1, .revision = id}, NULL, 0));
     expect_eq(store_exposures_open(store), 2, "the report is older than the end");
@@ -521,7 +525,7 @@ Test(store_exposures, the_maximum_duration_of_work_starts_when_the_instance_ends
 {
     struct store *store = new_store(TERMINATION_ALWAYS);
     struct command command = registration("pod", 2, TERMINATION_WHILE_RUNNING);
-    command.max_work_ms = 5000;
+    command.register_point.max_work_ms = 5000;
     run(store, command);
     report_grant(store, 2, 2, 1);
     advance_to(store, T0 + 10000);
@@ -539,10 +543,10 @@ Test(store_exposures, the_attestation_of_an_absence_waits_for_the_sessions_that_
 {
     struct store *store = new_store(TERMINATION_ALWAYS);
     struct command command = registration("pod", 2, TERMINATION_ALWAYS);
-    command.max_work_ms = 5000;
-    command.max_stale_ms = 20000;
+    command.register_point.max_work_ms = 5000;
+    command.register_point.max_stale_ms = 20000;
     expect_eq(try(store, command), LAPSE_OUT_OF_RANGE, "the absence of such a point would open no exposure");
-    command.ends = TERMINATION_WHILE_RUNNING;
+    command.register_point.ends = TERMINATION_WHILE_RUNNING;
     run(store, command);
     store = tasks_restored(store);
     advance_to(store, T0 + 10000);
@@ -566,9 +570,9 @@ Test(store_exposures, an_attestation_needs_an_operator_and_a_reason_and_outlasts
     command.principal = S("user:ep");
     expect_eq(try(store, command), LAPSE_PERMISSION_DENIED);
     command.principal = S("user:ops");
-    command.text = S("");
+    command.resolve_exposure.reason = S("");
     expect_eq(try(store, command), LAPSE_INVALID_ARGUMENT);
-    command.text = slice_of(memset(long_reason, 'a', sizeof long_reason), sizeof long_reason);
+    command.resolve_exposure.reason = slice_of(memset(long_reason, 'a', sizeof long_reason), sizeof long_reason);
     expect_eq(try(store, command), LAPSE_INVALID_ARGUMENT);
     expect_eq(try(store, fixture_attest(exposure, (struct exposure_selector){.subject = S("user:dev2")})),
               LAPSE_FAILED_PRECONDITION);
@@ -602,8 +606,10 @@ Test(store_exposures, only_an_attestation_of_everything_resolves_a_restore)
     struct store *store = new_store(TERMINATION_ALWAYS);
     struct command open = {.type = COMMAND_OPEN_CLUSTER, .principal = S("user:ops")};
     for (int i = 0; i < 2; i++) {
-        open.epoch = epoch_after(store_epoch(store), 0, 1);
-        run(store, (struct command){.type = COMMAND_BEGIN_EPOCH, .epoch = open.epoch, .count = 1, .text = S("lost")});
+        open.open_cluster.epoch = epoch_after(store_epoch(store), 0, 1);
+        run(store,
+            (struct command){.type = COMMAND_BEGIN_EPOCH,
+                             .begin_epoch = {.epoch = open.open_cluster.epoch, .keep_grants = 1, .reason = S("lost")}});
         run(store, open);
     }
     run(store, scan(2, run(store, registration("edge-2", 2, TERMINATION_WHILE_RUNNING))));
@@ -775,7 +781,7 @@ Test(store_exposures, E7_a_logout_does_not_cover_the_sessions_of_another_login)
     struct unverified_session session = fixture_unverified(1, 1);
     struct command command = log_out("user:ops", NULL);
     char name[LOGIN_NAME_SIZE];
-    command.name = login_name(S("user:dev1"), key(1), name);
+    command.log_out.name = login_name(S("user:dev1"), key(1), name);
     session.login_key = key(3);
     run(store, log_in("user:dev1", 3, NULL));
     report(store, 1, 2, &session);
@@ -859,7 +865,7 @@ Test(store_exposures, E7_a_lock_and_an_offboarding_cover_the_grants_for_which_th
         const char *person = i & 1 ? "user:req1" : "user:req2";
         add_point(store, "edge-1", 1, "*");
         struct command request = task_ask(1, "user:req1", AGENT, "db/x");
-        request.terms.responsible = S("user:req1");
+        request.request.terms.responsible = S("user:req1");
         run(store, request);
         report_grant(store, 1, 2, 1);
         expect_eq(enforce(store, i & 2 ? offboarding(person) : locking(LOCK_SUBJECT, person)),
@@ -878,7 +884,7 @@ static struct store *store_with_extension(void)
     extend(store, 2, 1, AGENT, "");
     for (uint64_t i = 1; i <= 2; i++) {
         struct command child = task_ask(2 + i, AGENT, HELPER, "db/x");
-        child.terms.parent = fixture_id(i);
+        child.request.terms.parent = fixture_id(i);
         run(store, child);
     }
     advance_to(store, T0 + 1);
@@ -945,11 +951,11 @@ static struct store *store_with_task(bool has_ancestor)
     struct store *store = store_for_tasks();
     run(store, task_ask(4, HELPER2, NULL, "db/x"));
     struct command request = task_ask(5, AGENT, NULL, "mcp/*");
-    request.terms.ticket = S("T-5");
+    request.request.terms.ticket = S("T-5");
     run(store, request);
     run(store, has_ancestor ? task_pass_on(2, 5, AGENT, AGENT) : task_ask(2, AGENT, NULL, "mcp/work/a"));
     request = task_ask(3, AGENT, HELPER, "db/x");
-    request.terms.duration_ms = 10 * MINUTE_MS;
+    request.request.terms.duration_ms = 10 * MINUTE_MS;
     const struct grant helper = task_got(store, request, T0);
     expect(task_has(&helper, 2) && helper.state == GRANT_ACTIVE);
     return store;
@@ -1016,10 +1022,10 @@ Test(store_exposures, G5_the_last_use_of_the_ancestor_of_a_task_s_root_waits_for
 {
     struct store *store = store_for_tasks();
     struct command ancestor = task_ask(5, AGENT, NULL, "mcp/*");
-    ancestor.terms.max_uses = 2;
+    ancestor.request.terms.max_uses = 2;
     run(store, ancestor);
     struct command root = task_pass_on(2, 5, AGENT, AGENT);
-    root.terms.max_uses = 1;
+    root.request.terms.max_uses = 1;
     start_stuck_task(store, root);
     run(store, task_use(5, 2 - fixture_get(store, 5).uses));
     expect_helper_covered(store);
@@ -1074,7 +1080,7 @@ Test(store_exposures, G5_a_revocation_waits_for_the_helpers_of_a_task_whose_root
     run(store, task_ask(5, HELPER2, NULL, "mcp/*"));
     for (uint32_t i = 0; i < 2 * LIMIT_CASCADE; i++) {
         struct command child = task_pass_on(10 + i, 5, HELPER2, HELPER2);
-        child.terms.resource = S("mcp/other");
+        child.request.terms.resource = S("mcp/other");
         run(store, child);
         if (i == LIMIT_CASCADE - 1) /* The root is in the middle, so the order of the cascade does not matter. */
             start_stuck_task(store, task_pass_on(2, 5, HELPER2, AGENT));
@@ -1086,9 +1092,7 @@ Test(store_exposures, G5_a_revocation_waits_for_the_helpers_of_a_task_whose_root
 Test(store_exposures, completing_the_ancestor_of_a_task_s_root_waits_for_the_task_s_helpers)
 {
     struct store *store = store_with_task(true);
-    struct command command = revocation(5);
-    command.type = COMMAND_COMPLETE;
-    command.principal = S(AGENT);
+    struct command command = fixture_about(COMMAND_COMPLETE, 5, AGENT);
     report_grant(store, 2, 2, 3);
     const uint64_t id = run(store, command);
     expect_eq(fixture_state(store, 3), GRANT_REVOKED);
@@ -1194,16 +1198,16 @@ Test(store_exposures, a_check_only_point_counts_for_an_hour_and_only_for_access_
 Test(store_exposures, E8_a_session_is_recorded_with_its_own_time_after_its_grant_has_ended)
 {
     struct store *store = new_store(TERMINATION_WHILE_RUNNING);
-    struct command begin = points_session(COMMAND_SESSION_BEGIN, 5, 1, 1);
+    struct command begin = points_session(COMMAND_REPORT_SESSION_START, 5, 1, 1);
     struct session session;
     run(store, fixture_request(3));
     fixture_must(store, revocation(1), T0 + 6);
-    begin.until_ms = T0 + 4;
+    begin.report_session_start.started_ms = T0 + 4;
     run(store, begin);
     expect(store_session_get(store, fixture_random_id(5), &session) && session.started_ms == T0 + 4);
-    expect_eq(try(store, points_session(COMMAND_SESSION_BEGIN, 6, 1, 3)), LAPSE_FAILED_PRECONDITION);
-    struct command end = points_session(COMMAND_SESSION_END, 5, 1, 0);
-    end.count = TOOL_CALL_CANCEL_REQUESTED + 1;
+    expect_eq(try(store, points_session(COMMAND_REPORT_SESSION_START, 6, 1, 3)), LAPSE_FAILED_PRECONDITION);
+    struct command end = points_session(COMMAND_REPORT_SESSION_END, 5, 1, 0);
+    end.report_session_end.tool_call_outcome = TOOL_CALL_CANCEL_REQUESTED + 1;
     expect_eq(try(store, end), LAPSE_INVALID_ARGUMENT);
     points_finish(store);
 }
@@ -1213,12 +1217,12 @@ Test(store_exposures, E8_a_later_instance_reports_the_end_of_a_forgotten_session
     struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     struct session session;
     struct points_log log;
-    run(store, points_session(COMMAND_SESSION_BEGIN, 5, 1, 1));
+    run(store, points_session(COMMAND_REPORT_SESSION_START, 5, 1, 1));
     run(store, points_end(1, POINT_END_LEASE_EXPIRED));
     expect_not(store_session_get(store, fixture_random_id(5), &session));
-    expect_eq(try(store, points_session(COMMAND_SESSION_END, 5, 1, 1)), LAPSE_ABORTED);
+    expect_eq(try(store, points_session(COMMAND_REPORT_SESSION_END, 5, 1, 1)), LAPSE_ABORTED);
     run(store, registration("edge-1", 2, TERMINATION_WHILE_RUNNING));
-    points_told(store, points_session(COMMAND_SESSION_END, 5, 2, 1), T0, &log);
+    points_told(store, points_session(COMMAND_REPORT_SESSION_END, 5, 2, 1), T0, &log);
     expect(log.n == 1 && log.types[0] == STORE_EVENT_SESSION_ENDED);
     points_finish(store);
 }

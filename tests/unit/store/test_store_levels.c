@@ -3,6 +3,7 @@
 
 #include "base/check.h"
 #include "proto/command/levels.h"
+#include "proto/model.h"
 #include "store/cluster/feature_level.h"
 #include "store/operations/command_validate.h"
 #include "tests/next/next.h"
@@ -11,16 +12,16 @@
 
 static struct command raise_to(uint32_t level, const char *left_behind)
 {
-    struct command command = fixture_about(COMMAND_SET_LEVEL, 0, "user:ops");
-    command.count = level;
-    command.scope = slice_str(left_behind);
+    struct command command = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
+    command.set_feature_level.feature_level = level;
+    command.set_feature_level.points_to_fence = slice_str(left_behind);
     return command;
 }
 
 static struct command register_at(const char *id, uint64_t instance, uint32_t level)
 {
     struct command command = fixture_register(id, instance, SCOPE);
-    command.count = level;
+    command.register_point.feature_level = level;
     return command;
 }
 
@@ -79,16 +80,16 @@ static uint32_t level_of(const struct command *command)
     return level;
 }
 
-/* A command of the first level with a field of the next one at its end. */
+/* Returns the level of a REQUEST with one more field in the command itself, and one field in its terms. */
 static uint32_t level_with_field(uint32_t number, uint32_t inner)
 {
     struct buf bytes;
     buf_init(&bytes, 1024);
     struct wire_writer writer = wire_writer(&bytes);
-    wire_put_uint(&writer, 1, COMMAND_REQUEST);
-    size_t mark = wire_begin(&writer, 7);
+    size_t request = wire_begin(&writer, DISK_COMMAND_REQUEST), terms = wire_begin(&writer, DISK_REQUEST_COMMAND_TERMS);
     wire_put_uint(&writer, inner, 1);
-    wire_end(&writer, mark);
+    wire_end(&writer, terms);
+    wire_end(&writer, request);
     wire_put_uint(&writer, number, 1);
     uint32_t level = level_of_command(buf_slice(&bytes));
     buf_free(&bytes);
@@ -101,11 +102,16 @@ Test(store_levels, a_command_needs_the_level_of_its_type_and_of_its_fields)
     expect_eq(level_of(&command), LEVEL_FIRST);
     command = raise_to(NEXT_LEVEL, "");
     expect_eq(level_of(&command), LEVEL_FIRST);
-    command.type = (enum command_type)NEXT_NUMBER;
-    expect_eq(level_of(&command), NEXT_LEVEL);
-    expect_eq(level_with_field(25, 30), LEVEL_FIRST);
-    expect_eq(level_with_field(NEXT_NUMBER, 30), NEXT_LEVEL);
-    expect_eq(level_with_field(25, 1000), NEXT_LEVEL);
+    expect_eq(level_of_field(&layout_disk_command, COMMAND_LAST), LEVEL_FIRST);
+    expect_eq(level_of_field(&layout_disk_command, NEXT_NUMBER), NEXT_LEVEL);
+    expect_eq(level_of_field(&layout_policy, NEXT_NUMBER), LEVEL_FIRST);
+    const struct slice note = slice_of("\xC2\x07\x00", 3); /* The empty field NEXT_NUMBER. */
+    expect_eq(level_of_command(note), NEXT_LEVEL);
+    expect_eq(level_admits(LEVEL_FIRST, note, NULL).code, LAPSE_FAILED_PRECONDITION);
+    expect_eq(level_admits(NEXT_LEVEL, note, NULL).code, LAPSE_OK);
+    expect_eq(level_with_field(DISK_COMMAND_DOMAINS_REVISION, 1), LEVEL_FIRST);
+    expect_eq(level_with_field(NEXT_NUMBER, 1), NEXT_LEVEL);
+    expect_eq(level_with_field(DISK_COMMAND_DOMAINS_REVISION, 1000), NEXT_LEVEL);
 }
 
 /* A node that knows no more than the first level gets a snapshot of the next one. */
@@ -127,7 +133,7 @@ Test(store_levels, a_snapshot_of_an_unknown_level_is_newer_and_not_damaged)
 Test(store_levels, that_nodes_are_far_from_each_other_is_known_for_good)
 {
     struct store *store = fixture_store(NULL);
-    const struct command far = {.type = COMMAND_ALLOW_FAR_NODES};
+    const struct command far = {.type = COMMAND_ALLOW_DISTANT_NODES};
     struct command by_somebody = far;
     struct lapse_error error;
     by_somebody.principal = slice_str("user:ops");
@@ -152,8 +158,9 @@ Test(store_levels, that_nodes_are_far_from_each_other_is_known_for_good)
 Test(store_levels, operators_say_where_the_leader_should_be_until_the_next_epoch)
 {
     struct store *store = fixture_store(NULL);
-    struct command prefer = {
-        .type = COMMAND_PREFER_LEADER, .principal = slice_str("user:req1"), .value = slice_str("\n\2\10\3\n\2\10\1")};
+    struct command prefer = {.type = COMMAND_PREFER_LEADER,
+                             .principal = slice_str("user:req1"),
+                             .prefer_leader.preference = slice_str("\n\2\10\3\n\2\10\1")};
     struct lapse_error error;
     expect_eq(fixture_apply(store, prefer, T0).error.code, LAPSE_PERMISSION_DENIED);
     expect_eq(store_preference(store).n_nodes, 0);
@@ -165,17 +172,18 @@ Test(store_levels, operators_say_where_the_leader_should_be_until_the_next_epoch
     const struct leader_preference kept = store_preference(restored);
     expect(kept.n_nodes == 2 && kept.nodes[0].id == 3 && kept.nodes[1].id == 1 && kept.set_ms == T0 + 5);
     fixture_must(restored,
-                 (struct command){.type = COMMAND_BEGIN_EPOCH, .epoch = 1ull << 32, .text = slice_str("restored")},
+                 (struct command){.type = COMMAND_BEGIN_EPOCH,
+                                  .begin_epoch = {.epoch = 1ull << 32, .reason = slice_str("restored")}},
                  T0 + 6);
     expect_eq(store_preference(restored).n_nodes, 0);
 
     /* A node twice, node 0, and a time of the caller's. */
     const struct slice wrong[] = {slice_str("\n\2\10\3\n\2\10\3"), slice_of("\n\0", 2), slice_str("\n\2\10\3\20\1")};
     for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {
-        prefer.value = wrong[i];
+        prefer.prefer_leader.preference = wrong[i];
         expect_eq(command_validate(&prefer, &error).code, LAPSE_INVALID_ARGUMENT, "%zu", i);
     }
-    prefer.value = (struct slice){0};
+    prefer.prefer_leader.preference = (struct slice){0};
     fixture_must(store, prefer, T0 + 6);
     expect_eq(store_preference(store).n_nodes, 0);
     store_free(restored);

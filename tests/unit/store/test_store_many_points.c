@@ -44,7 +44,7 @@ static void add_point(struct store *store, uint32_t i, const char *scope)
     char id[32];
     (void)snprintf(id, sizeof id, "edge-%u", i);
     struct command command = fixture_register(id, 1000 + i, scope);
-    command.ends = TERMINATION_ALWAYS;
+    command.register_point.ends = TERMINATION_ALWAYS;
     fixture_must(store, command, T0);
 }
 
@@ -163,8 +163,9 @@ static void confirm(struct store *store, uint64_t barrier, uint32_t first, uint3
     buf_init(&bytes, LIMIT_COMMAND_BYTES);
     expect(lapse_is_ok(receipts_add(&bytes, &receipt)));
     uint32_t before = evidence->receipts;
-    store_apply(store, &(struct command){.type = COMMAND_RECEIPTS, .receipts = buf_slice(&bytes)}, T0 + 1,
-                count_receipts, evidence, &outcome);
+    store_apply(store,
+                &(struct command){.type = COMMAND_RECORD_RECEIPTS, .record_receipts.receipts = buf_slice(&bytes)},
+                T0 + 1, count_receipts, evidence, &outcome);
     expect_eq(outcome.error.code, LAPSE_OK, "%s", outcome.error.message);
     if (evidence->receipts - before > evidence->largest_step)
         evidence->largest_step = evidence->receipts - before;
@@ -216,7 +217,8 @@ Test(many_points, only_confirmations_come_in_batches)
         const struct receipt receipt = {1, fixture_random_id(1), cases[i].level, T0,
                                         .others = slice_of(&other, cases[i].bytes)};
         expect(lapse_is_ok(receipts_add(&receipts, &receipt)));
-        const struct command command = {.type = COMMAND_RECEIPTS, .receipts = buf_slice(&receipts)};
+        const struct command command = {.type = COMMAND_RECORD_RECEIPTS,
+                                        .record_receipts.receipts = buf_slice(&receipts)};
         expect_eq(lapse_is_ok(command_validate(&command, NULL)), cases[i].is_valid);
         buf_free(&receipts);
     }

@@ -83,9 +83,10 @@ static void random_binding(struct world *world, struct grant_binding *binding)
 static struct command random_request(struct world *world)
 {
     struct command command = {.type = COMMAND_REQUEST};
-    struct grant *terms = &command.terms;
+    struct grant *terms = &command.request.terms;
     command.principal = pick_text(world, people, 6);
-    command.grant = fixture_id(chance(world, 95) ? ++world->n_ids : 1 + fixture_pick(&world->random, world->n_ids + 1));
+    command.request.grant =
+        fixture_id(chance(world, 95) ? ++world->n_ids : 1 + fixture_pick(&world->random, world->n_ids + 1));
     terms->subject = chance(world, 40) ? command.principal : pick_text(world, people, 6);
     terms->resource = pick_text(world, resources, 6);
     if (chance(world, 80))
@@ -109,7 +110,7 @@ static struct command random_request(struct world *world)
         if (chance(world, 80))
             terms->subject = slice_str(parent->subject);
     }
-    if (grant_id_compare(terms->parent, command.grant) == 0)
+    if (grant_id_compare(terms->parent, command.request.grant) == 0)
         memset(&terms->parent, 0, sizeof terms->parent);
     terms->justification = slice_str(chance(world, 50) ? "why" : chance(world, 95) ? "why not" : "");
     random_binding(world, &terms->binding);
@@ -119,8 +120,8 @@ static struct command random_request(struct world *world)
 /* Another one for what a grant is for. */
 static struct command random_extension(struct world *world)
 {
-    struct command command = {.type = COMMAND_REQUEST, .grant = fixture_id(++world->n_ids)};
-    struct grant *terms = &command.terms;
+    struct command command = {.type = COMMAND_REQUEST, .request.grant = fixture_id(++world->n_ids)};
+    struct grant *terms = &command.request.terms;
     const struct model_grant *old = random_grant(world);
     for (int i = 0; i < 10 && (old == NULL || old->state != GRANT_ACTIVE); i++)
         old = random_grant(world);
@@ -141,20 +142,21 @@ static struct command random_about(struct world *world)
                                               COMMAND_USE,     COMMAND_COMPLETE, COMMAND_REVOKE};
     struct command command = {.type = types[fixture_pick(&world->random, 9)]};
     const struct model_grant *grant = chance(world, 97) ? random_grant(world) : NULL;
-    command.grant = grant != NULL ? grant->id : fixture_id(world->n_ids + 1);
+    command_set_grant(&command, grant != NULL ? grant->id : fixture_id(world->n_ids + 1));
     command.principal = pick_text(world, people, 6);
     if (grant != NULL && chance(world, 20))
         command.principal = slice_str(chance(world, 50) ? grant->requester : grant->subject);
-    command.count = command.type == COMMAND_USE ? 1 + fixture_pick(&world->random, 3) : 0;
-    command.text = chance(world, 30) ? slice_str("because") : (struct slice){0};
+    if (command.type == COMMAND_USE)
+        command.use.count = 1 + fixture_pick(&world->random, 3);
+    fixture_set_comment(&command, chance(world, 30) ? "because" : "");
     return command;
 }
 
 static struct command random_roles(struct world *world)
 {
     struct command command = {.type = COMMAND_SET_ROLES, .principal = pick_text(world, people, 6)};
-    command.member = pick_text(world, members, 7);
-    command.roles = chance(world, 60) ? ROLE_ALL & ~ROLE_PROBER : fixture_pick(&world->random, ROLE_PROBER);
+    command.set_roles.member = pick_text(world, members, 7);
+    command.set_roles.roles = chance(world, 60) ? ROLE_ALL & ~ROLE_PROBER : fixture_pick(&world->random, ROLE_PROBER);
     return command;
 }
 
@@ -189,14 +191,15 @@ static struct command the_issuer(void)
     buf_free(&bytes);
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     expect(lapse_is_ok(issuer_encode(&issuer, &bytes)));
-    return (struct command){.type = COMMAND_PUT_ISSUER, .principal = slice_str("user:p5"), .value = buf_slice(&bytes)};
+    return (struct command){
+        .type = COMMAND_PUT_ISSUER, .principal = slice_str("user:p5"), .put_issuer.issuer = buf_slice(&bytes)};
 }
 
 static struct command random_command(struct world *world)
 {
     uint32_t dice = fixture_pick(&world->random, 1000);
-    struct command init = {
-        .type = COMMAND_INIT, .epoch = 7, .cluster = slice_str("model"), .member = slice_str("user:p5")};
+    struct command init = {.type = COMMAND_INIT,
+                           .init = {.epoch = 7, .cluster = slice_str("model"), .first_operator = slice_str("user:p5")}};
     if (store_revision(world->store) == 0 && dice < 200)
         return init;
     if (dice < 2)
@@ -208,7 +211,7 @@ static struct command random_command(struct world *world)
     if (world->logs_in && dice < 6)
         return (struct command){.type = COMMAND_REGISTER_CERTIFICATE,
                                 .principal = pick_text(world, people, 6),
-                                .until_ms = world->now_ms + 1000000};
+                                .register_certificate.expires_ms = world->now_ms + 1000000};
     if (dice < 10)
         return random_roles(world);
     if (dice < 40)
@@ -272,40 +275,21 @@ static void compare_all(struct world *world)
 }
 
 /* The content of a command as the model sees it: a hash of its parts, made without the store's encoder. */
+/* Hashes the encoding of the command without the fields that may differ between attempts. */
 static uint64_t content_of(const struct command *command)
 {
     uint64_t hash = 1469598103934665603ULL;
-    const struct grant *t = &command->terms;
-    const struct slice texts[] = {command->principal,   command->text,
-                                  command->member,      t->subject,
-                                  t->resource,          t->justification,
-                                  t->actions[0],        t->n_actions > 1 ? t->actions[1] : (struct slice){0},
-                                  t->binding.spiffe_id, t->binding.certificate_sha256};
-    uint64_t numbers[] = {(uint64_t)command->type,
-                          command->count,
-                          command->roles,
-                          (uint64_t)t->duration_ms,
-                          (uint64_t)t->deadline_ms,
-                          (uint64_t)t->not_before_ms,
-                          (uint64_t)t->pending_until_ms,
-                          t->max_uses,
-                          t->n_actions};
-    for (uint32_t i = 0; i < t->binding.n_networks; i++)
-        hash = (hash ^ t->binding.networks[i].len ^ t->binding.networks[i].data[t->binding.networks[i].len - 1]) *
-               1099511628211ULL;
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-        for (size_t k = 0; k < texts[i].len; k++)
-            hash = (hash ^ texts[i].data[k]) * 1099511628211ULL;
-        hash = (hash ^ 256) * 1099511628211ULL;
-    }
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
-        hash = (hash ^ numbers[i]) * 1099511628211ULL;
-    for (int i = 0; i < 16; i++) {
-        uint8_t id = command->type == COMMAND_REQUEST ? 0 : command->grant.bytes[i];
-        hash = (hash ^ id) * 1099511628211ULL;
-        hash = (hash ^ t->parent.bytes[i]) * 1099511628211ULL;
-        hash = (hash ^ t->extends.bytes[i]) * 1099511628211ULL;
-    }
+    struct command content = *command;
+    struct buf bytes;
+    content.key = (struct request_key){{0}};
+    content.login = (struct slice){0};
+    if (content.type == COMMAND_REQUEST)
+        content.request.grant = (struct grant_id){{0}};
+    buf_init(&bytes, LIMIT_COMMAND_BYTES);
+    expect(lapse_is_ok(command_encode(&content, &bytes)));
+    for (size_t i = 0; i < bytes.len; i++)
+        hash = (hash ^ bytes.data[i]) * 1099511628211ULL;
+    buf_free(&bytes);
     return hash;
 }
 
@@ -383,19 +367,20 @@ static void run(uint64_t seed, uint32_t steps)
         if (command.type != COMMAND_ADVANCE && chance(&world, 50))
             command.key = fixture_key(1 + fixture_pick(&world.random, 100000));
         if (last.type != 0 && chance(&world, 8)) {
-            struct grant_id id = command.grant;
+            struct grant_id id = command_get_grant(&command);
             bool request = command.type == COMMAND_REQUEST;
             command = last;
             if (command.type == COMMAND_REQUEST && request)
-                command.grant = id;
+                command.request.grant = id;
             if (chance(&world, 20))
-                command.text = slice_str("other");
+                fixture_set_comment(&command, "other");
         }
         /* A change of the requester role makes the store check the live grants. The model doesn't describe that work
          * (test_store_movers_random.c does), so it runs by itself here, and must not revoke anything. */
         if (command.type == COMMAND_SET_ROLES) {
             catch_up(&world, twin, seed, i);
-            command.roles |= model_has_live_requests(world.model, command.member) ? ROLE_REQUESTER : 0;
+            command.set_roles.roles |=
+                model_has_live_requests(world.model, command.set_roles.member) ? ROLE_REQUESTER : 0;
         }
         if (command.key.bytes[0] != 0)
             last = command;

@@ -18,7 +18,7 @@ static void expect_named(const struct points_log *log, uint32_t at, uint64_t bar
 static void activate_child(struct store *store, uint64_t number, uint64_t parent)
 {
     struct command child = fixture_request(number);
-    child.terms.parent = fixture_id(parent);
+    child.request.terms.parent = fixture_id(parent);
     fixture_must(store, child, T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, number, "user:app1"), T0);
 }
@@ -82,8 +82,8 @@ Test(store_named_barriers, a_revocation_of_many_counts_its_points_at_its_end)
     fixture_must(store, fixture_register("edge-1", 1, SCOPE), T0);
     points_activate(store, 1);
     points_activate(store, 2);
-    command.grant = (struct grant_id){{0}};
-    command.filter.subject = slice_str("user:dev1");
+
+    command.revoke_matching.filter.subject = slice_str("user:dev1");
     uint64_t id = points_told(store, command, T0 + 1, &log).revision;
     expect_eq(log.n, 4);
     expect_eq(log.types[1], STORE_EVENT_REVOKED);
@@ -105,7 +105,7 @@ Test(store_named_barriers, a_lock_says_who_confirms_it)
     fixture_must(store, fixture_register("edge-1", 1, SCOPE), T0);
     fixture_must(store, fixture_register("web", 2, "web/*"), T0);
     const struct command command = {
-        .type = COMMAND_LOCK, .principal = slice_str("user:ops"), .value = buf_slice(&value)};
+        .type = COMMAND_LOCK, .principal = slice_str("user:ops"), .lock.lock = buf_slice(&value)};
     uint64_t id = points_told(store, command, T0 + 1, &log).revision;
     expect_eq(log.types[0], STORE_EVENT_LOCKED);
     expect_named(&log, 0, id, 1);

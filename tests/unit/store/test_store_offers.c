@@ -27,8 +27,8 @@ static struct command catalog(const char *principal, const char *point, const ch
 static void start(struct store *store, const char *principal, const char *point, uint64_t instance, const char *scope)
 {
     struct command command = sent_by(principal, fixture_register(point, instance, scope));
-    command.address = slice_str(strcmp(point, "agent") == 0 ? "" : "postgresql://db1:6432");
-    command.ends = TERMINATION_ALWAYS;
+    command.register_point.address = slice_str(strcmp(point, "agent") == 0 ? "" : "postgresql://db1:6432");
+    command.register_point.ends = TERMINATION_ALWAYS;
     fixture_must(store, command, store_time_ms(store));
 }
 

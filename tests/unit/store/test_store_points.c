@@ -34,14 +34,14 @@ Test(store_points, an_address_is_kept_with_its_point_and_is_one_of_its_terms)
     struct store *store = fixture_store(NULL);
     struct command command = fixture_register("edge-1", 1, SCOPE);
     struct point point;
-    command.address = slice_str("postgresql://db-1:5432");
+    command.register_point.address = slice_str("postgresql://db-1:5432");
     fixture_must(store, command, T0);
     expect(store_point_get(store, fixture_random_id(1), &point));
-    expect(slice_equal(point.address, command.address));
-    command.address = slice_str("postgresql://db-2:5432");
+    expect(slice_equal(point.address, command.register_point.address));
+    command.register_point.address = slice_str("postgresql://db-2:5432");
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_ALREADY_EXISTS);
-    command.instance = fixture_random_id(2);
-    command.address = slice_str("postgresql://db-2\n:5432");
+    command.register_point.instance = fixture_random_id(2);
+    command.register_point.address = slice_str("postgresql://db-2\n:5432");
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_INVALID_ARGUMENT);
     points_finish(store);
 }
@@ -108,7 +108,7 @@ Test(store_points, the_same_instance_again_changes_nothing)
     expect_eq(log.n, 0);
     expect(outcome.repeated);
     expect_eq(outcome.revision, first.revision);
-    again.lease_ms++;
+    again.register_point.lease_ms++;
     again.key = fixture_key(5);
     expect_eq(fixture_apply(store, again, T0).error.code, LAPSE_ALREADY_EXISTS);
     expect_eq(fixture_apply(store, fixture_register("edge-2", 1, SCOPE), T0).error.code, LAPSE_ALREADY_EXISTS);
@@ -123,7 +123,7 @@ Test(store_points, a_request_key_is_for_one_scope)
     bind.key = fixture_key(1);
     fixture_must(store, bind, T0);
     expect(fixture_must(store, bind, T0).repeated);
-    bind.scope = slice_str("web/*");
+    bind.set_roles.scope = slice_str("web/*");
     expect_eq(fixture_apply(store, bind, T0).error.code, LAPSE_ALREADY_EXISTS);
     points_finish(store);
 }
@@ -217,19 +217,19 @@ Test(store_points, a_session_ended_when_its_point_says_within_reason)
     struct points_log log;
     fixture_must(store, fixture_register("edge-1", 1, SCOPE), T0);
     points_activate(store, 1);
-    points_told(store, points_session(COMMAND_SESSION_BEGIN, 5, 1, 1), T0 + 10, &log);
-    points_told(store, points_session(COMMAND_SESSION_BEGIN, 6, 1, 1), T0 + 10, &log);
-    points_told(store, points_session(COMMAND_SESSION_BEGIN, 7, 1, 1), T0 + 10, &log);
-    struct command end = points_session(COMMAND_SESSION_END, 5, 1, 0);
-    end.until_ms = T0 + 50;
+    points_told(store, points_session(COMMAND_REPORT_SESSION_START, 5, 1, 1), T0 + 10, &log);
+    points_told(store, points_session(COMMAND_REPORT_SESSION_START, 6, 1, 1), T0 + 10, &log);
+    points_told(store, points_session(COMMAND_REPORT_SESSION_START, 7, 1, 1), T0 + 10, &log);
+    struct command end = points_session(COMMAND_REPORT_SESSION_END, 5, 1, 0);
+    end.report_session_end.ended_ms = T0 + 50;
     points_told(store, end, T0 + 100, &log);
     expect_eq(log.session_ended_ms, T0 + 50);
-    end.session = fixture_random_id(6);
-    end.until_ms = T0 + 5;
+    end.report_session_end.session = fixture_random_id(6);
+    end.report_session_end.ended_ms = T0 + 5;
     points_told(store, end, T0 + 100, &log);
     expect_eq(log.session_ended_ms, T0 + 10, "not before it began");
-    end.session = fixture_random_id(7);
-    end.until_ms = T0 + 900;
+    end.report_session_end.session = fixture_random_id(7);
+    end.report_session_end.ended_ms = T0 + 900;
     points_told(store, end, T0 + 100, &log);
     expect_eq(log.session_ended_ms, T0 + 100, "not in the future");
     points_finish(store);
@@ -243,20 +243,21 @@ Test(store_points, a_session_begins_and_ends)
     struct point point;
     fixture_must(store, fixture_register("edge-1", 1, SCOPE), T0);
     points_activate(store, 1);
-    points_told(store, points_session(COMMAND_SESSION_BEGIN, 5, 1, 1), T0 + 1, &log);
+    points_told(store, points_session(COMMAND_REPORT_SESSION_START, 5, 1, 1), T0 + 1, &log);
     expect_eq(log.types[0], STORE_EVENT_SESSION_STARTED);
     expect(store_session_get(store, fixture_random_id(5), &seen));
     expect(slice_equal(seen.point, slice_str("edge-1")));
     expect(slice_equal(seen.description, slice_str("sshd pts/3")));
     expect_eq(seen.started_ms, T0 + 1);
-    points_told(store, points_session(COMMAND_SESSION_BEGIN, 5, 1, 1), T0 + 2, &log);
+    points_told(store, points_session(COMMAND_REPORT_SESSION_START, 5, 1, 1), T0 + 2, &log);
     expect_eq(log.n, 0, "told again");
     expect(store_point_get(store, fixture_random_id(1), &point) && point.sessions == 1);
-    points_told(store, points_session(COMMAND_SESSION_END, 5, 1, 0), T0 + 3, &log);
+    points_told(store, points_session(COMMAND_REPORT_SESSION_END, 5, 1, 0), T0 + 3, &log);
     expect_eq(log.types[0], STORE_EVENT_SESSION_ENDED);
     expect_eq(log.session_ended_ms, T0 + 3);
     expect_not(store_session_get(store, fixture_random_id(5), &seen));
-    expect_eq(fixture_apply(store, points_session(COMMAND_SESSION_END, 5, 1, 0), T0 + 3).error.code, LAPSE_NOT_FOUND);
+    expect_eq(fixture_apply(store, points_session(COMMAND_REPORT_SESSION_END, 5, 1, 0), T0 + 3).error.code,
+              LAPSE_NOT_FOUND);
     points_finish(store);
 }
 
@@ -276,7 +277,8 @@ Test(store_points, sessions_are_listed_in_the_same_order_wherever_one_goes_on)
     for (uint64_t point = 1; point <= 3; point++)
         fixture_must(store, fixture_register(point == 1 ? "b" : point == 2 ? "a" : "c", point, SCOPE), T0);
     for (uint64_t i = 0; i < 2000; i++) /* in no order, and none at the second point */
-        fixture_must(store, points_session(COMMAND_SESSION_BEGIN, 1 + i * 7919 % 2000, i % 4 == 0 ? 1 : 3, 1), T0);
+        fixture_must(store, points_session(COMMAND_REPORT_SESSION_START, 1 + i * 7919 % 2000, i % 4 == 0 ? 1 : 3, 1),
+                     T0);
     struct buf bytes = fixture_snapshot(store, 1000);
     struct store *restored = fixture_restore(buf_slice(&bytes), 1000, NULL, NULL);
     for (uint32_t page = 0; store_session_list(page % 2 == 0 ? store : restored, &place, 300, count_session, &n);
@@ -290,10 +292,10 @@ Test(store_points, sessions_are_listed_in_the_same_order_wherever_one_goes_on)
 
 static struct command end_one(const char *who, uint64_t session)
 {
-    return (struct command){.type = COMMAND_END_SESSION,
-                            .principal = slice_str(who),
-                            .session = fixture_random_id(session),
-                            .text = slice_str("a restart at noon")};
+    return (struct command){
+        .type = COMMAND_TERMINATE_SESSION,
+        .principal = slice_str(who),
+        .terminate_session = {.session = fixture_random_id(session), .reason = slice_str("a restart at noon")}};
 }
 
 Test(store_points, who_ends_a_session_has_its_point_told_and_the_grant_goes_on)
@@ -304,7 +306,7 @@ Test(store_points, who_ends_a_session_has_its_point_told_and_the_grant_goes_on)
     struct grant grant;
     fixture_must(store, fixture_register("edge-1", 1, SCOPE), T0);
     points_activate(store, 1);
-    fixture_must(store, points_session(COMMAND_SESSION_BEGIN, 5, 1, 1), T0 + 1);
+    fixture_must(store, points_session(COMMAND_REPORT_SESSION_START, 5, 1, 1), T0 + 1);
     expect_eq(fixture_apply(store, end_one("user:app1", 5), T0 + 2).error.code, LAPSE_PERMISSION_DENIED);
     expect_eq(fixture_apply(store, end_one("user:ops", 6), T0 + 2).error.code, LAPSE_NOT_FOUND);
     expect(store_get(store, fixture_id(1), &grant));
@@ -328,9 +330,9 @@ Test(store_points, a_session_that_goes_on_under_another_grant_is_told_under_both
     fixture_must(store, fixture_register("edge-1", 1, SCOPE), T0);
     points_activate(store, 1);
     points_activate(store, 2);
-    points_told(store, points_session(COMMAND_SESSION_BEGIN, 5, 1, 1), T0 + 1, &log);
-    struct command moves = points_session(COMMAND_SESSION_BEGIN, 5, 1, 2);
-    moves.until_ms = T0 + 20; /* the point was cut off, and tells it later */
+    points_told(store, points_session(COMMAND_REPORT_SESSION_START, 5, 1, 1), T0 + 1, &log);
+    struct command moves = points_session(COMMAND_REPORT_SESSION_START, 5, 1, 2);
+    moves.report_session_start.started_ms = T0 + 20; /* the point was cut off, and tells it later */
     points_told(store, moves, T0 + 50, &log);
     expect_eq(log.n, 2);
     expect_eq(log.types[0], STORE_EVENT_SESSION_ENDED);
@@ -343,7 +345,7 @@ Test(store_points, a_session_that_goes_on_under_another_grant_is_told_under_both
     points_told(store, moves, T0 + 60, &log);
     expect_eq(log.n, 0, "told again");
     (void)points_revoke(store, 1);
-    points_told(store, points_session(COMMAND_SESSION_BEGIN, 5, 1, 1), T0 + 70, &log);
+    points_told(store, points_session(COMMAND_REPORT_SESSION_START, 5, 1, 1), T0 + 70, &log);
     expect_eq(log.n, 2, "the report may arrive after the grant has ended");
     points_finish(store);
 }
@@ -351,7 +353,7 @@ Test(store_points, a_session_that_goes_on_under_another_grant_is_told_under_both
 Test(store_points, a_session_needs_its_point_and_a_grant_in_scope_that_was_active)
 {
     struct store *store = fixture_store(NULL);
-    struct command command = points_session(COMMAND_SESSION_BEGIN, 5, 1, 1);
+    struct command command = points_session(COMMAND_REPORT_SESSION_START, 5, 1, 1);
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_ABORTED, "no such instance");
     fixture_must(store, fixture_register("edge-1", 1, SCOPE), T0);
     fixture_must(store, fixture_register("edge-2", 2, SCOPE), T0);
@@ -359,20 +361,20 @@ Test(store_points, a_session_needs_its_point_and_a_grant_in_scope_that_was_activ
     fixture_must(store, fixture_request(1), T0);
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_FAILED_PRECONDITION, "pending");
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
-    fixture_must(store, points_session(COMMAND_SESSION_BEGIN, 6, 1, 1), T0 + 60000); /* The grant has expired. */
+    fixture_must(store, points_session(COMMAND_REPORT_SESSION_START, 6, 1, 1), T0 + 60000); /* The grant has expired. */
     points_activate_on(store, 2, "web");
     points_activate(store, 3);
-    expect_eq(fixture_apply(store, points_session(COMMAND_SESSION_BEGIN, 5, 1, 2), T0).error.code,
+    expect_eq(fixture_apply(store, points_session(COMMAND_REPORT_SESSION_START, 5, 1, 2), T0).error.code,
               LAPSE_PERMISSION_DENIED);
     fixture_must(store, points_bind("user:ep2", ROLE_ENFORCER, ""), T0);
-    command = points_session(COMMAND_SESSION_BEGIN, 5, 1, 3);
+    command = points_session(COMMAND_REPORT_SESSION_START, 5, 1, 3);
     command.principal = slice_str("user:ep2");
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_PERMISSION_DENIED, "another's instance");
     command.principal = slice_str("user:ep");
     fixture_must(store, command, T0);
-    command.text = slice_str("another");
+    command.report_session_start.description = slice_str("another");
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_ALREADY_EXISTS);
-    expect_eq(fixture_apply(store, points_session(COMMAND_SESSION_END, 5, 2, 0), T0).error.code, LAPSE_NOT_FOUND,
+    expect_eq(fixture_apply(store, points_session(COMMAND_REPORT_SESSION_END, 5, 2, 0), T0).error.code, LAPSE_NOT_FOUND,
               "only the point that began it ends it");
     points_finish(store);
 }
@@ -387,8 +389,8 @@ Test(store_points, sessions_go_with_their_point_without_a_word)
     fixture_must(store, fixture_register("edge-2", 2, SCOPE), T0);
     points_activate(store, 1);
     for (uint64_t i = 1; i <= 300; i++)
-        fixture_must(store, points_session(COMMAND_SESSION_BEGIN, i, 1 + i % 2, 1), T0);
-    fixture_must(store, points_session(COMMAND_SESSION_END, 150, 1, 0), T0);
+        fixture_must(store, points_session(COMMAND_REPORT_SESSION_START, i, 1 + i % 2, 1), T0);
+    fixture_must(store, points_session(COMMAND_REPORT_SESSION_END, 150, 1, 0), T0);
     /* Its barrier remembers the point. */
     points_activate(store, 2);
     uint64_t id = points_revoke(store, 2);
@@ -420,7 +422,7 @@ Test(store_points, a_principal_has_a_share_of_the_points)
 static struct store_outcome begin_at(struct store *store, uint64_t point, uint64_t session)
 {
     char principal[32];
-    struct command command = points_session(COMMAND_SESSION_BEGIN, point << 32 | session, point, 1);
+    struct command command = points_session(COMMAND_REPORT_SESSION_START, point << 32 | session, point, 1);
     (void)snprintf(principal, sizeof principal, "user:e%u", (unsigned)point);
     command.principal = slice_str(principal);
     return fixture_apply(store, command, T0 + 1);
@@ -453,7 +455,7 @@ Test(store_points, G8_bounded_sessions_are_refused_beyond_their_limits, .timeout
             expect(n == 0 && strstr(outcome.error.message, "sessions are open, which"),
                    "another point has none either");
     }
-    struct command end = points_session(COMMAND_SESSION_END, 1ull << 32, 1, 0);
+    struct command end = points_session(COMMAND_REPORT_SESSION_END, 1ull << 32, 1, 0);
     end.principal = slice_str("user:e1");
     fixture_must(store, end, T0 + 1);
     expect_eq(begin_at(store, points, 0).error.code, LAPSE_OK);
@@ -482,8 +484,8 @@ static struct store *store_of_everything(void)
     for (uint64_t i = 0; i < 4; i++)
         points_activate(store, i + 1);
     points_activate_on(store, 5, "other");
-    fixture_must(store, points_session(COMMAND_SESSION_BEGIN, 7, 2, 4), T0);
-    fixture_must(store, points_session(COMMAND_SESSION_BEGIN, 6, 3, 4), T0);
+    fixture_must(store, points_session(COMMAND_REPORT_SESSION_START, 7, 2, 4), T0);
+    fixture_must(store, points_session(COMMAND_REPORT_SESSION_START, 6, 3, 4), T0);
     for (uint64_t i = 0; i < 3; i++)
         ids[i] = points_revoke(store, i + 1);
     ids[3] = points_revoke(store, 5);
@@ -533,7 +535,7 @@ Test(store_points, a_view_keeps_points_and_receipts_as_they_were)
         fixture_must(store, fixture_register("edge-9", base, SCOPE), T0 + 4);
         points_activate(store, base);
         uint64_t id = points_revoke(store, base);
-        fixture_must(store, points_session(COMMAND_SESSION_BEGIN, base, base, 4), T0 + 4);
+        fixture_must(store, points_session(COMMAND_REPORT_SESSION_START, base, base, 4), T0 + 4);
         for (uint64_t after = 0; store_barrier_next_open(store, after, &open); after = open.id)
             fixture_must(store, fixture_receipt(open.id, 2, RECEIPT_FAILED, T0 + 5), T0 + 5);
         fixture_must(store, points_end(base, POINT_END_LEFT), T0 + 6);
@@ -562,7 +564,7 @@ Test(store_points, a_view_of_points_is_read_on_another_thread_while_the_owner_ap
     struct store *store = store_of_everything();
     for (uint64_t i = 100; i < 400; i++) {
         points_activate(store, i);
-        fixture_must(store, points_session(COMMAND_SESSION_BEGIN, i, 2, i), T0 + 4);
+        fixture_must(store, points_session(COMMAND_REPORT_SESSION_START, i, 2, i), T0 + 4);
         if (i % 2 == 0)
             points_revoke(store, i);
     }
@@ -579,7 +581,7 @@ Test(store_points, a_view_of_points_is_read_on_another_thread_while_the_owner_ap
                 fixture_must(store, fixture_receipt(open.id, instance, RECEIPT_ENFORCED, T0 + 5), T0 + 5);
         if (i % 2 == 1)
             points_revoke(store, i);
-        fixture_must(store, points_session(COMMAND_SESSION_END, i, 2, 0), T0 + 5);
+        fixture_must(store, points_session(COMMAND_REPORT_SESSION_END, i, 2, 0), T0 + 5);
         fixture_must(store, points_end(i, POINT_END_LEFT), T0 + 5);
     }
     expect_eq(pthread_join(reader, &seen), 0);

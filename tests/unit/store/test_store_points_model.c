@@ -340,8 +340,8 @@ static void do_grant(struct world *world)
     CHECK(world->n_grants < GRANTS);
     world->resource[grant] = pick(world, ARRAY_LEN(resources));
     world->active[grant] = true;
-    command.terms.resource = slice_str(resources[world->resource[grant]].text);
-    command.terms.duration_ms = LIMIT_DURATION_MS_MAX;
+    command.request.terms.resource = slice_str(resources[world->resource[grant]].text);
+    command.request.terms.duration_ms = LIMIT_DURATION_MS_MAX;
     begin(world);
     expect_event(world, STORE_EVENT_REQUESTED, 0, -1);
     apply(world, &command, LAPSE_OK);
@@ -415,7 +415,7 @@ static void do_receipts(struct world *world)
         expect(lapse_is_ok(result));
         m_receipt(world, receipt.barrier, instance, receipt.level);
     }
-    struct command command = {.type = COMMAND_RECEIPTS, .receipts = buf_slice(&bytes)};
+    struct command command = {.type = COMMAND_RECORD_RECEIPTS, .record_receipts.receipts = buf_slice(&bytes)};
     apply(world, &command, LAPSE_OK);
     buf_free(&bytes);
 }
@@ -436,7 +436,8 @@ static void do_report(struct world *world)
 static void do_end(struct world *world)
 {
     uint32_t instance = some_instance(world), how = 1 + pick(world, 3);
-    struct command command = {.type = COMMAND_END_POINT, .instance = instance_id(instance), .count = how};
+    struct command command = {.type = COMMAND_DEREGISTER_POINT,
+                              .deregister_point = {.instance = instance_id(instance), .cause = how}};
     bool registered = world->points[instance].registered;
     begin(world);
     if (registered)
@@ -454,11 +455,12 @@ static void do_session(struct world *world)
         grant = world->sessions[session].grant;
         principal = world->points[instance].principal;
     }
-    struct command command = {.type = begins ? COMMAND_SESSION_BEGIN : COMMAND_SESSION_END,
-                              .principal = slice_str(principals[principal].name),
-                              .instance = instance_id(instance),
-                              .session = fixture_random_id(1 + session)};
-    command.grant = begins ? fixture_id(grant) : command.grant;
+    struct command command =
+        fixture_session(begins ? COMMAND_REPORT_SESSION_START : COMMAND_REPORT_SESSION_END, 1 + session, 0, 0, "");
+    command.principal = slice_str(principals[principal].name);
+    command_set_instance(&command, instance_id(instance));
+    if (begins)
+        command_set_grant(&command, fixture_id(grant));
     begin(world);
     enum lapse_code expected = m_session(world, begins, session, principal, instance, grant);
     apply(world, &command, expected);
@@ -550,11 +552,10 @@ static struct store *new_store(void)
 {
     static const struct store_options options = {.ended_retention_ms = RETENTION_MS};
     struct store *store = fixture_store(&options);
-    struct command bind = {.type = COMMAND_SET_ROLES,
-                           .principal = slice_str("user:ops"),
-                           .member = slice_str("user:ep2"),
-                           .roles = ROLE_ENFORCER,
-                           .scope = slice_str("db/*")};
+    struct command bind = {
+        .type = COMMAND_SET_ROLES,
+        .principal = slice_str("user:ops"),
+        .set_roles = {.member = slice_str("user:ep2"), .roles = ROLE_ENFORCER, .scope = slice_str("db/*")}};
     fixture_must(store, bind, T0);
     return store;
 }

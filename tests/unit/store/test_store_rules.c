@@ -13,9 +13,9 @@ static struct store *store_in(enum grant_state state)
 {
     struct store *store = fixture_store(NULL);
     struct command request = fixture_request(1);
-    request.terms.max_uses = 1;
+    request.request.terms.max_uses = 1;
     if (state == GRANT_APPROVED)
-        request.terms.not_before_ms = T0 + 1000;
+        request.request.terms.not_before_ms = T0 + 1000;
     fixture_must(store, request, T0);
     if (state != GRANT_PENDING && state != GRANT_DENIED && state != GRANT_CANCELLED && state != GRANT_TIMED_OUT)
         fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
@@ -107,8 +107,8 @@ Test(store_rules, nobody_approves_for_themselves_under_any_name)
 {
     struct store *store = fixture_store(NULL);
     struct command bind = {
-        .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .roles = ROLE_ALL & ~ROLE_PROBER};
-    bind.member = slice_str("user:*");
+        .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = ROLE_ALL & ~ROLE_PROBER};
+    bind.set_roles.member = slice_str("user:*");
     fixture_must(store, bind, T0);
     fixture_must(store, fixture_request(1), T0);
     static const char *const own[] = {"user:req1", "user:dev1"};
@@ -139,13 +139,14 @@ Test(store_rules, a_cluster_begins_with_its_recovery_key)
     static const uint8_t key[32] = {1, 2, 3};
     struct store *store = store_new(NULL), *other = store_new(NULL);
     struct command init = {
-        .type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("test-1"), .member = slice_str("user:ops")};
+        .type = COMMAND_INIT,
+        .init = {.epoch = 1, .cluster = slice_str("test-1"), .first_operator = slice_str("user:ops")}};
     fixture_must(other, init, T0);
-    init.recovery_key = slice_of(key, sizeof key);
+    init.init.recovery_key = slice_of(key, sizeof key);
     fixture_must(store, init, T0);
     const struct object *kept = store_object(store, OBJECT_CLUSTER, slice_str(CLUSTER_RECOVERY_KEY));
     expect_not_null(kept);
-    expect(slice_equal(kept->value, init.recovery_key));
+    expect(slice_equal(kept->value, init.init.recovery_key));
     expect_not(fixture_same_digest(store, other));
     store_free(store);
     store_free(other);
@@ -157,7 +158,8 @@ Test(store_rules, the_cluster_commands_take_no_principal)
     struct command advance = fixture_advance(1);
     advance.principal = slice_str("user:ops");
     expect_eq(fixture_apply(store, advance, T0).error.code, LAPSE_PERMISSION_DENIED);
-    struct command init = {.type = COMMAND_INIT, .epoch = 2, .cluster = slice_str("x"), .member = slice_str("user:x")};
+    struct command init = {.type = COMMAND_INIT,
+                           .init = {.epoch = 2, .cluster = slice_str("x"), .first_operator = slice_str("user:x")}};
     expect_eq(fixture_apply(store, init, T0).error.code, LAPSE_FAILED_PRECONDITION);
     store_free(store);
     store = store_new(NULL);
@@ -173,8 +175,8 @@ Test(store_rules, an_approver_is_told_the_state_before_what_they_are_to_the_gran
     static const enum command_type commands[] = {COMMAND_APPROVE, COMMAND_DENY};
     struct store *store = store_in(GRANT_REVOKED);
     struct command bind = {
-        .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .roles = ROLE_ALL & ~ROLE_PROBER};
-    bind.member = slice_str("user:req1");
+        .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = ROLE_ALL & ~ROLE_PROBER};
+    bind.set_roles.member = slice_str("user:req1");
     fixture_must(store, bind, T0);
     for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
         static const char *const told[] = {"user:app1" /* approved it */, "user:app2", "user:req1" /* asked for it */};
@@ -197,8 +199,8 @@ Test(store_rules, who_asked_may_not_decide_while_it_is_pending)
 {
     struct store *store = store_in(GRANT_PENDING);
     struct command bind = {
-        .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .roles = ROLE_ALL & ~ROLE_PROBER};
-    bind.member = slice_str("user:req1");
+        .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = ROLE_ALL & ~ROLE_PROBER};
+    bind.set_roles.member = slice_str("user:req1");
     fixture_must(store, bind, T0);
     struct store_outcome outcome = fixture_apply(store, fixture_about(COMMAND_APPROVE, 1, "user:req1"), T0);
     expect_eq(outcome.error.code, LAPSE_PERMISSION_DENIED);
@@ -210,7 +212,7 @@ Test(store_rules, a_request_says_why)
 {
     struct store *store = fixture_store(NULL);
     struct command request = fixture_request(1);
-    request.terms.justification.len = 0;
+    request.request.terms.justification.len = 0;
     struct store_outcome outcome = fixture_apply(store, request, T0);
     expect_eq(outcome.error.code, LAPSE_INVALID_ARGUMENT);
     expect_not_null(strstr(outcome.error.message, "justification"));
@@ -224,11 +226,11 @@ static struct store *store_with_bound_parent(void)
     static const uint8_t thumb[32] = {7};
     struct store *store = fixture_store(NULL);
     struct command request = fixture_request(1);
-    request.terms.binding.spiffe_id = slice_str("spiffe://example.org/proxy");
-    request.terms.binding.certificate_sha256 = slice_of(thumb, sizeof thumb);
-    request.terms.binding.networks[0] = slice_str("10.0.0.0/16");
-    request.terms.binding.networks[1] = slice_str("2001:db8::/32");
-    request.terms.binding.n_networks = 2;
+    request.request.terms.binding.spiffe_id = slice_str("spiffe://example.org/proxy");
+    request.request.terms.binding.certificate_sha256 = slice_of(thumb, sizeof thumb);
+    request.request.terms.binding.networks[0] = slice_str("10.0.0.0/16");
+    request.request.terms.binding.networks[1] = slice_str("2001:db8::/32");
+    request.request.terms.binding.n_networks = 2;
     fixture_must(store, request, T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
     fixture_must(store, fixture_request(2), T0);
@@ -239,7 +241,7 @@ static struct store *store_with_bound_parent(void)
 static struct command child(uint64_t parent, uint64_t number)
 {
     struct command request = fixture_request(number);
-    request.terms.parent = fixture_id(parent);
+    request.request.terms.parent = fixture_id(parent);
     return request;
 }
 
@@ -255,8 +257,8 @@ Test(store_rules, a_child_inherits_each_binding_it_leaves_empty)
     expect(slice_equal(grant.binding.networks[1], slice_str("2001:db8::/32")));
     /* A child may bind what its parent leaves open. */
     struct command bound = child(2, 4);
-    bound.terms.binding.networks[0] = slice_str("192.168.0.0/16");
-    bound.terms.binding.n_networks = 1;
+    bound.request.terms.binding.networks[0] = slice_str("192.168.0.0/16");
+    bound.request.terms.binding.n_networks = 1;
     fixture_must(store, bound, T0);
     expect(store_get(store, fixture_id(4), &grant));
     expect_eq(grant.binding.n_networks, 1);
@@ -280,9 +282,9 @@ static enum lapse_code with_network(struct store *store, const char *network)
 {
     static uint64_t number = 100;
     struct command request = child(1, number++);
-    request.terms.binding.networks[0] = slice_str("10.0.2.0/24");
-    request.terms.binding.networks[1] = slice_str(network);
-    request.terms.binding.n_networks = 2;
+    request.request.terms.binding.networks[0] = slice_str("10.0.2.0/24");
+    request.request.terms.binding.networks[1] = slice_str(network);
+    request.request.terms.binding.n_networks = 2;
     return fixture_apply(store, request, T0).error.code;
 }
 
@@ -291,12 +293,12 @@ Test(store_rules, a_child_is_not_bound_otherwise_than_its_parent)
     static const uint8_t other[32] = {8};
     struct store *store = store_with_bound_parent();
     struct command request = child(1, 3);
-    request.terms.binding.spiffe_id = slice_str("spiffe://example.org/other");
+    request.request.terms.binding.spiffe_id = slice_str("spiffe://example.org/other");
     struct store_outcome outcome = fixture_apply(store, request, T0);
     expect_eq(outcome.error.code, LAPSE_PERMISSION_DENIED);
     expect_not_null(strstr(outcome.error.message, "binding.spiffe_id"), "%s", outcome.error.message);
-    request.terms.binding.spiffe_id = slice_str("spiffe://example.org/proxy");
-    request.terms.binding.certificate_sha256 = slice_of(other, sizeof other);
+    request.request.terms.binding.spiffe_id = slice_str("spiffe://example.org/proxy");
+    request.request.terms.binding.certificate_sha256 = slice_of(other, sizeof other);
     outcome = fixture_apply(store, request, T0);
     expect_eq(outcome.error.code, LAPSE_PERMISSION_DENIED);
     expect_not_null(strstr(outcome.error.message, "binding.certificate_sha256"));

@@ -24,10 +24,11 @@ static void put_issuer(struct store *store, const char *name)
                                   .person.name = slice_str("preferred_username")};
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(issuer_encode(&issuer, &value)));
-    fixture_must(
-        store,
-        (struct command){.type = COMMAND_PUT_ISSUER, .principal = slice_str("user:ops"), .value = buf_slice(&value)},
-        T0);
+    fixture_must(store,
+                 (struct command){.type = COMMAND_PUT_ISSUER,
+                                  .principal = slice_str("user:ops"),
+                                  .put_issuer.issuer = buf_slice(&value)},
+                 T0);
     buf_free(&value);
 }
 
@@ -45,7 +46,8 @@ static enum lapse_code log_in(struct store *store, const char *issuer, const cha
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(login_encode(&login, &value)));
     enum lapse_code code =
-        fixture_apply(store, (struct command){.type = COMMAND_LOG_IN, .value = buf_slice(&value)}, T0).error.code;
+        fixture_apply(store, (struct command){.type = COMMAND_LOG_IN, .log_in.login = buf_slice(&value)}, T0)
+            .error.code;
     buf_free(&value);
     return code;
 }
@@ -71,16 +73,16 @@ Test(shares, one_namespace_fills_only_its_own_places_for_logins)
     expect_eq(log_in(store, "corp", "user:dev1", 1000000), LAPSE_OK);
     expect_eq(log_in(store, "kubernetes", "spiffe://example.org/k8s/bank/web", 1000001), LAPSE_OK);
 
-    const struct command end = {.type = COMMAND_LOG_OUT,
-                                .principal = slice_str("user:ops"),
-                                .member = slice_str("spiffe://example.org/k8s/shop/sa7"),
-                                .text = slice_str("made up")};
+    const struct command end = {
+        .type = COMMAND_LOG_OUT,
+        .principal = slice_str("user:ops"),
+        .log_out = {.subject = slice_str("spiffe://example.org/k8s/shop/sa7"), .reason = slice_str("made up")}};
     expect_eq(log_in(store, "kubernetes", "spiffe://example.org/k8s/shop/web", 1000002), LAPSE_RESOURCE_EXHAUSTED);
     for (int i = 0; i < 6; i++) { /* two logins elsewhere have made the share smaller */
         char subject[80];
         struct command another = end;
         (void)snprintf(subject, sizeof subject, "spiffe://example.org/k8s/shop/sa%d", i);
-        another.member = slice_str(subject);
+        another.log_out.subject = slice_str(subject);
         fixture_must(store, another, T0);
     }
     expect_eq(log_in(store, "kubernetes", "spiffe://example.org/k8s/shop/web", 1000002), LAPSE_OK,
@@ -167,10 +169,11 @@ Test(shares, invented_sessions_of_one_principal_leave_places_for_others)
         fixture_must(store, register_as("user:ep", (char[]){(char)('a' + instance), 0}, instance), T0);
     fixture_must(store, register_as("user:db", "orders", 5), T0);
     for (; code == LAPSE_OK; n++)
-        code = fixture_apply(store, points_session(COMMAND_SESSION_BEGIN, 10 + n, 1 + n % 4, 1), T0 + 10).error.code;
+        code = fixture_apply(store, points_session(COMMAND_REPORT_SESSION_START, 10 + n, 1 + n % 4, 1), T0 + 10)
+                   .error.code;
     expect_eq(code, LAPSE_RESOURCE_EXHAUSTED);
     expect_eq(n - 1, LIMIT_SESSIONS / 2);
-    struct command honest = points_session(COMMAND_SESSION_BEGIN, 1, 5, 1);
+    struct command honest = points_session(COMMAND_REPORT_SESSION_START, 1, 5, 1);
     honest.principal = slice_str("user:db");
     fixture_must(store, honest, T0 + 10);
     store_free(store);

@@ -13,20 +13,20 @@ static struct store *small_store(void)
     for (uint64_t i = 1; i <= 8; i++) {
         struct command request = fixture_request(i);
         request.key = fixture_key(i);
-        request.terms.task = i % 2 == 0 ? slice_str("task") : (struct slice){0};
-        request.terms.max_uses = i % 3 == 0 ? 2 : 0;
+        request.request.terms.task = i % 2 == 0 ? slice_str("task") : (struct slice){0};
+        request.request.terms.max_uses = i % 3 == 0 ? 2 : 0;
         fixture_must(store, request, T0 + (int64_t)i);
     }
     struct command approve = fixture_about(COMMAND_APPROVE, 1, "user:app1");
-    approve.text = slice_str("fine");
+    approve.approve.comment = slice_str("fine");
     fixture_must(store, approve, T0 + 10);
     struct command child = fixture_request(9);
-    child.terms.parent = fixture_id(1);
+    child.request.terms.parent = fixture_id(1);
     fixture_must(store, child, T0 + 11);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 3, "user:app1"), T0 + 12);
     fixture_must(store, fixture_about(COMMAND_USE, 3, "user:ep"), T0 + 13);
     struct command deny = fixture_about(COMMAND_DENY, 2, "user:app2");
-    deny.text = slice_str("not today");
+    deny.deny.reason = slice_str("not today");
     fixture_must(store, deny, T0 + 14);
     return store;
 }
@@ -169,24 +169,24 @@ static void churn(struct store *store, struct fixture_random *random, uint64_t *
         switch (fixture_pick(random, 6)) {
         case 0:
         case 1:
-            command.terms.justification = slice_str(text);
-            command.terms.ticket = slice_str(text);
+            command.request.terms.justification = slice_str(text);
+            command.request.terms.ticket = slice_str(text);
             command.key = fixture_key(*next);
-            command.terms.pending_until_ms = *now_ms + 1000;
-            command.terms.duration_ms = 2000;
+            command.request.terms.pending_until_ms = *now_ms + 1000;
+            command.request.terms.duration_ms = 2000;
             ++*next;
             break;
         case 2:
             command = fixture_about(COMMAND_APPROVE, old, "user:app1");
-            command.text = slice_str(text);
+            command.approve.comment = slice_str(text);
             break;
         case 3:
             command = fixture_about(COMMAND_CANCEL, old, "user:ops");
-            command.text = slice_str(text);
+            command.cancel.reason = slice_str(text);
             break;
         case 4:
             command = fixture_about(COMMAND_REVOKE, old, "user:ops");
-            command.text = slice_str(text);
+            command.revoke.reason = slice_str(text);
             break;
         default:
             command = fixture_advance(20);

@@ -85,8 +85,8 @@ static void compare(const struct world *world, const struct command *command, co
 
 static bool is_a_callers(enum command_type type)
 {
-    return type != COMMAND_ADVANCE && type != COMMAND_RECEIPTS && type != COMMAND_END_POINT &&
-           type != COMMAND_HOOK_DONE && type != COMMAND_ALLOW_FAR_NODES;
+    return type != COMMAND_ADVANCE && type != COMMAND_RECORD_RECEIPTS && type != COMMAND_DEREGISTER_POINT &&
+           type != COMMAND_SET_WEBHOOK_CURSOR && type != COMMAND_ALLOW_DISTANT_NODES;
 }
 
 /* The effect that a command would have, asked before it is applied. Asking must change nothing. */
@@ -208,10 +208,10 @@ static void restore(struct world *world)
 static void lift(struct world *world, enum lock_kind kind, const char *target)
 {
     char name[LOCK_NAME_SIZE];
-    const struct command command = {.type = COMMAND_UNLOCK,
-                                    .principal = slice_str("user:ops"),
-                                    .name = lock_name(kind, slice_str(target), name),
-                                    .text = slice_str("needed")};
+    const struct command command = {
+        .type = COMMAND_UNLOCK,
+        .principal = slice_str("user:ops"),
+        .unlock = {.name = lock_name(kind, slice_str(target), name), .reason = slice_str("needed")}};
     (void)apply(world, &command);
 }
 
@@ -219,8 +219,9 @@ static void lift(struct world *world, enum lock_kind kind, const char *target)
  * policy that no longer allows them. */
 static void burst(struct world *world)
 {
-    struct command roles = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .roles = ROLE_REQUESTER};
-    roles.member = slice_str("user:dev0");
+    struct command roles = {
+        .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = ROLE_REQUESTER};
+    roles.set_roles.member = slice_str("user:dev0");
     (void)apply(world, &roles);
     lift(world, LOCK_SUBJECT, "user:dev0");
     lift(world, LOCK_RESOURCE, "web/shop");
@@ -228,9 +229,9 @@ static void burst(struct world *world)
     lift(world, LOCK_RESOURCE, "*");
     for (uint32_t i = 0; i < BURST; i++) {
         struct command command = fixture_request(++world->commands.n_grants);
-        command.principal = command.terms.subject = slice_str("user:dev0");
-        command.terms.resource = slice_str("web/shop");
-        command.terms.duration_ms = 400;
+        command.principal = command.request.terms.subject = slice_str("user:dev0");
+        command.request.terms.resource = slice_str("web/shop");
+        command.request.terms.duration_ms = 400;
         (void)apply(world, &command);
     }
     for (int i = 0; i < 4; i++) {
@@ -244,26 +245,25 @@ static void move_many(struct world *world)
 {
     struct command roles = {.type = COMMAND_SET_ROLES,
                             .principal = slice_str("user:ops"),
-                            .member = slice_str("spiffe://m/*"),
-                            .roles = ROLE_REQUESTER,
-                            .names = store_own_domains(world->store)->revision};
+                            .domains_revision = store_own_domains(world->store)->revision,
+                            .set_roles = {.member = slice_str("spiffe://m/*"), .roles = ROLE_REQUESTER}};
     (void)apply(world, &roles);
     for (uint32_t i = 0; i <= LIMIT_MOVERS_DEFAULT; i++) {
         char name[16];
         struct command command = fixture_request(++world->commands.n_grants);
         (void)snprintf(name, sizeof name, "spiffe://m/%u", i);
-        command.principal = command.terms.subject = slice_str(name);
-        command.names = roles.names;
+        command.principal = command.request.terms.subject = slice_str(name);
+        command.domains_revision = roles.domains_revision;
         (void)apply(world, &command);
     }
-    roles.roles = 0;
+    roles.set_roles.roles = 0;
     (void)apply(world, &roles);
 }
 
 static void step(struct world *world)
 {
     struct command command = random_command(&world->commands);
-    command.names = store_own_domains(world->store)->revision - random_chance(&world->commands, 1);
+    command.domains_revision = store_own_domains(world->store)->revision - random_chance(&world->commands, 1);
     world->commands.now_ms += random_chance(&world->commands, 30) ? random_pick(&world->commands, 4) : 0;
     (void)apply(world, &command);
     if (random_pick(&world->commands, 700) == 0 && world->view == NULL)
@@ -279,8 +279,8 @@ static void step(struct world *world)
 
 static void bind(struct store *store, const char *member, uint32_t roles)
 {
-    struct command command = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .roles = roles};
-    command.member = slice_str(member);
+    struct command command = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = roles};
+    command.set_roles.member = slice_str(member);
     fixture_must(store, command, T0);
 }
 
@@ -333,7 +333,7 @@ Test(store_twins, one_that_is_restored_again_and_again_goes_on_as_one_that_never
         for (int type = COMMAND_REQUEST; type < KINDS; type++)
             fprintf(stderr, "command %d: %u\n", type, done[type]);
     for (int type = COMMAND_REQUEST; type < KINDS; type++)
-        expect(type == COMMAND_INIT || strcmp(command_name(type), "UNKNOWN") == 0 || done[type] > 0,
+        expect(type == COMMAND_INIT || strcmp(command_type_name(type), "UNKNOWN") == 0 || done[type] > 0,
                "the runs are worth something: no command %d took effect", type);
     for (unsigned type = STORE_EVENT_TASK_STARTED; type <= STORE_EVENT_TASK_ENDED; type++)
         expect(event_types_have(told, type), "the runs are worth something: no event %u", type);

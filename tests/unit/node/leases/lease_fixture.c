@@ -142,7 +142,7 @@ static void check_word(struct world *world, const struct world_point *point, uin
 
 static void check_receipts(struct world *world, const struct command *command)
 {
-    struct slice list = command->receipts;
+    struct slice list = command->record_receipts.receipts;
     struct receipt receipt = {0};
     while (receipt_next_instance(&receipt) || receipts_next(&list, &receipt)) {
         const struct world_point *point = point_of(world, &receipt.instance);
@@ -156,11 +156,11 @@ static void check_receipts(struct world *world, const struct command *command)
 
 static void check_proposal(struct world *world, const struct command *command)
 {
-    if (command->type == COMMAND_RECEIPTS)
+    if (command->type == COMMAND_RECORD_RECEIPTS)
         check_receipts(world, command);
-    else if (command->type == COMMAND_END_POINT && command->count != POINT_END_LEFT &&
-             command->count != POINT_END_LEFT_OPEN)
-        check_over(world, &command->instance);
+    else if (command->type == COMMAND_DEREGISTER_POINT && command->deregister_point.cause != POINT_END_LEFT &&
+             command->deregister_point.cause != POINT_END_LEFT_OPEN)
+        check_over(world, &command->deregister_point.instance);
 }
 
 /* --- The log --- */
@@ -274,8 +274,8 @@ void world_report(struct world *world, const struct world_point *point, uint64_t
                            "pts/3 is still running");
     world_commit(world, &(struct command){.type = COMMAND_REPORT_EXPOSURES,
                                           .principal = slice_str("user:ep"),
-                                          .instance = fixture_random_id(point->number),
-                                          .value = buf_slice(&report)});
+                                          .report_exposures = {.instance = fixture_random_id(point->number),
+                                                               .report = buf_slice(&report)}});
     buf_free(&report);
 }
 
@@ -492,7 +492,7 @@ struct world_point *world_point(struct world *world, uint32_t index)
     point->drift = (int)prng_below(&world->prng, 17) - 8;
     (void)snprintf(id, sizeof id, "p%u", world->n_points);
     struct command command = fixture_register(id, point->number, "db/prod/*");
-    command.count = store_level(world_leader(world)->store);
+    command.register_point.feature_level = store_level(world_leader(world)->store);
     world_commit(world, &command);
     world_run(world, 5);
     world_connect(world, point, index);

@@ -159,7 +159,7 @@ static void a_new_leader(enum lease_broken broken, int64_t evidence_age_us)
     expect_gt(world_point(world, 1)->promise_until_us, world->now_us);
     world_run(world, 1500);
     world->nodes[1].cut_off = true;
-    world->evidence_age_us = 0; /* otherwise the new leader commits ALLOW_FAR_NODES while it waits */
+    world->evidence_age_us = 0; /* otherwise the new leader commits ALLOW_DISTANT_NODES while it waits */
     world_elect(world, 2);
     world_run(world, 20);
     int64_t waited = world_wait(world, world_revoke(world), 10000);
@@ -245,7 +245,7 @@ Test(lease, a_node_that_may_promise_nothing_knows_why)
     struct world *world = apart(LEASE_BROKEN_NOTHING, 650 * MS);
     world->refuse = true;
     expect_eq(lack(world, 1000), LEASE_LACK_EVIDENCE);
-    world_commit(world, &(struct command){.type = COMMAND_DOUBT_TIME});
+    world_commit(world, &(struct command){.type = COMMAND_MARK_TIME_UNVERIFIED});
     expect_eq(lack(world, 1000), LEASE_LACK_TIME);
     world->nodes[1].cut_off = true;
     expect_eq(lack(world, 3000), LEASE_LACK_ANSWER);
@@ -486,8 +486,8 @@ Test(lease, a_point_gets_no_promise_from_the_moment_its_node_has_applied_its_end
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     struct world_node *node = &world->nodes[1];
-    struct command end = {
-        .type = COMMAND_END_POINT, .instance = fixture_random_id(point->number), .count = POINT_END_LEFT};
+    struct command end = {.type = COMMAND_DEREGISTER_POINT,
+                          .deregister_point = {.instance = fixture_random_id(point->number), .cause = POINT_END_LEFT}};
     struct store_outcome outcome;
     store_apply(node->store, &end, T0, NULL, NULL, &outcome);
     expect_eq(outcome.error.code, LAPSE_OK);
@@ -671,8 +671,9 @@ static void fence_absent_instance(uint32_t others)
     for (uint32_t i = 0; i < others; i++) {
         command = fixture_register("brief", 998, "web/*");
         world_commit(world, &command);
-        world_commit(
-            world, &(struct command){.type = COMMAND_END_POINT, .instance = command.instance, .count = POINT_END_LEFT});
+        world_commit(world, &(struct command){.type = COMMAND_DEREGISTER_POINT,
+                                              .deregister_point = {.instance = command.register_point.instance,
+                                                                   .cause = POINT_END_LEFT}});
     }
     world_run(world, 10);
     expect(!store_point_get(world->nodes[0].store, fixture_random_id(old->number), &registered));
@@ -696,7 +697,7 @@ Test(lease, points_of_one_node_share_their_receipts)
     expect(world_wait(world, first, 1000) >= 0 && world_wait(world, second, 1000) >= 0);
     expect_eq(world->receipts[RECEIPT_ENFORCED], 2 * WORLD_POINTS);
     expect(lapse_is_ok(command_decode(buf_slice(&world->log[world->n_log - 1].bytes), &last)));
-    expect(receipts_next(&last.receipts, &receipt));
+    expect(receipts_next(&last.record_receipts.receipts, &receipt));
     expect_eq(receipt.others.len, (WORLD_POINTS - 1) * sizeof(struct random_id));
     finish(world);
 }
@@ -769,8 +770,11 @@ static uint64_t open_barrier(const struct store *store)
 Test(lease, G10_restorable_nothing_is_confirmed_before_the_old_nodes_last_promises_have_run_out)
 {
     struct world *world = world_new(31, LEASE_BROKEN_NOTHING);
-    struct command begin = {.type = COMMAND_BEGIN_EPOCH, .epoch = epoch_after(1, 0, 7), .text = slice_str("restored")};
-    struct command open = {.type = COMMAND_OPEN_CLUSTER, .epoch = begin.epoch, .principal = slice_str("user:ops")};
+    struct command begin = {.type = COMMAND_BEGIN_EPOCH,
+                            .begin_epoch = {.epoch = epoch_after(1, 0, 7), .reason = slice_str("restored")}};
+    struct command open = {.type = COMMAND_OPEN_CLUSTER,
+                           .principal = slice_str("user:ops"),
+                           .open_cluster.epoch = begin.begin_epoch.epoch};
     world_run(world, 1000);
     world_commit(world, &begin);
     world_run(world, 100);
@@ -787,7 +791,8 @@ Test(lease, G10_restorable_nothing_is_confirmed_before_the_old_nodes_last_promis
 Test(lease, G10_restorable_before_the_cluster_is_open_nobody_hears_that_all_have_received)
 {
     struct world *world = world_new(32, LEASE_BROKEN_NOTHING);
-    struct command begin = {.type = COMMAND_BEGIN_EPOCH, .epoch = epoch_after(1, 0, 7), .text = slice_str("restored")};
+    struct command begin = {.type = COMMAND_BEGIN_EPOCH,
+                            .begin_epoch = {.epoch = epoch_after(1, 0, 7), .reason = slice_str("restored")}};
     struct world_node *node = &world->nodes[2];
     world_run(world, 1000);
     world_commit(world, &begin);

@@ -50,13 +50,13 @@ static void on_send(void *arg, uint64_t to, struct slice bytes)
 static void on_propose(void *arg, const struct command *command)
 {
     struct desk *desk = arg;
-    struct slice list = command->receipts;
+    struct slice list = command->record_receipts.receipts;
     struct receipt receipt;
-    while (command->type == COMMAND_RECEIPTS && receipts_next(&list, &receipt))
+    while (command->type == COMMAND_RECORD_RECEIPTS && receipts_next(&list, &receipt))
         desk->receipts[receipt.level]++;
-    if (command->type == COMMAND_END_POINT) {
-        desk->receipts[RECEIPT_LEASE_EXPIRED] += command->count == POINT_END_LEASE_EXPIRED;
-        desk->confirmed_at_end = command->revision;
+    if (command->type == COMMAND_DEREGISTER_POINT) {
+        desk->receipts[RECEIPT_LEASE_EXPIRED] += command->deregister_point.cause == POINT_END_LEASE_EXPIRED;
+        desk->confirmed_at_end = command->deregister_point.confirmed_revision;
     }
     fixture_apply(desk->store, *command, T0);
 }
@@ -348,10 +348,10 @@ Test(lease_races, a_node_that_comes_up_again_gets_its_points_admitted_at_once)
 
 static void begin_bulk_revocation(struct world *world)
 {
-    struct command bulk_revocation = {.type = COMMAND_REVOKE_MATCHING,
-                                      .principal = slice_str("user:ops"),
-                                      .text = slice_str("laptop stolen"),
-                                      .filter = {.subject = slice_str("user:dev1")}};
+    struct command bulk_revocation = {
+        .type = COMMAND_REVOKE_MATCHING,
+        .principal = slice_str("user:ops"),
+        .revoke_matching = {.reason = slice_str("laptop stolen"), .filter = {.subject = slice_str("user:dev1")}}};
     for (uint32_t i = 0; i < 2 * LIMIT_BULK_REVOCATION_AT_ONCE + 1; i++) {
         struct command request = fixture_request(++world->n_grants);
         world_commit(world, &request);

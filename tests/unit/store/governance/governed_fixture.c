@@ -47,13 +47,13 @@ struct command governed_policy(struct policy_rule *rules, uint32_t n)
     lapse_result result = policy_encode(&policy, &bytes);
     CHECK(lapse_is_ok(result));
     return (struct command){
-        .type = COMMAND_APPLY_POLICY, .principal = slice_str("user:ops"), .value = buf_slice(&bytes)};
+        .type = COMMAND_APPLY_POLICY, .principal = slice_str("user:ops"), .apply_policy.policy = buf_slice(&bytes)};
 }
 
 static void bind(struct store *store, const char *member, uint32_t roles)
 {
-    struct command command = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .roles = roles};
-    command.member = slice_str(member);
+    struct command command = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = roles};
+    command.set_roles.member = slice_str(member);
     fixture_must(store, command, T0);
 }
 

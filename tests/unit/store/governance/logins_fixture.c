@@ -32,7 +32,8 @@ struct command put_issuer(const char *name)
                                   .person.groups = slice_str("groups")};
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(issuer_encode(&issuer, &value)));
-    struct command command = {.type = COMMAND_PUT_ISSUER, .principal = slice_str("user:ops"), .value = keep(&value)};
+    struct command command = {
+        .type = COMMAND_PUT_ISSUER, .principal = slice_str("user:ops"), .put_issuer.issuer = keep(&value)};
     buf_free(&value);
     return command;
 }
@@ -44,7 +45,9 @@ struct command word_of_issuer(enum command_type type, struct login login)
     login.until_ms = login.until_ms != 0 ? login.until_ms : -10 * HOUR_MS;
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(login_encode(&login, &value)));
-    struct command command = {.type = type, .value = keep(&value)};
+    struct command command = {.type = type};
+    command_set_object(&command, keep(&value));
+
     buf_free(&value);
     return command;
 }
@@ -66,14 +69,14 @@ struct command log_out(const char *by, const char *whom)
 {
     return (struct command){.type = COMMAND_LOG_OUT,
                             .principal = slice_str(by),
-                            .member = slice_str(whom),
-                            .text = slice_str("laptop stolen")};
+                            .log_out = {.subject = slice_str(whom), .reason = slice_str("laptop stolen")}};
 }
 
 struct command give_roles(const char *member, uint32_t roles)
 {
-    return (struct command){
-        .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .member = slice_str(member), .roles = roles};
+    return (struct command){.type = COMMAND_SET_ROLES,
+                            .principal = slice_str("user:ops"),
+                            .set_roles = {.member = slice_str(member), .roles = roles}};
 }
 
 struct command put_account(const char *by, const struct account *account)
@@ -81,7 +84,8 @@ struct command put_account(const char *by, const struct account *account)
     struct buf value;
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(account_encode(account, &value)));
-    struct command command = {.type = COMMAND_ADD_ACCOUNT, .principal = slice_str(by), .value = keep(&value)};
+    struct command command = {
+        .type = COMMAND_ADD_ACCOUNT, .principal = slice_str(by), .add_account.account = keep(&value)};
     buf_free(&value);
     return command;
 }
@@ -107,13 +111,14 @@ struct command scim_disable(struct store *store, const char *person)
     buf_init(&value, LIMIT_OBJECT_BYTES);
     struct wire_writer writer = wire_writer(&value);
     scim_client_write(&writer, &(struct scim_client){slice_str("hr"), slice_str("corp"), key(1)});
-    fixture_must(
-        store,
-        (struct command){.type = COMMAND_PUT_SCIM_SENDER, .principal = slice_str("user:ops"), .value = keep(&value)},
-        T0);
+    fixture_must(store,
+                 (struct command){.type = COMMAND_PUT_SCIM_CLIENT,
+                                  .principal = slice_str("user:ops"),
+                                  .put_scim_client.client = keep(&value)},
+                 T0);
     buf_clear(&value);
     scim_resource_write(&writer, &(struct scim_resource){name, slice_str(person), slice_str(person), true});
-    const struct command command = {.type = COMMAND_SCIM_PUT, .value = keep(&value)};
+    const struct command command = {.type = COMMAND_PUT_SCIM_RESOURCE, .put_scim_resource.resource = keep(&value)};
     buf_free(&value);
     return command;
 }

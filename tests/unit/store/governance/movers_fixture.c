@@ -45,16 +45,18 @@ struct command company_policy(const char *databases, const char *dba, bool for_a
 struct command company_request(uint64_t number, uint32_t person, const char *resource)
 {
     struct command command = fixture_request(number);
-    command.principal = command.terms.subject = S(company_person(person));
+    command.principal = command.request.terms.subject = S(company_person(person));
     command.login = key((uint8_t)(person + 1));
-    command.terms.resource = S(resource);
-    command.terms.duration_ms = 2 * HOUR_MS;
+    command.request.terms.resource = S(resource);
+    command.request.terms.duration_ms = 2 * HOUR_MS;
     return command;
 }
 
 struct command company_named(enum command_type type, const char *name)
 {
-    return (struct command){.type = type, .principal = S("user:ops"), .name = S(name), .text = S("so it is")};
+    struct command command = fixture_named(type, "user:ops", name);
+    command_set_reason(&command, S("so it is"));
+    return command;
 }
 
 struct command company_eligibility(const char *name, const char *member, const char *resource, int64_t expires_ms)
@@ -68,7 +70,8 @@ struct command company_eligibility(const char *name, const char *member, const c
                                             .expires_ms = expires_ms};
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(eligibility_encode(&eligibility, &value)));
-    const struct command command = {.type = COMMAND_PUT_ELIGIBILITY, .principal = S("user:ops"), .value = keep(&value)};
+    const struct command command = {
+        .type = COMMAND_PUT_ELIGIBILITY, .principal = S("user:ops"), .put_eligibility.eligibility = keep(&value)};
     buf_free(&value);
     return command;
 }
@@ -79,7 +82,8 @@ struct command company_limit(uint32_t most)
     buf_init(&value, LIMIT_OBJECT_BYTES);
     struct wire_writer writer = wire_writer(&value);
     lifecycle_settings_write(&writer, &(struct lifecycle_settings){.movers_max = most});
-    const struct command command = {.type = COMMAND_SET_LIFECYCLE, .principal = S("user:ops"), .value = keep(&value)};
+    const struct command command = {
+        .type = COMMAND_SET_LIFECYCLE, .principal = S("user:ops"), .set_lifecycle.settings = keep(&value)};
     buf_free(&value);
     return command;
 }

@@ -20,25 +20,26 @@ struct command sent_by(const char *principal, struct command command)
 struct command ask_for_role(uint64_t number, const char *principal, uint32_t role)
 {
     struct command command = sent_by(principal, fixture_request(number));
-    command.terms.subject = command.principal;
-    command.terms.resource = power_resource_of(role);
-    command.terms.actions[0] = slice_str(POWER_ACTION);
-    command.terms.duration_ms = HOUR_MS;
+    command.request.terms.subject = command.principal;
+    command.request.terms.resource = power_resource_of(role);
+    command.request.terms.actions[0] = slice_str(POWER_ACTION);
+    command.request.terms.duration_ms = HOUR_MS;
     return command;
 }
 
 struct command give_term(const char *member, uint32_t roles, int64_t expires_ms)
 {
-    struct command command = give_roles(member, roles);
-    command.type = COMMAND_SET_ROLE_TERM;
-    command.until_ms = expires_ms;
-    return command;
+    return (struct command){.type = COMMAND_SET_ROLE_EXPIRY,
+                            .principal = slice_str("user:ops"),
+                            .set_role_expiry = {.member = slice_str(member), .roles = roles, .expires_ms = expires_ms}};
 }
 
 static struct command with_value(enum command_type type, lapse_result encoded, struct buf *value)
 {
     CHECK(lapse_is_ok(encoded));
-    const struct command command = {.type = type, .principal = slice_str("user:ops"), .value = keep(value)};
+    struct command command = {.type = type, .principal = slice_str("user:ops")};
+    command_set_object(&command, keep(value));
+
     buf_free(value);
     return command;
 }
@@ -54,13 +55,14 @@ struct command lock_on(enum lock_kind kind, const char *target, int64_t until_ms
 
 struct command lift_lock(const char *name)
 {
-    return sent_by("user:ops", (struct command){.type = COMMAND_UNLOCK, .name = slice_str(name)});
+    return sent_by("user:ops", (struct command){.type = COMMAND_UNLOCK, .unlock.name = slice_str(name)});
 }
 
 struct command offboard_one(const char *member)
 {
     return sent_by("user:ops",
-                   (struct command){.type = COMMAND_OFFBOARD, .member = slice_str(member), .text = slice_str("left")});
+                   (struct command){.type = COMMAND_OFFBOARD,
+                                    .offboard = {.subject = slice_str(member), .reason = slice_str("left")}});
 }
 
 struct command start_campaign_on(const char *name, const char *resource, int64_t due_ms)

@@ -28,13 +28,15 @@ struct command fixture_applying(const struct policy *policy)
     buf_free(&bytes);
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     expect(lapse_is_ok(policy_encode(policy, &bytes)));
-    return (struct command){.type = COMMAND_APPLY_POLICY, .principal = S("user:ops"), .value = buf_slice(&bytes)};
+    return (struct command){
+        .type = COMMAND_APPLY_POLICY, .principal = S("user:ops"), .apply_policy.policy = buf_slice(&bytes)};
 }
 
 struct command fixture_removing(const char *name)
 {
-    return (struct command){
-        .type = COMMAND_REMOVE_POLICY, .principal = S("user:ops"), .name = S(name), .text = S("not needed")};
+    return (struct command){.type = COMMAND_REMOVE_POLICY,
+                            .principal = S("user:ops"),
+                            .remove_policy = {.name = S(name), .reason = S("not needed")}};
 }
 
 struct grant fixture_get(const struct store *store, uint64_t number)

@@ -34,22 +34,22 @@ struct command task_ask(uint64_t number, const char *who, const char *subject, c
 {
     struct command command = fixture_request(number);
     command.principal = S(who);
-    command.terms.subject = S(subject != NULL ? subject : who);
-    command.terms.resource = S(resource);
+    command.request.terms.subject = S(subject != NULL ? subject : who);
+    command.request.terms.resource = S(resource);
     return command;
 }
 
 struct command task_pass_on(uint64_t number, uint64_t parent, const char *who, const char *subject)
 {
     struct command command = task_ask(number, who, subject, "mcp/work/a");
-    command.terms.parent = fixture_id(parent);
+    command.request.terms.parent = fixture_id(parent);
     return command;
 }
 
 struct command task_use(uint64_t number, uint32_t count)
 {
     struct command command = fixture_about(COMMAND_USE, number, "user:ep");
-    command.count = count;
+    command.use.count = count;
     return command;
 }
 
@@ -57,7 +57,7 @@ struct grant task_got(struct store *store, struct command command, int64_t time_
 {
     struct grant grant = {0};
     fixture_must(store, command, time_ms);
-    expect(store_get(store, command.grant, &grant));
+    expect(store_get(store, command_get_grant(&command), &grant));
     return grant;
 }
 

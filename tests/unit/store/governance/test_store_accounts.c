@@ -41,7 +41,7 @@ static struct command expect_key(const char *by, const char *person, uint8_t num
 static struct command remove_account(const char *name)
 {
     return (struct command){
-        .type = COMMAND_REMOVE_ACCOUNT, .principal = slice_str("user:ops"), .name = slice_str(name)};
+        .type = COMMAND_REMOVE_ACCOUNT, .principal = slice_str("user:ops"), .remove_account.name = slice_str(name)};
 }
 
 static void expect_lives(struct store *store, const char *person, uint8_t number)
@@ -76,8 +76,9 @@ static struct command put_eligibility(const char *member)
                                             .expires_ms = T0 + 24LL * HOUR_MS};
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(eligibility_encode(&eligibility, &value)));
-    struct command command = {
-        .type = COMMAND_PUT_ELIGIBILITY, .principal = slice_str("user:ops"), .value = keep(&value)};
+    struct command command = {.type = COMMAND_PUT_ELIGIBILITY,
+                              .principal = slice_str("user:ops"),
+                              .put_eligibility.eligibility = keep(&value)};
     buf_free(&value);
     return command;
 }
@@ -85,7 +86,7 @@ static struct command put_eligibility(const char *member)
 static struct command ask_for(const char *subject)
 {
     struct command request = fixture_request(1);
-    request.terms.subject = slice_str(subject);
+    request.request.terms.subject = slice_str(subject);
     return request;
 }
 
@@ -110,7 +111,8 @@ static struct command policy_of(const char *approver, bool eligibility)
     const struct policy policy = {.name = slice_str("p"), .rules = &rule, .n_rules = 1};
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(policy_encode(&policy, &value)));
-    struct command command = {.type = COMMAND_APPLY_POLICY, .principal = slice_str("user:ops"), .value = keep(&value)};
+    struct command command = {
+        .type = COMMAND_APPLY_POLICY, .principal = slice_str("user:ops"), .apply_policy.policy = keep(&value)};
     buf_free(&value);
     return command;
 }
@@ -250,7 +252,8 @@ static struct command put_issuer_at(const char *url, const char *id)
                                   .person.id = slice_str(id)};
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(issuer_encode(&issuer, &value)));
-    struct command command = {.type = COMMAND_PUT_ISSUER, .principal = slice_str("user:ops"), .value = keep(&value)};
+    struct command command = {
+        .type = COMMAND_PUT_ISSUER, .principal = slice_str("user:ops"), .put_issuer.issuer = keep(&value)};
     buf_free(&value);
     return command;
 }
@@ -259,7 +262,7 @@ Test(accounts, keep_their_issuer_from_becoming_another_provider)
 {
     const char *here = "https://login.corp.example", *elsewhere = "https://login.other.example";
     const struct command remove = {
-        .type = COMMAND_REMOVE_ISSUER, .principal = slice_str("user:ops"), .name = slice_str("corp")};
+        .type = COMMAND_REMOVE_ISSUER, .principal = slice_str("user:ops"), .remove_issuer.name = slice_str("corp")};
     struct store *store = store_with_issuer();
     fixture_must(store, put_issuer_at(elsewhere, "oid"), T0);
     fixture_must(store, put_issuer_at(here, ""), T0);
@@ -285,10 +288,11 @@ Test(accounts, that_are_removed_are_logged_out_and_nobodys)
     expect_refused(store, remove_account("corp 00u1"), LAPSE_NOT_FOUND, "lapse account list");
     expect_refused(store, log_in_as("00u1", "user:dev1", 3), LAPSE_PERMISSION_DENIED, "somebody here");
     fixture_must(store, log_out("user:ops", "user:dev1"), T0);
-    fixture_must(
-        store,
-        (struct command){.type = COMMAND_FREE_NAME, .principal = slice_str("user:ops"), .name = slice_str("user:dev1")},
-        T0);
+    fixture_must(store,
+                 (struct command){.type = COMMAND_RELEASE_NAME,
+                                  .principal = slice_str("user:ops"),
+                                  .release_name.name = slice_str("user:dev1")},
+                 T0);
     fixture_must(store, log_in_as("00u3", "user:dev1", 4), T0);
     points_finish(store);
 }
@@ -302,8 +306,7 @@ Test(accounts, whoever_is_offboarded_logs_in_with_none_of_them)
     fixture_must(store,
                  (struct command){.type = COMMAND_OFFBOARD,
                                   .principal = slice_str("user:ops"),
-                                  .member = slice_str("user:dev1"),
-                                  .text = slice_str("has left")},
+                                  .offboard = {.subject = slice_str("user:dev1"), .reason = slice_str("has left")}},
                  T0);
     expect_not(store_login_lives(store, slice_str("user:dev1"), key(1)));
     expect_not(store_login_lives(store, slice_str("user:dev1"), key(2)));
@@ -343,8 +346,7 @@ Test(accounts, a_lock_on_a_person_holds_for_the_certificate_of_another_name)
     fixture_must(store,
                  (struct command){.type = COMMAND_OFFBOARD,
                                   .principal = slice_str("user:ops"),
-                                  .member = slice_str("user:dev1"),
-                                  .text = slice_str("has left")},
+                                  .offboard = {.subject = slice_str("user:dev1"), .reason = slice_str("has left")}},
                  T0);
     expect_eq(store_roles_of(store, slice_str("user:spare")), 0);
     points_finish(store);
@@ -354,13 +356,15 @@ Test(accounts, a_lock_on_a_person_holds_for_the_certificate_of_another_name)
 
 static struct command offboard(const char *by, const char *whom)
 {
-    return (struct command){
-        .type = COMMAND_OFFBOARD, .principal = slice_str(by), .member = slice_str(whom), .text = slice_str("has left")};
+    return (struct command){.type = COMMAND_OFFBOARD,
+                            .principal = slice_str(by),
+                            .offboard = {.subject = slice_str(whom), .reason = slice_str("has left")}};
 }
 
 static struct command free_name(const char *by, const char *name)
 {
-    return (struct command){.type = COMMAND_FREE_NAME, .principal = slice_str(by), .name = slice_str(name)};
+    return (struct command){
+        .type = COMMAND_RELEASE_NAME, .principal = slice_str(by), .release_name.name = slice_str(name)};
 }
 
 static struct command by(const char *principal, struct command command)
@@ -371,7 +375,7 @@ static struct command by(const char *principal, struct command command)
 
 static struct command unlock(const char *name)
 {
-    return (struct command){.type = COMMAND_UNLOCK, .principal = slice_str("user:ops"), .name = slice_str(name)};
+    return (struct command){.type = COMMAND_UNLOCK, .principal = slice_str("user:ops"), .unlock.name = slice_str(name)};
 }
 
 Test(accounts, offboarding_takes_all_names_of_a_person_for_good)
@@ -415,10 +419,9 @@ Test(accounts, nobody_takes_their_own_names_apart)
 
 Test(accounts, nobody_has_eligibility_by_their_own_hand_under_another_name)
 {
-    struct command certify = {.type = COMMAND_CERTIFY,
+    struct command certify = {.type = COMMAND_CERTIFY_ELIGIBILITY,
                               .principal = slice_str("user:spare"),
-                              .name = slice_str("e"),
-                              .until_ms = T0 + 48LL * HOUR_MS};
+                              .certify_eligibility = {.name = slice_str("e"), .expires_ms = T0 + 48LL * HOUR_MS}};
     struct store *store = store_with_issuer();
     fixture_must(store, give_roles("user:spare", ROLE_OPERATOR), T0);
     fixture_must(store, add_certificate("user:req1", "user:spare"), T0);

@@ -15,7 +15,7 @@
 static struct store_outcome approve(struct store *store, uint64_t number, const char *who)
 {
     struct command command = fixture_about(COMMAND_APPROVE, number, who);
-    command.text = slice_str("looks right");
+    command.approve.comment = slice_str("looks right");
     return fixture_apply(store, command, store_time_ms(store) + 1);
 }
 
@@ -134,7 +134,7 @@ Test(store_approvals, self_approval_lets_the_requester_but_not_another_subject)
     taken(approve(store, 1, "user:a1"));
     /* A subject who is the requester may, too. */
     struct command request = fixture_request(2);
-    request.terms.subject = slice_str("user:req1");
+    request.request.terms.subject = slice_str("user:req1");
     fixture_must(store, request, store_time_ms(store));
     taken(approve(store, 2, "user:req1"));
     taken(approve(store, 2, "user:a1"));
@@ -165,9 +165,9 @@ static void lock(struct store *store, const char *who, bool on)
     buf_init(&value, 512);
     expect(lapse_is_ok(lock_encode(&wanted, &value)));
     if (on)
-        command.value = buf_slice(&value);
+        command.lock.lock = buf_slice(&value);
     else
-        command.name = lock_name(LOCK_SUBJECT, wanted.target, name);
+        command.unlock.name = lock_name(LOCK_SUBJECT, wanted.target, name);
     fixture_must(store, command, store_time_ms(store));
     buf_free(&value);
 }
@@ -267,7 +267,7 @@ Test(store_approvals, an_automatic_grant_waits_for_its_not_before)
     rule.automatic = true;
     struct store *store = governed_store(&rule, 1);
     struct command request = fixture_request(1);
-    request.terms.not_before_ms = T0 + 1000;
+    request.request.terms.not_before_ms = T0 + 1000;
     fixture_must(store, request, T0);
     expect_eq(fixture_state(store, 1), GRANT_APPROVED);
     expect_eq(get(store, 1).deadline_ms, T0 + 61000);
@@ -298,7 +298,7 @@ Test(store_approvals, a_held_request_waits_for_an_approver)
 static struct command child_of(uint64_t number, uint64_t parent)
 {
     struct command command = fixture_request(number);
-    command.terms.parent = fixture_id(parent);
+    command.request.terms.parent = fixture_id(parent);
     return command;
 }
 
@@ -310,19 +310,19 @@ Test(store_approvals, no_more_generations_than_every_rule_above_allows)
     rules[1].delegation_depth = 2;
     struct store *store = governed_store(rules, 2);
     struct command root = fixture_request(1);
-    root.terms.resource = slice_str("db/prod/*");
+    root.request.terms.resource = slice_str("db/prod/*");
     fixture_must(store, root, T0);
     expect_eq(get(store, 1).delegation_depth, 2);
     struct command child = child_of(2, 1);
-    child.terms.resource = slice_str("db/prod/*");
+    child.request.terms.resource = slice_str("db/prod/*");
     fixture_must(store, child, T0);
     expect_eq(get(store, 2).delegation_depth, 1);
-    child.grant = fixture_id(3);
-    child.terms.parent = fixture_id(2);
+    child.request.grant = fixture_id(3);
+    child.request.terms.parent = fixture_id(2);
     fixture_must(store, child, T0);
     expect_eq(get(store, 3).delegation_depth, 0, "cut to what its ancestors leave");
-    child.grant = fixture_id(4);
-    child.terms.parent = fixture_id(3);
+    child.request.grant = fixture_id(4);
+    child.request.terms.parent = fixture_id(3);
     refused(fixture_apply(store, child, T0), LAPSE_PERMISSION_DENIED, "lets no more be derived");
     /* A rule that allows none. */
     fixture_must(store, fixture_request(5), T0);
@@ -337,7 +337,7 @@ Test(store_approvals, the_built_in_rule_does_not_widen_what_a_rule_above_allows)
     rule.delegation_depth = 1;
     struct store *store = store_of(rule);
     struct command remove = {
-        .type = COMMAND_REMOVE_POLICY, .principal = slice_str("user:ops"), .name = slice_str("test")};
+        .type = COMMAND_REMOVE_POLICY, .principal = slice_str("user:ops"), .remove_policy.name = slice_str("test")};
     fixture_must(store, remove, T0);
     fixture_must(store, child_of(2, 1), T0);
     taken(approve(store, 2, "user:a1"));
@@ -352,11 +352,11 @@ Test(store_approvals, an_automatic_child_ends_with_its_parent_and_not_after_it)
     rule.delegation_depth = 1;
     struct store *store = store_of(rule);
     struct command child = child_of(2, 1);
-    child.terms.duration_ms = 3600000;
+    child.request.terms.duration_ms = 3600000;
     fixture_must(store, child, T0);
     expect_eq(get(store, 2).deadline_ms, T0 + 60000);
     child = child_of(3, 1);
-    child.terms.not_before_ms = T0 + 60000;
+    child.request.terms.not_before_ms = T0 + 60000;
     refused(fixture_apply(store, child, T0), LAPSE_FAILED_PRECONDITION, "parent ends before");
     fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
     expect_eq(fixture_state(store, 2), GRANT_REVOKED);
@@ -404,10 +404,10 @@ Test(store_approvals, every_approver_finds_what_they_approved)
     expect_eq(listed_for(store, "user:a2"), 20);
     expect_eq(listed_for(store, "user:b1"), 10);
     expect_eq(listed_for(store, "user:b2"), 0);
-    struct command bulk_revocation = {.type = COMMAND_REVOKE_MATCHING,
-                                      .principal = slice_str("user:ops"),
-                                      .text = slice_str("a2 was never asked"),
-                                      .filter = {.approver = slice_str("user:a2")}};
+    struct command bulk_revocation = {
+        .type = COMMAND_REVOKE_MATCHING,
+        .principal = slice_str("user:ops"),
+        .revoke_matching = {.reason = slice_str("a2 was never asked"), .filter = {.approver = slice_str("user:a2")}}};
     fixture_must(store, bulk_revocation, store_time_ms(store));
     for (uint64_t i = 1; i <= 40; i++)
         expect_eq(fixture_state(store, i), i % 2 != 0 ? GRANT_PENDING : i % 4 == 0 ? GRANT_REVOKED : GRANT_CANCELLED);
@@ -427,10 +427,10 @@ Test(store_approvals, a_bulk_revocation_takes_by_the_time_of_that_very_approval)
     for (uint64_t i = 1; i <= many; i++)
         taken(approve(store, i, "user:a1"));
     taken(approve(store, many + 1, "user:a2"));
-    struct command bulk_revocation = {.type = COMMAND_REVOKE_MATCHING,
-                                      .principal = slice_str("user:ops"),
-                                      .text = slice_str("a1 has left"),
-                                      .filter = {.approver = slice_str("user:a1")}};
+    struct command bulk_revocation = {
+        .type = COMMAND_REVOKE_MATCHING,
+        .principal = slice_str("user:ops"),
+        .revoke_matching = {.reason = slice_str("a1 has left"), .filter = {.approver = slice_str("user:a1")}}};
     fixture_must(store, bulk_revocation, store_time_ms(store));
     /* a2 approved before the bulk revocation began, a1 afterwards. */
     taken(approve(store, many + 1, "user:a1"));

@@ -51,8 +51,10 @@ static struct command eligible(const char *name, const char *member)
 
 static struct command domain(const char *name, bool own)
 {
-    struct command command = company_named(COMMAND_SET_DOMAIN, name);
-    command.count = own;
+    struct command command = {.type = COMMAND_SET_LOCAL_DOMAIN,
+                              .principal = slice_str("user:ops"),
+                              .set_local_domain.domain = slice_str(name)};
+    command.set_local_domain.add = own;
     return command;
 }
 
@@ -66,7 +68,7 @@ static struct command ending_policy(const char *name, const char *resources)
     rule.automatic = true;
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     expect(lapse_is_ok(policy_encode(&policy, &bytes)));
-    command.value = keep(&bytes);
+    command.apply_policy.policy = keep(&bytes);
     buf_free(&bytes);
     return command;
 }
@@ -107,7 +109,7 @@ Test(store_change_sets, a_refused_item_takes_those_before_it_back)
                    LAPSE_PERMISSION_DENIED, "eligibility mine: nobody makes themselves eligible");
     expect_eq(store_own_domains(store)->len, 0);
     struct command request = fixture_request(1);
-    request.terms.resource = slice_str("web/shop");
+    request.request.terms.resource = slice_str("web/shop");
     fixture_must(store, request, T0); /* the old policy decides */
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
     store_free(store);
@@ -115,9 +117,9 @@ Test(store_change_sets, a_refused_item_takes_those_before_it_back)
 
 Test(store_change_sets, the_first_operators_term_begins_as_with_a_single_command)
 {
-    struct command init = {.type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("new")};
+    struct command init = {.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("new")}};
     struct store *store = store_new(NULL);
-    init.member = slice_str("user:ops");
+    init.init.first_operator = slice_str("user:ops");
     fixture_must(store, init, T0);
     expect_nothing(store, CHANGES(store, give_roles("user:a", ROLE_AUDITOR), eligible("mine", "user:ops")),
                    LAPSE_PERMISSION_DENIED, "nobody makes themselves eligible");
@@ -131,11 +133,11 @@ Test(store_change_sets, a_dry_run_tells_the_refusal_and_changes_nothing)
     struct store *store = power_store();
     struct store_outcome outcome;
     struct command command = CHANGES(store, eligible("e", "user:dev1"));
-    command.count = 1;
+    command.apply_changes.dry_run = 1;
     expect(!store_would_change(store, &command, T0, &outcome) && outcome.error.code == LAPSE_OK);
     expect_eq(fixture_must(store, command, T0).n_events, 0);
     command = CHANGES(store, eligible("e", "user:ops"));
-    command.count = 1;
+    command.apply_changes.dry_run = 1;
     expect_nothing(store, command, LAPSE_PERMISSION_DENIED, "nobody makes themselves eligible");
     store_free(store);
 }
@@ -154,7 +156,7 @@ Test(store_change_sets, it_is_refused_when_somebody_changed_the_same_and_only_th
             give_roles("user:app1", ROLE_AUDITOR), give_term("user:aud", 0, T0 + 2 * DAY_MS),
             eligible("other", "user:dev2"),        give_roles("user:app2", ROLE_AUDITOR)};
         fixture_must(store, meanwhile[same], T0);
-        command.names = store_own_domains(store)->revision;
+        command.domains_revision = store_own_domains(store)->revision;
         if (same < 6)
             expect_nothing(store, command, LAPSE_FAILED_PRECONDITION, "changed since it was read");
         else

@@ -9,7 +9,7 @@
 
 static struct command saying(int64_t time_ms, const char *who)
 {
-    return (struct command){.type = COMMAND_SET_TIME, .principal = slice_str(who), .until_ms = time_ms};
+    return (struct command){.type = COMMAND_SET_TIME, .principal = slice_str(who), .set_time.time_ms = time_ms};
 }
 
 static void refused(struct store *store, struct command command, const char *says)
@@ -22,7 +22,7 @@ static void refused(struct store *store, struct command command, const char *say
 static struct store *in_doubt(void)
 {
     struct store *store = fixture_store(NULL);
-    fixture_must(store, (struct command){.type = COMMAND_DOUBT_TIME}, T0);
+    fixture_must(store, (struct command){.type = COMMAND_MARK_TIME_UNVERIFIED}, T0);
     return store;
 }
 
@@ -30,7 +30,7 @@ Test(store_cluster_time, in_doubt_nobody_gets_access_until_somebody_knows_the_ti
 {
     struct store *store = in_doubt();
     refused(store, fixture_request(1), "nobody knows what time it is");
-    refused(store, (struct command){.type = COMMAND_DOUBT_TIME}, "already");
+    refused(store, (struct command){.type = COMMAND_MARK_TIME_UNVERIFIED}, "already");
     fixture_must(store, saying(T0 + 3600000, ""), T0);
     expect_eq(store_time_ms(store), T0 + 3600000, "it was set forward");
     expect(!store_cluster_time(store)->unverified);

@@ -9,11 +9,10 @@
 
 static struct command setting(const struct store *store, const char *domain, bool own)
 {
-    return (struct command){.type = COMMAND_SET_DOMAIN,
+    return (struct command){.type = COMMAND_SET_LOCAL_DOMAIN,
                             .principal = slice_str("user:ops"),
-                            .names = store_own_domains(store)->revision,
-                            .name = slice_str(domain),
-                            .count = own};
+                            .domains_revision = store_own_domains(store)->revision,
+                            .set_local_domain = {.domain = slice_str(domain), .add = own}};
 }
 
 static void set(struct store *store, const char *domain, bool own)
@@ -74,7 +73,7 @@ Test(store_domains, a_command_whose_names_were_made_by_another_list_is_refused_a
     expect_eq(outcome.error.code, LAPSE_UNAVAILABLE);
     expect_not_null(strstr(outcome.error.message, "ask again"));
     expect_eq(fixture_state(store, 1), 0);
-    old.names = store_own_domains(store)->revision;
+    old.domains_revision = store_own_domains(store)->revision;
     fixture_must(store, old, T0);
     store_free(store);
 }
@@ -84,9 +83,8 @@ static void bind(struct store *store, const char *member, uint32_t roles)
     fixture_must(store,
                  (struct command){.type = COMMAND_SET_ROLES,
                                   .principal = slice_str("user:ops"),
-                                  .names = store_own_domains(store)->revision,
-                                  .member = slice_str(member),
-                                  .roles = roles},
+                                  .domains_revision = store_own_domains(store)->revision,
+                                  .set_roles = {.member = slice_str(member), .roles = roles}},
                  T0);
 }
 
@@ -105,15 +103,15 @@ Test(store_domains, one_under_which_somebody_is_named_is_refused)
     expect(lapse_is_ok(lock_encode(&lock, &bytes)));
     struct command locking = {.type = COMMAND_LOCK,
                               .principal = slice_str("user:ops"),
-                              .names = store_own_domains(store)->revision,
-                              .value = buf_slice(&bytes)};
+                              .domains_revision = store_own_domains(store)->revision,
+                              .lock.lock = buf_slice(&bytes)};
     fixture_must(store, locking, T0);
     refused(store, "locks.example", true, LAPSE_FAILED_PRECONDITION, "spiffe://locks.example/user/x");
     buf_free(&bytes);
 
     struct command request = fixture_request(1);
-    request.names = store_own_domains(store)->revision;
-    request.terms.subject = slice_str("user:dev1@grants.example");
+    request.domains_revision = store_own_domains(store)->revision;
+    request.request.terms.subject = slice_str("user:dev1@grants.example");
     fixture_must(store, request, T0);
     refused(store, "grants.example", true, LAPSE_FAILED_PRECONDITION, "user:dev1@grants.example");
     refused(store, "ants.example", false, LAPSE_NOT_FOUND, "");

@@ -10,8 +10,9 @@
 
 static struct command bind(const char *member, uint32_t roles)
 {
-    return (struct command){
-        .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .member = slice_str(member), .roles = roles};
+    return (struct command){.type = COMMAND_SET_ROLES,
+                            .principal = slice_str("user:ops"),
+                            .set_roles = {.member = slice_str(member), .roles = roles}};
 }
 
 static struct probe_report orders(void)

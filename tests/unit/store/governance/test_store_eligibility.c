@@ -23,7 +23,7 @@ static struct slice text(const char *text)
 
 static struct command about(enum command_type type, const char *name)
 {
-    return (struct command){.type = type, .principal = text("user:ops"), .name = text(name)};
+    return fixture_named(type, "user:ops", name);
 }
 
 /* Bytes that are valid until the next call. */
@@ -58,7 +58,8 @@ static struct eligibility eligibility_of(const char *name, const char *member, c
 
 static struct command put_of(const struct eligibility *e)
 {
-    return (struct command){.type = COMMAND_PUT_ELIGIBILITY, .principal = text("user:ops"), .value = encoded(e)};
+    return (struct command){
+        .type = COMMAND_PUT_ELIGIBILITY, .principal = text("user:ops"), .put_eligibility.eligibility = encoded(e)};
 }
 
 static struct command put(const char *name, const char *member, const char *resource)
@@ -69,15 +70,16 @@ static struct command put(const char *name, const char *member, const char *reso
 
 static struct command certify(const char *name, int64_t until_ms)
 {
-    struct command command = about(COMMAND_CERTIFY, name);
-    command.until_ms = until_ms;
+    struct command command = about(COMMAND_CERTIFY_ELIGIBILITY, name);
+    command.certify_eligibility.expires_ms = until_ms;
     return command;
 }
 
 static struct command start_of(const struct campaign *campaign)
 {
-    return (struct command){
-        .type = COMMAND_START_CAMPAIGN, .principal = text("user:ops"), .value = encoded_campaign(campaign)};
+    return (struct command){.type = COMMAND_START_CAMPAIGN,
+                            .principal = text("user:ops"),
+                            .start_campaign.campaign = encoded_campaign(campaign)};
 }
 
 static struct command start(const char *name, int64_t due_ms)
@@ -281,16 +283,16 @@ Test(store_eligibility, bytes_that_are_not_exactly_one_are_refused)
     struct eligibility e = eligibility_of("orders", "user:dev1", "db/*");
     struct command command = put_of(&e);
     uint8_t bytes[512];
-    size_t len = command.value.len;
-    memcpy(bytes, command.value.data, len);
-    command.value = slice_of(bytes, len - 1);
+    size_t len = command.put_eligibility.eligibility.len;
+    memcpy(bytes, command.put_eligibility.eligibility.data, len);
+    command.put_eligibility.eligibility = slice_of(bytes, len - 1);
     expect_eq(code(store, command, T0), LAPSE_INVALID_ARGUMENT, "cut off");
     memcpy(bytes + len, "\x7a\x01x", 3); /* field 15 */
-    command.value = slice_of(bytes, len + 3);
+    command.put_eligibility.eligibility = slice_of(bytes, len + 3);
     expect_eq(code(store, command, T0), LAPSE_INVALID_ARGUMENT, "unknown");
     memcpy(bytes + len, "\x0a\x01x", 3); /* a second name */
     expect_eq(code(store, command, T0), LAPSE_INVALID_ARGUMENT, "out of order");
-    command.value = (struct slice){0};
+    command.put_eligibility.eligibility = (struct slice){0};
     expect_eq(code(store, command, T0), LAPSE_INVALID_ARGUMENT, "nothing");
     store_free(store);
 }
@@ -393,7 +395,7 @@ Test(store_eligibility, removing_tells_why)
     struct store *store = fixture_store(NULL);
     struct told told = {0};
     struct command command = about(COMMAND_REMOVE_ELIGIBILITY, "orders");
-    command.text = text("moved to another team");
+    command.remove_eligibility.reason = text("moved to another team");
     expect_eq(code(store, command, T0), LAPSE_NOT_FOUND);
     fixture_must(store, put("orders", "user:dev1", "db/*"), T0);
     expect_eq(tell(store, command, T0, &told).error.code, LAPSE_OK);
@@ -405,8 +407,9 @@ Test(store_eligibility, removing_tells_why)
 
 static void second_operator(struct store *store, const char *member)
 {
-    struct command command = {.type = COMMAND_SET_ROLES, .principal = text("user:ops"), .roles = ROLE_OPERATOR};
-    command.member = text(member);
+    struct command command = {
+        .type = COMMAND_SET_ROLES, .principal = text("user:ops"), .set_roles.roles = ROLE_OPERATOR};
+    command.set_roles.member = text(member);
     fixture_must(store, command, T0);
 }
 
@@ -416,7 +419,7 @@ Test(store_eligibility, certifying_moves_the_end_and_says_by_whom)
     struct told told = {0};
     fixture_must(store, put("orders", "user:dev1", "db/*"), T0);
     struct command command = certify("orders", END + DAY_MS);
-    command.text = text("still on call");
+    command.certify_eligibility.reason = text("still on call");
     expect_eq(tell(store, command, T0 + DAY_MS, &told).error.code, LAPSE_OK);
     expect_eq(told.n[STORE_EVENT_ELIGIBILITY_CERTIFIED], 1);
     const struct eligibility *e = kept(store, "orders");
@@ -507,7 +510,8 @@ Test(store_eligibility, an_offboarding_takes_all_that_is_the_members_alone)
     struct store *store = fixture_store(NULL);
     struct told told = {0};
     struct store_outcome outcome = {0};
-    struct command command = {.type = COMMAND_OFFBOARD, .principal = text("user:ops"), .text = text("has left")};
+    struct command command = {
+        .type = COMMAND_OFFBOARD, .principal = text("user:ops"), .offboard.reason = text("has left")};
     struct apply apply = {store, &command, T0, on_event, &told, &outcome};
     fixture_must(store, put("a", "user:dev1", "web/*"), T0);
     fixture_must(store, put("z", "user:dev1", "db/*"), T0);
@@ -583,7 +587,7 @@ Test(store_campaigns, closing_it_early_leaves_what_is_there)
     struct store *store = store_with_campaign();
     struct told told = {0};
     struct command command = about(COMMAND_CLOSE_CAMPAIGN, "q1");
-    command.text = text("begun by mistake");
+    command.close_campaign.reason = text("begun by mistake");
     expect_eq(tell(store, command, T0 + 2 * DAY_MS, &told).error.code, LAPSE_OK);
     expect_eq(told.n[STORE_EVENT_CAMPAIGN_ENDED], 1);
     expect(told_text(&told, "begun by mistake"));

@@ -10,9 +10,10 @@
 /* An extension by the grant's requester, for the grant's own duration. */
 static struct command extending(uint64_t old, uint64_t number)
 {
-    struct command command = {.type = COMMAND_REQUEST, .grant = fixture_id(number), .principal = S("user:req1")};
-    command.terms.extends = fixture_id(old);
-    command.terms.justification = S("the index takes longer");
+    struct command command = {
+        .type = COMMAND_REQUEST, .principal = S("user:req1"), .request.grant = fixture_id(number)};
+    command.request.terms.extends = fixture_id(old);
+    command.request.terms.justification = S("the index takes longer");
     return command;
 }
 
@@ -65,9 +66,9 @@ Test(store_extensions, an_extension_is_for_the_same_and_ends_so_much_later)
 {
     struct store *store = fixture_store(NULL);
     struct command first = fixture_request(1);
-    first.terms.binding.spiffe_id = S("spiffe://example.org/ci");
-    first.terms.labels[0] = (struct grant_label){S("team"), S("data")};
-    first.terms.n_labels = 1;
+    first.request.terms.binding.spiffe_id = S("spiffe://example.org/ci");
+    first.request.terms.labels[0] = (struct grant_label){S("team"), S("data")};
+    first.request.terms.n_labels = 1;
     fixture_must(store, first, T0);
     approve(store, 1, SECONDS(10));
     fixture_must(store, extending(1, 2), SECONDS(30));
@@ -93,7 +94,7 @@ Test(store_extensions, each_text_goes_on_until_another_one_is_given)
 {
     struct store *store = fixture_store(NULL);
     struct command first = fixture_request(1), same = extending(1, 2), other = extending(2, 3);
-#define GIVE(name, ...) first.terms.name = S("a " #name), other.terms.name = S("another " #name);
+#define GIVE(name, ...) first.request.terms.name = S("a " #name), other.request.terms.name = S("another " #name);
     GRANT_STRINGS(GIVE)
     fixture_must(store, first, T0);
     approve(store, 1, T0);
@@ -127,9 +128,9 @@ Test(store_extensions, a_deadline_may_be_named_that_is_later)
     struct store *store = fixture_store(NULL);
     struct command more = extending(1, 2);
     give_first(store);
-    more.terms.deadline_ms = SECONDS(60);
+    more.request.terms.deadline_ms = SECONDS(60);
     expect_refused(store, more, SECONDS(1), LAPSE_OUT_OF_RANGE, "lasts until then already");
-    more.terms.deadline_ms = SECONDS(61);
+    more.request.terms.deadline_ms = SECONDS(61);
     fixture_must(store, more, SECONDS(1));
     approve(store, 2, SECONDS(1));
     expect_eq(fixture_get(store, 2).deadline_ms, SECONDS(61));
@@ -162,8 +163,8 @@ Test(store_extensions, nobody_extends_what_is_anothers)
     expect_refused(store, more, T0, LAPSE_PERMISSION_DENIED, "only the requester or the subject");
     more.principal = S("user:dev1");
     expect_refused(store, more, T0, LAPSE_PERMISSION_DENIED, "ask an operator for the role requester");
-    struct command roles = {.type = COMMAND_SET_ROLES, .principal = S("user:ops"), .roles = ROLE_REQUESTER};
-    roles.member = S("user:dev1");
+    struct command roles = {.type = COMMAND_SET_ROLES, .principal = S("user:ops"), .set_roles.roles = ROLE_REQUESTER};
+    roles.set_roles.member = S("user:dev1");
     fixture_must(store, roles, T0);
     fixture_must(store, more, T0);
     store_free(store);
@@ -174,9 +175,9 @@ Test(store_extensions, a_part_a_number_of_uses_and_an_emergency_are_not_extended
     struct store *store = fixture_store(NULL);
     struct command part = fixture_request(2), counted = fixture_request(3);
     give_first(store);
-    part.terms.parent = fixture_id(1);
+    part.request.terms.parent = fixture_id(1);
     part.principal = S("user:req1");
-    counted.terms.max_uses = 3;
+    counted.request.terms.max_uses = 3;
     fixture_must(store, part, T0);
     fixture_must(store, counted, T0);
     approve(store, 2, T0);
@@ -188,7 +189,7 @@ Test(store_extensions, a_part_a_number_of_uses_and_an_emergency_are_not_extended
     rule.break_glass = rule.automatic = true;
     fixture_must(store, fixture_applying(&policy), T0);
     struct command emergency = fixture_request(4);
-    emergency.terms.break_glass = true;
+    emergency.request.terms.break_glass = true;
     fixture_must(store, emergency, T0);
     expect_refused(store, extending(4, 9), T0, LAPSE_FAILED_PRECONDITION, "is for an emergency");
     store_free(store);
@@ -199,9 +200,9 @@ Test(store_extensions, an_extension_brings_no_terms_of_its_own)
     struct store *store = fixture_store(NULL);
     give_first(store);
     struct command wider = extending(1, 2), later = extending(1, 2), forged = extending(1, 2);
-    wider.terms.resource = S("*");
-    later.terms.not_before_ms = SECONDS(3000);
-    forged.terms.access_started_ms = SECONDS(50);
+    wider.request.terms.resource = S("*");
+    later.request.terms.not_before_ms = SECONDS(3000);
+    forged.request.terms.access_started_ms = SECONDS(50);
     expect_refused(store, wider, T0, LAPSE_INVALID_ARGUMENT, "leave out subject, resource");
     expect_refused(store, later, T0, LAPSE_INVALID_ARGUMENT, "begins at once");
     expect_refused(store, forged, T0, LAPSE_INVALID_ARGUMENT, "what the cluster makes of a request");
@@ -281,7 +282,7 @@ Test(store_extensions, what_was_revoked_with_many_is_not_extended_afterwards)
 {
     struct store *store = fixture_store(NULL);
     struct command many = {.type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops")};
-    many.filter.approver = S("user:app1");
+    many.revoke_matching.filter.approver = S("user:app1");
     give_first(store);
     fixture_must(store, extending(1, 2), T0);
     fixture_must(store, many, T0);
@@ -341,10 +342,10 @@ Test(store_extensions, the_longest_time_holds_for_the_whole_access)
     fixture_must(store, fixture_request(1), T0);
     fixture_must(store, extending(1, 2), SECONDS(59));
     expect_refused(store, extending(2, 3), SECONDS(119), LAPSE_FAILED_PRECONDITION, "at most 150s from the beginning");
-    less.terms.duration_ms = 30000;
+    less.request.terms.duration_ms = 30000;
     fixture_must(store, less, SECONDS(119));
     less = extending(3, 4);
-    less.terms.duration_ms = 1;
+    less.request.terms.duration_ms = 1;
     expect_refused(store, less, SECONDS(149), LAPSE_FAILED_PRECONDITION, "at most 150s");
     store_free(store);
 }
@@ -353,12 +354,12 @@ Test(store_extensions, without_a_policy_the_cluster_s_longest_time_holds)
 {
     struct store *store = fixture_store(NULL);
     struct command first = fixture_request(1), more = extending(1, 2);
-    first.terms.duration_ms = LIMIT_DURATION_MS_MAX - 10;
+    first.request.terms.duration_ms = LIMIT_DURATION_MS_MAX - 10;
     fixture_must(store, first, T0);
     approve(store, 1, T0);
-    more.terms.duration_ms = 11;
+    more.request.terms.duration_ms = 11;
     expect_refused(store, more, T0 + LIMIT_DURATION_MS_MAX - 11, LAPSE_OUT_OF_RANGE, "more than 30 days after");
-    more.terms.duration_ms = 10;
+    more.request.terms.duration_ms = 10;
     fixture_must(store, more, T0 + LIMIT_DURATION_MS_MAX - 11);
     store_free(store);
 }

@@ -32,15 +32,16 @@
 
 static struct command by_operator(enum command_type type, const char *name)
 {
-    return (struct command){.type = type, .principal = slice_str("user:ops"), .name = slice_str(name)};
+    return fixture_named(type, "user:ops", name);
 }
 
 /* Without an issuer it rotates. */
 static struct command put_sender(const char *name, const char *issuer, uint8_t token)
 {
-    struct command command = by_operator(COMMAND_PUT_SCIM_SENDER, NULL);
-    command.value = VALUE(scim_client_write, &(struct scim_client){slice_str(name), slice_str(issuer), key(token)});
-    command.count = issuer == NULL;
+    struct command command = by_operator(COMMAND_PUT_SCIM_CLIENT, NULL);
+    command.put_scim_client.client =
+        VALUE(scim_client_write, &(struct scim_client){slice_str(name), slice_str(issuer), key(token)});
+    command.put_scim_client.rotate = issuer == NULL;
     return command;
 }
 
@@ -66,7 +67,8 @@ static struct command put(const struct store *store, struct scim_resource resour
     const struct object *object = store_object(store, OBJECT_SCIM_RESOURCE, resource.name);
     CHECK(object == NULL || scim_resource_read(object->value, &was));
     return (struct command){
-        .type = COMMAND_SCIM_PUT, .value = VALUE(scim_resource_write, &resource), .revision = was.revision};
+        .type = COMMAND_PUT_SCIM_RESOURCE,
+        .put_scim_resource = {.resource = VALUE(scim_resource_write, &resource), .expected_revision = was.revision}};
 }
 
 /* The sender's user with this number is so from now on. At the issuer a person's id is their name. */
@@ -79,23 +81,26 @@ static void say(struct store *store, unsigned number, const char *external_id, b
 
 static void delete_user(struct store *store, unsigned number)
 {
-    fixture_must(store, (struct command){.type = COMMAND_SCIM_DELETE, .name = name_of("Users", number)}, T0);
+    fixture_must(
+        store,
+        (struct command){.type = COMMAND_DELETE_SCIM_RESOURCE, .delete_scim_resource.name = name_of("Users", number)},
+        T0);
 }
 
 static void set_member(struct store *store, unsigned group, unsigned user, bool joins)
 {
     fixture_must(store,
-                 (struct command){.type = COMMAND_SCIM_MEMBERS,
-                                  .name = name_of("Groups", group),
-                                  .value = scim_id_of(name_of("Users", user)),
-                                  .count = joins},
+                 (struct command){.type = COMMAND_UPDATE_SCIM_MEMBERS,
+                                  .update_scim_members = {.name = name_of("Groups", group),
+                                                          .user_ids = scim_id_of(name_of("Users", user)),
+                                                          .add = joins}},
                  T0);
 }
 
 static void set_lifecycle(struct store *store, struct lifecycle_settings settings)
 {
     struct command command = by_operator(COMMAND_SET_LIFECYCLE, NULL);
-    command.value = VALUE(lifecycle_settings_write, &settings);
+    command.set_lifecycle.settings = VALUE(lifecycle_settings_write, &settings);
     fixture_must(store, command, T0);
 }
 
@@ -150,7 +155,7 @@ static void activate(struct store *store, uint64_t number, const char *requester
 {
     struct command request = fixture_request(number);
     request.principal = slice_str(requester);
-    request.terms.subject = slice_str(subject);
+    request.request.terms.subject = slice_str(subject);
     fixture_must(store, request, T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, number, "user:app1"), T0);
     expect_eq(fixture_state(store, number), GRANT_ACTIVE);
@@ -173,7 +178,7 @@ Test(store_leavers, who_is_disabled_gets_in_nowhere_under_any_name)
 {
     struct store *store = store_with_dev1();
     struct command for_dev2 = fixture_request(1), by_dev1 = fixture_request(2);
-    for_dev2.terms.subject = by_dev1.terms.subject = slice_str("user:dev2");
+    for_dev2.request.terms.subject = by_dev1.request.terms.subject = slice_str("user:dev2");
     by_dev1.principal = slice_str(DEV1);
     fixture_must(store, for_dev2, T0);
     say(store, 1, DEV1, false);
@@ -200,7 +205,7 @@ Test(store_leavers, grants_end_for_good_behind_a_barrier)
     activate(store, 4, "user:req1", "user:dev2");
     say(store, 1, DEV1, false);
     say(store, 1, DEV1, true);
-    fixture_must(store, by_operator(COMMAND_ENABLE, "corp " DEV1), T0);
+    fixture_must(store, by_operator(COMMAND_ENABLE_ACCOUNT, "corp " DEV1), T0);
     say(store, 1, DEV1, false);
     pass(store, 1);
     for (uint64_t i = 1; i <= 4; i++)
@@ -216,7 +221,7 @@ Test(store_leavers, a_deactivation_covers_a_dead_point_that_may_have_a_session_u
 {
     struct store *store = store_with_dev1();
     struct command proxy = fixture_register("proxy", 7, SCOPE);
-    proxy.ends = TERMINATION_WHILE_RUNNING;
+    proxy.register_point.ends = TERMINATION_WHILE_RUNNING;
     fixture_must(store, proxy, T0);
     activate(store, 1, "user:req1", "user:spare");
     fixture_must(store, points_end(7, POINT_END_LEASE_EXPIRED), T0 + 5);
@@ -254,7 +259,7 @@ Test(store_leavers, roles_and_eligibility_go_after_the_operators_time)
                                       .reason = slice_str("a test"),
                                       .expires_ms = T0 + 100 * DAY_MS};
     struct command eligible = by_operator(COMMAND_PUT_ELIGIBILITY, NULL);
-    eligible.value = VALUE(eligibility_write, &eligibility);
+    eligible.put_eligibility.eligibility = VALUE(eligibility_write, &eligibility);
     fixture_must(store, eligible, T0);
     set_lifecycle(store, (struct lifecycle_settings){.leavers_kept_ms = 2 * DAY_MS});
     say(store, 1, DEV1, false);
@@ -264,7 +269,7 @@ Test(store_leavers, roles_and_eligibility_go_after_the_operators_time)
     expect_eq(store_roles_bound(store, slice_str(DEV1)) | store_roles_bound(store, slice_str("user:spare")), 0);
     expect(store_object_at(store, OBJECT_ELIGIBILITY, 0) == NULL && is_disabled(store, DEV1));
     /* The name may be given to the next person, whom the old account doesn't concern. */
-    fixture_must(store, by_operator(COMMAND_FREE_NAME, DEV1), T0);
+    fixture_must(store, by_operator(COMMAND_RELEASE_NAME, DEV1), T0);
     expect_refused(store, log_in(DEV1, 3, NULL), LAPSE_PERMISSION_DENIED, "is disabled");
     say(store, 1, DEV1, true);
     expect(!is_disabled(store, DEV1));
@@ -290,10 +295,10 @@ Test(store_leavers, a_certificate_is_not_parted_from_somebody_who_is_disabled_wh
     const struct command remove = by_operator(COMMAND_REMOVE_ACCOUNT, CERTIFICATE_ISSUER " user:spare");
     say(store, 1, DEV1, false);
     expect_refused(store, remove, LAPSE_FAILED_PRECONDITION, "would get in");
-    expect_refused(store, by_operator(COMMAND_FREE_NAME, DEV1), LAPSE_FAILED_PRECONDITION, "would get in");
+    expect_refused(store, by_operator(COMMAND_RELEASE_NAME, DEV1), LAPSE_FAILED_PRECONDITION, "would get in");
     fixture_must(store, by_operator(COMMAND_REMOVE_ACCOUNT, "corp " DEV1), T0);
     struct command offboard = by_operator(COMMAND_OFFBOARD, NULL);
-    offboard.member = offboard.text = slice_str(DEV1);
+    offboard.offboard.subject = offboard.offboard.reason = slice_str(DEV1);
     fixture_must(store, offboard, T0);
     fixture_must(store, remove, T0);
     expect_eq(store_roles_of(store, slice_str("user:spare")), 0);
@@ -349,15 +354,15 @@ Test(store_leavers, nobody_comes_back_by_accident)
     say(store, 3, DEV1, false);
     say(store, 3, DEV1, true);
     expect_eq(leaver_of(store, DEV1).state, LEAVER_DISABLED, "another user with this id is inactive");
-    fixture_must(store, by_operator(COMMAND_REMOVE_SCIM_SENDER, "hr"), T0);
+    fixture_must(store, by_operator(COMMAND_REMOVE_SCIM_CLIENT, "hr"), T0);
     fixture_must(store, by_operator(COMMAND_REMOVE_ACCOUNT, "corp " DEV1), T0);
     pass(store, 10);
     expect(is_disabled(store, DEV1) && is_disabled(store, "user:spare"));
     expect(store_object_at(store, OBJECT_SCIM_RESOURCE, 0) == NULL && !scim_clients_of(store, slice_str("corp")));
-    struct command by_approver = by_operator(COMMAND_ENABLE, "corp " DEV1);
+    struct command by_approver = by_operator(COMMAND_ENABLE_ACCOUNT, "corp " DEV1);
     by_approver.principal = slice_str("user:app1");
     expect_refused(store, by_approver, LAPSE_PERMISSION_DENIED, "operator");
-    fixture_must(store, by_operator(COMMAND_ENABLE, "corp " DEV1), T0);
+    fixture_must(store, by_operator(COMMAND_ENABLE_ACCOUNT, "corp " DEV1), T0);
     expect(!is_disabled(store, DEV1));
     points_finish(store);
 }
@@ -374,8 +379,8 @@ Test(store_leavers, more_are_disabled_than_there_can_be_locks)
         expect(is_disabled(store, name));
     }
     struct command lock = by_operator(COMMAND_LOCK, NULL);
-    lock.value = VALUE(lock_write,
-                       &(struct lock){.kind = LOCK_SUBJECT, .target = slice_str(DEV1), .reason = slice_str("stolen")});
+    lock.lock.lock = VALUE(
+        lock_write, &(struct lock){.kind = LOCK_SUBJECT, .target = slice_str(DEV1), .reason = slice_str("stolen")});
     fixture_must(store, lock, T0);
     store_free(store);
 }
@@ -415,7 +420,7 @@ Test(store_leavers, G5_a_confirmed_hold_still_covers_a_leaver_who_is_enabled_aga
     const uint64_t id = fixture_must(store, by_operator(COMMAND_CONFIRM_HOLD, "leavers:hr"), T0).revision;
     pass(store, 1);
     fixture_must(store, fixture_receipt(id, 7, RECEIPT_ENFORCED, T0), T0);
-    fixture_must(store, by_operator(COMMAND_ENABLE, "corp user:p3"), T0);
+    fixture_must(store, by_operator(COMMAND_ENABLE_ACCOUNT, "corp user:p3"), T0);
     do {
         expect_eq(points_barrier(store, id).outcome, OUTCOME_FAILED);
         pass(store, HOUR_MS / 2);
@@ -438,7 +443,7 @@ Test(store_leavers, past_the_operators_number_the_rest_waits_for_a_word)
     activate(store, 1, "user:req1", "user:p29");
     say(store, 30, "user:p30", true);
     expect(holds_find(store, slice_str("leavers:hr"), &hold) && hold.people == 27, "%u", hold.people);
-    expect_refused(store, by_operator(COMMAND_REMOVE_SCIM_SENDER, "hr"), LAPSE_FAILED_PRECONDITION, "held");
+    expect_refused(store, by_operator(COMMAND_REMOVE_SCIM_CLIENT, "hr"), LAPSE_FAILED_PRECONDITION, "held");
 
     uint64_t barrier = fixture_must(store, by_operator(COMMAND_CONFIRM_HOLD, "leavers:hr"), T0).revision;
     fixture_must(store, fixture_advance(100), T0);
@@ -517,15 +522,16 @@ Test(store_leavers, a_revocation_that_finds_no_room_waits_for_it)
     for (uint64_t i = 0; i < LIMIT_BULK_REVOCATION_AT_ONCE + 2; i++)
         activate(store, 10 + i, "user:req1", "user:dev2");
     struct command sweep = by_operator(COMMAND_REVOKE_MATCHING, NULL);
-    sweep.filter.requester = slice_str("user:req1");
-    sweep.text = slice_str("many");
+    sweep.revoke_matching.filter.requester = slice_str("user:req1");
+    sweep.revoke_matching.reason = slice_str("many");
     while (fixture_apply(store, sweep, T0).error.code == LAPSE_OK)
         ;
     say(store, 1, DEV1, false);
     expect(is_disabled(store, DEV1) && leaver_of(store, DEV1).ending);
     say(store, 1, DEV1, true);
     expect_refused(store, log_in(DEV1, 3, NULL), LAPSE_FAILED_PRECONDITION, "disabled");
-    expect_refused(store, by_operator(COMMAND_ENABLE, "corp " DEV1), LAPSE_FAILED_PRECONDITION, "being revoked");
+    expect_refused(store, by_operator(COMMAND_ENABLE_ACCOUNT, "corp " DEV1), LAPSE_FAILED_PRECONDITION,
+                   "being revoked");
     pass(store, 100);
     expect_eq(fixture_state(store, 1), GRANT_REVOKED);
     fixture_must(store, log_in(DEV1, 3, NULL), T0);
@@ -607,7 +613,9 @@ Test(store_leavers, who_leaves_a_renamed_group_loses_it_under_the_name_that_thei
         (void)snprintf(name, sizeof name, "%0*u", LIMIT_SCIM_NAME, i);
         call_group(store, 1, name);
     }
-    fixture_must(store, (struct command){.type = COMMAND_SCIM_DELETE, .name = name_of("Groups", 1)}, T0);
+    fixture_must(
+        store,
+        (struct command){.type = COMMAND_DELETE_SCIM_RESOURCE, .delete_scim_resource.name = name_of("Groups", 1)}, T0);
     expect_eq(store->objects.kinds[OBJECT_SCIM_KEY].n, keys - 2, "its name, and its former ones");
     call_group(store, 2, "admins");
     points_finish(store);
@@ -639,10 +647,9 @@ Test(store_leavers, a_sender_without_room_can_still_take_access_away)
                    LAPSE_RESOURCE_EXHAUSTED, "users and groups");
     fill(store, OBJECT_SCIM_MEMBER, LIMIT_SCIM_MEMBERS - 2);
     set_member(store, 1, 1, true);
-    const struct command join = {.type = COMMAND_SCIM_MEMBERS,
-                                 .name = name_of("Groups", 1),
-                                 .value = scim_id_of(name_of("Users", 2)),
-                                 .count = 1};
+    const struct command join = {
+        .type = COMMAND_UPDATE_SCIM_MEMBERS,
+        .update_scim_members = {.name = name_of("Groups", 1), .user_ids = scim_id_of(name_of("Users", 2)), .add = 1}};
     expect_refused(store, join, LAPSE_RESOURCE_EXHAUSTED, "memberships");
     set_member(store, 1, 1, false);
     say(store, 1, DEV1, false);
@@ -656,7 +663,7 @@ Test(store_leavers, senders_are_the_operators_and_their_word_is_the_clusters)
     struct store *store = store_with_sender();
     struct scim_client sender;
     struct command rotate = put_sender("hr", NULL, 2);
-    rotate.until_ms = -1000;
+    rotate.put_scim_client.overlap_ms = 1000;
     fixture_must(store, rotate, T0);
     expect(scim_clients_find(store, slice_str("hr"), &sender) && scim_client_has_token(&sender, key(2), T0 + 1000));
     expect(scim_client_has_token(&sender, key(1), T0 + 999) && !scim_client_has_token(&sender, key(1), T0 + 1000));

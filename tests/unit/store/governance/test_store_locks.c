@@ -24,7 +24,7 @@ static struct command lock_with(struct lock lock)
     buf_init(&value, 2048);
     CHECK(lapse_is_ok(lock_encode(&lock, &value)));
     struct command command = {.type = COMMAND_LOCK, .principal = slice_str("user:ops")};
-    command.value = keep(value.data, value.len);
+    command.lock.lock = keep(value.data, value.len);
     buf_free(&value);
     return command;
 }
@@ -39,16 +39,14 @@ static struct command unlock_of(const char *name)
 {
     return (struct command){.type = COMMAND_UNLOCK,
                             .principal = slice_str("user:ops"),
-                            .name = slice_str(name),
-                            .text = slice_str("found again")};
+                            .unlock = {.name = slice_str(name), .reason = slice_str("found again")}};
 }
 
 static struct command offboard_of(const char *subject)
 {
     return (struct command){.type = COMMAND_OFFBOARD,
                             .principal = slice_str("user:ops"),
-                            .member = slice_str(subject),
-                            .text = slice_str("left the company")};
+                            .offboard = {.subject = slice_str(subject), .reason = slice_str("left the company")}};
 }
 
 static enum grant_verdict check(const struct store *store, const char *subject, const char *resource, int64_t now_ms)
@@ -141,11 +139,11 @@ Test(locks, requests_for_a_subtree_that_holds_a_locked_resource_are_refused)
     struct store *store = fixture_store(NULL);
     fixture_must(store, lock_of(LOCK_RESOURCE, "db/prod/orders", 0), T0);
     struct command request = fixture_request(1);
-    request.terms.resource = slice_str("db/prod/*");
+    request.request.terms.resource = slice_str("db/prod/*");
     expect_refused(store, request, LAPSE_FAILED_PRECONDITION, "db/prod/orders is locked (laptop stolen)");
-    request.terms.resource = slice_str("*");
+    request.request.terms.resource = slice_str("*");
     expect_refused(store, request, LAPSE_FAILED_PRECONDITION, "is locked");
-    request.terms.resource = slice_str("db/test/*");
+    request.request.terms.resource = slice_str("db/test/*");
     fixture_must(store, request, T0);
     points_finish(store);
 }
@@ -162,7 +160,7 @@ Test(locks, what_makes_access_for_a_locked_subject_is_refused_with_the_lock_and_
                    "user:dev1 is locked");
     expect_refused(store, fixture_about(COMMAND_USE, 1, "user:ep"), LAPSE_FAILED_PRECONDITION, "user:dev1 is locked");
     /* A session's report creates no access, and may arrive after the lock. */
-    fixture_must(store, points_session(COMMAND_SESSION_BEGIN, 7, 1, 1), T0);
+    fixture_must(store, points_session(COMMAND_REPORT_SESSION_START, 7, 1, 1), T0);
     /* Ending grants is still allowed. */
     fixture_must(store, fixture_about(COMMAND_DENY, 2, "user:app1"), T0);
     fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:req1"), T0);
@@ -352,10 +350,10 @@ Test(locks, a_lock_that_cannot_be_is_refused_with_what_is_wrong)
     lock.locked_by = slice_str("user:oncall");
     expect_refused(store, lock_with(lock), LAPSE_INVALID_ARGUMENT, "are the store's");
     struct command command = lock_with(good);
-    command.value.len--;
+    command.lock.lock.len--;
     expect_refused(store, command, LAPSE_INVALID_ARGUMENT, "canonical");
     struct command offboard = offboard_of("user:dev1");
-    offboard.text = slice_str("");
+    offboard.offboard.reason = slice_str("");
     expect_refused(store, offboard, LAPSE_INVALID_ARGUMENT, "reason is missing");
     expect_refused(store, offboard_of("user:*"), LAPSE_INVALID_ARGUMENT, "subject");
     expect_refused(store, unlock_of(""), LAPSE_INVALID_ARGUMENT, "name is missing");
@@ -433,7 +431,7 @@ static struct store *before_offboarding(void)
     fixture_must(store, points_bind("user:req1", ROLE_REQUESTER | ROLE_APPROVER, ""), T0);
     fixture_must(store, points_bind("user:req11", ROLE_REQUESTER, ""), T0);
     struct command own = fixture_request(1);
-    own.terms.subject = slice_str("user:req1");
+    own.request.terms.subject = slice_str("user:req1");
     fixture_must(store, own, T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
     points_activate(store, 2);

@@ -101,7 +101,8 @@ Test(logins, only_operators_log_others_out_and_no_lock_on_a_key_is_lifted)
     fixture_must(store, log_out("user:ops", "user:dev1"), T0);
     const struct object *lock = store_object_at(store, OBJECT_LOCK, 0);
     expect(slice_starts_with(lock->name, slice_str("login:0101")));
-    const struct command unlock = {.type = COMMAND_UNLOCK, .principal = slice_str("user:ops"), .name = lock->name};
+    const struct command unlock = {
+        .type = COMMAND_UNLOCK, .principal = slice_str("user:ops"), .unlock.name = lock->name};
     expect_refused(store, unlock, LAPSE_FAILED_PRECONDITION, "new key");
     points_finish(store);
 }
@@ -129,7 +130,7 @@ Test(logins, a_name_belongs_to_who_logged_in_with_it_first_until_it_is_freed)
     fixture_must(store, log_in("user:dev1", 1, NULL), T0);
     expect_refused(store, word_of_issuer(COMMAND_LOG_IN, next), LAPSE_PERMISSION_DENIED, "is somebody here already");
     const struct command release = {
-        .type = COMMAND_FREE_NAME, .principal = slice_str("user:ops"), .name = slice_str("user:dev1")};
+        .type = COMMAND_RELEASE_NAME, .principal = slice_str("user:ops"), .release_name.name = slice_str("user:dev1")};
     expect_refused(store, release, LAPSE_FAILED_PRECONDITION, "log them out");
     fixture_must(store, log_out("user:ops", "user:dev1"), T0);
     fixture_must(store, release, T0);
@@ -232,8 +233,7 @@ Test(logins, an_offboarding_ends_them_and_nobody_who_is_locked_logs_in)
     fixture_must(store, log_in("user:dev1", 1, NULL), T0);
     const struct command offboard = {.type = COMMAND_OFFBOARD,
                                      .principal = slice_str("user:ops"),
-                                     .member = slice_str("user:dev1"),
-                                     .text = slice_str("left")};
+                                     .offboard = {.subject = slice_str("user:dev1"), .reason = slice_str("left")}};
     fixture_must(store, offboard, T0);
     expect_not(store_login_lives(store, slice_str("user:dev1"), key(1)));
     expect_refused(store, log_in("user:dev1", 2, NULL), LAPSE_FAILED_PRECONDITION, "offboarded");
@@ -244,7 +244,7 @@ Test(logins, an_issuer_stays_while_somebody_is_logged_in_by_it)
 {
     struct store *store = store_with_issuer();
     const struct command removal = {
-        .type = COMMAND_REMOVE_ISSUER, .principal = slice_str("user:ops"), .name = slice_str("corp")};
+        .type = COMMAND_REMOVE_ISSUER, .principal = slice_str("user:ops"), .remove_issuer.name = slice_str("corp")};
     fixture_must(store, show_token(1, false), T0);
     expect_refused(store, removal, LAPSE_FAILED_PRECONDITION, "logged in");
     fixture_must(store, log_out("user:ops", "spiffe://example.org/ci/build"), T0);
@@ -268,7 +268,7 @@ static struct command lock_subject(const char *target)
     const struct lock lock = {.kind = LOCK_SUBJECT, .target = slice_str(target), .reason = slice_str("laptop stolen")};
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(lock_encode(&lock, &value)));
-    struct command command = {.type = COMMAND_LOCK, .principal = slice_str("user:ops"), .value = keep(&value)};
+    struct command command = {.type = COMMAND_LOCK, .principal = slice_str("user:ops"), .lock.lock = keep(&value)};
     buf_free(&value);
     return command;
 }
@@ -277,17 +277,16 @@ Test(logins, what_takes_a_person_refuses_a_group)
 {
     struct store *store = store_with_issuer();
     struct command request = fixture_request(1);
-    struct command matching = {.type = COMMAND_REVOKE_MATCHING,
-                               .principal = slice_str("user:ops"),
-                               .text = slice_str("left"),
-                               .filter.subject = slice_str("group:dba")};
+    struct command matching = {
+        .type = COMMAND_REVOKE_MATCHING,
+        .principal = slice_str("user:ops"),
+        .revoke_matching = {.reason = slice_str("left"), .filter.subject = slice_str("group:dba")}};
     const struct command offboard = {.type = COMMAND_OFFBOARD,
                                      .principal = slice_str("user:ops"),
-                                     .member = slice_str("group:dba"),
-                                     .text = slice_str("left")};
+                                     .offboard = {.subject = slice_str("group:dba"), .reason = slice_str("left")}};
     const struct command release = {
-        .type = COMMAND_FREE_NAME, .principal = slice_str("user:ops"), .name = slice_str("group:dba")};
-    request.terms.subject = slice_str("group:dba");
+        .type = COMMAND_RELEASE_NAME, .principal = slice_str("user:ops"), .release_name.name = slice_str("group:dba")};
+    request.request.terms.subject = slice_str("group:dba");
     const struct command all[] = {
         request, matching, offboard, release, lock_subject("group:dba"), log_out("user:ops", "group:dba")};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
@@ -318,7 +317,8 @@ static struct command put_policy_of_groups(void)
     const struct policy policy = {.name = slice_str("p"), .rules = &rule, .n_rules = 1};
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(policy_encode(&policy, &value)));
-    struct command command = {.type = COMMAND_APPLY_POLICY, .principal = slice_str("user:ops"), .value = keep(&value)};
+    struct command command = {
+        .type = COMMAND_APPLY_POLICY, .principal = slice_str("user:ops"), .apply_policy.policy = keep(&value)};
     buf_free(&value);
     return command;
 }
@@ -334,8 +334,9 @@ static struct command put_eligibility(const char *member)
                                             .expires_ms = T0 + 24LL * HOUR_MS};
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(eligibility_encode(&eligibility, &value)));
-    struct command command = {
-        .type = COMMAND_PUT_ELIGIBILITY, .principal = slice_str("user:ops"), .value = keep(&value)};
+    struct command command = {.type = COMMAND_PUT_ELIGIBILITY,
+                              .principal = slice_str("user:ops"),
+                              .put_eligibility.eligibility = keep(&value)};
     buf_free(&value);
     return command;
 }
@@ -345,7 +346,7 @@ static struct command ask_for(uint64_t number, const char *requester, uint8_t lo
     struct command request = fixture_request(number);
     request.principal = slice_str(requester);
     request.login = key(login);
-    request.terms.subject = slice_str(subject);
+    request.request.terms.subject = slice_str(subject);
     return request;
 }
 
@@ -407,11 +408,12 @@ Test(logins, an_operators_offline_certificate_is_known_while_they_have_the_role_
     struct store *store = store_with_issuer();
     struct command command = {.type = COMMAND_REGISTER_CERTIFICATE,
                               .principal = slice_str("user:ops"),
-                              .until_ms = T0 + 365LL * 24 * HOUR_MS};
+                              .register_certificate.expires_ms = T0 + 365LL * 24 * HOUR_MS};
     fixture_must(store, command, T0);
-    expect_eq(certificate_of(store, "user:ops"), command.until_ms);
+    expect_eq(certificate_of(store, "user:ops"), command.register_certificate.expires_ms);
     fixture_must(store, give_roles("user:ops", ROLE_OPERATOR | ROLE_AUDITOR), T0);
-    expect_eq(certificate_of(store, "user:ops"), command.until_ms, "other roles, the same certificate");
+    expect_eq(certificate_of(store, "user:ops"), command.register_certificate.expires_ms,
+              "other roles, the same certificate");
     command.principal = slice_str("user:dev1");
     expect_refused(store, command, LAPSE_PERMISSION_DENIED, "operator");
     fixture_must(store, give_roles("user:dev*", ROLE_OPERATOR), T0);
@@ -432,7 +434,8 @@ static struct command put_rules(struct policy_rule *rules, uint32_t n)
     const struct policy policy = {.name = slice_str("p"), .rules = rules, .n_rules = n};
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(policy_encode(&policy, &value)));
-    struct command command = {.type = COMMAND_APPLY_POLICY, .principal = slice_str("user:ops"), .value = keep(&value)};
+    struct command command = {
+        .type = COMMAND_APPLY_POLICY, .principal = slice_str("user:ops"), .apply_policy.policy = keep(&value)};
     buf_free(&value);
     return command;
 }
@@ -475,7 +478,7 @@ static void first_login(struct store *store, const char *person, uint8_t number,
 static void ask_and_approve(struct store *store, uint64_t number, const char *subject)
 {
     struct command request = fixture_request(number);
-    request.terms.subject = slice_str(subject);
+    request.request.terms.subject = slice_str(subject);
     fixture_must(store, request, T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, number, "user:app1"), T0);
 }
@@ -489,7 +492,7 @@ Test(unknown_groups, what_is_asked_for_a_newcomer_begins_when_they_log_in)
     expect_refused(store, fixture_about(COMMAND_APPROVE, 1, "user:app2"), LAPSE_FAILED_PRECONDITION,
                    "begins when user:new1 has logged in");
     struct command undecided = fixture_request(2);
-    undecided.terms.subject = slice_str("user:new1");
+    undecided.request.terms.subject = slice_str("user:new1");
     fixture_must(store, undecided, T0);
     first_login(store, "user:new1", 1, "group:dba", T0 + HOUR_MS);
     struct grant grant = grant_of(store, 1);
@@ -563,12 +566,12 @@ Test(unknown_groups, one_requester_takes_some_places_and_leaves_others)
 {
     struct store *store = store_with_issuer();
     struct command request = fixture_request(1);
-    request.terms.subject = slice_str("user:new1");
+    request.request.terms.subject = slice_str("user:new1");
     for (uint32_t i = 1; i <= LIMIT_WAITING_PER_REQUESTER; i++) {
-        request.grant = fixture_id(i);
+        request.request.grant = fixture_id(i);
         fixture_must(store, request, T0);
     }
-    request.grant = fixture_id(99);
+    request.request.grant = fixture_id(99);
     expect_refused(store, request, LAPSE_RESOURCE_EXHAUSTED, "logs in for the first time");
     request.principal = slice_str("user:req2");
     fixture_must(store, request, T0);
@@ -586,7 +589,7 @@ Test(unknown_groups, nobody_waits_who_is_known_or_where_nobody_logs_in)
     expect_eq(fixture_state(store, 2), GRANT_PENDING);
     const struct command has_certificate = {.type = COMMAND_REGISTER_CERTIFICATE,
                                             .principal = slice_str("user:ops"),
-                                            .until_ms = T0 + 365LL * 24 * HOUR_MS};
+                                            .register_certificate.expires_ms = T0 + 365LL * 24 * HOUR_MS};
     fixture_must(store, has_certificate, T0);
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE, "a certificate is in no group");
     ask_and_approve(store, 3, "user:ops");
@@ -605,10 +608,10 @@ Test(unknown_groups, the_last_known_groups_deny_after_the_logout_too)
     /* The same with a certificate of their own; an operator who has never logged in is in no group. */
     fixture_must(store, give_roles("user:dev1", ROLE_REQUESTER), T0);
     struct command own = fixture_request(2);
-    own.principal = own.terms.subject = slice_str("user:dev1");
+    own.principal = own.request.terms.subject = slice_str("user:dev1");
     expect_refused(store, own, LAPSE_PERMISSION_DENIED, "denies this");
     fixture_must(store, give_roles("user:ops", ROLE_OPERATOR | ROLE_REQUESTER), T0);
-    own.principal = own.terms.subject = slice_str("user:ops");
+    own.principal = own.request.terms.subject = slice_str("user:ops");
     fixture_must(store, own, T0);
     points_finish(store);
 }

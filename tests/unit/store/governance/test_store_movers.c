@@ -86,7 +86,7 @@ Test(movers, a_grant_remembers_its_group_eligibility_and_role)
     expect_text(second.group, "");
     expect_text(second.eligibility, "shop");
     struct command forged = company_request(3, 0, "db/x");
-    forged.terms.basis.outlives = true;
+    forged.request.terms.basis.outlives = true;
     expect_refused(store, forged, LAPSE_INVALID_ARGUMENT, "leave them out");
 }
 
@@ -95,7 +95,7 @@ Test(movers, who_leaves_a_group_loses_what_it_gave_with_a_barrier)
     struct barrier barrier;
     begin(2, DBA | ENG, "db/x");
     struct command point = fixture_register("edge", 1, "db/*");
-    point.count = level_newest();
+    point.register_point.feature_level = level_newest();
     does(point);
     moves(0, ENG);
     expect_revoked(1, "user:p0 is no longer in group:dba");
@@ -169,7 +169,8 @@ Test(movers, an_eligibility_that_is_removed_narrowed_expired_or_not_certified_en
         .name = S("q1"), .members = {S("user:p3")}, .n_members = 1, .due_ms = T0 + 2000, .reason = S("quarter")};
     buf_init(&value, LIMIT_OBJECT_BYTES);
     expect(lapse_is_ok(campaign_encode(&campaign, &value)));
-    does((struct command){.type = COMMAND_START_CAMPAIGN, .principal = S("user:ops"), .value = keep(&value)});
+    does((struct command){
+        .type = COMMAND_START_CAMPAIGN, .principal = S("user:ops"), .start_campaign.campaign = keep(&value)});
     buf_free(&value);
     for (uint64_t left = 2; left > 0; left--) {
         expect_eq(active(), left);
@@ -232,10 +233,10 @@ Test(movers, requests_extensions_and_derived_grants_end_too)
     begin(2, DBA, "db/x");
     does(company_request(3, 0, "hr/x"));
     struct command more = company_request(4, 0, "db/x"), child = company_request(5, 1, "db/x");
-    more.terms = (struct grant){.extends = fixture_id(1), .justification = S("not done"), .duration_ms = 1000};
+    more.request.terms = (struct grant){.extends = fixture_id(1), .justification = S("not done"), .duration_ms = 1000};
     does(more);
-    child.terms.subject = S("user:p0");
-    child.terms.parent = fixture_id(1);
+    child.request.terms.subject = S("user:p0");
+    child.request.terms.parent = fixture_id(1);
     does(child);
     moves(0, ENG);
     expect_eq(fixture_state(store, 3), GRANT_CANCELLED);
@@ -248,8 +249,8 @@ Test(movers, a_grant_for_somebody_else_needs_the_basis_of_both)
 {
     begin(4, DBA, NULL);
     struct command by_dba = company_request(1, 0, "db/x"), for_dba = company_request(2, 2, "team/x");
-    by_dba.terms.subject = S("user:p1");
-    for_dba.terms.subject = S("user:p3");
+    by_dba.request.terms.subject = S("user:p1");
+    for_dba.request.terms.subject = S("user:p3");
     does(by_dba);
     does(for_dba);
     moves(1, ENG);
@@ -313,9 +314,9 @@ Test(movers, a_confirmation_ends_what_is_still_lost_under_one_barrier)
     does(give_roles("user:p*", 0));
     expect(active() == 4 && held("roles") == 4);
     struct command confirm = company_named(COMMAND_CONFIRM_HOLD, "roles");
-    confirm.count = 3;
+    confirm.confirm_hold.max_people = 3;
     expect_refused(store, confirm, LAPSE_FAILED_PRECONDITION, "4 people");
-    confirm.count = 4;
+    confirm.confirm_hold.max_people = 4;
     confirm.principal = S("user:app1");
     expect_refused(store, confirm, LAPSE_PERMISSION_DENIED, "operator");
     confirm.principal = S("user:ops");
@@ -390,7 +391,7 @@ Test(movers, neither_puppets_nor_a_hold_of_another_cause_keep_somebodys_access)
     does(company_eligibility("eng", "group:eng", "web/*", DAY_END));
     for (uint32_t person = 1; person < 6; person++) {
         struct command for_puppet = company_request(10 + person, 0, "db/x");
-        for_puppet.terms.subject = S(company_person(person));
+        for_puppet.request.terms.subject = S(company_person(person));
         does(for_puppet);
         does(company_request(person, person, "web/shop"));
         moves(person, DBA);
@@ -408,7 +409,7 @@ static void begin_with_broker(void)
     begin(5, DBA, NULL);
     for (uint32_t person = 0; person < 5; person++) {
         struct command command = company_request(person + 1, 0, "db/x");
-        command.terms.subject = S(company_person(person));
+        command.request.terms.subject = S(company_person(person));
         does(command);
     }
     does(give_roles("user:p0", ROLE_REQUESTER));
@@ -507,8 +508,7 @@ Test(movers, a_hold_ends_when_its_grants_are_ended_in_another_way)
     expect_eq(held("roles"), 3);
     does((struct command){.type = COMMAND_REVOKE_MATCHING,
                           .principal = S("user:ops"),
-                          .text = S("by hand"),
-                          .filter = {.resource = S("db/*")}});
+                          .revoke_matching = {.reason = S("by hand"), .filter = {.resource = S("db/*")}}});
     expect(active() == 0 && held("roles") == 0);
 }
 

@@ -118,7 +118,7 @@ static void request(struct world *world, uint32_t person)
     if (grant->rule == TEAM || (grant->rule == DB && fixture_pick(&world->random, 4) == 0))
         grant->subject = fixture_pick(&world->random, PEOPLE);
     struct command command = company_request(world->n_grants, person, resources[grant->rule]);
-    command.terms.subject = slice_str(company_person(grant->subject));
+    command.request.terms.subject = slice_str(company_person(grant->subject));
     grant->live = apply(world, command);
     expect(grant->rule == LOG || grant->live == is_allowed(world, grant), "the model is wrong about a request");
 }

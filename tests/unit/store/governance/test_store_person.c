@@ -19,29 +19,31 @@ static struct command add_name(const char *person, const char *name)
 
 static struct command by_operator(enum command_type type, const char *name)
 {
-    return (struct command){.type = type, .principal = S("user:ops"), .name = S(name)};
+    return fixture_named(type, "user:ops", name);
 }
 
 static struct command lock_subject(const char *name)
 {
-    struct command command = by_operator(COMMAND_LOCK, "");
+    struct command command = by_operator(COMMAND_LOCK, NULL);
     struct buf value;
     buf_init(&value, LIMIT_OBJECT_BYTES);
     expect(
         lapse_is_ok(lock_encode(&(struct lock){.kind = LOCK_SUBJECT, .target = S(name), .reason = S("lost")}, &value)));
-    command.value = keep(&value);
+    command.lock.lock = keep(&value);
     buf_free(&value);
     return command;
 }
 
 static struct command offboard(const char *name)
 {
-    return (struct command){.type = COMMAND_OFFBOARD, .principal = S("user:ops"), .member = S(name), .text = S("left")};
+    return (struct command){
+        .type = COMMAND_OFFBOARD, .principal = S("user:ops"), .offboard = {.subject = S(name), .reason = S("left")}};
 }
 
 static struct command bulk_revoke(struct store_filter filter)
 {
-    return (struct command){.type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops"), .filter = filter};
+    return (struct command){
+        .type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops"), .revoke_matching.filter = filter};
 }
 
 /* FIRST has an account at the issuer and the other name SECOND. */
@@ -151,7 +153,7 @@ Test(store_person, G5_a_disabled_person_is_denied_at_guards_until_they_are_enabl
     expect_locked(store, SECOND, true);
     expect_locked(store, "user:dev2", false);
     expect_refused(store, by_operator(COMMAND_UNLOCK, "leaver:" FIRST), LAPSE_FAILED_PRECONDITION, "lapse scim enable");
-    fixture_must(store, by_operator(COMMAND_ENABLE, "corp " FIRST), T0);
+    fixture_must(store, by_operator(COMMAND_ENABLE_ACCOUNT, "corp " FIRST), T0);
     expect_locked(store, FIRST, false);
     expect_locked(store, SECOND, false);
     points_finish(store);
@@ -238,7 +240,7 @@ Test(store_person, a_revocation_in_progress_keeps_its_names_after_an_account_cha
 static void start_task(struct store *store, const char *requester, const char *agent)
 {
     struct command helper = task_ask(2, agent, HELPER, "mcp/db/inner");
-    helper.terms.duration_ms = 10 * MINUTE_MS;
+    helper.request.terms.duration_ms = 10 * MINUTE_MS;
     fixture_must(store, task_ask(1, requester, agent, "mcp/work/a"), T0);
     const struct grant grant = task_got(store, helper, T0);
     expect(task_has(&grant, 1));

@@ -32,7 +32,7 @@ Test(store_policies, without_any_policy_one_approver_decides)
     struct grant grant = fixture_get(store, 1);
     expect(grant.state == GRANT_PENDING && grant.policy_version == 0 && grant.rule.len == 0 && grant.n_steps == 0);
     struct command glass = fixture_request(2);
-    glass.terms.break_glass = true;
+    glass.request.terms.break_glass = true;
     struct store_outcome outcome = fixture_apply(store, glass, T0);
     expect_eq(outcome.error.code, LAPSE_PERMISSION_DENIED);
     expect_not_null(strstr(outcome.error.message, "break-glass"), "%s", outcome.error.message);
@@ -81,16 +81,16 @@ Test(store_policies, an_expected_version_guards_against_overwriting)
     struct policy_rule rule;
     struct policy policy = fixture_open_policy(&rule);
     struct command command = fixture_applying(&policy);
-    command.revision = 7;
+    command.apply_policy.expected_version = 7;
     struct store_outcome outcome = fixture_apply(store, command, T0);
     expect_eq(outcome.error.code, LAPSE_FAILED_PRECONDITION);
     expect_not_null(strstr(outcome.error.message, "has no version 7"), "%s", outcome.error.message);
     uint64_t version = fixture_must(store, fixture_applying(&policy), T0).revision;
     policy.priority = 3;
     command = fixture_applying(&policy);
-    command.revision = version - 1;
+    command.apply_policy.expected_version = version - 1;
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_FAILED_PRECONDITION);
-    command.revision = version;
+    command.apply_policy.expected_version = version;
     fixture_must(store, command, T0);
     store_free(store);
 }
@@ -145,7 +145,8 @@ Test(store_policies, a_policy_comes_without_what_is_the_stores)
         expect_eq(outcome.error.code, LAPSE_INVALID_ARGUMENT, "%d", i);
         expect_not_null(strstr(outcome.error.message, "are the cluster's"), "%s", outcome.error.message);
     }
-    struct command garbage = {.type = COMMAND_APPLY_POLICY, .principal = S("user:ops"), .value = S("nonsense")};
+    struct command garbage = {
+        .type = COMMAND_APPLY_POLICY, .principal = S("user:ops"), .apply_policy.policy = S("nonsense")};
     expect_eq(fixture_apply(store, garbage, T0).error.code, LAPSE_INVALID_ARGUMENT);
     store_free(store);
 }
@@ -234,7 +235,7 @@ Test(store_policies, the_largest_policy_comes_goes_and_survives_a_restore)
     expect_not_null(restored, "%s", error.message);
     expect(fixture_same_digest(store, restored));
     struct command removal = fixture_removing("p");
-    removal.text = S(description);
+    removal.remove_policy.reason = S(description);
     outcome = fixture_apply_heard(restored, removal, T0, &heard);
     expect_eq(outcome.error.code, LAPSE_OK, "%s", outcome.error.message);
     expect_eq(heard.policy.len, len + LIMIT_REASON + 3);
@@ -261,18 +262,18 @@ Test(store_policies, an_object_that_was_never_applied_is_refused_by_a_restore)
     object.value.len--;
     expect_str_eq(policy_module.check(store, &object), "bad policy");
     object = good;
-    object.value = fixture_applying(&policy).value;
+    object.value = fixture_applying(&policy).apply_policy.policy;
     expect_str_eq(policy_module.check(store, &object), "a policy that was never applied");
     policy.version = policy.revision = store_revision(store) + 1;
     policy.applied_by = S("user:ops");
     policy.applied_ms = T0;
-    object.value = fixture_applying(&policy).value;
+    object.value = fixture_applying(&policy).apply_policy.policy;
     expect_str_eq(policy_module.check(store, &object), "a policy that was never applied");
     policy.version = policy.revision = 1;
-    object.value = fixture_applying(&policy).value;
+    object.value = fixture_applying(&policy).apply_policy.policy;
     expect_null(policy_module.check(store, &object));
     policy.applied_ms = T0 + 1;
-    object.value = fixture_applying(&policy).value;
+    object.value = fixture_applying(&policy).apply_policy.policy;
     expect_not_null(policy_module.check(store, &object));
     store_free(store);
 }
@@ -327,17 +328,17 @@ Test(store_policies, a_request_lapses_when_the_rule_says_or_earlier_if_it_asks_f
     rule.decide_within_ms = HOURS(1);
     fixture_must(store, fixture_applying(&policy), T0);
     struct command command = fixture_request(1);
-    command.terms.pending_until_ms = T0 + MINUTES(5);
+    command.request.terms.pending_until_ms = T0 + MINUTES(5);
     fixture_must(store, command, T0);
     expect_eq(fixture_get(store, 1).pending_until_ms, T0 + MINUTES(5));
     command = fixture_request(2);
-    command.terms.pending_until_ms = T0 + HOURS(5);
+    command.request.terms.pending_until_ms = T0 + HOURS(5);
     fixture_must(store, command, T0);
     expect_eq(fixture_get(store, 2).pending_until_ms, T0 + HOURS(1));
     rule.decide_within_ms = 0;
     fixture_must(store, fixture_applying(&policy), T0);
     command = fixture_request(3);
-    command.terms.pending_until_ms = T0 + HOURS(48);
+    command.request.terms.pending_until_ms = T0 + HOURS(48);
     fixture_must(store, command, T0);
     expect_eq(fixture_get(store, 3).pending_until_ms, T0 + LIMIT_PENDING_MS_DEFAULT);
     store_free(store);
@@ -375,12 +376,12 @@ Test(store_policies, no_grant_bears_the_name_of_a_policy_that_did_not_decide_it)
     struct policy_rule rule;
     struct policy policy = fixture_open_policy(&rule);
     struct command named = fixture_request(1);
-    named.terms.policy = S("p");
+    named.request.terms.policy = S("p");
     expect_eq(fixture_apply(store, named, T0).error.code, LAPSE_PERMISSION_DENIED, "none was ever applied");
     fixture_must(store, fixture_applying(&policy), T0);
     fixture_must(store, fixture_removing("p"), T0);
     expect_eq(fixture_apply(store, named, T0).error.code, LAPSE_PERMISSION_DENIED, "it was removed");
-    named.terms.policy = (struct slice){0};
+    named.request.terms.policy = (struct slice){0};
     fixture_must(store, named, T0);
     expect_eq(fixture_get(store, 1).policy.len, 0);
     store_free(store);
@@ -407,11 +408,11 @@ static struct command random_request(struct fixture_random *random, uint64_t num
     static const char *const resources[] = {"db/prod/a", "db/prod/b", "db/test/a", "db/*", "host/a"};
     static const char *const tickets[] = {"", "OPS-1", "nonsense"};
     struct command command = fixture_request(number);
-    command.terms.subject = S(subjects[fixture_pick(random, 3)]);
-    command.terms.resource = S(resources[fixture_pick(random, 5)]);
-    command.terms.ticket = S(tickets[fixture_pick(random, 3)]);
-    command.terms.duration_ms = MINUTES(1 + fixture_pick(random, 90));
-    command.terms.break_glass = fixture_pick(random, 8) == 0;
+    command.request.terms.subject = S(subjects[fixture_pick(random, 3)]);
+    command.request.terms.resource = S(resources[fixture_pick(random, 5)]);
+    command.request.terms.ticket = S(tickets[fixture_pick(random, 3)]);
+    command.request.terms.duration_ms = MINUTES(1 + fixture_pick(random, 90));
+    command.request.terms.break_glass = fixture_pick(random, 8) == 0;
     return command;
 }
 

@@ -20,8 +20,8 @@ static struct store_outcome request_for(struct store *store, uint64_t number, co
                                         int64_t time_ms)
 {
     struct command command = fixture_request(number);
-    command.terms.subject = S(subject);
-    command.terms.resource = S(resource);
+    command.request.terms.subject = S(subject);
+    command.request.terms.resource = S(resource);
     return fixture_apply(store, command, time_ms);
 }
 
@@ -60,14 +60,14 @@ Test(store_policy_limits, a_subject_is_counted_under_its_other_name)
     expect_past_limit(request_for(store, 2, "user:dev1", "a", T0), "at most 1");
     expect_taken(request_for(store, 3, "user:dev2", "a", T0));
     /* From "user:" to the SPIFFE ID of the requester's domain. */
-    struct command roles = {.type = COMMAND_SET_ROLES, .principal = S("user:ops"), .roles = ROLE_REQUESTER};
-    roles.member = S("user:req1");
+    struct command roles = {.type = COMMAND_SET_ROLES, .principal = S("user:ops"), .set_roles.roles = ROLE_REQUESTER};
+    roles.set_roles.member = S("user:req1");
     fixture_must(store, roles, T0);
     struct command command = fixture_request(4);
     command.principal = S("user:req1");
-    command.terms.subject = S("user:dev2");
+    command.request.terms.subject = S("user:dev2");
     expect_past_limit(fixture_apply(store, command, T0), "at most 1");
-    command.terms.subject = S("user:dev3");
+    command.request.terms.subject = S("user:dev3");
     expect_taken(fixture_apply(store, command, T0));
     store_free(store);
 }
@@ -136,13 +136,13 @@ Test(store_policy_limits, a_limit_counts_what_stands_under_its_own_policy)
     policy.priority = 1;
     fixture_must(store, fixture_applying(&policy), T0);
     struct command command = fixture_request(1);
-    command.terms.policy = S("other");
+    command.request.terms.policy = S("other");
     fixture_must(store, command, T0);
     expect_taken(request_for(store, 2, "user:dev1", "a", T0));
     expect_taken(request_for(store, 3, "user:dev1", "a", T0));
     expect_past_limit(request_for(store, 4, "user:dev1", "a", T0), "policy p, rule r: at most 2");
     command = fixture_request(4);
-    command.terms.policy = S("other");
+    command.request.terms.policy = S("other");
     fixture_must(store, command, T0);
     store_free(store);
 }

@@ -24,7 +24,7 @@ static struct store *store_with_door(void)
     rules[4].actions = (struct policy_patterns){(struct slice[]){slice_str("connect")}, 1};
     struct store *store = power_store();
     struct command door = give_roles(DOOR, ROLE_ENFORCER);
-    door.scope = slice_str("db/* mcp/files/*");
+    door.set_roles.scope = slice_str("db/* mcp/files/*");
     fixture_must(store, door, T0);
     fixture_must(store, give_roles("spiffe://a/agent*", ROLE_REQUESTER), T0);
     fixture_must(store, give_roles("user:dev*", ROLE_REQUESTER), T0);
@@ -35,19 +35,19 @@ static struct store *store_with_door(void)
 static struct command through(const char *door, uint64_t number, const char *subject, const char *resource)
 {
     struct command command = sent_by(door, fixture_request(number));
-    command.terms.requested_via = command.principal;
-    command.terms.subject = slice_str(subject);
-    command.terms.resource = slice_str(resource);
-    command.terms.actions[0] = slice_str("call");
+    command.request.terms.requested_via = command.principal;
+    command.request.terms.subject = slice_str(subject);
+    command.request.terms.resource = slice_str(resource);
+    command.request.terms.actions[0] = slice_str("call");
     return command;
 }
 
 static struct command drop(uint64_t number)
 {
     struct command command = through(DOOR, number, AGENT, "mcp/files/drop");
-    command.terms.max_uses = 2;
-    command.terms.ticket = slice_str("T-1");
-    command.terms.binding = (struct grant_binding){.networks = {slice_str("10.0.0.1/32")}, .n_networks = 1};
+    command.request.terms.max_uses = 2;
+    command.request.terms.ticket = slice_str("T-1");
+    command.request.terms.binding = (struct grant_binding){.networks = {slice_str("10.0.0.1/32")}, .n_networks = 1};
     return command;
 }
 
@@ -55,11 +55,11 @@ static struct command drop(uint64_t number)
 static void give_token(struct store *store, uint8_t number, const char *requester, const char *subject)
 {
     struct command command = through(requester, number, subject, "mcp/files/*");
-    command.terms.requested_via = (struct slice){0};
-    command.terms.actions[0] = slice_str("connect");
+    command.request.terms.requested_via = (struct slice){0};
+    command.request.terms.actions[0] = slice_str("connect");
     fixture_must(store, command, T0);
     command = fixture_about(COMMAND_SET_TOKEN, number, requester);
-    command.value = key(number);
+    command.set_token.token_sha256 = key(number);
     fixture_must(store, command, T0);
 }
 
@@ -127,7 +127,7 @@ Test(presenters, only_a_door_asks_and_only_for_tools_that_it_guards)
     expect_refused(store, sent_by("user:ep", through(DOOR, 1, AGENT, "mcp/files/read")), LAPSE_INVALID_ARGUMENT,
                    "presenter");
     struct command command = through(DOOR, 1, AGENT, "mcp/files/read");
-    command.terms.break_glass = true;
+    command.request.terms.break_glass = true;
     expect_refused(store, command, LAPSE_INVALID_ARGUMENT, "plain grant");
     expect_eq(preview(store, "mcp/other/read").availability, 0);
     expect_eq(preview(store, "db/orders").availability, 0);
@@ -146,13 +146,13 @@ Test(presenters, the_groups_of_the_login_that_was_shown_count_while_it_lives)
     fixture_must(store, log_in("user:dev2", 2, NULL), T0);
     struct command command = through(DOOR, 1, "user:dev1", "mcp/files/deploy");
     expect_refused(store, command, LAPSE_PERMISSION_DENIED, "no rule");
-    command.shown_login = key(2);
+    command.request.presented_login = key(2);
     expect_refused(store, command, LAPSE_PERMISSION_DENIED, "login has ended");
-    command.shown_login = key(1);
+    command.request.presented_login = key(1);
     fixture_must(store, command, T0);
     expect(slice_equal(grant_of(store, 1).basis.group, slice_str("group:ci")));
     fixture_must(store, log_out("user:ops", "user:dev1"), T0);
-    command.shown_login = key(1);
+    command.request.presented_login = key(1);
     expect_refused(store, command, LAPSE_PERMISSION_DENIED, "login has ended");
     store_free(store);
 }
@@ -163,9 +163,9 @@ Test(presenters, a_token_does_not_get_past_what_is_denied_to_a_group)
     give_token(store, 9, AGENT, AGENT);
     fixture_must(store, log_in(AGENT, 1, "group:ci"), T0);
     struct command command = through(DOOR, 1, AGENT, "mcp/files/read");
-    command.shown_token = key(9);
+    command.request.presented_token = key(9);
     expect_refused(store, command, LAPSE_PERMISSION_DENIED, "denies");
-    command.terms.resource = slice_str("mcp/files/deploy");
+    command.request.terms.resource = slice_str("mcp/files/deploy");
     expect_refused(store, command, LAPSE_PERMISSION_DENIED, "no rule");
     store_free(store);
 }
@@ -176,17 +176,17 @@ Test(presenters, a_token_speaks_for_who_has_requested_it_for_themselves_while_it
     give_token(store, 8, "user:req1", AGENT);
     give_token(store, 9, AGENT, AGENT);
     struct command command = through(DOOR, 1, "spiffe://a/agent/2", "mcp/files/read");
-    command.shown_token = key(9);
+    command.request.presented_token = key(9);
     expect_refused(store, command, LAPSE_PERMISSION_DENIED, "not that of an active grant");
-    command.terms.subject = slice_str(AGENT);
+    command.request.terms.subject = slice_str(AGENT);
     fixture_must(store, command, T0);
 
     /* req1 has the other token, and must not become the agent by it. */
     struct store_previewer who = door_sees(AGENT);
-    who.presenter.token_sha256 = command.shown_token = key(8);
+    who.presenter.token_sha256 = command.request.presented_token = key(8);
     expect_eq(preview_by(store, who, "mcp/files/read").availability, AVAILABILITY_REFUSED);
     expect_refused(store, command, LAPSE_PERMISSION_DENIED, "somebody else has requested");
-    who.presenter.token_sha256 = command.shown_token = key(9);
+    who.presenter.token_sha256 = command.request.presented_token = key(9);
     expect_eq(preview_by(store, who, "mcp/files/read").availability, AVAILABILITY_GRANTED);
 
     fixture_must(store, fixture_about(COMMAND_REVOKE, 9, "user:ops"), T0);
@@ -201,15 +201,15 @@ Test(presenters, there_is_one_request_however_often_doors_ask)
     fixture_must(store, drop(1), T0);
     for (int approved = 0; approved < 2; approved++) {
         struct command again = drop(2);
-        again.principal = again.terms.requested_via = slice_str("user:ep");
-        again.terms.justification = slice_str("in other words");
+        again.principal = again.request.terms.requested_via = slice_str("user:ep");
+        again.request.terms.justification = slice_str("in other words");
         const struct store_outcome outcome = fixture_apply(store, again, T0);
         expect(outcome.repeated && outcome.n_events == 0 && is(outcome.grant, 1));
         if (!approved)
             fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
     }
     struct command elsewhere = drop(3);
-    elsewhere.terms.binding.networks[0] = slice_str("10.0.0.2/32");
+    elsewhere.request.terms.binding.networks[0] = slice_str("10.0.0.2/32");
     expect(is(fixture_must(store, elsewhere, T0).grant, 3), "the first one is of no use at another address");
     store_free(store);
 }
@@ -281,9 +281,9 @@ Test(presenters, a_last_use_that_lasts_leaves_the_grant_to_be_revoked_until_it_i
     for (int revoked = 0; revoked < 2; revoked++) {
         struct store *store = store_with_door();
         struct command use = fixture_about(COMMAND_USE, 1, DOOR);
-        use.lasts = true;
+        use.use.in_progress = true;
         struct command over = use;
-        over.count = 0;
+        over.use.count = 0;
         fixture_must(store, drop(1), T0);
         fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
         fixture_must(store, use, T0);
@@ -314,7 +314,7 @@ static void pass_on_with_token(struct store *store, uint8_t number, uint64_t par
 {
     struct command token = fixture_about(COMMAND_SET_TOKEN, number, who);
     fixture_must(store, task_pass_on(number, parent, who, subject), T0);
-    token.value = key(number);
+    token.set_token.token_sha256 = key(number);
     fixture_must(store, token, T0);
 }
 
@@ -329,7 +329,7 @@ Test(presenters, the_token_of_a_helper_asks_in_its_task_and_opens_nothing_outsid
     pass_on_with_token(store, 4, 2, AGENT "2", HELPER);
     pass_on_with_token(store, 5, 1, AGENT, "user:dev1");
     struct command command = through("user:ep", 6, HELPER, "mcp/db/read");
-    command.shown_token = key(4);
+    command.request.presented_token = key(4);
     const struct grant grant = task_got(store, command, T0);
     expect(task_has(&grant, 2));
     expect_eq(availability_in_task(store, HELPER, 4, "mcp/db/read"), AVAILABILITY_GRANTED);
@@ -337,7 +337,7 @@ Test(presenters, the_token_of_a_helper_asks_in_its_task_and_opens_nothing_outsid
     expect_eq(availability_in_task(store, "user:dev1", 5, "mcp/db/read"), AVAILABILITY_REFUSED,
               "no agent becomes a person");
     command = through("user:ep", 7, HELPER, "mcp/db/read");
-    command.shown_token = key(3);
+    command.request.presented_token = key(3);
     fixture_must(store, command, T0);
     fixture_must(store, task_ask(8, AGENT, NULL, "mcp/work/b"), T0);
     fixture_must(store, task_use(8, 1), T0);

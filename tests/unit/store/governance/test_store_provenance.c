@@ -10,8 +10,7 @@ static struct command revoke_by(struct store_filter filter)
 {
     return (struct command){.type = COMMAND_REVOKE_MATCHING,
                             .principal = slice_str("user:ops"),
-                            .text = slice_str("key leaked"),
-                            .filter = filter};
+                            .revoke_matching = {.reason = slice_str("key leaked"), .filter = filter}};
 }
 
 static bool is_allowed(const struct store *store, const char *spiffe_id)
@@ -32,23 +31,23 @@ static struct store *two_that_overlap(void)
 {
     struct store *store = fixture_store(NULL);
     struct command parent = fixture_request(3), marked = fixture_request(1), other = fixture_request(2);
-    parent.terms.resource = slice_str("db/*");
-    parent.terms.labels[0] = (struct grant_label){slice_str("team"), slice_str("blues")};
-    parent.terms.n_labels = 1;
+    parent.request.terms.resource = slice_str("db/*");
+    parent.request.terms.labels[0] = (struct grant_label){slice_str("team"), slice_str("blues")};
+    parent.request.terms.n_labels = 1;
     fixture_must(store, parent, T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 3, "user:app1"), T0);
     marked.principal = slice_str("user:req2");
-    marked.terms.parent = fixture_id(3);
-    marked.terms.ticket = slice_str("INC-1");
-    marked.terms.binding.spiffe_id = slice_str(IDENTITY);
-    marked.terms.labels[0] = (struct grant_label){slice_str("team"), slice_str("blue")};
-    marked.terms.n_labels = 1;
+    marked.request.terms.parent = fixture_id(3);
+    marked.request.terms.ticket = slice_str("INC-1");
+    marked.request.terms.binding.spiffe_id = slice_str(IDENTITY);
+    marked.request.terms.labels[0] = (struct grant_label){slice_str("team"), slice_str("blue")};
+    marked.request.terms.n_labels = 1;
     fixture_must(store, marked, T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app2"), T0);
-    other.terms.ticket = slice_str("INC-10");
-    other.terms.resource = slice_str("db/prod/*");
-    other.terms.labels[0] = (struct grant_label){slice_str("team"), slice_str("blu")};
-    other.terms.n_labels = 1;
+    other.request.terms.ticket = slice_str("INC-10");
+    other.request.terms.resource = slice_str("db/prod/*");
+    other.request.terms.labels[0] = (struct grant_label){slice_str("team"), slice_str("blu")};
+    other.request.terms.n_labels = 1;
     fixture_must(store, other, T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 2, "user:app1"), T0);
     return store;
@@ -95,11 +94,11 @@ Test(provenance, a_person_is_taken_as_subject_and_as_requester_under_all_names)
     struct store *store = fixture_store(NULL);
     struct command requests[] = {fixture_request(1), fixture_request(2), fixture_request(3), fixture_request(4)};
     requests[0].principal = slice_str("user:req1");
-    requests[1].terms.subject = slice_str("user:req1");
+    requests[1].request.terms.subject = slice_str("user:req1");
     requests[1].principal = slice_str("user:req2");
-    requests[2].terms.subject = slice_str("user:req1");
+    requests[2].request.terms.subject = slice_str("user:req1");
     requests[2].principal = slice_str("user:req2");
-    requests[3].terms.subject = slice_str("user:req11");
+    requests[3].request.terms.subject = slice_str("user:req11");
     requests[3].principal = slice_str("user:req2");
     for (size_t i = 0; i < ARRAY_LEN(requests); i++)
         fixture_must(store, requests[i], T0);
@@ -168,7 +167,7 @@ static struct store *before_the_change(uint32_t n)
     struct store *store = governed_store(&rule, 1);
     for (uint32_t i = 1; i <= n; i++) {
         struct command command = fixture_request(i);
-        command.terms.duration_ms = i % 3 == 0 ? 30000 : 60000;
+        command.request.terms.duration_ms = i % 3 == 0 ? 30000 : 60000;
         fixture_must(store, command, T0);
     }
     return store;
@@ -185,7 +184,7 @@ static struct command stricter_policy(void)
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(policy_encode(&policy, &bytes)));
     return (struct command){
-        .type = COMMAND_APPLY_POLICY, .principal = slice_str("user:ops"), .value = buf_slice(&bytes)};
+        .type = COMMAND_APPLY_POLICY, .principal = slice_str("user:ops"), .apply_policy.policy = buf_slice(&bytes)};
 }
 
 static uint32_t states(const struct store *store, enum grant_state state)

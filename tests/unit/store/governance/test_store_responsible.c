@@ -73,9 +73,9 @@ static struct command ask(uint64_t number, const char *requester, uint8_t login,
     struct command command = fixture_request(number);
     command.principal = S(requester);
     command.login = login == 0 ? (struct slice){0} : key(login);
-    command.terms.subject = S(AGENT);
-    command.terms.resource = S(resource);
-    command.terms.responsible = S(named);
+    command.request.terms.subject = S(AGENT);
+    command.request.terms.resource = S(resource);
+    command.request.terms.responsible = S(named);
     return command;
 }
 
@@ -83,7 +83,7 @@ static void expect_responsible(struct store *store, struct command request, cons
 {
     struct grant grant;
     fixture_must(store, request, T0);
-    expect(store_get(store, request.grant, &grant));
+    expect(store_get(store, request.request.grant, &grant));
     expect(slice_equal(grant.responsible, S(person)), "%.*s, not %s", SHOWN(grant.responsible), person);
     expect_eq(grant.responsible_by, by);
 }
@@ -94,7 +94,7 @@ static struct command lock_of(const char *person)
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(
         lock_encode(&(struct lock){.kind = LOCK_SUBJECT, .target = S(person), .reason = S("laptop stolen")}, &value)));
-    const struct command command = {.type = COMMAND_LOCK, .principal = S("user:ops"), .value = keep(&value)};
+    const struct command command = {.type = COMMAND_LOCK, .principal = S("user:ops"), .lock.lock = keep(&value)};
     buf_free(&value);
     return command;
 }
@@ -102,7 +102,7 @@ static struct command lock_of(const char *person)
 static struct command offboarding(const char *person)
 {
     return (struct command){
-        .type = COMMAND_OFFBOARD, .principal = S("user:ops"), .member = S(person), .text = S("left")};
+        .type = COMMAND_OFFBOARD, .principal = S("user:ops"), .offboard = {.subject = S(person), .reason = S("left")}};
 }
 
 Test(store_responsible, the_login_the_request_the_requester_or_the_rule_names_the_person)
@@ -137,7 +137,7 @@ Test(store_responsible, a_workload_cannot_name_just_anybody)
     expect_refused(store, ask(1, AGENT, 0, "any/x", "user:guest"), LAPSE_FAILED_PRECONDITION, "has no role");
     expect_refused(store, ask(1, AGENT, 0, "any/x", HELPER), LAPSE_INVALID_ARGUMENT, "takes a person");
     struct command forged = ask(1, AGENT, 0, "main/x", "");
-    forged.terms.claims[forged.terms.n_claims++] = S("ref=main");
+    forged.request.terms.claims[forged.request.terms.n_claims++] = S("ref=main");
     expect_refused(store, forged, LAPSE_INVALID_ARGUMENT, "leave them out");
     fixture_must(store, fixture_removing("p"), T0);
     expect_refused(store, ask(1, AGENT, 0, "db/x", P0), LAPSE_FAILED_PRECONDITION, "only a policy's rule");
@@ -151,7 +151,7 @@ Test(store_responsible, nothing_is_asked_for_in_the_name_of_somebody_who_has_lef
     fixture_must(store, ask(1, P0, 0, "db/*", ""), T0);
     fixture_must(store, offboarding(P2), T0);
     struct command derived = ask(2, AGENT, 50, "db/x", "");
-    derived.terms.parent = fixture_id(1);
+    derived.request.terms.parent = fixture_id(1);
     const struct command all[] = {ask(2, AGENT, 50, "db/x", ""), ask(2, AGENT, 0, "any/x", P2),
                                   ask(2, AGENT, 0, "own/x", ""), derived};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
@@ -164,15 +164,15 @@ Test(store_responsible, the_person_is_inherited_from_parent_extended_grant_and_t
     struct store *store = store_with_agents();
     struct command child = ask(2, AGENT, 0, "db/x", ""), more = fixture_request(3);
     fixture_must(store, ask(1, P0, 0, "db/*", ""), T0);
-    child.terms.parent = fixture_id(1);
-    child.terms.subject = S(HELPER);
+    child.request.terms.parent = fixture_id(1);
+    child.request.terms.subject = S(HELPER);
     expect_responsible(store, child, P0, RESPONSIBLE_BY_INHERITANCE);
     more.principal = S(AGENT);
-    more.terms = (struct grant){.extends = fixture_id(1), .justification = S("more")};
+    more.request.terms = (struct grant){.extends = fixture_id(1), .justification = S("more")};
     expect_responsible(store, more, P0, RESPONSIBLE_BY_INHERITANCE);
 
     struct command for_helper = ask(5, AGENT, 0, "any/x", ""), by_helper = ask(6, HELPER, 0, "dba/x", "");
-    for_helper.terms.subject = by_helper.terms.subject = S(HELPER);
+    for_helper.request.terms.subject = by_helper.request.terms.subject = S(HELPER);
     fixture_must(store, ask(4, P1, 0, "task/x", ""), T0);
     expect_responsible(store, for_helper, P1, RESPONSIBLE_BY_INHERITANCE);
     expect_responsible(store, by_helper, P1, RESPONSIBLE_BY_INHERITANCE);
@@ -203,10 +203,10 @@ Test(store_responsible, they_do_not_review_their_agents_emergency)
     struct command request = ask(1, AGENT, 50, "now/x", ""), close = fixture_about(COMMAND_CLOSE_REVIEW, 1, P0);
     agent_logs_in(store, 50, P0, "");
     fixture_must(store, give_roles(P0, ROLE_APPROVER), T0);
-    request.terms.break_glass = true;
+    request.request.terms.break_glass = true;
     fixture_must(store, request, T0);
-    close.count = REVIEW_JUSTIFIED;
-    close.text = S("it was needed");
+    close.close_review.verdict = REVIEW_JUSTIFIED;
+    close.close_review.comment = S("it was needed");
     expect_refused(store, close, LAPSE_PERMISSION_DENIED, "doesn't review it");
     close.principal = S("user:app1");
     fixture_must(store, close, T0);
@@ -220,8 +220,10 @@ Test(store_responsible, their_domain_does_not_become_an_own_one_meanwhile)
     fixture_must(store, give_roles("user:x@corp.example", ROLE_REQUESTER), T0);
     fixture_must(store, ask(1, AGENT, 0, "any/x", "user:x@corp.example"), T0);
     fixture_must(store, give_roles("user:x@corp.example", 0), T0);
-    struct command own = company_named(COMMAND_SET_DOMAIN, "corp.example");
-    own.count = 1;
+    struct command own = {.type = COMMAND_SET_LOCAL_DOMAIN,
+                          .principal = slice_str("user:ops"),
+                          .set_local_domain.domain = slice_str("corp.example")};
+    own.set_local_domain.add = 1;
     expect_refused(store, own, LAPSE_FAILED_PRECONDITION, "is named in");
     points_finish(store);
 }
@@ -233,7 +235,7 @@ Test(store_responsible, G5_offboarding_disabling_and_a_lock_end_their_agents_acc
         struct store *before = store_with_agents();
         struct command point = fixture_register("gateway", 7, "db/*");
         struct points_log log = {0};
-        point.count = level_newest();
+        point.register_point.feature_level = level_newest();
         fixture_must(before, point, T0);
         agent_logs_in(before, 50, P0, "");
         agent_logs_in(before, 51, P1, "");
@@ -295,8 +297,8 @@ Test(store_responsible, a_token_at_a_door_brings_the_person_and_the_claims_of_it
     struct command token = fixture_about(COMMAND_SET_TOKEN, 1, AGENT), by_door = ask(2, "user:ep", 0, "mcp/x", "");
     agent_logs_in(store, 50, P0, "ref=main");
     fixture_must(store, ask(1, AGENT, 50, "mcp/y", ""), T0);
-    token.value = by_door.shown_token = key(99);
-    by_door.terms.requested_via = S("user:ep");
+    token.set_token.token_sha256 = by_door.request.presented_token = key(99);
+    by_door.request.terms.requested_via = S("user:ep");
     fixture_must(store, token, T0);
     expect_responsible(store, by_door, P0, RESPONSIBLE_BY_INHERITANCE);
     expect_eq(fixture_get(store, 2).n_claims, 1);

@@ -33,7 +33,7 @@ static struct store *glass_store(bool automatic)
 static struct command glass(uint64_t number)
 {
     struct command command = fixture_request(number);
-    command.terms.break_glass = true;
+    command.request.terms.break_glass = true;
     return command;
 }
 
@@ -49,16 +49,17 @@ static struct command glass_of_many(uint64_t number)
 
 static void let_many_request(struct store *store)
 {
-    struct command command = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .roles = ROLE_REQUESTER};
-    command.member = slice_str("user:req*");
+    struct command command = {
+        .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = ROLE_REQUESTER};
+    command.set_roles.member = slice_str("user:req*");
     fixture_must(store, command, T0);
 }
 
 static struct command closing(uint64_t number, const char *who)
 {
     struct command command = fixture_about(COMMAND_CLOSE_REVIEW, number, who);
-    command.count = REVIEW_JUSTIFIED;
-    command.text = slice_str("the orders were lost indeed");
+    command.close_review.verdict = REVIEW_JUSTIFIED;
+    command.close_review.comment = slice_str("the orders were lost indeed");
     return command;
 }
 
@@ -154,7 +155,7 @@ Test(store_reviews, break_glass_is_for_now)
 {
     struct store *store = glass_store(true);
     struct command later = glass(1);
-    later.terms.not_before_ms = T0 + 1;
+    later.request.terms.not_before_ms = T0 + 1;
     refused(fixture_apply(store, later, T0), LAPSE_OUT_OF_RANGE, "break-glass is for now");
     fixture_must(store, later, T0 + 1);
     store_free(store);
@@ -166,12 +167,12 @@ Test(store_reviews, a_closed_review_is_gone_and_its_event_has_the_verdict)
     struct told told = {.n = 0};
     fixture_must(store, glass(1), T0);
     struct command command = closing(1, "user:b1");
-    command.count = REVIEW_MISUSED;
+    command.close_review.verdict = REVIEW_MISUSED;
     tell(store, command, T0 + 7, &told);
     expect_eq(told.types[0], STORE_EVENT_REVIEW_CLOSED);
     expect_eq(told.last.verdict, (uint32_t)REVIEW_MISUSED);
     expect(slice_equal(told.last.closed_by, slice_str("user:b1")));
-    expect(slice_equal(told.last.comment, command.text));
+    expect(slice_equal(told.last.comment, command.close_review.comment));
     expect_eq(told.last.closed_ms, T0 + 7);
     expect_eq(n_reviews(store), 0);
     refused(fixture_apply(store, closing(1, "user:b1"), T0 + 8), LAPSE_NOT_FOUND, "no review of grant");
@@ -185,12 +186,11 @@ Test(store_reviews, only_a_reviewer_who_had_no_part_in_it_closes_it)
     struct store *store = glass_store(false);
     struct command bind = {.type = COMMAND_SET_ROLES,
                            .principal = slice_str("user:ops"),
-                           .member = slice_str("user:b3"),
-                           .roles = ROLE_REQUESTER | ROLE_APPROVER};
+                           .set_roles = {.member = slice_str("user:b3"), .roles = ROLE_REQUESTER | ROLE_APPROVER}};
     fixture_must(store, bind, T0);
     struct command request = glass(1);
     request.principal = slice_str("user:b3");
-    request.terms.subject = slice_str("user:b4");
+    request.request.terms.subject = slice_str("user:b4");
     fixture_must(store, request, T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:b1"), T0);
     static const char *const own[] = {"user:b3", "user:b4", "user:b1"};
@@ -215,7 +215,7 @@ Test(store_reviews, an_approver_of_the_grant_is_refused_after_the_grant_has_left
     /* The id can't be used by another grant either. */
     struct command again = glass(1);
     again.principal = slice_str("user:req2");
-    again.terms.subject = slice_str("user:dev2");
+    again.request.terms.subject = slice_str("user:dev2");
     refused(fixture_apply(store, again, now), LAPSE_ALREADY_EXISTS, "new id");
     fixture_must(store, closing(1, "user:b2"), now);
     store_free(store);
@@ -234,15 +234,15 @@ Test(store_reviews, an_overdue_review_bars_requester_and_subject_until_it_is_clo
     int64_t now = T0 + WITHIN;
     /* The requester for anybody, the subject by anybody; also by break-glass, also under other names. */
     struct command requests[] = {fixture_request(3), fixture_request(4), glass(5), fixture_request(6)};
-    requests[0].terms.subject = slice_str("user:dev2");
+    requests[0].request.terms.subject = slice_str("user:dev2");
     requests[1].principal = slice_str("user:req2");
     requests[3].principal = slice_str("user:req2");
-    requests[3].terms.subject = slice_str("user:dev1");
+    requests[3].request.terms.subject = slice_str("user:dev1");
     for (size_t i = 0; i < ARRAY_LEN(requests); i++)
         refused(fixture_apply(store, requests[i], now), LAPSE_FAILED_PRECONDITION, "is barred: the review of");
     struct command other = fixture_request(7);
     other.principal = slice_str("user:req2");
-    other.terms.subject = slice_str("user:dev2");
+    other.request.terms.subject = slice_str("user:dev2");
     fixture_must(store, other, now);
     fixture_must(store, closing(1, "user:b1"), now);
     for (size_t i = 0; i < ARRAY_LEN(requests); i++)
@@ -260,7 +260,7 @@ Test(store_reviews, an_overdue_review_bars_the_persons_other_name)
     fixture_must(store, put_account("user:ops", &other), T0);
     fixture_must(store, glass(1), T0);
     fixture_must(store, fixture_advance(10), T0 + WITHIN);
-    request.principal = request.terms.subject = slice_str("user:req2");
+    request.principal = request.request.terms.subject = slice_str("user:req2");
     refused(fixture_apply(store, request, T0 + WITHIN), LAPSE_FAILED_PRECONDITION, "is barred");
     store_free(store);
 }
@@ -273,7 +273,7 @@ Test(store_reviews, a_restored_store_knows_who_is_barred_and_what_is_due)
     fixture_must(store, fixture_advance(10), T0 + WITHIN);
     struct command second = glass(2);
     second.principal = slice_str("user:req2");
-    second.terms.subject = slice_str("user:dev2");
+    second.request.terms.subject = slice_str("user:dev2");
     fixture_must(store, second, T0 + WITHIN);
     struct buf bytes = fixture_snapshot(store, 500);
     struct store *restored = fixture_restore(buf_slice(&bytes), 500, NULL, &error);
@@ -305,8 +305,9 @@ Test(store_reviews, one_requester_takes_break_glass_from_nobody_else)
         fixture_must(store, glass(i), T0);
     refused(fixture_apply(store, glass(LIMIT_REVIEWS_PER_REQUESTER + 1), T0), LAPSE_RESOURCE_EXHAUSTED,
             "reviews of user:req1 are open");
-    struct command role = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .roles = ROLE_REQUESTER};
-    role.member = same.principal;
+    struct command role = {
+        .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = ROLE_REQUESTER};
+    role.set_roles.member = same.principal;
     fixture_must(store, role, T0);
     refused(fixture_apply(store, same, T0), LAPSE_RESOURCE_EXHAUSTED, "are open");
     fixture_must(store, other, T0);
@@ -326,12 +327,12 @@ Test(store_reviews, without_room_for_the_review_a_request_and_an_approval_are_re
     fixture_must(store, glass(1), T0);
     for (uint64_t i = 2; i <= LIMIT_REVIEWS + 1; i++) {
         struct command command = glass_of_many(i);
-        command.terms.resource = slice_str("db/test/orders");
+        command.request.terms.resource = slice_str("db/test/orders");
         fixture_must(store, command, T0);
     }
     expect_eq(n_reviews(store), LIMIT_REVIEWS);
     struct command one_more = glass_of_many(LIMIT_REVIEWS + 2);
-    one_more.terms.resource = slice_str("db/test/orders");
+    one_more.request.terms.resource = slice_str("db/test/orders");
     refused(fixture_apply(store, one_more, T0), LAPSE_RESOURCE_EXHAUSTED, "reviews are open");
     refused(fixture_apply(store, fixture_about(COMMAND_APPROVE, 1, "user:a1"), T0), LAPSE_RESOURCE_EXHAUSTED,
             "reviews are open");
@@ -349,12 +350,12 @@ Test(store_reviews, a_close_without_verdict_or_comment_is_refused)
     struct store *store = glass_store(true);
     fixture_must(store, glass(1), T0);
     struct command command = closing(1, "user:b1");
-    command.count = 0;
+    command.close_review.verdict = 0;
     refused(fixture_apply(store, command, T0), LAPSE_INVALID_ARGUMENT, "verdict");
-    command.count = 3;
+    command.close_review.verdict = 3;
     refused(fixture_apply(store, command, T0), LAPSE_INVALID_ARGUMENT, "verdict");
     command = closing(1, "user:b1");
-    command.text = (struct slice){0};
+    command.close_review.comment = (struct slice){0};
     refused(fixture_apply(store, command, T0), LAPSE_INVALID_ARGUMENT, "comment");
     store_free(store);
 }

@@ -36,7 +36,7 @@ static void denied(struct command command, const char *word)
 static void get(struct command request)
 {
     struct command approve = fixture_about(COMMAND_APPROVE, 0, "user:app1");
-    approve.grant = request.grant;
+    approve.approve.grant = request.request.grant;
     must(request);
     must(approve);
 }
@@ -46,7 +46,7 @@ static struct command policy_named(const char *name, struct policy_rule rule)
     struct buf value;
     buf_init(&value, LIMIT_OBJECT_BYTES);
     expect(lapse_is_ok(policy_encode(&(struct policy){.name = slice_str(name), .rules = &rule, .n_rules = 1}, &value)));
-    const struct command command = {.type = COMMAND_APPLY_POLICY, .value = keep(&value)};
+    const struct command command = {.type = COMMAND_APPLY_POLICY, .apply_policy.policy = keep(&value)};
     buf_free(&value);
     return sent_by("user:ops", command);
 }
@@ -62,14 +62,14 @@ static struct command make_eligible(const char *name, const char *member, const 
     struct buf value;
     buf_init(&value, LIMIT_OBJECT_BYTES);
     expect(lapse_is_ok(eligibility_encode(&eligibility, &value)));
-    const struct command command = {.type = COMMAND_PUT_ELIGIBILITY, .value = keep(&value)};
+    const struct command command = {.type = COMMAND_PUT_ELIGIBILITY, .put_eligibility.eligibility = keep(&value)};
     buf_free(&value);
     return sent_by("user:ops", command);
 }
 
 static struct command about_name(enum command_type type, const char *name)
 {
-    return (struct command){.type = type, .principal = slice_str(TEMP), .name = slice_str(name)};
+    return fixture_named(type, TEMP, name);
 }
 
 Test(role_grants, G3_each_role_holds_from_its_approval_to_its_deadline_also_after_a_restore)
@@ -113,8 +113,8 @@ Test(role_grants, a_revocation_a_lock_and_a_bulk_revocation_end_it_at_once)
         must(sent_by("user:dev1", fixture_request(100 + i)));
     get(ask_for_role(2, TEMP, ROLE_OPERATOR));
     must(sent_by("user:ops", (struct command){.type = COMMAND_REVOKE_MATCHING,
-                                              .filter.resource = slice_str("*"),
-                                              .text = slice_str("incident")}));
+                                              .revoke_matching = {.filter.resource = slice_str("*"),
+                                                                  .reason = slice_str("incident")}}));
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE, "its own event is still to come");
     expect_eq(power_at(store, TEMP, T0), 0);
 }
@@ -126,8 +126,8 @@ Test(role_grants, neither_the_built_in_rule_nor_a_pattern_gives_one)
     for (size_t i = 0; i < ARRAY_LEN(patterns); i++) {
         must(policy_named("test", governed_rule("wide", patterns[i])));
         denied(ask_for_role(9, TEMP, ROLE_OPERATOR), "a pattern never gives a role");
-        wide.grant = fixture_id(1 + i);
-        wide.terms.resource = slice_str(patterns[i]);
+        wide.request.grant = fixture_id(1 + i);
+        wide.request.terms.resource = slice_str(patterns[i]);
         get(wide);
         expect_eq(power_at(store, TEMP, T0), 0, "a grant for %s", patterns[i]);
     }
@@ -152,11 +152,11 @@ Test(role_grants, it_is_not_derived_passed_on_bound_counted_or_turned_into_a_tok
     rules[0].delegation_depth = rules[1].delegation_depth = 2;
     must(governed_policy(rules, 2));
     struct command request = ask_for_role(1, TEMP, ROLE_OPERATOR);
-    request.terms.resource = slice_str("*");
+    request.request.terms.resource = slice_str("*");
     get(request);
 #define WITH(change, word)                                                                                             \
     request = ask_for_role(2, TEMP, ROLE_OPERATOR);                                                                    \
-    request.terms.change;                                                                                              \
+    request.request.terms.change;                                                                                      \
     denied(request, word)
     WITH(parent = fixture_id(1), "not derived");
     WITH(subject = slice_str("user:ops"), "somebody else");
@@ -165,18 +165,18 @@ Test(role_grants, it_is_not_derived_passed_on_bound_counted_or_turned_into_a_tok
     WITH(actions[0] = slice_str("read"), "one action");
     get(ask_for_role(2, TEMP, ROLE_OPERATOR));
     struct command token = fixture_about(COMMAND_SET_TOKEN, 2, TEMP);
-    token.value = key(1);
+    token.set_token.token_sha256 = key(1);
     expect_not(fixture_apply(store, token, T0).error.code == LAPSE_OK);
 }
 
 Test(role_grants, it_lasts_two_hours_with_its_extensions_and_a_day_whatever_the_rule_says)
 {
-    struct command more = {.type = COMMAND_REQUEST, .grant = fixture_id(2), .principal = slice_str(TEMP)};
-    more.terms = (struct grant){.extends = fixture_id(1), .justification = slice_str("not done yet")};
+    struct command more = {.type = COMMAND_REQUEST, .principal = slice_str(TEMP), .request.grant = fixture_id(2)};
+    more.request.terms = (struct grant){.extends = fixture_id(1), .justification = slice_str("not done yet")};
     get(ask_for_role(1, TEMP, ROLE_OPERATOR));
-    more.terms.duration_ms = HOUR_MS + 1;
+    more.request.terms.duration_ms = HOUR_MS + 1;
     expect_refused(store, more, LAPSE_FAILED_PRECONDITION, "at most 2h");
-    more.terms.duration_ms = HOUR_MS;
+    more.request.terms.duration_ms = HOUR_MS;
     get(more);
     expect_eq(power_at(store, TEMP, T0 + 2 * HOUR_MS - 1), ROLE_OPERATOR);
     expect_eq(power_at(store, TEMP, T0 + 2 * HOUR_MS), 0);
@@ -185,7 +185,7 @@ Test(role_grants, it_lasts_two_hours_with_its_extensions_and_a_day_whatever_the_
     rule.max_duration_ms = 30 * DAY_MS;
     must(policy_named("test", rule));
     struct command request = ask_for_role(3, TEMP, ROLE_AUDITOR);
-    request.terms.duration_ms = DAY_MS + 1;
+    request.request.terms.duration_ms = DAY_MS + 1;
     expect_refused(store, request, LAPSE_FAILED_PRECONDITION, "at most 1d");
 }
 
@@ -193,7 +193,7 @@ Test(role_grants, break_glass_gives_it_at_once_with_a_review)
 {
     struct policy_rule rule = governed_rule("emergency", "lapse/roles/operator");
     struct command request = ask_for_role(1, TEMP, ROLE_OPERATOR);
-    rule.break_glass = rule.automatic = request.terms.break_glass = true;
+    rule.break_glass = rule.automatic = request.request.terms.break_glass = true;
     must(policy_named("emergency", rule));
     must(request);
     expect_eq(power_at(store, TEMP, T0), ROLE_OPERATOR);
@@ -224,7 +224,7 @@ Test(role_grants, a_temporary_approver_approves_access_but_no_role)
     must(give_roles("user:app1", 0));
     must(give_roles("user:app2", 0));
     struct command request = sent_by("user:req2", fixture_request(4));
-    request.terms.subject = request.principal;
+    request.request.terms.subject = request.principal;
     must(request);
     must(fixture_about(COMMAND_APPROVE, 4, TEMP));
     expect_eq(fixture_state(store, 4), GRANT_ACTIVE);
@@ -256,9 +256,12 @@ Test(role_grants, a_temporary_operator_binds_no_power_by_name_prefix_group_or_ac
         }
     denied(put_account(TEMP, &account), "temporary operator");
     denied(sent_by(TEMP, put_issuer("theirs")), "temporary operator");
-    denied(about_name(COMMAND_FREE_NAME, "user:ops"), "temporary operator");
-    denied(about_name(COMMAND_SET_DOMAIN, "theirs.example"), "temporary operator");
-    denied(sent_by(TEMP, (struct command){.type = COMMAND_SET_TIME, .until_ms = T0 - DAY_MS, .count = 1}),
+    denied(about_name(COMMAND_RELEASE_NAME, "user:ops"), "temporary operator");
+    denied((struct command){.type = COMMAND_SET_LOCAL_DOMAIN,
+                            .principal = slice_str(TEMP),
+                            .set_local_domain.domain = slice_str("theirs.example")},
+           "temporary operator");
+    denied(sent_by(TEMP, (struct command){.type = COMMAND_SET_TIME, .set_time = {.time_ms = T0 - DAY_MS, .grants = 1}}),
            "temporary operator");
 }
 
@@ -275,8 +278,8 @@ Test(role_grants, a_temporary_operator_changes_nothing_that_decides_who_gets_a_r
     denied(sent_by(TEMP, policy_named("never", governed_rule("other", "db/*"))), "allows or denies a role");
     denied(about_name(COMMAND_REMOVE_POLICY, "test"), "allows or denies a role");
     denied(sent_by(TEMP, make_eligible("mine", "user:req*", "lapse/roles/operator")), "eligible for a role");
-    struct command certify = about_name(COMMAND_CERTIFY, "on-call");
-    certify.until_ms = T0 + 100 * DAY_MS;
+    struct command certify = about_name(COMMAND_CERTIFY_ELIGIBILITY, "on-call");
+    certify.certify_eligibility.expires_ms = T0 + 100 * DAY_MS;
     denied(certify, "eligible for a role");
     denied(sent_by(TEMP, lift_lock("resource:lapse/roles/approver")), "keeps somebody from a role");
     denied(sent_by(TEMP, lift_lock("subject:user:app2")), "keeps somebody from a role");
@@ -345,9 +348,9 @@ Test(role_grants, temporary_approvers_do_not_review_how_each_other_took_a_role)
     struct policy_rule rule = governed_rule("emergency", ALL_ROLES);
     struct command first = ask_for_role(1, TEMP, ROLE_APPROVER), second = ask_for_role(2, "user:req2", ROLE_APPROVER);
     struct command close = fixture_about(COMMAND_CLOSE_REVIEW, 2, TEMP);
-    close.count = REVIEW_JUSTIFIED;
-    close.text = slice_str("as agreed");
-    rule.break_glass = rule.automatic = first.terms.break_glass = second.terms.break_glass = true;
+    close.close_review.verdict = REVIEW_JUSTIFIED;
+    close.close_review.comment = slice_str("as agreed");
+    rule.break_glass = rule.automatic = first.request.terms.break_glass = second.request.terms.break_glass = true;
     must(policy_named("emergency", rule));
     must(first);
     must(second);

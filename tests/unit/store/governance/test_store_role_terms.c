@@ -76,8 +76,8 @@ Test(role_expiries, bindings_from_before_the_upgrade_get_a_year_and_who_upgraded
 
 Test(role_expiries, the_first_operators_term_begins_when_the_cluster_knows_the_time)
 {
-    struct command init = {.type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("new")};
-    init.member = slice_str("user:ops");
+    struct command init = {.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("new")}};
+    init.init.first_operator = slice_str("user:ops");
     store_free(store);
     store = store_new(NULL);
     must_at(init, 1);
@@ -98,7 +98,7 @@ Test(role_expiries, setting_the_same_roles_again_prolongs_nothing)
 Test(role_expiries, G3_at_its_end_a_binding_loses_its_power_with_an_event_and_keeps_its_other_roles)
 {
     struct command command = give_term("group:leads", ROLE_APPROVER | ROLE_REQUESTER, -HOUR_MS);
-    command.name = slice_str("user:boss");
+    command.set_role_expiry.owner = slice_str("user:boss");
     must(command);
     must(log_in("user:lead", 1, "group:leads"));
     struct store *was = store;
@@ -188,7 +188,8 @@ Test(role_expiries, operators_who_end_together_are_all_kept_until_one_is_certifi
 
 Test(role_expiries, the_last_operator_with_an_offline_certificate_is_kept_beside_those_who_log_in)
 {
-    const struct command certificate = {.type = COMMAND_REGISTER_CERTIFICATE, .until_ms = T0 + 50 * DAY_MS};
+    const struct command certificate = {.type = COMMAND_REGISTER_CERTIFICATE,
+                                        .register_certificate.expires_ms = T0 + 50 * DAY_MS};
     must(give_term("user:safe", ROLE_OPERATOR, -40 * DAY_MS));
     must(sent_by("user:safe", certificate));
     catch_up_to(store, T0 + 40 * DAY_MS);
@@ -228,8 +229,8 @@ Test(role_expiries, a_cluster_that_has_only_a_prefix_of_operators_keeps_it)
 {
     store_free(store);
     store = store_new(NULL);
-    must((struct command){
-        .type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("new"), .member = slice_str("user:op*")});
+    must((struct command){.type = COMMAND_INIT,
+                          .init = {.epoch = 1, .cluster = slice_str("new"), .first_operator = slice_str("user:op*")}});
     must(give_roles("user:dev1", ROLE_REQUESTER));
     catch_up_to(store, T0 + 2 * YEAR_MS);
     expect_eq(power_at(store, "user:ops", T0 + 2 * YEAR_MS), ROLE_OPERATOR);
@@ -239,7 +240,8 @@ Test(role_expiries, the_operator_whom_a_restore_names_has_a_new_term)
 {
     must(give_term("user:safe", ROLE_AUDITOR, -1));
     must((struct command){
-        .type = COMMAND_BEGIN_EPOCH, .epoch = epoch_after(1, 0, 1), .member = slice_str("user:safe"), .count = 1});
+        .type = COMMAND_BEGIN_EPOCH,
+        .begin_epoch = {.epoch = epoch_after(1, 0, 1), .recovery_operator = slice_str("user:safe"), .keep_grants = 1}});
     catch_up_to(store, T0 + DAY_MS);
     expect_eq(power_at(store, "user:safe", T0 + DAY_MS), ROLE_OPERATOR | ROLE_AUDITOR);
 }

@@ -42,9 +42,10 @@ static struct command command_of(struct report report)
         standing_finding_put(&writer, FIELD_STANDING_SCAN_CHANGES, &finding);
     }
     CHECK(!writer.failed);
-    const struct command command = {.type = COMMAND_REPORT_STANDING,
+    const struct command command = {.type = COMMAND_REPORT_STANDING_ACCESS,
                                     .principal = slice_str(report.by == NULL ? "user:ep" : report.by),
-                                    .value = slice_of(memcpy(room, bytes.data, bytes.len), bytes.len)};
+                                    .report_standing_access.scan =
+                                        slice_of(memcpy(room, bytes.data, bytes.len), bytes.len)};
     buf_free(&bytes);
     return command;
 }
@@ -56,11 +57,10 @@ static struct store *store_with_points(void)
     struct store *store = fixture_store(NULL);
     struct command bind = {.type = COMMAND_SET_ROLES,
                            .principal = slice_str("user:ops"),
-                           .member = slice_str("user:ep2"),
-                           .roles = ROLE_ENFORCER};
+                           .set_roles = {.member = slice_str("user:ep2"), .roles = ROLE_ENFORCER}};
     fixture_must(store, bind, T0);
-    bind.member = slice_str("user:web");
-    bind.scope = slice_str("web/*");
+    bind.set_roles.member = slice_str("user:web");
+    bind.set_roles.scope = slice_str("web/*");
     fixture_must(store, bind, T0);
     return store;
 }
@@ -147,7 +147,7 @@ Test(store_standing, who_reports_too_much_waits_but_can_say_why_and_holds_up_nob
 Test(store_standing, a_full_list_takes_no_more_and_is_forgotten_in_steps)
 {
     struct store *store = store_with_points();
-    const struct command advance = {.type = COMMAND_ADVANCE, .count = 1000};
+    const struct command advance = {.type = COMMAND_ADVANCE, .advance.max_timers = 1000};
     int64_t now_ms = T0 + LIMIT_STANDING_KEPT_MS;
     for (uint32_t i = 0; i < LIMIT_STANDING_FINDINGS_PER_SCAN; i += LIMIT_STANDING_BATCH)
         fixture_must(store, REPORT(.first = i, .n = LIMIT_STANDING_BATCH), T0);

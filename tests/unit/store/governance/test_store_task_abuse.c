@@ -32,7 +32,7 @@ Test(store_task_abuse, what_a_stranger_is_refused_holds_nothing_in_it)
 {
     struct store *store = tasks_store(wide, false);
     struct command below = task_pass_on(2, 1, OTHER, AGENT);
-    below.terms.policy = S("none");
+    below.request.terms.policy = S("none");
     fixture_must(store, task_ask(1, AGENT, NULL, "mcp/work/*"), T0);
     expect_eq(task_refuses(store, below, T0, LAPSE_PERMISSION_DENIED, "").n_events, 0);
     expect_eq(task_got(store, task_ask(3, AGENT, NULL, "db/a"), T0).state, GRANT_ACTIVE);
@@ -91,7 +91,7 @@ static struct store *with_grant_from_outside(void)
     struct slice all = S("*");
     struct command outside = task_ask(1, AGENT, NULL, "mcp/work/*");
     rule.requesters.items = &all, rule.automatic = true, rule.delegation_depth = 1;
-    outside.terms.policy = policy.name = S("q");
+    outside.request.terms.policy = policy.name = S("q");
     fixture_must(store, fixture_applying(&policy), T0);
     fixture_must(store, outside, T0);
     rule.budget = wide;
@@ -102,8 +102,8 @@ static struct store *with_grant_from_outside(void)
 Test(store_task_abuse, G5_an_extension_begins_none_whose_end_would_leave_what_it_extends)
 {
     struct store *store = with_grant_from_outside();
-    struct command extension = {.type = COMMAND_REQUEST, .principal = S(AGENT), .grant = fixture_id(2)};
-    extension.terms = (struct grant){.extends = fixture_id(1), .justification = S("more")};
+    struct command extension = {.type = COMMAND_REQUEST, .principal = S(AGENT), .request.grant = fixture_id(2)};
+    extension.request.terms = (struct grant){.extends = fixture_id(1), .justification = S("more")};
     task_refuses(store, extension, T0 + 1, LAPSE_FAILED_PRECONDITION, "request a new one");
     points_finish(store);
 }
@@ -113,7 +113,7 @@ Test(store_task_abuse, G5_its_id_names_no_barrier_while_grants_of_it_go_on)
     struct store *store = tasks_store(wide, false);
     struct barrier barrier;
     struct command root = task_ask(2, AGENT, NULL, "mcp/work/a");
-    root.terms.max_uses = 1;
+    root.request.terms.max_uses = 1;
     fixture_must(store, root, T0);
     fixture_must(store, task_ask(3, AGENT, HELPER, "db/a"), T0);
     fixture_must(store, task_pass_on(4, 2, AGENT, HELPER), T0);

@@ -78,7 +78,7 @@ Test(store_task_refusals, after_a_denial_another_reason_or_helper_is_held_and_sa
 {
     struct store *store = working(true);
     struct command again = task_ask(4, AGENT, NULL, "mcp/db/ask");
-    again.terms.justification = S("it is urgent");
+    again.request.terms.justification = S("it is urgent");
     expect(!task_got(store, task_ask(3, AGENT, NULL, "mcp/db/ask"), T0).needs_manual_approval);
     fixture_must(store, fixture_about(COMMAND_DENY, 3, "user:app1"), T0);
     expect_held(store, again, "by user:app1, and this asks for it again");
@@ -106,13 +106,13 @@ Test(store_task_refusals, a_lock_on_the_resource_counts_and_a_wrong_time_does_no
     struct store *store = working(false);
     struct command late = task_ask(3, AGENT, NULL, "db/a");
     struct buf bytes;
-    late.terms.pending_until_ms = T0 - 1;
+    late.request.terms.pending_until_ms = T0 - 1;
     expect_eq(task_refuses(store, late, T0, LAPSE_OUT_OF_RANGE, "passed").n_events, 0);
     buf_init(&bytes, 1024);
     expect(lapse_is_ok(
         lock_encode(&(struct lock){.kind = LOCK_RESOURCE, .target = S("db/a"), .reason = S("no")}, &bytes)));
-    fixture_must(store, (struct command){.type = COMMAND_LOCK, .principal = S("user:ops"), .value = buf_slice(&bytes)},
-                 T0);
+    fixture_must(
+        store, (struct command){.type = COMMAND_LOCK, .principal = S("user:ops"), .lock.lock = buf_slice(&bytes)}, T0);
     task_refuses(store, task_ask(3, AGENT, NULL, "db/a"), T0, LAPSE_FAILED_PRECONDITION, "locked");
     expect_held(store, task_ask(3, AGENT, NULL, "db/b"), "db/a was refused");
     buf_free(&bytes);

@@ -38,7 +38,7 @@ Test(store_tasks, a_rule_with_a_budget_begins_one_and_the_text_task_decides_noth
     struct command plain = task_ask(1, AGENT, NULL, "db/a"), first = task_ask(2, AGENT, NULL, "mcp/work/a"),
                    other = task_ask(3, HELPER, NULL, "db/a");
     struct heard heard = {0};
-    plain.terms.task = first.terms.task = other.terms.task = S("clean up");
+    plain.request.terms.task = first.request.terms.task = other.request.terms.task = S("clean up");
     expect(grant_id_is_zero(task_got(store, plain, T0).task_id));
     fixture_apply_heard(store, first, T0, &heard);
     expect(heard.n == 4 && heard.types[0] == STORE_EVENT_TASK_STARTED);
@@ -75,7 +75,7 @@ Test(store_tasks, who_passes_on_a_grant_from_outside_is_the_agent_of_one_task)
     struct slice all = S("*");
     struct command outside = task_ask(1, AGENT, NULL, "mcp/work/*");
     rule.requesters.items = &all, rule.automatic = true, rule.delegation_depth = 1;
-    outside.terms.policy = policy.name = S("q");
+    outside.request.terms.policy = policy.name = S("q");
     fixture_must(store, fixture_applying(&policy), T0);
     expect(grant_id_is_zero(task_got(store, outside, T0).task_id));
     fixture_must(store, task_pass_on(2, 1, AGENT, HELPER), T0);
@@ -93,7 +93,7 @@ Test(store_tasks, who_is_in_several_names_one_and_strangers_name_none)
     expect(task_has(&grant, 1), "the oldest: nobody pulls an agent out of its task");
     struct command named = task_ask(4, AGENT, NULL, "db/a"), stranger = task_ask(5, HELPER, NULL, "db/a"),
                    across = task_pass_on(5, 1, AGENT, NULL);
-    named.terms.task_id = stranger.terms.task_id = across.terms.task_id = fixture_id(2);
+    named.request.terms.task_id = stranger.request.terms.task_id = across.request.terms.task_id = fixture_id(2);
     grant = task_got(store, named, T0);
     expect(task_has(&grant, 2));
     task_refuses(store, stranger, T0, LAPSE_PERMISSION_DENIED, "has no task with that id");
@@ -159,11 +159,11 @@ Test(store_tasks, G3_no_grant_and_no_extension_outlasts_the_time_of_its_task)
 {
     const int64_t end_ms = T0 + 90000;
     struct store *store = working((struct task_budget){.time_ms = 90000});
-    struct command extension = {.type = COMMAND_REQUEST, .principal = S(AGENT), .grant = fixture_id(2)};
-    extension.terms = (struct grant){.extends = fixture_id(1), .justification = S("more")};
+    struct command extension = {.type = COMMAND_REQUEST, .principal = S(AGENT), .request.grant = fixture_id(2)};
+    extension.request.terms = (struct grant){.extends = fixture_id(1), .justification = S("more")};
     const struct grant longer = task_got(store, extension, T0 + 1);
     expect(longer.deadline_ms == end_ms && task_has(&longer, 1) && longer.task_root);
-    extension.grant = fixture_id(3), extension.terms.extends = fixture_id(2);
+    extension.request.grant = fixture_id(3), extension.request.terms.extends = fixture_id(2);
     task_refuses(store, extension, T0 + 2, LAPSE_FAILED_PRECONDITION, "its task's time");
 
     tasks_advance(store, T0 + 70000);
@@ -281,7 +281,7 @@ Test(store_tasks, after_its_end_nothing_is_requested_in_it)
 {
     struct store *store = working(wide);
     struct command named = task_ask(3, AGENT, NULL, "mcp/work/a");
-    named.terms.task_id = fixture_id(1);
+    named.request.terms.task_id = fixture_id(1);
     fixture_must(store, task_pass_on(2, 1, AGENT, HELPER), T0);
     fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
     const struct command commands[] = {named, task_pass_on(3, 2, HELPER, NULL), task_ask(3, HELPER, NULL, "db/a"),
@@ -311,8 +311,9 @@ Test(store_tasks, its_id_ends_it_when_the_first_grant_has_long_gone_but_not_for_
 Test(store_tasks, it_ends_when_something_else_revokes_its_root)
 {
     struct store *store = working((struct task_budget){.time_ms = MINUTE_MS, .uses = 5, .helpers = 1});
-    struct command matching = {.type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops"), .text = S("incident")};
-    matching.filter.resource = S("mcp/work/*");
+    struct command matching = {
+        .type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops"), .revoke_matching.reason = S("incident")};
+    matching.revoke_matching.filter.resource = S("mcp/work/*");
     fixture_must(store, task_ask(2, AGENT, HELPER, "db/a"), T0);
     fixture_must(store, matching, T0 + 1);
     store = tasks_restored(store);
@@ -328,7 +329,8 @@ Test(store_tasks, G10_none_goes_on_after_a_restore)
 {
     struct store *store = working(wide);
     tasks_advance(store, T0 + 2 * MINUTE_MS);
-    const struct command epoch = {.type = COMMAND_BEGIN_EPOCH, .epoch = 7ULL << 32, .text = S("from a backup")};
+    const struct command epoch = {.type = COMMAND_BEGIN_EPOCH,
+                                  .begin_epoch = {.epoch = 7ULL << 32, .reason = S("from a backup")}};
     fixture_must(store, epoch, T0 + 2 * MINUTE_MS);
     tasks_advance(store, T0 + 2 * MINUTE_MS);
     expect_eq(task_numbered(store, 1).state, TASK_REVOKED);

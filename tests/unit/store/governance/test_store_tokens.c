@@ -34,14 +34,15 @@ static struct slice token(uint64_t number)
 static struct command set_token(uint64_t grant, uint64_t number)
 {
     struct command command = fixture_about(COMMAND_SET_TOKEN, grant, "user:req1");
-    command.value = token(number);
+    command.set_token.token_sha256 = token(number);
     return command;
 }
 
 static void activate(struct store *store, struct command request)
 {
     fixture_must(store, request, T0);
-    struct command approve = {.type = COMMAND_APPROVE, .grant = request.grant, .principal = slice_str("user:app1")};
+    struct command approve = {
+        .type = COMMAND_APPROVE, .principal = slice_str("user:app1"), .approve.grant = request.request.grant};
     fixture_must(store, approve, T0);
 }
 
@@ -150,9 +151,9 @@ Test(store_tokens, it_is_worth_nothing_while_who_asked_for_its_grant_and_may_hav
     fixture_must(store, set_token(1, 7), T0);
     buf_init(&value, 1000);
     expect(lapse_is_ok(lock_encode(&lock, &value)));
-    fixture_must(store,
-                 (struct command){.type = COMMAND_LOCK, .principal = slice_str("user:ops"), .value = buf_slice(&value)},
-                 T0);
+    fixture_must(
+        store,
+        (struct command){.type = COMMAND_LOCK, .principal = slice_str("user:ops"), .lock.lock = buf_slice(&value)}, T0);
     expect_eq(verdict(store, shows(7), T0), GRANT_LOCKED);
     struct grant_query query = shows(7);
     query.token_sha256 = (struct slice){0};
@@ -166,7 +167,7 @@ Test(store_tokens, only_its_grant_counts_not_what_the_subject_has_besides)
 {
     struct store *store = store_with_grant();
     struct command other = fixture_request(2);
-    other.terms.resource = slice_str("db/prod/users");
+    other.request.terms.resource = slice_str("db/prod/users");
     activate(store, other);
     fixture_must(store, set_token(1, 7), T0);
     struct grant_query query = shows(7);
@@ -189,9 +190,9 @@ Test(store_tokens, nobody_else_may_set_it_and_32_bytes_are_needed)
     command.principal = slice_str("user:ops");
     expect_eq(code(store, command), LAPSE_PERMISSION_DENIED);
     command = set_token(1, 7);
-    command.value.len = 31;
+    command.set_token.token_sha256.len = 31;
     expect_eq(code(store, command), LAPSE_INVALID_ARGUMENT);
-    command.value.len = 0;
+    command.set_token.token_sha256.len = 0;
     expect_eq(code(store, command), LAPSE_INVALID_ARGUMENT);
     expect_eq(code(store, set_token(9, 7)), LAPSE_NOT_FOUND);
     store_free(store);
@@ -217,7 +218,7 @@ Test(store_tokens, a_call_that_is_repeated_has_the_first_outcome)
     struct store_outcome first = fixture_must(store, command, T0), again = fixture_must(store, command, T0);
     expect(again.repeated);
     expect_eq(again.revision, first.revision);
-    command.value = token(8);
+    command.set_token.token_sha256 = token(8);
     expect_eq(code(store, command), LAPSE_ALREADY_EXISTS, "the same request_id with another token");
     store_free(store);
 }
@@ -226,7 +227,7 @@ Test(store_tokens, only_an_active_grant_has_one)
 {
     struct store *store = fixture_store(NULL);
     struct command later = fixture_request(2);
-    later.terms.not_before_ms = T0 + 1000;
+    later.request.terms.not_before_ms = T0 + 1000;
     fixture_must(store, fixture_request(1), T0);
     activate(store, later);
     expect_eq(code(store, set_token(1, 7)), LAPSE_FAILED_PRECONDITION, "PENDING");
@@ -243,7 +244,7 @@ Test(store_tokens, it_is_dead_when_the_grant_is_however_it_ends)
     for (size_t i = 0; i < ARRAY_LEN(ends); i++) {
         struct store *store = fixture_store(NULL);
         struct command request = fixture_request(1);
-        request.terms.max_uses = 1;
+        request.request.terms.max_uses = 1;
         activate(store, request);
         fixture_must(store, set_token(1, 7), T0);
         expect_eq(verdict(store, shows(7), T0), GRANT_ALLOWS);
@@ -278,7 +279,7 @@ Test(store_tokens, a_parents_end_kills_a_childs)
     struct store *store = store_with_grant();
     struct command child = fixture_request(2);
     child.principal = slice_str("user:req1");
-    child.terms.parent = fixture_id(1);
+    child.request.terms.parent = fixture_id(1);
     activate(store, child);
     fixture_must(store, set_token(2, 7), T0);
     fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:req1"), T0);
@@ -291,9 +292,9 @@ static struct store *store_with_rule(enum token_rule rule, bool bound)
 {
     struct store *store = fixture_store(NULL);
     struct command request = fixture_request(1);
-    request.terms.token_rule = rule;
+    request.request.terms.token_rule = rule;
     if (bound)
-        request.terms.binding = (struct grant_binding){.networks = {slice_str("10.0.0.0/8")}, .n_networks = 1};
+        request.request.terms.binding = (struct grant_binding){.networks = {slice_str("10.0.0.0/8")}, .n_networks = 1};
     activate(store, request);
     return store;
 }
@@ -342,8 +343,8 @@ Test(store_tokens, a_restored_store_finds_them)
 static struct command child_request(uint64_t number)
 {
     struct command child = fixture_request(number);
-    child.terms.parent = fixture_id(1);
-    child.terms.duration_ms = 30000;
+    child.request.terms.parent = fixture_id(1);
+    child.request.terms.duration_ms = 30000;
     return child;
 }
 
@@ -387,7 +388,7 @@ Test(store_tokens, the_built_in_rule_gives_no_child_the_token_that_its_parents_r
 {
     struct store *store = store_with_child(TOKEN_RULE_FORBIDDEN, TOKEN_RULE_ALLOWED);
     struct command remove = {
-        .type = COMMAND_REMOVE_POLICY, .principal = slice_str("user:ops"), .name = slice_str("test")};
+        .type = COMMAND_REMOVE_POLICY, .principal = slice_str("user:ops"), .remove_policy.name = slice_str("test")};
     fixture_must(store, remove, T0);
     activate(store, child_request(3));
     expect_eq(code(store, set_token(3, 7)), LAPSE_FAILED_PRECONDITION);
@@ -407,7 +408,7 @@ static void lock(struct store *store, const char *subject)
     struct buf value;
     buf_init(&value, 256);
     expect(lapse_is_ok(lock_encode(&wanted, &value)));
-    command.value = buf_slice(&value);
+    command.lock.lock = buf_slice(&value);
     fixture_must(store, command, T0);
     buf_free(&value);
 }

@@ -83,9 +83,9 @@ static struct grant_id some_pending(struct random_commands *world)
 static void decide(struct random_commands *world, struct command *command)
 {
     static const char *const approvers[] = {"user:app0", "user:app1", "user:app2"};
-    command->grant = random_chance(world, 70) ? some_pending(world) : some_grant(world);
+    command_set_grant(command, random_chance(world, 70) ? some_pending(world) : some_grant(world));
     command->principal = random_chance(world, 20) ? random_person(world) : PICK(world, approvers);
-    command->text = slice_str("seen");
+    fixture_set_comment(command, "seen");
 }
 
 /* One that has been given, if there is any. */
@@ -97,11 +97,11 @@ static void extend(struct random_commands *world, struct command *command)
            !(store_get(world->store, fixture_id(world->recent[(from + i) % RANDOM_RECENT]), &old) &&
              old.state == GRANT_ACTIVE))
         i++;
-    memset(&command->terms, 0, sizeof command->terms);
+    memset(&command->request.terms, 0, sizeof command->request.terms);
     command->principal = i < RANDOM_RECENT ? old.requester : random_person(world);
-    command->terms.extends = i < RANDOM_RECENT ? old.id : some_grant(world);
-    command->terms.justification = slice_str("not done yet");
-    command->terms.duration_ms = random_pick(world, 100);
+    command->request.terms.extends = i < RANDOM_RECENT ? old.id : some_grant(world);
+    command->request.terms.justification = slice_str("not done yet");
+    command->request.terms.duration_ms = random_pick(world, 100);
 }
 
 static void request(struct random_commands *world, struct command *command)
@@ -112,7 +112,7 @@ static void request(struct random_commands *world, struct command *command)
         extend(world, command);
         return;
     }
-    struct grant *terms = &command->terms;
+    struct grant *terms = &command->request.terms;
     command->principal = random_person(world);
     terms->subject = random_chance(world, 60) ? command->principal : random_person(world);
     terms->resource = PICK(world, resources);
@@ -140,7 +140,7 @@ static void request(struct random_commands *world, struct command *command)
         terms->resource = slice_str(random_chance(world, 50) ? "mcp/files/read" : "mcp/files/*");
         if (store_get(world->store, some_grant(world), &parent) && parent.token_sha256.len > 0) {
             terms->subject = random_keep(world, parent.subject);
-            command->shown_token = random_keep(world, parent.token_sha256);
+            command->request.presented_token = random_keep(world, parent.token_sha256);
         }
     }
 }
@@ -148,15 +148,16 @@ static void request(struct random_commands *world, struct command *command)
 static void about_grant(struct random_commands *world, struct command *command)
 {
     struct grant grant;
-    command->grant = some_grant(world);
-    bool own = store_get(world->store, command->grant, &grant) && random_chance(world, 60);
+    command_set_grant(command, some_grant(world));
+    bool own = store_get(world->store, command_get_grant(command), &grant) && random_chance(world, 60);
     command->principal = own ? grant.requester : caller(world);
-    command->count = 1;
-    if (command->type == COMMAND_USE)
+    if (command->type == COMMAND_USE) {
         command->principal = slice_str("user:ep");
+        command->use.count = 1;
+    }
     if (command->type == COMMAND_USE && random_chance(world, 50)) {
-        command->lasts = true;
-        command->count = random_pick(world, 2);
+        command->use.in_progress = true;
+        command->use.count = random_pick(world, 2);
     }
 }
 
@@ -165,35 +166,35 @@ static void set_roles(struct random_commands *world, struct command *command)
     static const char *const usual[] = {"user:dev*", "user:app*", "spiffe://a/*"};
     static const uint32_t roles[] = {ROLE_REQUESTER, ROLE_REQUESTER | ROLE_APPROVER, ROLE_APPROVER, ROLE_OPERATOR, 0};
     command->principal = caller(world);
-    command->member = random_chance(world, 70) ? PICK(world, members) : random_person(world);
-    command->roles = roles[random_pick(world, ARRAY_LEN(roles))];
+    command->set_roles.member = random_chance(world, 70) ? PICK(world, members) : random_person(world);
+    command->set_roles.roles = roles[random_pick(world, ARRAY_LEN(roles))];
     if (random_chance(world, 50)) {
         command->principal = slice_str("user:ops");
-        command->member = PICK(world, usual);
-        command->roles = ROLE_REQUESTER | ROLE_APPROVER;
+        command->set_roles.member = PICK(world, usual);
+        command->set_roles.roles = ROLE_REQUESTER | ROLE_APPROVER;
     }
     if (random_chance(world, 20)) {
-        command->member = PICK(world, probers);
-        command->roles = ROLE_REQUESTER | ROLE_PROBER;
+        command->set_roles.member = PICK(world, probers);
+        command->set_roles.roles = ROLE_REQUESTER | ROLE_PROBER;
     }
 }
 
 static void bulk_revoke(struct random_commands *world, struct command *command)
 {
     command->principal = slice_str("user:ops");
-    command->text = slice_str("sweep");
+    command->revoke_matching.reason = slice_str("sweep");
     switch (random_pick(world, 4)) {
     case 0:
-        command->filter.person = random_person(world);
+        command->revoke_matching.filter.person = random_person(world);
         break;
     case 1:
-        command->filter.approver = random_person(world);
+        command->revoke_matching.filter.approver = random_person(world);
         break;
     case 2:
-        command->filter.policy = PICK(world, names);
+        command->revoke_matching.filter.policy = PICK(world, names);
         break;
     default:
-        command->filter.subject = random_person(world);
+        command->revoke_matching.filter.subject = random_person(world);
     }
 }
 
@@ -248,30 +249,36 @@ static void about_point(struct random_commands *world, struct command *command)
 {
     uint32_t instance = some_instance(world);
     command->principal = slice_str("user:ep");
-    if (command->type == COMMAND_REGISTER) {
+    if (command->type == COMMAND_REGISTER_POINT) {
         uint32_t id = random_pick(world, ARRAY_LEN(points));
         *command = fixture_register(points[id], ++world->n_instances, scopes[random_pick(world, ARRAY_LEN(scopes))]);
-        command->address = slice_str(random_chance(world, 50) ? "postgresql://db-1:5432" : "");
-        command->count = random_chance(world, 70) ? level_newest() : 0;
-        command->ends = (enum termination_mode)random_pick(world, TERMINATION_CANCEL_ONLY + 1);
-        command->process = fixture_random_id(random_pick(world, 3));
-        command->max_work_ms = random_chance(world, 30) ? LIMIT_MAX_WORK_MS_MIN : 0;
-        command->max_stale_ms = command->ends == TERMINATION_WHILE_RUNNING ? command->max_work_ms : 0;
-        if (location_append(random_value(world), command->scope, PICK(world, names)))
-            command->locations = buf_slice(&world->value);
-    } else if (command->type == COMMAND_END_POINT) {
+        command->register_point.address = slice_str(random_chance(world, 50) ? "postgresql://db-1:5432" : "");
+        command->register_point.feature_level = random_chance(world, 70) ? level_newest() : 0;
+        command->register_point.ends = (enum termination_mode)random_pick(world, TERMINATION_CANCEL_ONLY + 1);
+        command->register_point.process = fixture_random_id(random_pick(world, 3));
+        command->register_point.max_work_ms = random_chance(world, 30) ? LIMIT_MAX_WORK_MS_MIN : 0;
+        command->register_point.max_stale_ms =
+            command->register_point.ends == TERMINATION_WHILE_RUNNING ? command->register_point.max_work_ms : 0;
+        if (location_append(random_value(world), command->register_point.scope, PICK(world, names)))
+            command->register_point.locations = buf_slice(&world->value);
+    } else if (command->type == COMMAND_DEREGISTER_POINT) {
         command->principal = (struct slice){0};
-        command->instance = fixture_random_id(instance);
-        command->count = 1 + random_pick(world, POINT_END_LEFT_OPEN);
-        command->revision = recent_revision(world);
+        command->deregister_point.instance = fixture_random_id(instance);
+        command->deregister_point.cause = 1 + random_pick(world, POINT_END_LEFT_OPEN);
+        command->deregister_point.confirmed_revision = recent_revision(world);
     } else {
-        command->instance = fixture_random_id(instance);
-        command->session = fixture_random_id(1 + random_pick(world, 6));
-        command->grant = some_grant(world);
-        command->text = slice_str("shell");
-        command->count = instance % 4 == 0 && command->type == COMMAND_SESSION_END ? TOOL_CALL_CANCEL_REQUESTED : 0;
-        if (command->type == COMMAND_END_SESSION)
+        const uint32_t session = 1 + random_pick(world, 6);
+        const struct grant_id grant = some_grant(world);
+        if (command->type == COMMAND_TERMINATE_SESSION) {
             command->principal = slice_str("user:ops");
+            command->terminate_session =
+                (struct command_terminate_session){fixture_random_id(session), slice_str("shell")};
+            return;
+        }
+        *command = fixture_session(command->type, session, instance, 0, "shell");
+        command_set_grant(command, grant);
+        if (command->type == COMMAND_REPORT_SESSION_END && instance % 4 == 0)
+            command->report_session_end.tool_call_outcome = TOOL_CALL_CANCEL_REQUESTED;
     }
 }
 
@@ -287,7 +294,8 @@ static void record_use(struct random_commands *world, struct command *command)
     uint32_t instance = some_instance(world);
     *command = fixture_record_use(instance, batch, world->recent[random_pick(world, RANDOM_RECENT)], use);
     if (random_chance(world, 25))
-        *command = (struct command){.type = COMMAND_RECORD_USE, .text = slice_str("node 1"), .value = command->value};
+        *command = (struct command){.type = COMMAND_RECORD_USE,
+                                    .record_use = {.node = slice_str("node 1"), .batch = command->record_use.batch}};
 }
 
 static void give_receipt(struct random_commands *world, struct command *command)
@@ -368,7 +376,7 @@ static void apply_policy(struct random_commands *world, struct command *command)
     lapse_result result = policy_encode(&policy, random_value(world));
     CHECK(lapse_is_ok(result));
     command->principal = slice_str("user:ops");
-    command->value = buf_slice(&world->value);
+    command->apply_policy.policy = buf_slice(&world->value);
 }
 
 int64_t random_time(struct random_commands *world)
@@ -387,7 +395,7 @@ static void lock(struct random_commands *world, struct command *command)
     lapse_result result = lock_encode(&lock, random_value(world));
     CHECK(lapse_is_ok(result));
     command->principal = caller(world);
-    command->value = buf_slice(&world->value);
+    command->lock.lock = buf_slice(&world->value);
 }
 
 /* Most locks are lifted soon, or nothing else would happen. */
@@ -395,13 +403,13 @@ static void unlock(struct random_commands *world, struct command *command)
 {
     static char name[LOCK_NAME_SIZE];
     command->principal = slice_str("user:ops");
-    command->text = slice_str("over");
+    command->unlock.reason = slice_str("over");
     if (random_chance(world, 70))
-        command->name = lock_name(LOCK_SUBJECT, random_person(world), name);
+        command->unlock.name = lock_name(LOCK_SUBJECT, random_person(world), name);
     else if (random_chance(world, 60))
-        command->name = lock_name(LOCK_RESOURCE, PICK(world, resources), name);
+        command->unlock.name = lock_name(LOCK_RESOURCE, PICK(world, resources), name);
     else
-        command->name = lock_name(LOCK_POINT, PICK(world, points), name);
+        command->unlock.name = lock_name(LOCK_POINT, PICK(world, points), name);
 }
 
 static void put_eligibility(struct random_commands *world, struct command *command)
@@ -413,7 +421,7 @@ static void put_eligibility(struct random_commands *world, struct command *comma
     lapse_result result = eligibility_encode(&eligibility, random_value(world));
     CHECK(lapse_is_ok(result));
     command->principal = caller(world);
-    command->value = buf_slice(&world->value);
+    command->put_eligibility.eligibility = buf_slice(&world->value);
 }
 
 static void start_campaign(struct random_commands *world, struct command *command)
@@ -427,7 +435,7 @@ static void start_campaign(struct random_commands *world, struct command *comman
     lapse_result result = campaign_encode(&campaign, random_value(world));
     CHECK(lapse_is_ok(result));
     command->principal = caller(world);
-    command->value = buf_slice(&world->value);
+    command->start_campaign.campaign = buf_slice(&world->value);
 }
 
 static void set_token(struct random_commands *world, struct command *command)
@@ -437,15 +445,16 @@ static void set_token(struct random_commands *world, struct command *command)
     lapse_result result = buf_append(hash, bytes, sizeof bytes);
     CHECK(lapse_is_ok(result));
     about_grant(world, command);
-    command->value = buf_slice(hash);
+    command->set_token.token_sha256 = buf_slice(hash);
 }
 
 static void named(struct random_commands *world, struct command *command)
 {
     command->principal = caller(world);
-    command->name = command->type == COMMAND_REMOVE_POLICY ? PICK(world, names) : PICK(world, titles);
-    command->text = slice_str("why");
-    command->until_ms = command->type == COMMAND_CERTIFY ? random_time(world) : 0;
+    command_set_name(command, command->type == COMMAND_REMOVE_POLICY ? PICK(world, names) : PICK(world, titles));
+    command_set_reason(command, slice_str("why"));
+    if (command->type == COMMAND_CERTIFY_ELIGIBILITY)
+        command->certify_eligibility.expires_ms = random_time(world);
 }
 
 static void govern(struct random_commands *world, struct command *command)
@@ -462,8 +471,8 @@ static void govern(struct random_commands *world, struct command *command)
         break;
     case COMMAND_OFFBOARD:
         command->principal = slice_str("user:ops");
-        command->member = random_person(world);
-        command->text = slice_str("left");
+        command->offboard.subject = random_person(world);
+        command->offboard.reason = slice_str("left");
         break;
     case COMMAND_PUT_ELIGIBILITY:
         put_eligibility(world, command);
@@ -473,40 +482,40 @@ static void govern(struct random_commands *world, struct command *command)
         break;
     case COMMAND_CLOSE_REVIEW:
         decide(world, command);
-        command->count = 1 + random_pick(world, 2);
+        command->close_review.verdict = 1 + random_pick(world, 2);
         break;
     case COMMAND_SET_TOKEN:
         set_token(world, command);
         break;
-    case COMMAND_HOOK_DONE:
-        command->name = PICK(world, names);
-        command->revision = random_pick(world, (uint32_t)store_revision(world->store) + 1);
+    case COMMAND_SET_WEBHOOK_CURSOR:
+        command->set_webhook_cursor.name = PICK(world, names);
+        command->set_webhook_cursor.revision = random_pick(world, (uint32_t)store_revision(world->store) + 1);
         break;
-    case COMMAND_SET_LEVEL:
+    case COMMAND_SET_FEATURE_LEVEL:
         command->principal = slice_str("user:ops");
-        command->count = level_newest();
-        command->scope = slice_str(random_chance(world, 50) ? "pod-1" : "");
+        command->set_feature_level.feature_level = level_newest();
+        command->set_feature_level.points_to_fence = slice_str(random_chance(world, 50) ? "pod-1" : "");
         break;
-    case COMMAND_SET_DOMAIN:
+    case COMMAND_SET_LOCAL_DOMAIN:
         command->principal = slice_str("user:ops");
-        command->name = PICK(world, domains);
-        command->count = random_pick(world, 2);
+        command->set_local_domain.domain = PICK(world, domains);
+        command->set_local_domain.add = random_pick(world, 2);
         break;
     case COMMAND_BEGIN_EPOCH:
-        command->epoch = epoch_after(store_epoch(world->store), 0, random_pick(world, 1000));
-        command->count = random_pick(world, 2);
-        command->text = slice_str("restored");
+        command->begin_epoch.epoch = epoch_after(store_epoch(world->store), 0, random_pick(world, 1000));
+        command->begin_epoch.keep_grants = random_pick(world, 2);
+        command->begin_epoch.reason = slice_str("restored");
         break;
     case COMMAND_OPEN_CLUSTER:
         command->principal = slice_str("user:ops");
-        command->epoch = store_epoch(world->store);
+        command->open_cluster.epoch = store_epoch(world->store);
         break;
-    case COMMAND_DOUBT_TIME:
+    case COMMAND_MARK_TIME_UNVERIFIED:
         break;
     case COMMAND_SET_TIME:
         command->principal = slice_str("user:ops");
-        command->until_ms = world->now_ms - random_pick(world, 5000);
-        command->count = random_pick(world, 3);
+        command->set_time.time_ms = world->now_ms - random_pick(world, 5000);
+        command->set_time.grants = random_pick(world, 3);
         break;
     default:
         named(world, command);
@@ -524,7 +533,7 @@ static void report_door(struct random_commands *world, struct command *command)
     struct wire_writer writer = wire_writer(random_value(world));
     probe_report_write(&writer, &report);
     command->principal = random_chance(world, 80) ? PICK(world, probers) : random_person(world);
-    command->value = buf_slice(&world->value);
+    command->report_probe_result.result = buf_slice(&world->value);
 }
 
 static void set_catalog(struct random_commands *world, struct command *command)
@@ -535,7 +544,7 @@ static void set_catalog(struct random_commands *world, struct command *command)
     struct wire_writer writer = wire_writer(random_value(world));
     catalog_write(&writer, &catalog);
     command->principal = random_chance(world, 80) ? slice_str("user:ep") : random_person(world);
-    command->value = buf_slice(&world->value);
+    command->set_catalog.catalog = buf_slice(&world->value);
 }
 
 /* Few findings, so that they come, change and go again. */
@@ -561,7 +570,7 @@ static void report_standing(struct random_commands *world, struct command *comma
     standing_scan_write(&writer, &scan);
     buf_free(&changes);
     command->principal = random_chance(world, 80) ? slice_str("user:ep") : random_person(world);
-    command->value = buf_slice(&world->value);
+    command->report_standing_access.scan = buf_slice(&world->value);
 }
 
 /* Low limits, so that holds open in this small world. */
@@ -570,23 +579,23 @@ static void lifecycle(struct random_commands *world, struct command *command)
     const struct object *hold = store_object_at(world->store, OBJECT_HOLD, 0);
     command->principal = caller(world);
     if (command->type != COMMAND_SET_LIFECYCLE) {
-        command->name = hold == NULL ? slice_str("roles") : random_keep(world, hold->name);
+        command_set_name(command, hold == NULL ? slice_str("roles") : random_keep(world, hold->name));
         return;
     }
     struct wire_writer writer = wire_writer(random_value(world));
     lifecycle_settings_write(&writer, &(struct lifecycle_settings){.movers_max = 1 + random_pick(world, 2),
                                                                    .leavers_max = random_pick(world, 3)});
-    command->value = buf_slice(&world->value);
+    command->set_lifecycle.settings = buf_slice(&world->value);
 }
 
 /* Mostly brief ones, which end within the run. */
 static void set_role_expiry(struct random_commands *world, struct command *command)
 {
     command->principal = caller(world);
-    command->member = PICK(world, members);
-    command->roles = random_chance(world, 30) ? 0 : 1 + random_pick(world, ROLE_ENFORCER - 1);
-    command->name = random_chance(world, 50) ? random_person(world) : (struct slice){0};
-    command->until_ms =
+    command->set_role_expiry.member = PICK(world, members);
+    command->set_role_expiry.roles = random_chance(world, 30) ? 0 : 1 + random_pick(world, ROLE_ENFORCER - 1);
+    command->set_role_expiry.owner = random_chance(world, 50) ? random_person(world) : (struct slice){0};
+    command->set_role_expiry.expires_ms =
         random_chance(world, 70) ? random_time(world) : -LIMIT_ROLE_EXPIRY_BRIEF_MS * random_pick(world, 2);
 }
 
@@ -595,8 +604,8 @@ static void fill(struct random_commands *world, struct command *command);
 /* Some of these kinds, each at most once. */
 static void apply_changes(struct random_commands *world, struct command *command)
 {
-    static const enum command_type types[] = {COMMAND_SET_DOMAIN,         COMMAND_PUT_ISSUER,   COMMAND_APPLY_POLICY,
-                                              COMMAND_PUT_ELIGIBILITY,    COMMAND_SET_ROLES,    COMMAND_SET_ROLE_TERM,
+    static const enum command_type types[] = {COMMAND_SET_LOCAL_DOMAIN,   COMMAND_PUT_ISSUER,   COMMAND_APPLY_POLICY,
+                                              COMMAND_PUT_ELIGIBILITY,    COMMAND_SET_ROLES,    COMMAND_SET_ROLE_EXPIRY,
                                               COMMAND_REMOVE_ELIGIBILITY, COMMAND_REMOVE_POLICY};
     struct command singles[ARRAY_LEN(types)];
     struct arena values = {0};
@@ -606,12 +615,12 @@ static void apply_changes(struct random_commands *world, struct command *command
             continue;
         singles[n] = (struct command){.type = types[i]};
         fill(world, &singles[n]);
-        if (singles[n].value.len > 0)
-            singles[n].value = arena_copy(&values, singles[n].value);
+        if (command_get_object(&singles[n]).len > 0)
+            command_set_object(&singles[n], arena_copy(&values, command_get_object(&singles[n])));
         n++;
     }
     *command = fixture_changes(world->store, singles, n);
-    command->count = random_chance(world, 10);
+    command->apply_changes.dry_run = random_chance(world, 10);
     arena_free(&values);
 }
 
@@ -631,14 +640,14 @@ static void fill(struct random_commands *world, struct command *command)
     case COMMAND_REVOKE_MATCHING:
         bulk_revoke(world, command);
         break;
-    case COMMAND_REGISTER:
-    case COMMAND_END_POINT:
-    case COMMAND_SESSION_BEGIN:
-    case COMMAND_SESSION_END:
-    case COMMAND_END_SESSION:
+    case COMMAND_REGISTER_POINT:
+    case COMMAND_DEREGISTER_POINT:
+    case COMMAND_REPORT_SESSION_START:
+    case COMMAND_REPORT_SESSION_END:
+    case COMMAND_TERMINATE_SESSION:
         about_point(world, command);
         break;
-    case COMMAND_RECEIPTS:
+    case COMMAND_RECORD_RECEIPTS:
         give_receipt(world, command);
         break;
     case COMMAND_ADVANCE:
@@ -651,7 +660,8 @@ static void fill(struct random_commands *world, struct command *command)
         break;
     case COMMAND_PREFER_LEADER:
         command->principal = caller(world);
-        command->value = slice_of("\n\2\10\2\n\2\10\1", 4 * random_pick(world, 3)); /* none; 2; 2 and 1 */
+        command->prefer_leader.preference =
+            slice_of("\n\2\10\2\n\2\10\1", 4 * random_pick(world, 3)); /* none; 2; 2 and 1 */
         break;
     case COMMAND_REPORT_EXPOSURES:
         report_exposures(world, command);
@@ -659,24 +669,24 @@ static void fill(struct random_commands *world, struct command *command)
     case COMMAND_RESOLVE_EXPOSURE:
         attest_exposure(world, command);
         break;
-    case COMMAND_ALLOW_FAR_NODES:
+    case COMMAND_ALLOW_DISTANT_NODES:
         break;
     case COMMAND_SET_CATALOG:
         set_catalog(world, command);
         break;
-    case COMMAND_REPORT_STANDING:
+    case COMMAND_REPORT_STANDING_ACCESS:
         report_standing(world, command);
         break;
     case COMMAND_RECORD_USE:
         record_use(world, command);
         break;
-    case COMMAND_SET_ROLE_TERM:
+    case COMMAND_SET_ROLE_EXPIRY:
         set_role_expiry(world, command);
         break;
     case COMMAND_APPLY_CHANGES:
         apply_changes(world, command);
         break;
-    case COMMAND_REPORT_DOOR:
+    case COMMAND_REPORT_PROBE_RESULT:
         report_door(world, command);
         break;
     default:
@@ -705,14 +715,14 @@ static enum command_type some_type(struct random_commands *world)
         {COMMAND_REVOKE, 15},
         {COMMAND_ADVANCE, 150},
         {COMMAND_SET_ROLES, 20},
-        {COMMAND_REGISTER, 10},
-        {COMMAND_RECEIPTS, 40},
-        {COMMAND_END_POINT, 10},
+        {COMMAND_REGISTER_POINT, 10},
+        {COMMAND_RECORD_RECEIPTS, 40},
+        {COMMAND_DEREGISTER_POINT, 10},
         {COMMAND_REPORT_EXPOSURES, 30},
         {COMMAND_RESOLVE_EXPOSURE, 15},
-        {COMMAND_SESSION_BEGIN, 30},
-        {COMMAND_SESSION_END, 40},
-        {COMMAND_END_SESSION, 10},
+        {COMMAND_REPORT_SESSION_START, 30},
+        {COMMAND_REPORT_SESSION_END, 40},
+        {COMMAND_TERMINATE_SESSION, 10},
         {COMMAND_REVOKE_MATCHING, 8},
         {COMMAND_APPLY_POLICY, 12},
         {COMMAND_REMOVE_POLICY, 2},
@@ -721,41 +731,41 @@ static enum command_type some_type(struct random_commands *world)
         {COMMAND_OFFBOARD, 3},
         {COMMAND_PUT_ELIGIBILITY, 60},
         {COMMAND_REMOVE_ELIGIBILITY, 4},
-        {COMMAND_CERTIFY, 10},
+        {COMMAND_CERTIFY_ELIGIBILITY, 10},
         {COMMAND_START_CAMPAIGN, 6},
         {COMMAND_CLOSE_CAMPAIGN, 6},
         {COMMAND_CLOSE_REVIEW, 40},
         {COMMAND_SET_TOKEN, 30},
-        {COMMAND_HOOK_DONE, 5},
-        {COMMAND_SET_DOMAIN, 5},
+        {COMMAND_SET_WEBHOOK_CURSOR, 5},
+        {COMMAND_SET_LOCAL_DOMAIN, 5},
         {COMMAND_BEGIN_EPOCH, 1},
         {COMMAND_OPEN_CLUSTER, 100},
-        {COMMAND_SET_LEVEL, 1},
+        {COMMAND_SET_FEATURE_LEVEL, 1},
         {COMMAND_SET_LIFECYCLE, 8},
         {COMMAND_CONFIRM_HOLD, 8},
         {COMMAND_DISMISS_HOLD, 8},
-        {COMMAND_DOUBT_TIME, 1},
-        {COMMAND_ALLOW_FAR_NODES, 1},
+        {COMMAND_MARK_TIME_UNVERIFIED, 1},
+        {COMMAND_ALLOW_DISTANT_NODES, 1},
         {COMMAND_PREFER_LEADER, 4},
         {COMMAND_RECORD_USE, 20},
-        {COMMAND_REPORT_DOOR, 20},
-        {COMMAND_REPORT_STANDING, 20},
+        {COMMAND_REPORT_PROBE_RESULT, 20},
+        {COMMAND_REPORT_STANDING_ACCESS, 20},
         {COMMAND_SET_CATALOG, 15},
-        {COMMAND_SET_ROLE_TERM, 10},
+        {COMMAND_SET_ROLE_EXPIRY, 10},
         {COMMAND_APPLY_CHANGES, 20},
         {COMMAND_SET_TIME, 20},
-        {COMMAND_PUT_SCIM_SENDER, 10},
-        {COMMAND_REMOVE_SCIM_SENDER, 1},
-        {COMMAND_SCIM_PUT, 30},
-        {COMMAND_SCIM_DELETE, 4},
-        {COMMAND_SCIM_MEMBERS, 10},
-        {COMMAND_ENABLE, 30},
+        {COMMAND_PUT_SCIM_CLIENT, 10},
+        {COMMAND_REMOVE_SCIM_CLIENT, 1},
+        {COMMAND_PUT_SCIM_RESOURCE, 30},
+        {COMMAND_DELETE_SCIM_RESOURCE, 4},
+        {COMMAND_UPDATE_SCIM_MEMBERS, 10},
+        {COMMAND_ENABLE_ACCOUNT, 30},
         {COMMAND_LOG_IN, 60},
         {COMMAND_RENEW_LOGIN, 30},
         {COMMAND_LOG_OUT, 15},
         {COMMAND_PUT_ISSUER, 10},
         {COMMAND_REMOVE_ISSUER, 1},
-        {COMMAND_FREE_NAME, 10},
+        {COMMAND_RELEASE_NAME, 10},
         {COMMAND_REGISTER_CERTIFICATE, 10},
         {COMMAND_ADD_ACCOUNT, 20},
         {COMMAND_REMOVE_ACCOUNT, 5},
@@ -771,10 +781,11 @@ static enum command_type some_type(struct random_commands *world)
 
 static bool takes_a_key(enum command_type type)
 {
-    return type != COMMAND_ADVANCE && type != COMMAND_RECEIPTS && type != COMMAND_END_POINT &&
-           type != COMMAND_HOOK_DONE && type != COMMAND_SESSION_BEGIN && type != COMMAND_SESSION_END &&
-           type != COMMAND_REGISTER && type != COMMAND_BEGIN_EPOCH && type != COMMAND_DOUBT_TIME &&
-           type != COMMAND_ALLOW_FAR_NODES && type != COMMAND_REPORT_EXPOSURES;
+    return type != COMMAND_ADVANCE && type != COMMAND_RECORD_RECEIPTS && type != COMMAND_DEREGISTER_POINT &&
+           type != COMMAND_SET_WEBHOOK_CURSOR && type != COMMAND_REPORT_SESSION_START &&
+           type != COMMAND_REPORT_SESSION_END && type != COMMAND_REGISTER_POINT && type != COMMAND_BEGIN_EPOCH &&
+           type != COMMAND_MARK_TIME_UNVERIFIED && type != COMMAND_ALLOW_DISTANT_NODES &&
+           type != COMMAND_REPORT_EXPOSURES;
 }
 
 /* --- what tests see ----------------------------------------------------------------------------------------------- */

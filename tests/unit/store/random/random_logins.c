@@ -33,7 +33,7 @@ static bool some_login(struct random_commands *world, struct login *login)
 static void end_value(struct random_commands *world, struct command *command, lapse_result encoded)
 {
     CHECK(lapse_is_ok(encoded));
-    command->value = buf_slice(&world->value);
+    command_set_object(command, buf_slice(&world->value));
 }
 
 static void log_in(struct random_commands *world, struct command *command)
@@ -71,12 +71,12 @@ static void log_out(struct random_commands *world, struct command *command)
     bool found = some_login(world, &login);
     struct slice subject = found ? login.subject : random_person(world);
     if (found && random_chance(world, 50))
-        command->name = random_keep(world, login.name);
+        command->log_out.name = random_keep(world, login.name);
     else
-        command->member = random_keep(world, subject);
+        command->log_out.subject = random_keep(world, subject);
     if (random_chance(world, 40))
         command->principal = random_chance(world, 50) ? (struct slice){0} : random_keep(world, subject);
-    command->text = slice_str(random_chance(world, 50) ? "a laptop is gone" : "");
+    command->log_out.reason = slice_str(random_chance(world, 50) ? "a laptop is gone" : "");
 }
 
 /* Mostly in the place of the one that is there. */
@@ -91,7 +91,7 @@ static void put_issuer(struct random_commands *world, struct command *command)
     for (uint32_t i = 0; (object = store_object_at(world->store, OBJECT_ISSUER, i)) != NULL; i++)
         if (slice_equal(object->name, issuer.name) && random_chance(world, 80) &&
             lapse_is_ok(issuer_decode(object->value, &was, NULL))) {
-            command->revision = was->version;
+            command->put_issuer.expected_version = was->version;
             issuer_free(was);
         }
     end_value(world, command, issuer_encode(&issuer, random_value(world)));
@@ -125,12 +125,13 @@ static struct slice some_name(struct random_commands *world, enum object_kind ki
 static void put_sender(struct random_commands *world, struct command *command)
 {
     struct wire_writer writer = wire_writer(random_value(world));
-    command->count = random_chance(world, 20);
-    command->until_ms = -(int64_t)(command->count * random_pick(world, 100));
+    command->put_scim_client.rotate = random_chance(world, 20);
+    command->put_scim_client.overlap_ms = command->put_scim_client.rotate * random_pick(world, 100);
     scim_client_write(&writer,
-                      &(struct scim_client){slice_str("hr"), command->count ? (struct slice){0} : some_issuer(world),
+                      &(struct scim_client){slice_str("hr"),
+                                            command->put_scim_client.rotate ? (struct slice){0} : some_issuer(world),
                                             some_key(world)});
-    command->value = buf_slice(&world->value);
+    command->put_scim_client.client = buf_slice(&world->value);
 }
 
 /* About three users and two groups. */
@@ -140,16 +141,17 @@ static void word_of_sender(struct random_commands *world, struct command *comman
         "hr Users 00000000000000000000000000000001", "hr Users 00000000000000000000000000000002",
         "hr Users 00000000000000000000000000000003", "hr Groups 00000000000000000000000000000004",
         "hr Groups 00000000000000000000000000000005"};
-    uint32_t i = command->type == COMMAND_SCIM_MEMBERS ? 3 + random_pick(world, 2) : random_pick(world, 5);
+    uint32_t i = command->type == COMMAND_UPDATE_SCIM_MEMBERS ? 3 + random_pick(world, 2) : random_pick(world, 5);
     struct scim_resource was = {0}, now = {slice_str(names[i]), slice_str(i == 3 ? "dba" : i == 4 ? "ops" : names[i])};
     const struct object *object = store_object(world->store, OBJECT_SCIM_RESOURCE, now.name);
     struct wire_writer writer = wire_writer(random_value(world));
     command->principal = (struct slice){0};
-    if (command->type != COMMAND_SCIM_PUT) {
-        command->name = now.name;
-        command->count = command->type == COMMAND_SCIM_MEMBERS && random_chance(world, 40);
-        command->value = command->type == COMMAND_SCIM_MEMBERS ? scim_id_of(slice_str(names[random_pick(world, 3)]))
-                                                               : (struct slice){0};
+    if (command->type != COMMAND_PUT_SCIM_RESOURCE) {
+        command_set_name(command, now.name);
+        if (command->type == COMMAND_UPDATE_SCIM_MEMBERS) {
+            command->update_scim_members.add = random_chance(world, 40);
+            command->update_scim_members.user_ids = scim_id_of(slice_str(names[random_pick(world, 3)]));
+        }
         return;
     }
     CHECK(object == NULL || scim_resource_read(object->value, &was));
@@ -160,8 +162,8 @@ static void word_of_sender(struct random_commands *world, struct command *comman
         now.external_name = slice_str(random_chance(world, 50) ? "dba" : "renamed");
     }
     scim_resource_write(&writer, &now);
-    command->revision = was.revision;
-    command->value = buf_slice(&world->value);
+    command->put_scim_resource.expected_revision = was.revision;
+    command->put_scim_resource.resource = buf_slice(&world->value);
 }
 
 void random_login_fill(struct random_commands *world, struct command *command)
@@ -179,34 +181,34 @@ void random_login_fill(struct random_commands *world, struct command *command)
         put_issuer(world, command);
         break;
     case COMMAND_REMOVE_ISSUER:
-        command->name = some_issuer(world);
-        command->text = slice_str("moved");
+        command->remove_issuer.name = some_issuer(world);
+        command->remove_issuer.reason = slice_str("moved");
         break;
     case COMMAND_REGISTER_CERTIFICATE:
-        command->until_ms = 1 + (int64_t)random_pick(world, 1000000);
+        command->register_certificate.expires_ms = 1 + (int64_t)random_pick(world, 1000000);
         break;
     case COMMAND_ADD_ACCOUNT:
         add_account(world, command);
         break;
     case COMMAND_REMOVE_ACCOUNT:
-        command->name = some_name(world, OBJECT_ACCOUNT, "corp nobody");
+        command->remove_account.name = some_name(world, OBJECT_ACCOUNT, "corp nobody");
         break;
-    case COMMAND_PUT_SCIM_SENDER:
+    case COMMAND_PUT_SCIM_CLIENT:
         put_sender(world, command);
         break;
-    case COMMAND_REMOVE_SCIM_SENDER:
-        command->name = slice_str("hr");
+    case COMMAND_REMOVE_SCIM_CLIENT:
+        command->remove_scim_client.name = slice_str("hr");
         break;
-    case COMMAND_SCIM_PUT:
-    case COMMAND_SCIM_DELETE:
-    case COMMAND_SCIM_MEMBERS:
+    case COMMAND_PUT_SCIM_RESOURCE:
+    case COMMAND_DELETE_SCIM_RESOURCE:
+    case COMMAND_UPDATE_SCIM_MEMBERS:
         word_of_sender(world, command);
         break;
-    case COMMAND_ENABLE:
-        command->name = some_name(world, OBJECT_LEAVER, "corp nobody");
+    case COMMAND_ENABLE_ACCOUNT:
+        command->enable_account.name = some_name(world, OBJECT_LEAVER, "corp nobody");
         break;
     default:
-        command->name = random_person(world);
+        command_set_name(command, random_person(world));
     }
 }
 

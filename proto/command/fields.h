@@ -1,0 +1,71 @@
+/* The types of the fields of commands. The generated header proto/commands.h uses them; include command.h instead. */
+#ifndef LAPSE_PROTO_COMMAND_FIELDS_H
+#define LAPSE_PROTO_COMMAND_FIELDS_H
+
+#include "proto/grant/grant.h"
+
+/* An idempotency key: SHA-256 of (principal, request_id), cut to 16 bytes; all zero: none. */
+struct request_key {
+    uint8_t bytes[16];
+};
+
+/* Selects grants. A grant must match all members that are set; an empty filter selects all grants. */
+struct store_filter {
+    struct slice subject, resource /* covered by or equal */, requester, approver, ticket, policy;
+    struct grant_id parent;
+    struct grant_id task_id;
+    uint32_t states;         /* bit set of 1 << grant_state; 0: all */
+    uint64_t policy_version; /* with `policy`; 0: any */
+    struct slice binding;    /* the SPIFFE ID that it is bound to */
+    struct slice label;      /* "key=value" */
+    struct slice person;     /* its subject, requester or responsible person */
+    struct slice responsible;
+};
+
+/* What a point ends when access ends, of the sessions that it had let in. The numbers are those of
+ * lapse.v1.TerminationMode. */
+enum termination_mode {
+    TERMINATION_NONE = 0,
+    TERMINATION_WHILE_RUNNING = 1, /* while its process runs */
+    TERMINATION_ALWAYS = 2,        /* also when its lease runs out or its process dies */
+    TERMINATION_CANCEL_ONLY = 3    /* it can only ask a server to stop */
+};
+
+/* The numbers are those of lapse.v1.ToolCallOutcome. */
+enum tool_call_outcome {
+    TOOL_CALL_COMPLETED = 1,
+    TOOL_CALL_KILLED = 2,
+    TOOL_CALL_NOT_SENT = 3,
+    TOOL_CALL_CANCEL_REQUESTED = 4
+};
+
+/* Why an instance of an enforcement point was removed. The numbers are those of lapse.disk.v1.DeregistrationCause. */
+enum point_end {
+    POINT_END_LEASE_EXPIRED = 1,
+    POINT_END_LEFT = 2,
+    POINT_END_FENCED = 3,
+    POINT_END_LEFT_OPEN = 4 /* as LEFT, but something that it had let in goes on */
+};
+
+/* The numbers are those of lapse.v1.ReviewVerdict. */
+enum review_verdict { REVIEW_JUSTIFIED = 1, REVIEW_MISUSED = 2 };
+
+/* What happens to live grants when cluster time is ahead of the real time. They would last longer than intended, by as
+ * much as the time was ahead. The numbers are those of lapse.disk.v1.TimeCorrectionGrants. */
+enum time_grants {
+    TIME_GRANTS_UNSPECIFIED = 0, /* The command fails if any grant is approved or active. */
+    TIME_GRANTS_KEEP = 1,
+    TIME_GRANTS_REVOKE = 2
+};
+
+/* The fields of a message. Feature levels use layouts to inspect an encoded command. */
+struct message_layout {
+    const struct field_layout *fields; /* Terminated by the number 0. */
+};
+
+struct field_layout {
+    uint32_t number;
+    const struct message_layout *message; /* NULL unless the field is a message. */
+};
+
+#endif
