@@ -1,17 +1,15 @@
-/* The leader's side of writing: waiting commands become an entry, one per loop iteration.
+/* The leader's side of writing. Waiting commands are batched into one entry per loop iteration.
  *
- *   forwarded by others --+--> what ends access --.
- *   taken here -----------'--> all else ----------+--> an entry of up to LIMIT_ENTRY_COMMANDS, under one cluster time
- *   deadlines passed -----------------------------'    (at most one ADVANCE in the log at a time, in its own entry
- *                                                      behind the other, so that none of them waits for it)
+ *   forwarded by other nodes --+--> commands that end access --.
+ *   accepted by this node -----'--> all other commands --------+--> entry of up to LIMIT_ENTRY_COMMANDS, one time
+ *   expired deadlines --> ADVANCE, in a separate entry after that one; at most one is in the log at a time
  *
- * A command in the log can't be overtaken. So the log holds only as many other commands that aren't applied yet as are
- * needed to keep the disks busy (LIMIT_OTHERS_AHEAD_BYTES). The rest waits here, where a revocation can overtake it. In
- * turn, each entry has slots that commands which end access can't take.
+ * A command in the log cannot be overtaken. The log therefore holds only enough unapplied commands of the second kind
+ * to keep the disks busy (LIMIT_OTHERS_AHEAD_BYTES). The others wait here, where a revocation can overtake them.
+ * Conversely, each entry has slots that commands which end access cannot use.
  *
- * raft/time/throttle.h decides when, and how many deadlines at once.
- *
- * The store recognises repeated request keys; nothing is compared here. */
+ * raft/time/throttle.h determines the timing and the number of deadlines per ADVANCE. The store, not this file,
+ * deduplicates request keys. */
 #include "raft/limits.h"
 #include "raft/replica/limits.h"
 #include "raft/replica/replica_internal.h"
@@ -24,10 +22,10 @@
 #include "proto/model.h"
 #include "store/operations/command_validate.h"
 
-/* Of an entry's places. */
+/* Number of an entry's slots that commands which end access may use. */
 #define ENDS_PER_ENTRY (LIMIT_ENTRY_COMMANDS / 4 * 3)
 
-/* --- Commands from other nodes --- */
+/* --- Commands from other nodes ------------------------------------------------------------------------------------ */
 
 static uint32_t roles_bound_to(const struct store *store, struct slice member)
 {
@@ -38,8 +36,9 @@ static uint32_t roles_bound_to(const struct store *store, struct slice member)
     return 0;
 }
 
-/* What a full disk has no room for. The end of a session takes no access away, and can be asked for again and again. */
-static bool makes_access(const struct replica *replica, const struct command *command)
+/* Returns true for commands that are refused while disk space or memory is low. This includes terminating a session,
+ * which removes no access and can be requested any number of times. */
+static bool creates_access(const struct replica *replica, const struct command *command)
 {
     struct scim_resource resource = {0};
     struct change_set set = {0};
@@ -47,8 +46,8 @@ static bool makes_access(const struct replica *replica, const struct command *co
     struct command_set_role_expiry change;
     switch (command->type) {
     case COMMAND_TERMINATE_SESSION:
-    case COMMAND_RECORD_USE:  /* it waits where it was counted */
-    case COMMAND_SET_CATALOG: /* its point says it again */
+    case COMMAND_RECORD_USE:  /* The reporter keeps the records and retries. */
+    case COMMAND_SET_CATALOG: /* The enforcement point sends it again. */
     case COMMAND_REQUEST:
     case COMMAND_APPROVE:
     case COMMAND_SET_TOKEN:
@@ -56,20 +55,21 @@ static bool makes_access(const struct replica *replica, const struct command *co
     case COMMAND_CERTIFY_ELIGIBILITY:
     case COMMAND_ENABLE_ACCOUNT:
         return true;
-    case COMMAND_PUT_SCIM_RESOURCE: /* what can't disable anybody only takes room */
+    case COMMAND_PUT_SCIM_RESOURCE: /* Unless it disables a user, it only consumes space. */
         return !scim_resource_read(command->put_scim_resource.resource, &resource) || !resource.inactive;
     case COMMAND_APPLY_CHANGES:
         for (bool good = change_set_read(command->apply_changes.changes, &set);
              good && change_item_next(&set.items, &item);) {
             const struct command one = change_item_command(command, &set, &item);
-            if (makes_access(replica, &one))
+            if (creates_access(replica, &one))
                 return true;
         }
         return false;
     case COMMAND_UPDATE_SCIM_MEMBERS:
         return command->update_scim_members.add;
     case COMMAND_SET_ROLES:
-    case COMMAND_SET_ROLE_EXPIRY: /* a full disk takes nobody's role: they can still be certified */
+    case COMMAND_SET_ROLE_EXPIRY:
+        /* Existing roles can still be recertified, so a full disk does not make them expire. */
         change = command_role_change(command);
         return (change.roles & ~roles_bound_to(replica->store, change.member)) != 0;
     default:
@@ -98,7 +98,7 @@ enum lane replica_lane_of(const struct replica *replica, const struct command *c
     case COMMAND_SET_ROLES:
     case COMMAND_PUT_SCIM_RESOURCE:
     case COMMAND_UPDATE_SCIM_MEMBERS:
-        return makes_access(replica, command) ? LANE_OTHERS : LANE_ENDS;
+        return creates_access(replica, command) ? LANE_OTHERS : LANE_ENDS;
     default:
         return LANE_OTHERS;
     }
@@ -107,21 +107,21 @@ enum lane replica_lane_of(const struct replica *replica, const struct command *c
 lapse_result replica_admits(const struct replica *replica, struct slice bytes, struct lapse_error *error)
 {
     struct command command;
-    bool has_room = lapse_is_ok(replica_space_admits(replica, NULL));
-    if ((has_room && replica_short_of_memory(replica) == 0) || !lapse_is_ok(command_decode(bytes, &command)) ||
-        !makes_access(replica, &command))
+    bool has_space = lapse_is_ok(replica_space_admits(replica, NULL));
+    if ((has_space && replica_short_of_memory(replica) == 0) || !lapse_is_ok(command_decode(bytes, &command)) ||
+        !creates_access(replica, &command))
         return lapse_ok();
-    return has_room ? replica_memory_admits(replica, &command, error) : replica_space_admits(replica, error);
+    return has_space ? replica_memory_admits(replica, &command, error) : replica_space_admits(replica, error);
 }
 
-static bool is_the_clusters_own(enum command_type type)
+static bool is_internal_command(enum command_type type)
 {
     return type == COMMAND_ADVANCE || type == COMMAND_INIT || type == COMMAND_RECORD_RECEIPTS ||
            type == COMMAND_DEREGISTER_POINT || type == COMMAND_BEGIN_EPOCH || type == COMMAND_MARK_TIME_UNVERIFIED ||
            type == COMMAND_SET_WEBHOOK_CURSOR || type == COMMAND_ALLOW_DISTANT_NODES;
 }
 
-/* All that the node which took the call has checked, again: no node smuggles a command past the rules. */
+/* Repeats all checks that the forwarding node has made, so that no node can bypass them. */
 static lapse_result check_forwarded(const struct replica *replica, struct slice bytes, enum lane *lane,
                                     struct lapse_error *error)
 {
@@ -135,27 +135,27 @@ static lapse_result check_forwarded(const struct replica *replica, struct slice 
     const struct forwarded_list *list = &replica->batch.lanes[*lane];
     if (list->n >= replica->options.waiting_max || list->bytes + bytes.len > LIMIT_FORWARDED_BYTES)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the leader has too many commands waiting; try again later");
-    if (is_the_clusters_own(command.type))
+    if (is_internal_command(command.type))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "only the cluster itself may issue this command");
-    /* Only the leader knows whether all nodes can follow (node/core/core_upgrade.c), and whether their clocks agree with the
-     * time that somebody says (replica_clock_admits), so nobody else asks for it. */
+    /* Only the leader may issue these commands. It alone can verify that all nodes support a level
+     * (node/core/core_upgrade.c) and that their clocks agree with a proposed time (replica_clock_admits). */
     if (command.type == COMMAND_SET_FEATURE_LEVEL || command.type == COMMAND_SET_TIME)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "only the leader may issue this command");
-    /* The sender has applied more than this leader, if both are right: it sends the command again. */
+    /* If both nodes are correct, the sender has applied more than this leader. It will retry. */
     if (!lapse_is_ok(level_admits(store_level(replica->store), bytes, error)))
         return lapse_fail(error, LAPSE_UNAVAILABLE, "the leader has not applied the new feature level yet");
     lapse_result result = command_validate(&command, error);
     return lapse_is_ok(result) ? replica_admits(replica, bytes, error) : result;
 }
 
-/* If the network holds a frame back for long, its sender has meanwhile told the caller that the outcome is unknown, and
- * the caller may have been refused elsewhere. The frame echoes the newest stamp of ours that the sender had, which
- * bounds its age: one round trip, if nothing was held back. Commands that are still wanted are sent again. */
+/* Returns true if a FORWARD frame was delayed for too long. Its sender may by now have reported an unknown outcome, and
+ * the caller may have been refused by another node. The echoed stamp bounds the frame's age, which is normally one
+ * round trip. Commands that are still wanted are resent. */
 static bool is_stale(const struct replica *replica, uint64_t from, const struct message *message)
 {
     int64_t echo_us = replica_echo_us(replica, &message->envelope);
     int64_t age_us_max = replica_round_trip_us(replica, from) + 2000ll * replica->options.election_timeout_ms;
-    if (message->envelope.echo_life == 0) /* it has never heard from us: nothing tells */
+    if (message->envelope.echo_life == 0) /* The sender has received no frame from this node, so the age is unknown. */
         return false;
     return echo_us == 0 || replica->now.boot_us - echo_us > age_us_max;
 }
@@ -183,7 +183,7 @@ void replica_batch_forwarded(struct replica *replica, uint64_t from, const struc
             list->bytes += item->len;
             continue;
         }
-        /* One that does not fit is told by its caller's own timeout. */
+        /* If a refusal does not fit, its write times out at the sender instead. */
         struct message_refusal refusal = {command.sequence, error.code, slice_str(error.message)};
         if (!lapse_is_ok(message_refused_add(&refusals, refusal)))
             break;
@@ -213,9 +213,10 @@ void replica_batch_clear(struct replica *replica)
     replica->batch.advancing = replica->batch.setting_time = false;
 }
 
-/* --- Entries --- */
+/* --- Entries ------------------------------------------------------------------------------------------------------ */
 
-/* The earliest moment at which something of the lane may go; INT64_MAX: when something else has happened. */
+/* Returns the earliest time at which commands of the lane may be appended, or INT64_MAX if the lane is empty or
+ * blocked. */
 static int64_t lane_due_us(const struct replica *replica, enum lane lane)
 {
     if (replica->batch.lanes[lane].n == 0 && replica->writes.lists[WRITE_UNSENT + lane].n == 0)
@@ -261,8 +262,8 @@ void replica_batch_add_own(struct entry_writer *writer, const struct command *co
     buf_free(&bytes);
 }
 
-/* In the order of arrival: first what others sent, then our own. */
-static void fill_from(struct replica *replica, enum lane lane, uint32_t max, struct entry_writer *writer)
+/* Adds commands of a lane in order of arrival, first forwarded ones and then local ones. */
+static void fill_from_lane(struct replica *replica, enum lane lane, uint32_t max, struct entry_writer *writer)
 {
     struct forwarded_list *list = &replica->batch.lanes[lane];
     struct replica_write *write;
@@ -280,15 +281,15 @@ static void fill_from(struct replica *replica, enum lane lane, uint32_t max, str
     }
 }
 
-static uint32_t take_commands(struct replica *replica, int64_t time_ms, struct log_entry *entry)
+static uint32_t build_command_entry(struct replica *replica, int64_t time_ms, struct log_entry *entry)
 {
     struct entry_writer writer;
     int64_t now_us = replica->now.boot_us;
     entry_begin(&writer, time_ms);
     if (lane_due_us(replica, LANE_ENDS) <= now_us)
-        fill_from(replica, LANE_ENDS, ENDS_PER_ENTRY, &writer);
+        fill_from_lane(replica, LANE_ENDS, ENDS_PER_ENTRY, &writer);
     if (lane_due_us(replica, LANE_OTHERS) <= now_us)
-        fill_from(replica, LANE_OTHERS, LIMIT_ENTRY_COMMANDS, &writer);
+        fill_from_lane(replica, LANE_OTHERS, LIMIT_ENTRY_COMMANDS, &writer);
     if (writer.n == 0) {
         entry_abort(&writer);
         return 0;
@@ -298,7 +299,7 @@ static uint32_t take_commands(struct replica *replica, int64_t time_ms, struct l
     return 1;
 }
 
-static uint32_t take_advance(struct replica *replica, int64_t time_ms, struct log_entry *entry)
+static uint32_t build_advance_entry(struct replica *replica, int64_t time_ms, struct log_entry *entry)
 {
     struct entry_writer writer;
     if (advance_due_us(replica) > replica->now.boot_us)
@@ -317,7 +318,7 @@ void replica_batch_flush(struct replica *replica)
     struct log_entry entries[2];
     if (replica->stopped || replica->state != REPLICA_LEADER)
         return;
-    /* Only with an entry of its own term does a leader learn what is committed. */
+    /* A leader learns the commit index only by committing an entry of its own term. */
     if (replica->term_entry == 0 && consensus_can_submit(replica->core)) {
         struct log_entry barrier = {.type = RAFT_BARRIER};
         replica_batch_submit(replica, &barrier, 1);
@@ -328,8 +329,8 @@ void replica_batch_flush(struct replica *replica)
     if (!may_batch(replica))
         return;
     int64_t time_ms = cluster_clock_stamp_ms(&replica->clock, replica->now.boot_us);
-    uint32_t n = take_commands(replica, time_ms, entries);
-    n += take_advance(replica, time_ms, &entries[n]);
+    uint32_t n = build_command_entry(replica, time_ms, entries);
+    n += build_advance_entry(replica, time_ms, &entries[n]);
     if (n > 0)
         replica_batch_submit(replica, entries, n);
 }

@@ -4,9 +4,9 @@
  * once it has had enough time to synchronize, because many virtual machines never set that flag. The majority's time is
  * adopted if it is plausible (raft/time/cluster_clock.h). Otherwise cluster time is unverified:
  *
- *   cold start --plausible wall clocks----------> verified <------------------------------------.
- *        '------implausible or unset clocks-----> MARK_TIME_UNVERIFIED: all access is denied              |
- *                                                   '--the clocks or an operator set the time: SET_TIME
+ *   cold start --plausible wall clocks--------> verified <-----------------------------------------------.
+ *        '------implausible or unset clocks---> MARK_TIME_UNVERIFIED: all access is denied               |
+ *                                                 '--the clocks or an operator set the time: SET_TIME ---'
  *
  * While it is unverified, cluster time continues from the last entry. Revocations, locks and all other writes still
  * work, but no grant allows access, because its deadline may have passed. The store records this state, so that it
