@@ -900,7 +900,7 @@ class ByAProgram(unittest.TestCase):
         grant = cluster.request_active(actions=["read"])
         eventually("dev1 is a member", lambda: "dev1 on-call team\n" in members.read_text())
         page = fetch(port, "/metrics")[2]
-        self.assertIn("\nlapse_agent_sessions 1\n", page)
+        self.assertIn("\nlapse_guard_sessions 1\n", page)
         broken = cluster.dir / "ldap-group.members.broken"
         broken.touch()
         cluster.lapse("operator", "revoke", grant.id, "--reason", "over", code=CONFLICT)
