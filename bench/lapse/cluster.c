@@ -96,7 +96,7 @@ void cluster_user(const struct system *system, const char *name, uint32_t node, 
     user->options = (struct lapse_client_options){.endpoints = user->endpoints,
                                                   .certificate = user->certificate,
                                                   .key = user->key,
-                                                  .authorities = user->authorities,
+                                                  .ca_file = user->authorities,
                                                   .backoff_max_ms = 100,
                                                   .fixed_endpoints = node != 0};
 }

@@ -156,7 +156,7 @@ static lapse_result connect_as_operator(const char *endpoints, const char *direc
 {
     const struct files files = files_of(directory, "operator");
     const struct lapse_client_options options = {
-        .endpoints = endpoints, .certificate = files.certificate, .key = files.key, .authorities = files.ca};
+        .endpoints = endpoints, .certificate = files.certificate, .key = files.key, .ca_file = files.ca};
     return lapse_client_new(&options, client, error);
 }
 

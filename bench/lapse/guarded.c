@@ -23,7 +23,7 @@ struct item {
 struct session {
     struct item *item;
     struct lapse_guard_session *handle;
-    atomic_bool is_released; /* Set by the thread that calls lapse_guard_session_ended. */
+    atomic_bool is_released; /* Set by the thread that calls lapse_guard_session_close. */
 };
 
 struct point {
@@ -64,14 +64,14 @@ static bool is_denied(struct lapse_guard *guard, const struct item *item)
 {
     char subject[CLUSTER_TEXT_SIZE], resource[CLUSTER_TEXT_SIZE];
     const struct lapse_guard_query query = {
-        .subject = subject, .resource = resource, .action = CLUSTER_ACTION, .only_asks = true};
+        .subject = subject, .resource = resource, .action = CLUSTER_ACTION, .dry_run = true};
     struct lapse_guard_decision decision;
     cluster_item_subject(item->number, subject);
     cluster_item_resource(item->number, resource);
     return !lapse_guard_check(guard, &query, &decision) || strcmp(decision.grant, item->grant) != 0;
 }
 
-static void on_grant_gone(void *arg, const char *grant)
+static void on_grant_removed(void *arg, const char *grant)
 {
     struct point *point = arg;
     const struct guarded *guarded = point->guarded;
@@ -84,17 +84,18 @@ static void on_grant_gone(void *arg, const char *grant)
 static void on_grant(void *arg, const struct lapse_grant *grant)
 {
     if (grant->state == LAPSE_STATE_REVOKED)
-        on_grant_gone(arg, grant->id);
+        on_grant_removed(arg, grant->id);
 }
 
-static void on_end_session(void *arg, struct lapse_guard_session *handle, const struct lapse_guard_ending *ending)
+static void on_terminate_session(void *arg, struct lapse_guard_session *handle,
+                                 const struct lapse_guard_termination *ending)
 {
     struct session *session = lapse_guard_session_data(handle);
     (void)arg, (void)ending;
     if (atomic_exchange(&session->is_released, true))
         return;
     record_denial(session->item, bench_now_ns());
-    lapse_guard_session_ended(handle, NULL);
+    lapse_guard_session_close(handle, NULL);
 }
 
 static void on_state(void *arg, enum lapse_guard_state state, const char *message)
@@ -122,8 +123,10 @@ static lapse_result point_open(struct guarded *guarded, struct client_thread *th
                                struct point *point, struct lapse_error *error)
 {
     static const char *const scope[] = {CLUSTER_RESOURCES "*"};
-    static const struct lapse_guard_callbacks callbacks = {
-        .on_state = on_state, .on_end_session = on_end_session, .on_grant = on_grant, .on_grant_gone = on_grant_gone};
+    static const struct lapse_guard_callbacks callbacks = {.on_state = on_state,
+                                                           .on_terminate_session = on_terminate_session,
+                                                           .on_grant = on_grant,
+                                                           .on_grant_removed = on_grant_removed};
     char id[32];
     struct cluster_user user;
     cluster_default_client(guarded->cluster, "proxy1", &user);
@@ -203,7 +206,7 @@ static lapse_result session_open(struct session *session, struct lapse_guard *gu
         .grant = session->item->grant,
         .description = "lapse-bench",
         .data = session,
-        .stays = true};
+        .pinned = true};
     struct lapse_guard_decision decision;
     cluster_item_subject(session->item->number, subject);
     cluster_item_resource(session->item->number, resource);
@@ -249,7 +252,7 @@ void guarded_close(struct guarded *guarded)
     for (uint32_t i = 0; i < guarded->n_sessions; i++) {
         struct session *session = &guarded->sessions[i];
         if (session->handle != NULL && !atomic_exchange(&session->is_released, true))
-            lapse_guard_session_ended(session->handle, NULL);
+            lapse_guard_session_close(session->handle, NULL);
     }
     for (uint32_t i = 0; i < guarded->options.points; i++)
         point_close(guarded->points[i]);

@@ -32,10 +32,11 @@ struct lapse_points {
 };
 
 /* The point has no sessions, so nothing has to be ended. */
-static void on_end_session(void *arg, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+static void on_terminate_session(void *arg, struct lapse_guard_session *session,
+                                 const struct lapse_guard_termination *ending)
 {
     (void)arg, (void)ending;
-    lapse_guard_session_ended(session, NULL);
+    lapse_guard_session_close(session, NULL);
 }
 
 static void on_state(void *arg, enum lapse_guard_state state, const char *message)
@@ -52,13 +53,14 @@ static lapse_result point_open(struct client_thread *thread, const struct cluste
                                uint32_t lease_ms, struct point *point, struct lapse_error *error)
 {
     static const char *const scope[] = {CLUSTER_RESOURCES "*"};
-    static const struct lapse_guard_callbacks callbacks = {.on_state = on_state, .on_end_session = on_end_session};
+    static const struct lapse_guard_callbacks callbacks = {.on_state = on_state,
+                                                           .on_terminate_session = on_terminate_session};
     char id[32];
     struct lapse_guard_options options = {.id = id,
                                           .scope = scope,
                                           .n_scope = ARRAY_LEN(scope),
                                           .termination = LAPSE_TERMINATION_ALWAYS,
-                                          .session_end_ms = END_MS,
+                                          .terminate_timeout_ms = END_MS,
                                           .lease_ms = lease_ms,
                                           .client = user->options};
     options.client.backoff_max_ms = 0; /* as real ones: thousands that try again at once keep each other out */

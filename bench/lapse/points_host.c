@@ -100,7 +100,7 @@ int points_host_main(int argc, char **argv)
         mmap(NULL, sizeof(struct lapse_points_counts), PROT_READ | PROT_WRITE, MAP_SHARED, (int)numbers[0], 0);
     CHECK(shared != MAP_FAILED);
     const struct cluster_user user = {
-        .options = {.endpoints = argv[6], .certificate = argv[7], .key = argv[8], .authorities = argv[9]}};
+        .options = {.endpoints = argv[6], .certificate = argv[7], .key = argv[8], .ca_file = argv[9]}};
     if (!lapse_is_ok(lapse_points_open_here(&user, numbers[1], numbers[2], numbers[3], shared, &points, &error))) {
         fprintf(stderr, "%s\n", error.message);
         return EXIT_FAILURE;

@@ -124,7 +124,7 @@ static lapse_result check(struct access *access, uint32_t timeout_ms, struct lap
 
 static void say_end(const struct access *access, const char *verdict, const struct lapse_grant *grant)
 {
-    bool ended = lapse_grant_state_is_ended(grant->state);
+    bool ended = lapse_grant_state_is_terminal(grant->state);
     access_interrupt();
     fputs("lapse: access to ", stderr);
     output_text(stderr, access->resource);
@@ -215,7 +215,7 @@ static int take_news(struct access *access, const struct lapse_grant *grant, str
     bool due = waiting->told_us == 0 || clock_boot_us() - waiting->told_us >= REMIND_US ||
                grant->n_approvals != waiting->approvals;
     access->active = grant->state == LAPSE_STATE_ACTIVE;
-    if (lapse_grant_state_is_ended(grant->state)) {
+    if (lapse_grant_state_is_terminal(grant->state)) {
         fprintf(stderr, "lapse: %s is %s", grant->id, lapse_grant_state_name(grant->state));
         say_quoted(", by ", grant->ended_by);
         const bool by_itself = *grant->ended_by == '\0' && *grant->reason == '\0';

@@ -41,7 +41,7 @@ static void try_endpoint(struct checkup *checkup, const char *endpoint, bool may
     const struct lapse_client_options options = {.endpoints = endpoint,
                                                  .certificate = cli_text(cli, "cert"),
                                                  .key = cli_text(cli, "key"),
-                                                 .authorities = cli_text(cli, "ca"),
+                                                 .ca_file = cli_text(cli, "ca"),
                                                  .fixed_endpoints = true};
     struct checkup_node node = {0};
     struct lapse_found me;

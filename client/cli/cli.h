@@ -153,8 +153,8 @@ bool cli_print_completion(FILE *out, const char *shell);
 /* ---- exit.c */
 
 int cli_exit_code(enum lapse_code code);
-/* A callback for lapse_client_on_call_end, with the `struct cli`: remembers the last call for cli_fail and output_json_answer. */
-void cli_note_call(void *arg, const struct lapse_call_end *end);
+/* A callback for lapse_client_set_call_observer, with the `struct cli`: remembers the last call for cli_fail and output_json_answer. */
+void cli_note_call(void *arg, const struct lapse_call_info *end);
 /* The request id of the last call; "" when there was none. */
 const char *cli_request_id(void);
 /* Prints the error with the request id, by which the nodes' logs know the call, and what to do next. Returns the exit code. */

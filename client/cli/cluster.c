@@ -105,7 +105,7 @@ int cli_connect(struct cli *cli)
     const struct lapse_client_options options = {.endpoints = cli_text(cli, "endpoints"),
                                                  .certificate = cli_text(cli, "cert"),
                                                  .key = cli_text(cli, "key"),
-                                                 .authorities = cli_text(cli, "ca"),
+                                                 .ca_file = cli_text(cli, "ca"),
                                                  .stale = cli_given(cli, "stale"),
                                                  .fixed_endpoints = cli->has_fixed_endpoints,
                                                  .membership_file = cli_membership_file(cli)};
@@ -115,7 +115,7 @@ int cli_connect(struct cli *cli)
         return cli_fail(&error);
     if (!lapse_is_ok(lapse_client_new(&options, &cli->client, &error)))
         return cli_fail(&error);
-    lapse_client_on_call_end(cli->client, cli_note_call, cli);
+    lapse_client_set_call_observer(cli->client, cli_note_call, cli);
     return options.stale ? begin_stale(cli) : CLI_OK;
 }
 

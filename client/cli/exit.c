@@ -20,7 +20,7 @@ static struct {
     const struct cli *cli;
 } last_call;
 
-void cli_note_call(void *arg, const struct lapse_call_end *end)
+void cli_note_call(void *arg, const struct lapse_call_info *end)
 {
     last_call.cli = arg;
     (void)snprintf(last_call.request_id, sizeof last_call.request_id, "%s", end->request_id);

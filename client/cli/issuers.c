@@ -16,7 +16,7 @@ static bool try_at(struct cli *cli, const char *endpoint, const struct lapse_try
     const struct lapse_client_options options = {.endpoints = endpoint,
                                                  .certificate = cli_text(cli, "cert"),
                                                  .key = cli_text(cli, "key"),
-                                                 .authorities = cli_text(cli, "ca"),
+                                                 .ca_file = cli_text(cli, "ca"),
                                                  .fixed_endpoints = true};
     struct lapse_client *client = NULL;
     struct lapse_issuer_trial trial = {.error = ""};

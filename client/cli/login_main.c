@@ -150,7 +150,7 @@ static lapse_result expect_account(struct lapse_client *client, const uint8_t *k
 static lapse_result expect_at(struct cli *cli, const struct login_announced *announced, const char *authorities,
                               struct lapse_error *error)
 {
-    struct lapse_client_options options = {.endpoints = announced->endpoints, .authorities = authorities};
+    struct lapse_client_options options = {.endpoints = announced->endpoints, .ca_file = authorities};
     struct lapse_client *client;
     lapse_result result = find_certificate(cli, &options, error);
     if (lapse_is_ok(result))

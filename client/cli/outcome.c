@@ -208,7 +208,7 @@ int outcome_begin(struct outcome *outcome, struct cli *cli, const char **request
     if (outcome->waits && !outcome->is_required)
         return cli_usage_error(cli, "--wait requires --until enforced, which is the default");
     if (*request_id == NULL) {
-        lapse_request_id_make(outcome->request_id);
+        lapse_request_id_generate(outcome->request_id);
         *request_id = outcome->request_id;
     } else {
         (void)snprintf(outcome->request_id, sizeof outcome->request_id, "%s", *request_id);
@@ -220,7 +220,7 @@ int outcome_begin(struct outcome *outcome, struct cli *cli, const char **request
 static void restore_last_call(const struct outcome *outcome)
 {
     cli_note_call(outcome->cli,
-                  &(struct lapse_call_end){.request_id = outcome->request_id, .code = outcome->failure.code});
+                  &(struct lapse_call_info){.request_id = outcome->request_id, .code = outcome->failure.code});
 }
 
 bool outcome_retries(struct outcome *outcome, lapse_result result, struct lapse_error *error, enum lapse_wait *wait)
@@ -285,7 +285,7 @@ int outcome_fail(struct cli *cli, enum lapse_outcome outcome, const char *detail
     char request_id[LIMIT_REQUEST_ID + 1];
     (void)lapse_fail(&error, LAPSE_ABORTED, "%s: %s", output_outcome(outcome), detail);
     (void)snprintf(request_id, sizeof request_id, "%s", cli_request_id());
-    cli_note_call(cli, &(struct lapse_call_end){.request_id = request_id, .code = error.code});
+    cli_note_call(cli, &(struct lapse_call_info){.request_id = request_id, .code = error.code});
     return cli_fail_outcome(&error, outcome);
 }
 

@@ -354,7 +354,7 @@ bool output_has_exposures(const struct lapse_barrier *barrier)
 
 const char *output_reason(const char *verdict, const struct lapse_grant *nearest)
 {
-    const bool is_there = *nearest->id != '\0' && !lapse_grant_state_is_ended(nearest->state);
+    const bool is_there = *nearest->id != '\0' && !lapse_grant_state_is_terminal(nearest->state);
     return is_there || strcmp(verdict, "LOCKED") == 0 ? verdict : "NO_GRANT";
 }
 

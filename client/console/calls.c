@@ -34,7 +34,7 @@ struct call {
 /* Request id of the call that is ending, on a client's thread. */
 static _Thread_local char ending_id[LIMIT_REQUEST_ID + 1];
 
-void calls_on_end(void *arg, const struct lapse_call_end *end)
+void calls_on_end(void *arg, const struct lapse_call_info *end)
 {
     (void)arg;
     (void)snprintf(ending_id, sizeof ending_id, "%s", end->request_id);

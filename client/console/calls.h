@@ -11,8 +11,8 @@ struct calls;
 struct calls *calls_new(void);
 /* Call when all persons have ended. Accepts NULL. */
 void calls_free(struct calls *calls);
-/* A callback for lapse_client_on_call_end, for each client that makes calls. */
-void calls_on_end(void *arg, const struct lapse_call_end *end);
+/* A callback for lapse_client_set_call_observer, for each client that makes calls. */
+void calls_on_end(void *arg, const struct lapse_call_info *end);
 /* Serves a complete request of a known person. */
 void calls_serve(struct exchange *exchange);
 

@@ -83,7 +83,7 @@ static const char *give_request_id(const struct schema_message *message, json_t 
     bool is_empty = json_is_string(given) && json_string_length(given) == 0;
     if (place == NULL || (given != NULL && !json_is_null(given) && !is_empty))
         return json_string_value(given);
-    lapse_request_id_make(made);
+    lapse_request_id_generate(made);
     (void)json_object_del(place, "requestId");
     CHECK(json_object_set_new(place, "request_id", json_string(made)) == 0);
     return json_string_value(json_object_get(place, "request_id"));

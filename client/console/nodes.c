@@ -72,7 +72,7 @@ static lapse_result add(struct nodes *nodes, const char *endpoints, struct lapse
     const struct lapse_client_options options = {.endpoints = endpoints,
                                                  .certificate = nodes->credentials->certificate,
                                                  .key = nodes->credentials->key,
-                                                 .authorities = nodes->credentials->authorities,
+                                                 .ca_file = nodes->credentials->authorities,
                                                  .stale = true,
                                                  .fixed_endpoints = true};
     lapse_result result = lapse_client_new(&options, client, error);
@@ -81,7 +81,7 @@ static lapse_result add(struct nodes *nodes, const char *endpoints, struct lapse
     struct node *node = mem_calloc(1, sizeof *node);
     node->endpoints = mem_strdup(endpoints);
     node->client = *client;
-    lapse_client_on_call_end(node->client, calls_on_end, NULL);
+    lapse_client_set_call_observer(node->client, calls_on_end, NULL);
     CHECK(pthread_mutex_lock(&nodes->lock) == 0);
     STAILQ_INSERT_TAIL(&nodes->all, node, entry);
     CHECK(pthread_mutex_unlock(&nodes->lock) == 0);

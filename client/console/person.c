@@ -26,7 +26,7 @@ lapse_result person_new(const struct console_credentials *credentials, struct fe
     const struct lapse_client_options options = {.endpoints = credentials->endpoints,
                                                  .certificate = credentials->certificate,
                                                  .key = credentials->key,
-                                                 .authorities = credentials->authorities,
+                                                 .ca_file = credentials->authorities,
                                                  .fixed_endpoints = credentials->fixed_endpoints,
                                                  .membership_file = credentials->membership_file};
     struct person *person = mem_calloc(1, sizeof *person);
@@ -44,7 +44,7 @@ lapse_result person_new(const struct console_credentials *credentials, struct fe
         person_unref(person);
         return result;
     }
-    lapse_client_on_call_end(person->client, calls_on_end, NULL);
+    lapse_client_set_call_observer(person->client, calls_on_end, NULL);
     person->nodes = nodes_new(&person->credentials);
     person->watches = watches_new(person, feeds);
     *out = person;

@@ -22,7 +22,7 @@ static struct lapse_follow_args follow_with_request_id(const struct lapse_follow
     bool single = copy.revoke.grant_id != NULL && *copy.revoke.grant_id != '\0';
     const char **given = single ? &copy.revoke.request_id : &copy.bulk_revoke.request_id;
     if (*given == NULL || **given == '\0') {
-        lapse_request_id_make(id);
+        lapse_request_id_generate(id);
         *given = id;
     }
     return copy;
@@ -54,12 +54,12 @@ void lapse_grant_copy(const struct lapse_grant *grant, struct lapse_grant *copy)
     codec_copy(&schema_grant, grant, copy);
 }
 
-bool lapse_grant_state_is_ended(enum lapse_grant_state state)
+bool lapse_grant_state_is_terminal(enum lapse_grant_state state)
 {
     return state >= LAPSE_STATE_EXPIRED && state <= LAPSE_STATE_TIMED_OUT;
 }
 
-void lapse_request_id_make(char id[LAPSE_REQUEST_ID_SIZE])
+void lapse_request_id_generate(char id[LAPSE_REQUEST_ID_SIZE])
 {
     static const char digits[] = "0123456789abcdef";
     unsigned char b[16];

@@ -73,10 +73,10 @@ static void tell_end(const struct lapse_call *call, enum lapse_code code)
 {
     const struct lapse_client *client = call->client;
     int64_t begun_ms = call->pending.deadline_ms - call->timeout_ms;
-    const struct lapse_call_end end = {.request_id = call->id,
-                                       .method = call->method->path,
-                                       .code = code,
-                                       .duration_ms = (uint32_t)(clock_boot_ms() - begun_ms)};
+    const struct lapse_call_info end = {.request_id = call->id,
+                                        .method = call->method->path,
+                                        .code = code,
+                                        .duration_ms = (uint32_t)(clock_boot_ms() - begun_ms)};
     if (client->on_call_end != NULL)
         client->on_call_end(client->on_call_end_arg, &end);
 }
@@ -288,7 +288,7 @@ static const void *with_request_id(const struct call_method *method, const void 
         return args;
     }
     memcpy(copy, args, method->input->size);
-    lapse_request_id_make(id);
+    lapse_request_id_generate(id);
     *(const char **)((char *)copy + method->request_id_offset) = id;
     return copy;
 }
@@ -419,7 +419,7 @@ static lapse_result wait_for(struct lapse_client *client, const struct call_meth
 {
     if (client_is_own_thread(client))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "a blocking call from a callback would wait for itself: use the asynchronous one");
+                          "a callback cannot make a blocking call, because it would deadlock; use another thread");
     struct call_callback callback = {deliver_to_waiter, NULL, waiter,
                                      waiter->deliver_message == NULL ? NULL : deliver_message_past_waiter, each};
     waiter->output = method->output;

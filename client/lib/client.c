@@ -58,7 +58,7 @@ static struct client_task *task_take(struct lapse_client *client, bool *stop)
     return task;
 }
 
-void lapse_client_on_call_end(struct lapse_client *client, lapse_call_end_cb callback, void *arg)
+void lapse_client_set_call_observer(struct lapse_client *client, lapse_call_info_cb callback, void *arg)
 {
     client->on_call_end = callback;
     client->on_call_end_arg = arg;

@@ -69,7 +69,7 @@ struct lapse_client {
     struct client_task **tasks_tail;
     bool stop;
 
-    lapse_call_end_cb on_call_end; /* NULL: nobody wants to know */
+    lapse_call_info_cb on_call_end; /* NULL: nobody wants to know */
     void *on_call_end_arg;
     /* As in link_handler, for a guard's stream; NULL: there is none. */
     bool (*on_move)(void *arg, int64_t trip_us, const char *why);

@@ -151,12 +151,12 @@ static lapse_result identity_load(struct link *link, struct lapse_error *error)
 static lapse_result settings_take(struct link *link, const struct lapse_client_options *options,
                                   struct lapse_error *error)
 {
-    if (options->certificate == NULL || options->key == NULL || options->authorities == NULL)
+    if (options->certificate == NULL || options->key == NULL || options->ca_file == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "a certificate, its key and the authorities are needed, as PEM files");
     link->certificate = mem_strdup(options->certificate);
     link->key = mem_strdup(options->key);
-    link->authorities = mem_strdup(options->authorities);
+    link->authorities = mem_strdup(options->ca_file);
     link->server = options->server == NULL ? NULL : mem_strdup(options->server);
     link->stale = options->stale;
     link->has_fixed_endpoints = options->fixed_endpoints;

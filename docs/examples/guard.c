@@ -42,7 +42,7 @@ int main(int argc, char **argv)
     struct lapse_guard_options options = {.client = {.endpoints = getenv("LAPSE_ENDPOINTS"),
                                                      .certificate = getenv("LAPSE_CERTIFICATE"),
                                                      .key = getenv("LAPSE_KEY"),
-                                                     .authorities = getenv("LAPSE_CA_FILE")},
+                                                     .ca_file = getenv("LAPSE_CA_FILE")},
                                           .id = "example",
                                           .scope = scope,
                                           .n_scope = 1};

@@ -12,7 +12,7 @@ int main(int argc, char **argv)
     struct lapse_client_options options = {.endpoints = getenv("LAPSE_ENDPOINTS"),
                                            .certificate = getenv("LAPSE_CERTIFICATE"),
                                            .key = getenv("LAPSE_KEY"),
-                                           .authorities = getenv("LAPSE_CA_FILE")};
+                                           .ca_file = getenv("LAPSE_CA_FILE")};
     struct lapse_client *client;
     struct lapse_mutation done;
     struct lapse_error error;

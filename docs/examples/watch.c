@@ -75,7 +75,7 @@ int main(int argc, char **argv)
     struct lapse_client_options options = {.endpoints = getenv("LAPSE_ENDPOINTS"),
                                            .certificate = getenv("LAPSE_CERTIFICATE"),
                                            .key = getenv("LAPSE_KEY"),
-                                           .authorities = getenv("LAPSE_CA_FILE")};
+                                           .ca_file = getenv("LAPSE_CA_FILE")};
     static const struct lapse_watch_callbacks callbacks = {.on_event = on_event,
                                                            .on_resync = on_resync,
                                                            .on_snapshot_grant = on_snapshot_grant,

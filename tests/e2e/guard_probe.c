@@ -249,12 +249,13 @@ static void end_session(struct probe *probe, struct session *session, const char
     struct lapse_guard_session *handle = session->handle;
     session->handle = NULL;
     pthread_mutex_unlock(&probe->lock);
-    const struct lapse_guard_session_end end = {.failure = failure};
+    const struct lapse_guard_session_result end = {.failure = failure};
     if (handle != NULL)
-        lapse_guard_session_ended(handle, &end);
+        lapse_guard_session_close(handle, &end);
 }
 
-static void on_end_session(void *arg, struct lapse_guard_session *handle, const struct lapse_guard_ending *ending)
+static void on_terminate_session(void *arg, struct lapse_guard_session *handle,
+                                 const struct lapse_guard_termination *ending)
 {
     struct probe *probe = arg;
     struct session *session = lapse_guard_session_data(handle);
@@ -450,8 +451,9 @@ static void map_slots(struct probe *probe)
 
 static void run(struct probe *probe)
 {
-    const struct lapse_guard_callbacks callbacks = {
-        .on_state = on_state, .on_end_session = on_end_session, .on_scan = probe->location != NULL ? on_scan : NULL};
+    const struct lapse_guard_callbacks callbacks = {.on_state = on_state,
+                                                    .on_terminate_session = on_terminate_session,
+                                                    .on_scan = probe->location != NULL ? on_scan : NULL};
     struct lapse_error error;
     char line[WORDS_MAX * TEXT_MAX];
     if (!lapse_is_ok(lapse_guard_open(&probe->options, &callbacks, probe, &probe->guard, &error)))
@@ -516,7 +518,7 @@ static void take(struct probe *probe, int flag)
         options->client.key = optarg;
         break;
     case OPT_AUTHORITIES:
-        options->client.authorities = optarg;
+        options->client.ca_file = optarg;
         break;
     case OPT_ID:
         options->id = optarg;
@@ -528,7 +530,7 @@ static void take(struct probe *probe, int flag)
         options->lease_ms = (uint32_t)atol(optarg);
         break;
     case OPT_END:
-        options->session_end_ms = (uint32_t)atol(optarg);
+        options->terminate_timeout_ms = (uint32_t)atol(optarg);
         break;
     case OPT_SHARE:
         options->use_share = (uint32_t)atol(optarg);
@@ -537,7 +539,7 @@ static void take(struct probe *probe, int flag)
         probe->pause_us = atol(optarg);
         break;
     case OPT_STALE:
-        options->end_sessions_when_stale = true;
+        options->terminate_when_stale = true;
         break;
     case OPT_ENDS:
         options->termination = *optarg == 'n'   ? LAPSE_TERMINATION_NONE
@@ -563,7 +565,7 @@ int main(int argc, char **argv)
 {
     static struct probe probe = {.lock = PTHREAD_MUTEX_INITIALIZER,
                                  .pause_us = 200,
-                                 .options = {.termination = LAPSE_TERMINATION_ALWAYS, .session_end_ms = 200}};
+                                 .options = {.termination = LAPSE_TERMINATION_ALWAYS, .terminate_timeout_ms = 200}};
     int flag;
     probe.options.scope = probe.scope;
     while ((flag = getopt_long(argc, argv, "", flags, NULL)) != -1)

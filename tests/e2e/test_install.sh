@@ -1,6 +1,6 @@
 #!/bin/bash
-# What is installed can be used: the examples of docs/examples compile through pkg-config against an installed tree in a temporary prefix, shared
-# and static, as C and as C++, and run; the shared library exports nothing but the public headers' functions.
+# Tests the installed library: the examples in docs/examples compile through pkg-config, shared and static, and run. Each header compiles
+# alone as C and C++. The exported symbols are exactly the functions of the installed headers, and match the Debian symbols file.
 #
 #   test_install.sh SOURCE BUILD LAPSED
 set -eu
@@ -22,13 +22,17 @@ if nm -D "$lib/liblapse.so" | grep -q __asan_init; then
 fi
 export PKG_CONFIG_PATH=$(dirname "$pc") PKG_CONFIG_SYSROOT_DIR=$work LD_LIBRARY_PATH=$lib
 
-exported=$(nm -D --defined-only "$lib/liblapse.so" | awk '{print $3}' | sed 's/@.*//' | grep -v '^LAPSE_')
-declared=$(grep -hoE '\blapse_[a-z_]+\(' "$source"/client/lib/include/*.h "$source/base/result.h" | tr -d '(' | sort -u)
-for name in $exported; do
-    grep -qx "$name" <<<"$declared" || { echo "exported, but in no public header: $name"; exit 1; }
-done
+include=$(find "$work" -path '*/include/lapse')
+nm -D --defined-only "$lib/liblapse.so" | awk '$3 !~ /^LAPSE_/ {sub(/@.*/, "", $3); print $3}' | sort >"$work/exported"
+grep -rhE '^[a-z][a-z_ *]*\blapse_[a-z_]+\(' "$include" | grep -v '^static' | grep -oE '\blapse_[a-z_]+\(' | tr -d '(' | sort >"$work/declared"
+grep -oE '^ lapse_[a-z_]+' "$source/debian/liblapse4.symbols" | tr -d ' ' | sort >"$work/packaged"
+diff -u "$work/declared" "$work/exported"
+diff -u "$work/packaged" "$work/exported"
+while read -r name; do
+    grep -rqw --include='*.[ch]' "$name" "$source/tests" "$source/docs/examples" || { echo "no test or example uses $name"; exit 1; }
+done <"$work/exported"
 
-for example in revoke watch guard; do
+for example in grants revoke watch guard; do
     cc -Wall -Wextra -Werror "$source/docs/examples/$example.c" $(pkg-config --cflags --libs lapse) -pthread -o "$work/$example"
 done
 cc -Wall "$source/docs/examples/revoke.c" $(pkg-config --cflags lapse) "$lib/liblapse.a" \
@@ -38,9 +42,9 @@ echo '#include <lapse.h>
 int main() { return lapse_version()[0] == 0; }' >"$work/cxx.cc"
 c++ -Wall -Wextra -Werror "$work/cxx.cc" $(pkg-config --cflags --libs lapse) -o "$work/cxx"
 "$work/cxx"
-include=$(find "$work" -path '*/include/lapse')
 for header in "$include"/*.h; do
-    echo "#include <lapse/$(basename "$header")>" | cc -Wall -Wextra -Werror -I "${include%/lapse}" -fsyntax-only -x c -
+    echo "#include <lapse/$(basename "$header")>" | cc -Wall -Wextra -Werror -I "${include%/lapse}" -pedantic -std=c99 -fsyntax-only -x c -
+    echo "#include <lapse/$(basename "$header")>" | c++ -Wall -Wextra -Werror -I "${include%/lapse}" -fsyntax-only -x c++ -
 done
 
 mkdir -m 700 "$work/dev"
@@ -71,4 +75,15 @@ as operator "$work/revoke-static" "$grant" again >"$work/out" 2>&1 && { echo "a 
 grep -q FAILED_PRECONDITION "$work/out"
 as proxy1 "$work/guard" 'db/prod/*' spiffe://dev.lapse/user/dev1 db/prod/orders read >"$work/out" && { echo "permitted after its end"; exit 1; }
 grep -q "denied: NO_GRANT" "$work/out"
+"$work/grants" "$work/dev/pki" >"$work/out"
+diff -u - "$work/out" <<'END'
+deny: DENIED, terminal
+cancel: CANCELLED, terminal
+approve: ACTIVE
+check: ALLOWS
+use: ACTIVE
+get: 1 use, extended
+complete: COMPLETED, terminal
+list: 4 grants
+END
 echo "installed tree works"

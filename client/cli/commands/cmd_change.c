@@ -101,7 +101,7 @@ static int request_check(struct cli *cli, struct request_lists *lists)
 /* The grant is active, has ended, or is approved and begins later. */
 static bool is_settled(const struct lapse_grant *grant, int64_t now_ms)
 {
-    return grant->state == LAPSE_STATE_ACTIVE || lapse_grant_state_is_ended(grant->state) ||
+    return grant->state == LAPSE_STATE_ACTIVE || lapse_grant_state_is_terminal(grant->state) ||
            (grant->state == LAPSE_STATE_APPROVED && grant->not_before_ms > now_ms);
 }
 
@@ -125,7 +125,7 @@ static int wait_until_settled(struct cli *cli, struct lapse_mutation *done)
     }
     if (done->grant.state == LAPSE_STATE_DENIED)
         return CLI_DENIED;
-    return lapse_grant_state_is_ended(done->grant.state) ? CLI_CONFLICT : CLI_OK;
+    return lapse_grant_state_is_terminal(done->grant.state) ? CLI_CONFLICT : CLI_OK;
 }
 
 static int request_send(struct cli *cli, const struct lapse_request_args *args)

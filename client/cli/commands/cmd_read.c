@@ -39,8 +39,8 @@ static void add_row(struct output_table *table, const void *item, int64_t now_ms
 {
     const struct lapse_grant *grant = item;
     char deadline[96];
-    value_format_time(lapse_grant_state_is_ended(grant->state) ? grant->ended_ms : grant->deadline_ms, now_ms, deadline,
-                      sizeof deadline);
+    value_format_time(lapse_grant_state_is_terminal(grant->state) ? grant->ended_ms : grant->deadline_ms, now_ms,
+                      deadline, sizeof deadline);
     output_table_texts(table, grant->id, lapse_grant_state_name(grant->state), grant->subject, grant->resource, NULL);
     output_table_words(table, grant->actions, grant->n_actions, "");
     output_table_texts(table, output_awaits_login(grant) ? "begins with their first login" : deadline, NULL);
@@ -129,7 +129,7 @@ static void print_refusal(struct cli *cli, const struct lapse_check_args *asked,
     } else if (*grant->id == '\0' || strcmp(decision->verdict, "OTHER_RESOURCE") == 0) {
         fputs("no: no grant for this resource", cli->out);
         print_near(cli, asked);
-    } else if (strcmp(decision->verdict, "PAST_DEADLINE") == 0 || lapse_grant_state_is_ended(grant->state)) {
+    } else if (strcmp(decision->verdict, "PAST_DEADLINE") == 0 || lapse_grant_state_is_terminal(grant->state)) {
         print_ended(cli->out, decision);
     } else {
         fprintf(cli->out, "no: %s (grant %s, %s)", reason_text(decision->verdict), grant->id,

@@ -196,7 +196,7 @@ static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *
         fprintf(w->cli->out, "%s\n", event->grant.id);
     flush(w);
     bool ended = w->until_id != NULL && strcmp(w->until_id, event->grant.id) == 0 &&
-                 lapse_grant_state_is_ended(event->grant.state);
+                 lapse_grant_state_is_terminal(event->grant.state);
     if (ended || (w->counted && --w->left <= 0))
         done(w, NULL);
 }

@@ -60,7 +60,7 @@ static lapse_result ask(struct cli *cli, struct inquiry *inquiry, const char *en
     const struct lapse_client_options options = {.endpoints = endpoint,
                                                  .certificate = cli_text(cli, "cert"),
                                                  .key = cli_text(cli, "key"),
-                                                 .authorities = cli_text(cli, "ca"),
+                                                 .ca_file = cli_text(cli, "ca"),
                                                  .fixed_endpoints = true};
     lapse_result result = lapse_client_new(&options, &asked->client, error);
     return lapse_is_ok(result)

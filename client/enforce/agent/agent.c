@@ -45,7 +45,8 @@ struct agent {
 /* ---- What the point calls back */
 
 /* On the guard's thread. An agent has sessions of one kind. */
-static void on_end_session(void *point, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+static void on_terminate_session(void *point, struct lapse_guard_session *session,
+                                 const struct lapse_guard_termination *ending)
 {
     const struct agent *agent = CONTAINER_OF(point, struct agent, point);
     if (agent->connections != NULL)
@@ -206,9 +207,9 @@ static lapse_result begin(struct agent *agent, bool accept_new_history, struct l
                   .n_locations = location[0] == '\0' ? 0 : config->n_scope,
                   .termination = agent->closer != NULL ? LAPSE_TERMINATION_WHILE_RUNNING : config->ends,
                   .use_share = config->use_share,
-                  .session_end_ms = end_ms + end_ms / 10,
+                  .terminate_timeout_ms = end_ms + end_ms / 10,
                   /* so that our own reason comes first */},
-        .callbacks = {.guard = {.on_end_session = on_end_session,
+        .callbacks = {.guard = {.on_terminate_session = on_terminate_session,
                                 .on_scan = on_scan,
                                 .on_move_session = has_terminals ? agent_local_on_move_session : NULL,
                                 .on_warn_session = has_terminals ? agent_local_on_warn_session : NULL},

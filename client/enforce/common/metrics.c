@@ -43,7 +43,7 @@ static lapse_result render(void *arg, struct buf *out)
         {"lapse_guard_state", "gauge", "1 starting, 2 deciding, 3 stale, 4 fenced, 5 failed", status.state},
         {"lapse_guard_history_mismatch", "gauge",
          "1 while everything is denied since the cluster's history isn't the one that this point knows",
-         status.history_refused},
+         status.history_rejected},
         {"lapse_guard_staleness_seconds", "gauge", "Since the cluster was last heard; -1: never",
          seconds(status.staleness_ms)},
         {"lapse_guard_lease_remaining_seconds", "gauge", "How long the guard may still decide",

@@ -36,7 +36,7 @@ static void on_state(void *arg, enum lapse_guard_state state, const char *messag
 static void on_grant(void *arg, const struct lapse_grant *grant)
 {
     const struct point *point = arg;
-    if (lapse_grant_state_is_ended(grant->state) && grant->activated_ms != 0)
+    if (lapse_grant_state_is_terminal(grant->state) && grant->activated_ms != 0)
         log_queue_info("grant ended", LOG_STR("grant", grant->id), LOG_STR("subject", grant->subject),
                        LOG_STR("resource", grant->resource), LOG_STR("state", lapse_grant_state_name(grant->state)),
                        LOG_U64("revision", grant->ended_revision));
@@ -66,7 +66,7 @@ struct lapse_client_options point_client_options(const struct point_config *conf
     return (struct lapse_client_options){.endpoints = config->endpoints,
                                          .certificate = config->certificate,
                                          .key = config->key,
-                                         .authorities = config->authorities,
+                                         .ca_file = config->authorities,
                                          .fixed_endpoints = !config->discover_endpoints,
                                          .membership_file = path_or_null(config->client_membership_file)};
 }
@@ -86,7 +86,7 @@ static lapse_result open_guard(struct point *point, struct lapse_guard_options o
     options.pause_ms = config->pause_ms;
     if (config->max_work_ms != 0)
         options.max_work_ms = config->max_work_ms;
-    options.end_sessions_when_stale = config->end_when_stale == END_WHEN_STALE_YES;
+    options.terminate_when_stale = config->end_when_stale == END_WHEN_STALE_YES;
     options.max_stale_ms = config->max_stale_ms;
     options.grants_max = config->grants_max;
     options.head = history_file_head(point->history);

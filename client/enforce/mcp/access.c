@@ -75,7 +75,7 @@ lapse_result mcp_access_identify(struct mcp_access *access, struct mcp_agent *ag
 {
     struct lapse_guard_query query = mcp_query_of(agent, access->server, "connect");
     struct lapse_guard_decision decision;
-    query.identifies = query.only_asks = true;
+    query.identity_only = query.dry_run = true;
     if (lapse_guard_check(access->point->guard, &query, &decision)) {
         memcpy(agent->subject, decision.subject, sizeof agent->subject);
         return lapse_ok();
@@ -265,13 +265,13 @@ static const char *begin_sessions(struct mcp_ask *ask)
                                                .grant = is_named ? ask->grant.id : NULL,
                                                .description = description,
                                                .data = ask->data,
-                                               .stays = ask->agent.has_token || ask->grant.counts_uses,
-                                               .unrecorded = ask->only_asks};
+                                               .pinned = ask->agent.has_token || ask->grant.counts_uses,
+                                               .unrecorded = ask->dry_run};
     struct lapse_guard_session_options twin = {
-        .query = call.query, .description = description, .data = ask->data, .stays = true, .unrecorded = true};
+        .query = call.query, .description = description, .data = ask->data, .pinned = true, .unrecorded = true};
     struct lapse_guard_decision decision;
-    call.query.only_asks = ask->only_asks;
-    twin.query.identifies = twin.query.only_asks = true;
+    call.query.dry_run = ask->dry_run;
+    twin.query.identity_only = twin.query.dry_run = true;
     bool has_twin = is_named && ask->agent.has_token;
     if (has_twin && !lapse_guard_check(guard, &twin.query, &decision))
         return decision.verdict;
@@ -286,12 +286,12 @@ static const char *begin_sessions(struct mcp_ask *ask)
     const bool is_full =
         has_twin && !lapse_is_ok(lapse_guard_session_begin(guard, &twin, &decision, &answer->twin, NULL));
     if (is_full || !decision.permit) {
-        lapse_guard_session_ended(answer->session,
-                                  &(struct lapse_guard_session_end){.tool_call_outcome = LAPSE_TOOL_CALL_NOT_SENT});
+        lapse_guard_session_close(answer->session,
+                                  &(struct lapse_guard_session_result){.tool_call_outcome = LAPSE_TOOL_CALL_NOT_SENT});
         answer->session = NULL;
         return is_full ? "BUSY" : decision.verdict;
     }
-    if (is_named && !ask->only_asks)
+    if (is_named && !ask->dry_run)
         lapse_guard_record_use(guard, ask->grant.id);
     return decision.verdict;
 }
@@ -318,7 +318,7 @@ static bool is_final(const struct mcp_ask *ask, const char *verdict)
 
 static bool must_spend(const struct mcp_ask *ask)
 {
-    return ask->grant.counts_uses && !ask->only_asks;
+    return ask->grant.counts_uses && !ask->dry_run;
 }
 
 static void try_here(struct mcp_ask *ask)
@@ -365,8 +365,7 @@ static void wait_for_approver(struct mcp_ask *ask)
     /* Its calls for the same need not ask. */
     for (struct mcp_ask *other = TAILQ_FIRST(queue), *next; other != NULL; other = next) {
         next = TAILQ_NEXT(other, entry);
-        if (other->listed_callback != NULL || other->only_asks ||
-            strcmp(other->target.action, ask->target.action) != 0 ||
+        if (other->listed_callback != NULL || other->dry_run || strcmp(other->target.action, ask->target.action) != 0 ||
             strcmp(other->target.resource, ask->target.resource) != 0)
             continue;
         memcpy(other->request, ask->request, sizeof other->request);
@@ -498,7 +497,7 @@ struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_quest
     struct lapse_error error;
     ask->callback = callback;
     ask->data = question->data;
-    ask->only_asks = question->only_asks;
+    ask->dry_run = question->dry_run;
     take_text(question->params, MCP_REASON_ARGUMENT, MCP_REASON_META, ask->reason, sizeof ask->reason);
     take_text(question->params, MCP_TICKET_ARGUMENT, MCP_TICKET_META, ask->ticket, sizeof ask->ticket);
     if (!lapse_is_ok(mcp_target_of_call(&access->config.mappings, access->server, question->kind, question->params,
@@ -511,8 +510,8 @@ struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_quest
 
 bool mcp_ask_may_pass(const struct mcp_ask *ask)
 {
-    return lapse_guard_session_may_pass(ask->answer.session) &&
-           (ask->answer.twin == NULL || lapse_guard_session_may_pass(ask->answer.twin));
+    return lapse_guard_session_is_valid(ask->answer.session) &&
+           (ask->answer.twin == NULL || lapse_guard_session_is_valid(ask->answer.twin));
 }
 
 void mcp_ask_free(struct mcp_ask *ask)

@@ -73,13 +73,13 @@ struct mcp_question {
     json_t *params;
     void *data; /* lapse_guard_session_data of the call's sessions */
     /* For completion/complete, whose `ref` is given as `params`: nothing is requested, spent or recorded. */
-    bool only_asks;
+    bool dry_run;
 };
 
 struct mcp_answer {
-    /* NULL: it must not go on. Otherwise the caller's, to be ended by lapse_guard_session_ended. */
+    /* NULL: it must not go on. Otherwise the caller's, to be ended by lapse_guard_session_close. */
     struct lapse_guard_session *session;
-    /* The caller's, too: a second session, under the grant of the agent's token, with the same `data`. on_end_session may
+    /* The caller's, too: a second session, under the grant of the agent's token, with the same `data`. on_terminate_session may
      * name either, or both, and the call has to end. NULL: there is no other grant behind the call. */
     struct lapse_guard_session *twin;
     const char *verdict;  /* "ALLOWS", "PENDING", "NO_REASON", "DENIED", "LOCKED", ...; static. Counted and logged */
@@ -93,7 +93,7 @@ typedef void (*mcp_answer_cb)(void *arg, const struct mcp_answer *answer);
 /* Asks whether a call may go on; the answer comes within `wait_ms` and LIMIT_MCP_ACCESS_CALL_MS. */
 struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_question *question, mcp_answer_cb callback,
                                void *arg);
-/* lapse_guard_session_may_pass of both sessions; only while the answer's session is open. */
+/* lapse_guard_session_is_valid of both sessions; only while the answer's session is open. */
 bool mcp_ask_may_pass(const struct mcp_ask *ask);
 
 /* Makes of a server's list what this agent is shown. `result` is that of any of the four lists;

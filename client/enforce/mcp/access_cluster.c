@@ -272,7 +272,7 @@ void mcp_cluster_find_grant(struct mcp_ask *ask)
     const struct lapse_access_preview *access_preview = preview.previews;
     if (access_preview->availability == LAPSE_AVAILABILITY_GRANTED)
         take_existing(ask, access_preview->grant_id);
-    else if (ask->only_asks)
+    else if (ask->dry_run)
         mcp_ask_refuse_as_guard(ask, "NO_GRANT");
     else if (access_preview->availability == LAPSE_AVAILABILITY_PENDING)
         say_pending(ask, access_preview->grant_id, access_preview->steps, access_preview->n_steps);

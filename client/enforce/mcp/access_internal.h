@@ -94,7 +94,7 @@ struct mcp_ask {
     /* A call. */
     mcp_answer_cb callback;
     void *data;
-    bool only_asks;
+    bool dry_run;
     struct mcp_target target;
     char reason[LIMIT_JUSTIFICATION + 1], ticket[LIMIT_TICKET + 1];
     struct mcp_known_grant grant;     /* under which it is to go on */

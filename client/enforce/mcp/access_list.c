@@ -110,7 +110,7 @@ void mcp_list_finish(struct mcp_ask *ask)
             char *star = strchr(listed->resource, '*');
             if (star != NULL) /* a grant for the subtree covers this path, too */
                 *star = '-';
-            query.only_asks = true;
+            query.dry_run = true;
             const bool has = lapse_guard_check(ask->access->point->guard, &query, &decision) ||
                              strcmp(decision.verdict, "USE_REQUIRED") == 0;
             listed->availability = has ? LAPSE_AVAILABILITY_GRANTED : LAPSE_AVAILABILITY_REFUSED;

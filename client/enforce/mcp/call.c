@@ -110,9 +110,9 @@ void mcp_call_finish(struct mcp_call *call, enum lapse_tool_call_outcome verdict
     mcp_call_release(call);
     if (call->access != NULL) {
         const char *advisory = call->agent.advisory != NULL ? call->agent.advisory : *session->core->options.advisory;
-        const struct lapse_guard_session_end end = {
-            .tool_call_outcome = verdict, .advisory = advisory, .twin = call->twin};
-        lapse_guard_session_ended(call->access, &end);
+        const struct lapse_guard_session_result end = {
+            .tool_call_outcome = verdict, .advisory = advisory, .companion = call->twin};
+        lapse_guard_session_close(call->access, &end);
         session->haunted |= call->access_ended && verdict == LAPSE_TOOL_CALL_CANCEL_REQUESTED;
         session->core->verdicts[verdict]++;
     } else if (call->request.treatment == MCP_GUARDED) {
@@ -205,7 +205,7 @@ static void ask(struct mcp_call *call)
                                                                                              : MCP_PROMPT,
                                           .params = named,
                                           .data = (void *)call->serial,
-                                          .only_asks = ref != NULL};
+                                          .dry_run = ref != NULL};
     if (request->version != NULL)
         call->arguments = json_copy(json_object_get(request->params, "arguments"));
     mcp_call_set_state(call, CALL_ASKING);

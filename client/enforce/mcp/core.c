@@ -107,7 +107,7 @@ static void session_reap(struct mcp_session *session)
 /* ---- Ends */
 
 void mcp_core_on_end_session(struct mcp_core *core, struct lapse_guard_session *session,
-                             const struct lapse_guard_ending *ending)
+                             const struct lapse_guard_termination *ending)
 {
     struct ending *news = mem_alloc(sizeof *news);
     news->serial = (uintptr_t)lapse_guard_session_data(session);

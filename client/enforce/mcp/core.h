@@ -125,7 +125,7 @@ struct mcp_core_options {
 struct mcp_core *mcp_core_new(const struct mcp_core_options *options);
 /* On the guard's thread. */
 void mcp_core_on_end_session(struct mcp_core *core, struct lapse_guard_session *session,
-                             const struct lapse_guard_ending *ending);
+                             const struct lapse_guard_termination *ending);
 /* About once a second. */
 void mcp_core_tick(struct mcp_core *core);
 /* Ends all calls as if their access had ended, and takes no more. `done` comes from the loop when all sessions are closed

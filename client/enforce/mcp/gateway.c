@@ -59,7 +59,8 @@ static struct gateway *gateway_of(void *point)
 
 /* ---- On other threads */
 
-static void on_end_session(void *point, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+static void on_terminate_session(void *point, struct lapse_guard_session *session,
+                                 const struct lapse_guard_termination *ending)
 {
     mcp_core_on_end_session(gateway_of(point)->core, session, ending);
 }
@@ -227,8 +228,8 @@ static lapse_result begin(struct gateway *gateway, bool accept_new_history, stru
                   .n_locations = can_scan,
                   .max_work_ms = has_url ? LIMIT_MCP_URL_WORK_MS : 0,
                   .advisory = advisory,
-                  .session_end_ms = has_url ? SESSION_END_HTTP_MS : SESSION_END_MS},
-        .callbacks = {.guard = {.on_end_session = on_end_session, .on_scan = can_scan ? on_scan : NULL},
+                  .terminate_timeout_ms = has_url ? SESSION_END_HTTP_MS : SESSION_END_MS},
+        .callbacks = {.guard = {.on_terminate_session = on_terminate_session, .on_scan = can_scan ? on_scan : NULL},
                       .reload = reload,
                       .renewed = on_renewed,
                       .stop = on_stop,

@@ -384,7 +384,7 @@ static void on_grant(void *arg, const struct lapse_grant_view *view, const struc
 {
     struct lapse_error ended = *error;
     const enum lapse_grant_state state = view == NULL ? LAPSE_STATE_ACTIVE : view->grant.state;
-    if (state != LAPSE_STATE_EXPIRED && lapse_grant_state_is_ended(state))
+    if (state != LAPSE_STATE_EXPIRED && lapse_grant_state_is_terminal(state))
         (void)lapse_fail(&ended, LAPSE_FAILED_PRECONDITION, "somebody has ended the grant before its deadline");
     answer_ending(arg, state == LAPSE_STATE_EXPIRED, &ended);
 }
@@ -553,7 +553,7 @@ static lapse_result connect_client(struct round *round, struct lapse_error *erro
 {
     const struct lapse_client_options options = point_client_options(&round->options->config->cluster);
     const struct tls_files files = {
-        .certificate = options.certificate, .key = options.key, .authorities = options.authorities};
+        .certificate = options.certificate, .key = options.key, .authorities = options.ca_file};
     struct tls_identity *identity = NULL;
     lapse_result result = tls_identity_load(&files, &identity, error);
     if (!lapse_is_ok(result))

@@ -4,7 +4,7 @@
  *
  *   publish a view          checks that begin now decide from it; what the cache dropped is out of sight already
  *   acknowledge `received`
- *   end sessions            on_end_session, for those whose grants ended, or are past their deadlines
+ *   end sessions            on_terminate_session, for those whose grants ended, or are past their deadlines
  *   acknowledge `enforced`  up to the oldest closing session, if the set of unverified sessions is committed
  *   say the rest, and sleep until something is due */
 #include <openssl/rand.h>
@@ -184,14 +184,14 @@ static void tell_gone(void *arg, struct grant_id id)
     const struct lapse_guard *guard = arg;
     char grant[GRANT_ID_TEXT_SIZE];
     grant_id_format(id, grant);
-    guard->callbacks.on_grant_gone(guard->arg, grant);
+    guard->callbacks.on_grant_removed(guard->arg, grant);
 }
 
 void guard_drop_told(struct lapse_guard *guard, struct guard_cache *told)
 {
     if (told == NULL)
         return;
-    if (guard->callbacks.on_grant_gone == NULL) {
+    if (guard->callbacks.on_grant_removed == NULL) {
         guard_cache_retire(told);
         return;
     }
@@ -291,7 +291,7 @@ static void call_sessions(struct lapse_guard *guard)
         char grant[GRANT_ID_TEXT_SIZE];
         bool ends = what == SESSION_TOOL_CALL_OUTCOME;
         char *detail = ends ? mem_strdup(session->detail) : NULL; /* the callback may free the session */
-        const struct lapse_guard_ending ending = {
+        const struct lapse_guard_termination ending = {
             .grant = grant,
             .reason = ends ? session->reason : "EXPIRED",
             .detail = ends ? detail : "",
@@ -302,7 +302,7 @@ static void call_sessions(struct lapse_guard *guard)
         guard->calling = session;
         pthread_mutex_unlock(&guard->lock);
         if (ends)
-            callbacks->on_end_session(guard->arg, session, &ending);
+            callbacks->on_terminate_session(guard->arg, session, &ending);
         else if (what == SESSION_CALL_WARN)
             callbacks->on_warn_session(guard->arg, session, &ending);
         else if (callbacks->on_move_session != NULL)
@@ -450,7 +450,7 @@ static bool find_grant(void *arg, const struct grant_query *query, int64_t time_
 static void on_moved(void *arg, struct grant_id grant, int64_t time_ms)
 {
     const struct lapse_guard *guard = arg;
-    if (!guard->settings.misses_use)
+    if (!guard->settings.incomplete_usage)
         guard_tally_add(guard->tally, grant, time_ms);
 }
 
@@ -498,20 +498,21 @@ static lapse_result take_ends(struct guard_settings *settings, const struct laps
 {
     bool always = options->termination == LAPSE_TERMINATION_ALWAYS;
     settings->termination = options->termination;
-    const bool keeps_sessions = !options->end_sessions_when_stale && !always;
+    const bool keeps_sessions = !options->terminate_when_stale && !always;
     /* The cluster may attest an absence only after the sessions have ended, so `max_work_ms` implies a maximum. */
     const uint32_t default_stale_ms = options->max_work_ms != 0 ? options->max_work_ms : LIMIT_MAX_STALE_MS;
     settings->max_stale_ms = !keeps_sessions              ? 0
                              : options->max_stale_ms != 0 ? options->max_stale_ms
                                                           : default_stale_ms;
     settings->max_work_ms = options->max_work_ms;
-    settings->session_end_ms = options->session_end_ms == 0 ? SESSION_END_MS_DEFAULT : options->session_end_ms;
+    settings->terminate_timeout_ms =
+        options->terminate_timeout_ms == 0 ? SESSION_END_MS_DEFAULT : options->terminate_timeout_ms;
     settings->pause_ms = options->pause_ms;
     if ((unsigned)options->termination > LAPSE_TERMINATION_CANCEL_ONLY)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: %u is not a kind of enforcement point",
                           (unsigned)options->termination);
     if (options->termination != LAPSE_TERMINATION_NONE && !ends_sessions)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: without on_end_session this point ends nothing");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: without on_terminate_session this point ends nothing");
     if (options->max_work_ms != 0 &&
         (options->max_work_ms < LIMIT_MAX_WORK_MS_MIN || options->max_work_ms > LIMIT_MAX_WORK_MS_MAX))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "max_work_ms must be 0, or between %u and %u",
@@ -519,13 +520,13 @@ static lapse_result take_ends(struct guard_settings *settings, const struct laps
     if (options->max_stale_ms > (keeps_sessions ? LIMIT_MAX_STALE_MS : 0))
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
-            "max_stale_ms must be at most %u, and 0 with end_sessions_when_stale or LAPSE_TERMINATION_ALWAYS",
+            "max_stale_ms must be at most %u, and 0 with terminate_when_stale or LAPSE_TERMINATION_ALWAYS",
             LIMIT_MAX_STALE_MS);
     if (options->pause_ms > LIMIT_POINT_PAUSE_MS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "pause_ms: at most %u", LIMIT_POINT_PAUSE_MS);
-    if (always && settings->session_end_ms > LIMIT_POINT_END_MS)
+    if (always && settings->terminate_timeout_ms > LIMIT_POINT_END_MS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "session_end_ms: at most %u, since revocations wait for it when this point is silent",
+                          "terminate_timeout_ms: at most %u, since revocations wait for it when this point is silent",
                           LIMIT_POINT_END_MS);
     return lapse_ok();
 }
@@ -542,7 +543,7 @@ static lapse_result take_options(struct guard_settings *settings, const struct l
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lease_ms is not in %u to %u", LIMIT_LEASE_MS_MIN,
                           LIMIT_LEASE_MS_MAX);
     settings->grants_max = options->grants_max == 0 ? LIMIT_GUARD_GRANTS_DEFAULT : options->grants_max;
-    settings->misses_use = options->misses_use || advisory.len > 0;
+    settings->incomplete_usage = options->incomplete_usage || advisory.len > 0;
     settings->use_share = options->use_share == 0 ? USE_SHARE_DEFAULT : options->use_share;
     lapse_result result = take_ends(settings, options, ends_sessions, error);
     if (lapse_is_ok(result))
@@ -594,15 +595,16 @@ static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callb
     guard->arg = arg;
     guard->process = guard_process();
     guard_state_init(&guard->state);
-    guard_sessions_init(&guard->sessions, &(struct session_options){.awaited = guard->callbacks.on_end_session != NULL,
-                                                                    .warned = guard->callbacks.on_warn_session != NULL,
-                                                                    .reports_exposures = guard->settings.termination !=
-                                                                                         LAPSE_TERMINATION_NONE,
-                                                                    .advisory = guard->settings.advisory,
-                                                                    .end_us = guard->settings.session_end_ms * 1000LL,
-                                                                    .find = find_grant,
-                                                                    .moved = on_moved,
-                                                                    .arg = guard});
+    guard_sessions_init(
+        &guard->sessions,
+        &(struct session_options){.awaited = guard->callbacks.on_terminate_session != NULL,
+                                  .warned = guard->callbacks.on_warn_session != NULL,
+                                  .reports_exposures = guard->settings.termination != LAPSE_TERMINATION_NONE,
+                                  .advisory = guard->settings.advisory,
+                                  .end_us = guard->settings.terminate_timeout_ms * 1000LL,
+                                  .find = find_grant,
+                                  .moved = on_moved,
+                                  .arg = guard});
     TAILQ_INIT(&guard->uses);
     guard->tokens_us = guard_now_us(guard);
     guard->tokens = LIMIT_GUARD_MESSAGES_PER_SECOND / 10;
@@ -653,7 +655,7 @@ lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guar
 {
     struct guard_settings settings = {0};
     struct guard_head head = {0};
-    bool ends_sessions = callbacks != NULL && callbacks->on_end_session != NULL;
+    bool ends_sessions = callbacks != NULL && callbacks->on_terminate_session != NULL;
     lapse_result result = take_options(&settings, options, ends_sessions, error);
     if (lapse_is_ok(result) && options->head.len > 0 &&
         !guard_head_read(slice_of(options->head.data, options->head.len), &head))

@@ -105,7 +105,7 @@ static lapse_result begin(struct lapse_guard *guard, const struct lapse_guard_se
                                             .description = options->description == NULL ? "" : options->description,
                                             .data = options->data,
                                             .login_signer = options->query.login_signer,
-                                            .stays = options->stays,
+                                            .pinned = options->pinned,
                                             .unrecorded = options->unrecorded || adopts_denied};
         struct session_grant grant = {.id = named};
         if (adopts_denied)
@@ -136,10 +136,12 @@ lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct l
         return result;
     if (options->grant != NULL && !lapse_is_ok(grant_id_parse(slice_str(options->grant), &grant)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "grant: not the id of a grant");
-    if (options->adopts && (options->grant == NULL || guard->callbacks.on_end_session == NULL))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "adopts: requires `grant` and the callback on_end_session");
-    if (options->query.identifies && options->query.token_sha256.len == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "identifies: without a token there is no grant for a session");
+    if (options->adopts && (options->grant == NULL || guard->callbacks.on_terminate_session == NULL))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "adopts: requires `grant` and the callback on_terminate_session");
+    if (options->query.identity_only && options->query.token_sha256.len == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "identity_only: without a token there is no grant for a session");
     result = printable_validate(slice_str(options->description), LIMIT_SESSION_DESCRIPTION, "description", error);
     if (!lapse_is_ok(result))
         return result;
@@ -163,7 +165,7 @@ void *lapse_guard_session_data(const struct lapse_guard_session *session)
 }
 
 /* The guard's thread may not have seen yet that its time is over: then what it would do is done here. */
-bool lapse_guard_session_may_pass(struct lapse_guard_session *session)
+bool lapse_guard_session_is_valid(struct lapse_guard_session *session)
 {
     struct lapse_guard *guard = session->guard;
     int64_t now_us = guard_now_us(guard);
@@ -199,12 +201,12 @@ void lapse_guard_session_get_status(struct lapse_guard_session *session, struct 
     pthread_mutex_unlock(&guard->lock);
 }
 
-void lapse_guard_session_ended(struct lapse_guard_session *session, const struct lapse_guard_session_end *end)
+void lapse_guard_session_close(struct lapse_guard_session *session, const struct lapse_guard_session_result *end)
 {
     struct lapse_guard *guard = session->guard;
     if (guard_is_forked(guard))
         return;
-    struct lapse_guard_session *twin = end == NULL ? NULL : end->twin;
+    struct lapse_guard_session *twin = end == NULL ? NULL : end->companion;
     pthread_mutex_lock(&guard->lock);
     while (guard->calling != NULL && (guard->calling == session || guard->calling == twin) &&
            !client_is_own_thread(guard->client))
@@ -300,7 +302,7 @@ void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status
     status->resyncs = guard->resyncs;
     status->reconnects = guard->reconnects;
     status->registrations = guard->registrations;
-    status->history_refused = guard->history_refused;
+    status->history_rejected = guard->history_rejected;
     status->is_locked = guard->is_locked;
     pthread_mutex_unlock(&guard->lock);
 }

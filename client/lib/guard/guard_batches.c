@@ -51,7 +51,7 @@ static int64_t make_batch(struct lapse_guard *guard, int64_t now_us)
 {
     struct guard_batches *batches = &guard->batches;
     const int64_t now_ms = batches->is_closing ? INT64_MAX : now_us / 1000;
-    const bool has_to_speak = batches->is_closing || (now_us >= batches->quiet_us && !guard->settings.misses_use);
+    const bool has_to_speak = batches->is_closing || (now_us >= batches->quiet_us && !guard->settings.incomplete_usage);
     if (atomic_load(&guard->tally->is_collecting))
         return now_us + POLL_US;
     if (!batches->is_collected) {
@@ -79,8 +79,8 @@ static int64_t make_batch(struct lapse_guard *guard, int64_t now_us)
         batches->quiet_us = quiet_until_us(guard, now_us);
         batch.uses = buf_slice(&uses);
         batch.lost_ms = max_i64(batch.lost_ms, batches->lost_ms);
-        batch.last = batches->is_last && !guard->settings.misses_use;
-        batch.through_ms = guard->settings.misses_use ? 0 : batch.through_ms;
+        batch.last = batches->is_last && !guard->settings.incomplete_usage;
+        batch.through_ms = guard->settings.incomplete_usage ? 0 : batch.through_ms;
         use_batch_write(&writer, &batch);
         CHECK(!writer.failed);
     }

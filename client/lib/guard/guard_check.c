@@ -162,7 +162,7 @@ const struct guard_entry *guard_decide(const struct guard_view *view, const stru
         decision->verdict = grant_verdict_name(GRANT_LOCKED);
         return NULL;
     }
-    if (query->identifies)
+    if (query->identity_only)
         return identify(view, match.entry, asked, now_us, decision);
     if (!by_token)
         match = guard_cache_find(view->cache, asked, time_ms);
@@ -170,7 +170,7 @@ const struct guard_entry *guard_decide(const struct guard_view *view, const stru
         judge(view, &match, now_us, time_ms, decision);
     else
         decision->verdict = is_in_scope(view->settings, asked->resource) ? "NO_GRANT" : "OUT_OF_SCOPE";
-    if (decision->permit && !query->only_asks)
+    if (decision->permit && !query->dry_run)
         guard_tally_count(view->tally, match.entry, time_ms);
     return match.entry;
 }

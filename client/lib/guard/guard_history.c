@@ -36,7 +36,7 @@ void guard_history_begin(struct lapse_guard *guard, const struct lapse_guard_his
 static void set_refused(struct lapse_guard *guard, bool refused)
 {
     pthread_mutex_lock(&guard->lock);
-    guard->history_refused = refused;
+    guard->history_rejected = refused;
     pthread_mutex_unlock(&guard->lock);
 }
 

@@ -94,8 +94,8 @@ struct guard_settings {
     size_t n_scope;
     uint32_t lease_ms, grants_max, use_share;
     enum lapse_termination_mode termination;
-    bool misses_use;
-    uint32_t session_end_ms, pause_ms, max_work_ms;
+    bool incomplete_usage;
+    uint32_t terminate_timeout_ms, pause_ms, max_work_ms;
     uint32_t max_stale_ms; /* as in lapse.v1.Registration */
     struct buf locations;  /* as in lapse.v1.Registration */
     char address[LIMIT_POINT_ADDRESS + 1];
@@ -176,13 +176,13 @@ struct lapse_guard {
     struct guard_members members;    /* Written under the lock. */
     struct guard_domains *domains;
     struct guard_sessions sessions;
-    struct lapse_guard_session *calling; /* its on_end_session runs */
+    struct lapse_guard_session *calling; /* its on_terminate_session runs */
     struct guard_uses uses;
     uint32_t n_uses;
     char message[LAPSE_ERROR_MESSAGE_SIZE];
     char endpoint[LINK_ENDPOINT_SIZE];
     uint64_t resyncs, reconnects, registrations;
-    bool history_refused, is_locked;
+    bool history_rejected, is_locked;
     struct {
         int64_t time_us, at_us; /* cluster time, as guard_state has it, outliving its instance */
     } clock;

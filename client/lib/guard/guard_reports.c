@@ -68,7 +68,7 @@ void session_report_begin(struct guard_sessions *sessions, struct lapse_guard_se
 }
 
 void session_report_end(struct guard_sessions *sessions, struct lapse_guard_session *session,
-                        const struct lapse_guard_session_end *end, struct slice failure, int64_t time_ms)
+                        const struct lapse_guard_session_result *end, struct slice failure, int64_t time_ms)
 {
     if (session->unrecorded)
         return;

@@ -41,7 +41,7 @@ void guard_registration(const struct lapse_guard *guard, struct buf *out)
     /* How much longer than its lease a revocation has to wait for this point when it is silent. */
     wire_put_uint(&writer, lapse_v1_Registration_grace_ms_tag,
                   settings->pause_ms +
-                      (settings->termination == LAPSE_TERMINATION_ALWAYS ? settings->session_end_ms : 0));
+                      (settings->termination == LAPSE_TERMINATION_ALWAYS ? settings->terminate_timeout_ms : 0));
     wire_put_bytes(&writer, lapse_v1_Registration_address_tag, slice_str(settings->address));
     wire_put_uint(&writer, lapse_v1_Registration_level_tag, level_newest());
     if (guard->state.known.epoch != 0) {

@@ -93,7 +93,7 @@ int64_t guard_sessions_last_deadline_ms(const struct guard_sessions *sessions,
                                         const struct lapse_guard_session *session)
 {
     struct session_grant grant = {.deadline_ms = session->group->deadline_ms};
-    for (int i = 0; i < FOLLOWERS_MAX && !session->stays; i++)
+    for (int i = 0; i < FOLLOWERS_MAX && !session->pinned; i++)
         if (!sessions->options.find(sessions->options.arg, &session->query, grant.deadline_ms, &grant))
             break;
     return grant.deadline_ms;
@@ -211,7 +211,7 @@ static bool move(struct guard_sessions *sessions, struct lapse_guard_session *se
 {
     struct session_group *left = session->group;
     struct session_grant grant;
-    if (!end->moves || session->stays || session->phase != SESSION_OPEN || atomic_load(&session->until_ms) == 0 ||
+    if (!end->moves || session->pinned || session->phase != SESSION_OPEN || atomic_load(&session->until_ms) == 0 ||
         !sessions->options.find(sessions->options.arg, &session->query, time_ms, &grant))
         return false;
     CHECK(grant_id_compare(grant.id, left->grant) != 0);
@@ -371,7 +371,7 @@ struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions
     CHECK(RAND_bytes(session->id, sizeof session->id) == 1);
     keep_texts(session, terms);
     session->data = terms->data;
-    session->stays = terms->stays;
+    session->pinned = terms->pinned;
     session->login_signer = terms->login_signer;
     session->started_ms = time_ms;
     session->unrecorded = terms->unrecorded;
@@ -430,9 +430,9 @@ static bool is_represented(struct lapse_guard_session *session)
 }
 
 void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_session *session,
-                           const struct lapse_guard_session_end *end, int64_t time_ms)
+                           const struct lapse_guard_session_result *end, int64_t time_ms)
 {
-    static const struct lapse_guard_session_end verified;
+    static const struct lapse_guard_session_result verified;
     end = end == NULL ? &verified : end;
     const bool has_failed = end->failure != NULL || end->tool_call_outcome == LAPSE_TOOL_CALL_CANCEL_REQUESTED;
     if (has_failed)
@@ -447,7 +447,7 @@ void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_s
     } else if (session->is_abandoned && !is_represented(session)) {
         forget_calls(sessions, session);
         session->data = NULL;
-        session->stays = session->unrecorded = true;
+        session->pinned = session->unrecorded = true;
         session->warn_ms = INT64_MAX;
         return;
     }

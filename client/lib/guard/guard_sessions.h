@@ -78,7 +78,7 @@ struct lapse_guard_session {
     struct lapse_guard *guard;
     void *data;
     uint8_t id[SESSION_ID_SIZE];
-    bool stays;                /* it doesn't move */
+    bool pinned;               /* it doesn't move */
     bool unrecorded;           /* the cluster isn't told of it */
     _Atomic(int64_t) until_ms; /* its grant's deadline; 0: it has to end. Read without the lock */
     struct grant_query query;  /* The query that admitted the session; points into `strings` */
@@ -164,7 +164,7 @@ struct session_terms {
     const char *description;         /* copied */
     void *data;
     uint64_t login_signer;
-    bool stays, unrecorded;
+    bool pinned, unrecorded;
 };
 /* NULL when there are too many, or too many to be told of. */
 struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions, const struct session_grant *grant,
@@ -174,7 +174,7 @@ void guard_sessions_end_one(struct guard_sessions *sessions, struct lapse_guard_
                             const struct session_time *now);
 /* The application releases the session. `end` may be NULL. */
 void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_session *session,
-                           const struct lapse_guard_session_end *end, int64_t time_ms);
+                           const struct lapse_guard_session_result *end, int64_t time_ms);
 /* An attempt to terminate the session has failed. Does nothing for an OPEN session. */
 void guard_sessions_fail(struct guard_sessions *sessions, struct lapse_guard_session *session, const char *reason);
 
@@ -227,7 +227,7 @@ struct slice session_text(const char *text, size_t max, bool is_prose);
 /* These queue a report, unless the session is unrecorded. */
 void session_report_begin(struct guard_sessions *sessions, struct lapse_guard_session *session);
 void session_report_end(struct guard_sessions *sessions, struct lapse_guard_session *session,
-                        const struct lapse_guard_session_end *end, struct slice failure, int64_t time_ms);
+                        const struct lapse_guard_session_result *end, struct slice failure, int64_t time_ms);
 /* Lets the session's reports outlive the session. */
 void session_report_unlink(struct lapse_guard_session *session);
 /* Returns the first of `reports`, which must exist, and marks it as in flight. */

@@ -120,7 +120,7 @@ static void wait_done(struct lapse_guard *guard, struct guard_use *use, const st
 static lapse_result spend(struct lapse_guard *guard, struct guard_use *use, const struct timespec *until,
                           struct lapse_error *error)
 {
-    lapse_request_id_make(use->request_id);
+    lapse_request_id_generate(use->request_id);
     clock_condition_init(&use->changed);
     lapse_result result = lapse_ok();
     pthread_mutex_lock(&guard->lock);

@@ -1,41 +1,37 @@
-/* liblapse: a client of Lapse, the replicated store of just-in-time grants.
+/* liblapse: the C client of Lapse, a replicated store of just-in-time access grants.
+ *
+ * This header has the client, the grant calls and watches. lapse_guard.h has the guard, which checks access in your own
+ * process. All other calls of the cluster are available over gRPC and JSON.
  *
  *   struct lapse_client_options options = {.endpoints = "127.0.0.1:7400,127.0.0.1:7410",
- *                                          .certificate = "dev1.pem", .key = "dev1.key", .authorities = "ca.pem"};
- *   struct lapse_end_args args = {.grant_id = id, .reason = "left"};
+ *                                          .certificate = "dev1.pem", .key = "dev1.key", .ca_file = "ca.pem"};
+ *   struct lapse_end_args args = {.grant_id = id, .reason = "laptop lost", .wait = LAPSE_WAIT_ENFORCED};
  *   struct lapse_client *client;
- *   struct lapse_mutation done;
+ *   struct lapse_mutation revoked;
  *   struct lapse_error error;
  *
  *   if (!lapse_is_ok(lapse_client_new(&options, &client, &error)))
  *       errx(1, "%s", error.message);
- *   if (!lapse_is_ok(lapse_revoke(client, &args, 5000, &done, &error)))
+ *   if (!lapse_is_ok(lapse_revoke(client, &args, 5000, &revoked, &error)))
  *       errx(1, "%s", error.message);
- *   lapse_mutation_free(&done);
+ *   lapse_mutation_free(&revoked);
  *   lapse_client_free(client);
  *
- * Conventions, which hold for every function below unless it says otherwise:
+ * These conventions apply unless a function documents an exception:
  *
- *   Results    A function that can fail returns `lapse_result` (base/result.h; the codes are gRPC's) and, if `error` is
- *              not NULL, says in it what happened and what to do. What it would fill is untouched on failure.
- *   Time       Times are milliseconds since the Unix epoch in *cluster time*; 0 means "none" or "not yet". Durations
- *              are milliseconds.
- *   Strings    UTF-8, NUL-terminated. In arguments NULL is the same as "". In results they are never NULL.
- *   Limits     They stand in the API's description; the cluster refuses longer values with INVALID_ARGUMENT and names
- *              the field.
- *   Ownership  Arguments are copied before a function returns. A result struct owns what it points to: release it with
- *              its lapse_*_free, which accepts a zeroed struct, and treat its members as read-only.
- *   Threads    Any thread may call anything at any time, but lapse_client_free, which must be the client's last call.
- *   Callbacks  They run on the client's own thread, one at a time; they must not block. The blocking functions refuse
- *              to be called from a callback (FAILED_PRECONDITION); the asynchronous ones are fine there.
- *   Memory     Running out of memory ends the process.
- *
- * How calls are kept alive. A client holds one connection, to one of its endpoints, chosen at random; when it breaks,
- * or the node says that it can't serve (UNAVAILABLE), the client moves on to the next endpoint, after a round of
- * failures with a growing, jittered pause. A call that meets such a failure is repeated, elsewhere if possible, until
- * its deadline. That is safe: reads change nothing, and a write carries a request_id by which the cluster recognises it
- * and returns the first outcome again. So a call ends with UNAVAILABLE, UNKNOWN or DEADLINE_EXCEEDED only when its time
- * is used up; then the outcome of a write is not known. To be able to ask again later, set request_id yourself. */
+ *   Errors     A function that can fail returns a lapse_result with a gRPC status code (base/result.h). On failure it
+ *              leaves its outputs unchanged and fills `error`, which may be NULL.
+ *   Pointers   A pointer parameter must not be NULL.
+ *   Structs    Initialize an argument struct with zeros. A member that is 0 or NULL has its default value.
+ *   Time       Timestamps are milliseconds since the Unix epoch in cluster time, and 0 means "not set". In arguments, a
+ *              negative timestamp -N means N ms from now by the cluster's clock. Durations are milliseconds.
+ *   Strings    Strings are UTF-8 and NUL-terminated. In arguments, NULL equals "". In results, they are never NULL.
+ *   Ownership  A function copies the arguments that it needs later. A result owns everything that it points to. Treat
+ *              it as read-only, and release it with its lapse_*_free function.
+ *   Threads    Any number of threads may use one client at the same time. A client cannot be used in a forked child.
+ *   Callbacks  Callbacks run on the client's own thread, one at a time, and must not block. Their arguments are valid
+ *              until they return.
+ *   Memory     The library aborts the process if an allocation fails. */
 #ifndef LAPSE_H
 #define LAPSE_H
 
@@ -50,7 +46,7 @@
 extern "C" {
 #endif
 
-/* The version of the library, for example "0.1.0". */
+/* Returns the version of the library as a static string, for example "0.5.0". */
 const char *lapse_version(void);
 
 /* ---- The client ------------------------------------------------------------------------------------------------ */
@@ -58,175 +54,233 @@ const char *lapse_version(void);
 struct lapse_client;
 
 struct lapse_client_options {
-    /* "host:port", several separated by commas; IPv6 as "[::1]:7400". 1 to 16 of them. All must be nodes of one
-     * cluster. The client takes the nearest that serves, and returns to it; the order doesn't matter. They are seeds:
-     * the client learns the addresses of all members from the first node that it reaches (docs/membership.md). */
+    /* Required: 1 to 16 nodes of one cluster as "host:port", separated by commas; IPv6 as "[::1]:7400". The order does
+     * not matter. The client discovers the other members from the first node that it reaches, and prefers the nearest
+     * healthy node. */
     const char *endpoints;
-    /* PEM files: this client's certificate (leaf first) with one URI SAN, its key, and the authorities it trusts. */
+    /* Required: paths of PEM files. `certificate` holds the client's chain, leaf first, with one URI SAN. `key` holds its
+     * private key, and `ca_file` the trusted CA certificates. */
     const char *certificate;
     const char *key;
-    const char *authorities;
-    /* The SPIFFE ID that nodes must show, or a prefix of it ended by one asterisk. NULL: any node of the own trust
-     * domain. */
+    const char *ca_file;
+    /* The SPIFFE ID that nodes must present, or a prefix followed by an asterisk. NULL accepts any node of the client's
+     * trust domain. */
     const char *server;
-    uint32_t connect_timeout_ms;   /* for TCP; 0: 1000 */
-    uint32_t keepalive_ms;         /* a ping when nothing was heard for so long during a call; 0: 2000 */
-    uint32_t keepalive_timeout_ms; /* without its answer for so long the connection counts as lost; 0: 2000 */
-    uint32_t backoff_min_ms;       /* the first pause after all endpoints failed; it doubles each time; 0: 20 */
-    uint32_t backoff_max_ms;       /* at least backoff_min_ms; 0: 1000. After ten of these it looks for a nearer node */
-    /* Calls that only read are answered by one node, the first that answers, from what it has, also when it has
-     * no quorum: what the others have decided since is missing. Checks, watches and changes are not answered so. */
+    uint32_t connect_timeout_ms; /* Timeout of a TCP connect. Default: 1000. */
+    uint32_t keepalive_ms;       /* Idle time during a call after which the client sends a ping. Default: 2000. */
+    uint32_t
+        keepalive_timeout_ms; /* The connection is closed if a ping has no response within this time. Default: 2000. */
+    /* After all endpoints have failed, the client waits for `backoff_min_ms` (default: 20), with jitter. The delay doubles
+     * up to `backoff_max_ms` (default: 1000), which must not be less than the minimum. */
+    uint32_t backoff_min_ms;
+    uint32_t backoff_max_ms;
+    /* If true, a node serves lapse_get and lapse_list from its local state, even without a quorum, so the results can be
+     * out of date. Checks, watches and writes are not affected. */
     bool stale;
-    uint32_t calls_max; /* calls open at once; 0: 1024. One more gets RESOURCE_EXHAUSTED */
-    /* If true, the client connects only to `endpoints`. It still rejects nodes that it knows to be removed. */
+    uint32_t calls_max; /* Maximum number of concurrent calls. Default: 1024. */
+    /* If true, the client connects only to `endpoints`. It still rejects nodes that were removed from the cluster. */
     bool fixed_endpoints;
-    /* Path of a file in which the client stores the membership for the next process. Its directory must exist. NULL: the
-     * membership is kept in memory. A guard trusts this file, so it must not share it with a plain client. */
+    /* Path of a file in which the client stores the membership for the next process. Its directory must exist. With NULL,
+     * the membership is kept only in memory. A guard trusts this file, so it must not share it with a plain client. */
     const char *membership_file;
 };
 
-/* Reads the files and starts the client's thread. Connects with the first call or watch, not before.
- * INVALID_ARGUMENT (an endpoint, a file), UNAUTHENTICATED (a certificate that can't be used). */
+/* Creates a client: reads the PEM files and starts the client's thread. The first call or watch opens the connection.
+ * Release `*client` with lapse_client_free.
+ *
+ * Errors: INVALID_ARGUMENT for an invalid option or an unreadable file, and UNAUTHENTICATED for an unusable certificate. */
 lapse_result lapse_client_new(const struct lapse_client_options *options, struct lapse_client **client,
                               struct lapse_error *error) LAPSE_MUST_USE;
-/* Ends open calls with CANCELLED and watches (their last callbacks run before this returns), then the thread. Accepts
- * NULL. Never from a callback. Handles of calls and watches stay valid and are still to be released. */
+
+/* Cancels the client's calls and watches, waits for their last callbacks, and frees the client. No call may start
+ * afterwards, but each watch must still be passed to lapse_watch_stop. Accepts NULL. Aborts if called from a callback. */
 void lapse_client_free(struct lapse_client *client);
 
-/* One call that has ended. Nodes write the same id into their logs, and for a change the revision beside it: what to give
- * to an operator, and to write into the application's own log. */
-struct lapse_call_end {
-    const char *request_id; /* the call's own, or of one that has none what this library made for it */
-    const char *method;     /* "/lapse.v1.Grants/Revoke" */
+/* A completed call, for the application's log. */
+struct lapse_call_info {
+    /* The request ID of a write, or the trace ID of a read. The nodes log the same ID. */
+    const char *request_id;
+    const char *method; /* For example "/lapse.v1.Grants/Revoke". */
     enum lapse_code code;
-    uint32_t duration_ms; /* repeats included */
+    uint32_t duration_ms; /* Includes all retries. */
 };
-typedef void (*lapse_call_end_cb)(void *arg, const struct lapse_call_end *end);
-/* Tells of each call, right before its outcome is there. To be set before the client's first call. */
-void lapse_client_on_call_end(struct lapse_client *client, lapse_call_end_cb callback, void *arg);
+typedef void (*lapse_call_info_cb)(void *arg, const struct lapse_call_info *info);
 
-/* A random UUID (version 4) for a request_id. */
+/* Sets a callback that runs for each call just before the call returns, unless the client rejected the call without
+ * starting it. This function is not thread-safe: use it before the client's first call. */
+void lapse_client_set_call_observer(struct lapse_client *client, lapse_call_info_cb callback, void *arg);
+
+/* Size of a generated request ID, including the NUL. */
 #define LAPSE_REQUEST_ID_SIZE 37
-void lapse_request_id_make(char id[LAPSE_REQUEST_ID_SIZE]);
+/* Writes a random UUID (version 4) to `id`, for use as a request_id. */
+void lapse_request_id_generate(char id[LAPSE_REQUEST_ID_SIZE]);
 
-void lapse_grant_free(struct lapse_grant *grant);
-/* A deep copy, to keep a grant that a callback only lent. */
-void lapse_grant_copy(const struct lapse_grant *grant, struct lapse_grant *copy);
+/* ---- Grant calls ----------------------------------------------------------------------------------------------- */
 
-/* ---- Calls ----------------------------------------------------------------------------------------------------- */
+/* Each call blocks until it has a result or `timeout_ms` has passed. The timeout is at most 3,600,000; 0 means 10,000.
+ * lapse_types.h documents the arguments and results.
+ *
+ * If a node fails or is unavailable, the client retries at another node until the timeout. A write is applied at most
+ * once, because the cluster remembers its request_id for ten minutes and replays the first outcome. The client generates
+ * the request_id if it is empty. Set it yourself to be able to retry after DEADLINE_EXCEEDED.
+ *
+ * Every call can fail with these codes:
+ *
+ *   INVALID_ARGUMENT      An argument is missing, malformed or too long. The message names it.
+ *   OUT_OF_RANGE          A number or time is outside its limits.
+ *   UNAUTHENTICATED       The client or the node rejected the other side's certificate.
+ *   PERMISSION_DENIED     The caller lacks the role or is locked, or no policy allows the request.
+ *   ALREADY_EXISTS        The request_id was used for a different write.
+ *   RESOURCE_EXHAUSTED    `calls_max` or a limit of the cluster was reached.
+ *   DEADLINE_EXCEEDED     The timeout has passed. A write may or may not have been applied.
+ *   FAILED_PRECONDITION   The function was called from a callback.
+ *   CANCELLED             The client is being freed.
+ *   INTERNAL              The node's response is malformed.
+ *
+ * A call that names a grant fails with NOT_FOUND if the grant is unknown, and with FAILED_PRECONDITION if the grant's
+ * state does not allow the call. */
 
-/* `timeout_ms` is the deadline of a call, including retries: at most 3,600,000; 0 means 10,000. */
-
-/* Asks for a grant; the caller is its requester. INVALID_ARGUMENT, OUT_OF_RANGE. */
+/* Requests a grant, with the caller as its requester. Requires the requester role. The new grant is PENDING if it needs
+ * approval; otherwise it is APPROVED or ACTIVE.
+ *
+ * To extend an active grant, set `args->extends`. Only its requester or subject may do that. The extension is a new grant
+ * with its own ID. */
 lapse_result lapse_request(struct lapse_client *client, const struct lapse_request_args *args, uint32_t timeout_ms,
                            struct lapse_mutation *result, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Approves a pending grant. NOT_FOUND; FAILED_PRECONDITION when it is no longer pending; PERMISSION_DENIED for its
- * requester or subject. */
+/* Approves a PENDING grant, which stays PENDING if its policy requires further approvals. Requires the approver role. The
+ * grant's subject and requester cannot approve it, unless the policy allows self-approval. */
 lapse_result lapse_approve(struct lapse_client *client, const struct lapse_decision_args *args, uint32_t timeout_ms,
                            struct lapse_mutation *result, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Denies a pending grant. Errors as for approval. */
+/* Denies a PENDING grant. Requires the approver role. */
 lapse_result lapse_deny(struct lapse_client *client, const struct lapse_decision_args *args, uint32_t timeout_ms,
                         struct lapse_mutation *result, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Withdraws one's own request, or an approved grant before it begins. NOT_FOUND, FAILED_PRECONDITION. */
+/* Cancels a PENDING or APPROVED grant. The caller must be its requester, its responsible person or an operator. */
 lapse_result lapse_cancel(struct lapse_client *client, const struct lapse_end_args *args, uint32_t timeout_ms,
                           struct lapse_mutation *result, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Reports uses of an active grant. FAILED_PRECONDITION when it doesn't hold any more or would pass max_uses. */
+/* Consumes uses of an ACTIVE grant. The last use makes it EXHAUSTED. Requires the enforcer role. Fails with
+ * RESOURCE_EXHAUSTED, and consumes nothing, if fewer than `args->count` uses remain. */
 lapse_result lapse_use(struct lapse_client *client, const struct lapse_use_args *args, uint32_t timeout_ms,
                        struct lapse_mutation *result, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* The task is done: ends one's own active grant. NOT_FOUND, FAILED_PRECONDITION. */
+/* Completes an ACTIVE grant whose work is done. The caller must be its requester or subject. */
 lapse_result lapse_complete(struct lapse_client *client, const struct lapse_end_args *args, uint32_t timeout_ms,
                             struct lapse_mutation *result, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Ends an approved or active grant. NOT_FOUND, FAILED_PRECONDITION when it has ended otherwise.
+/* Revokes an APPROVED or ACTIVE grant and the grants derived from it. The caller must be an operator, or the grant's
+ * requester, approver or responsible person.
  *
- * With `wait` it returns OK only when no enforcement point in scope permits the grant any more. Otherwise the grant is
- * revoked all the same, and the cluster goes on: DEADLINE_EXCEEDED ("PENDING: ...") names who has not confirmed in
- * time; ABORTED ("FAILED: ...") who could not end a session. The same call with the same request_id asks again,
- * for ten minutes. */
+ * By default the call returns when the revocation is committed, which can be before enforcement points deny access. Set
+ * `args->wait` to wait for them. The grant remains revoked after these errors:
+ *
+ *   DEADLINE_EXCEEDED "PENDING: ..."   The named enforcement points have not confirmed in time.
+ *   ABORTED "FAILED: ..."              The named points could not verify that a session was terminated.
+ *   ABORTED "NOT ENDED: ..."           Existing sessions may still be open at the named points.
+ *
+ * Retry with the same request_id to wait again. */
 lapse_result lapse_revoke(struct lapse_client *client, const struct lapse_end_args *args, uint32_t timeout_ms,
                           struct lapse_mutation *result, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* One grant, with every change acknowledged before the call. NOT_FOUND. */
+/* Reads one grant. The read is linearizable, unless the client has the option `stale`.
+ *
+ * A grant is visible to its subject, requester and responsible person, to approvers, operators and auditors, and to
+ * enforcers whose scope overlaps its resource. Other callers receive NOT_FOUND. */
 lapse_result lapse_get(struct lapse_client *client, const struct lapse_get_args *args, uint32_t timeout_ms,
                        struct lapse_grant_view *result, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* One page of the grants that match. INVALID_ARGUMENT for a malformed token. */
+/* Reads one page of the visible grants that match a filter. Repeat the call with `next_page_token` until that is "". */
 lapse_result lapse_list(struct lapse_client *client, const struct lapse_list_args *args, uint32_t timeout_ms,
                         struct lapse_grant_list *result, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Whether some grant allows subject to do action on resource right now. A "no" is a result, not an error. */
+/* Checks whether a grant allows an action now, with a linearizable read. A denial is not an error: the call returns OK, and
+ * `result->allowed` is false. To check another subject, the caller must be an approver, operator or auditor, or an enforcer
+ * of the resource. */
 lapse_result lapse_check(struct lapse_client *client, const struct lapse_check_args *args, uint32_t timeout_ms,
                          struct lapse_decision *result, struct lapse_error *error) LAPSE_MUST_USE;
 
+/* These functions free the memory that a result points to, and zero the struct. They accept NULL and a zeroed struct. */
 void lapse_mutation_free(struct lapse_mutation *result);
 void lapse_grant_view_free(struct lapse_grant_view *result);
 void lapse_grant_list_free(struct lapse_grant_list *result);
 void lapse_decision_free(struct lapse_decision *result);
 
-const char *lapse_grant_state_name(enum lapse_grant_state state);
-bool lapse_grant_state_is_ended(enum lapse_grant_state state);
-const char *lapse_event_type_name(enum lapse_event_type type);
+/* Writes a deep copy of `grant` to the uninitialized struct `copy`, for example to keep the argument of a callback. */
+void lapse_grant_copy(const struct lapse_grant *grant, struct lapse_grant *copy);
+/* Frees the memory of a copy from lapse_grant_copy, and zeroes the struct. Accepts NULL and a zeroed struct. */
+void lapse_grant_free(struct lapse_grant *grant);
 
-/* ---- Watching -------------------------------------------------------------------------------------------------- */
+/* Returns a static string such as "ACTIVE", or "UNKNOWN" for a value that this library does not define. */
+const char *lapse_grant_state_name(enum lapse_grant_state state);
+/* Returns true for the states that a grant never leaves, and false for PENDING, APPROVED, ACTIVE and unknown values. */
+bool lapse_grant_state_is_terminal(enum lapse_grant_state state);
+
+/* ---- Watches --------------------------------------------------------------------------------------------------- */
 
 struct lapse_watch;
 
 /* One event of a watch. The gRPC and JSON APIs deliver further details (lapse.v1.Event). */
 struct lapse_watch_event {
     uint64_t revision;
-    int64_t time_ms;
+    int64_t time_ms; /* When the event happened. */
     enum lapse_event_type type;
-    const char *actor;               /* The principal that caused the event; "" for a timer of the cluster. */
-    const struct lapse_grant *grant; /* The grant after the event, or NULL if the event contains none. */
-    const struct lapse_lock *lock;   /* The lock that was set or lifted, or NULL. */
+    const char *actor;               /* The principal that caused the event; "" for the cluster itself. */
+    const struct lapse_grant *grant; /* The grant after the event, or NULL if the event contains no grant. */
+    const struct lapse_lock *lock;   /* The lock that the event refers to, or NULL. */
 };
 
-/* How a watch is doing. */
+/* Returns a static string such as "REVOKED", or "UNKNOWN" for a value that this library does not define. */
+const char *lapse_event_type_name(enum lapse_event_type type);
+
+/* The state of a watch's connection. */
 struct lapse_watch_status {
-    bool connected;       /* in place at a node; else it is looking for one by itself */
-    const char *endpoint; /* where it is, or was last; "" when nowhere yet */
-    const char *message;  /* why it is not connected; "" otherwise */
+    bool connected;       /* If false, the watch is reconnecting. */
+    const char *endpoint; /* The current or last node; "" before the first connection. */
+    const char *message;  /* Why the watch is not connected; "" if it is. */
 };
 
-/* NULL members are not called. What is passed is lent for the callback. */
+/* Each member may be NULL. `arg` is the argument of lapse_watch_start. */
 struct lapse_watch_callbacks {
-    /* Each event of the scope exactly once, in the order of revisions. */
+    /* Receives each event in the scope exactly once, in revision order. */
     void (*on_event)(void *arg, uint64_t epoch, const struct lapse_watch_event *event);
-    /* What was seen so far no longer connects: drop it. A snapshot follows. */
+    /* The watch cannot resume from its position. Discard all state built from it; a snapshot follows. */
     void (*on_resync)(void *arg, const char *reason);
-    /* One grant of a snapshot; a later one with the same id replaces it. */
+    /* Receives one grant of a snapshot. A later grant with the same ID replaces it. */
     void (*on_snapshot_grant)(void *arg, const struct lapse_grant *grant);
-    /* One lock of a snapshot. A lock denies access that a grant allows, so a program that decides access needs this
-     * callback and the events LOCKED and UNLOCKED. */
+    /* Receives one lock of a snapshot. A lock denies access that a grant allows, so a program that decides access needs
+     * this callback and the events LOCKED and UNLOCKED. */
     void (*on_snapshot_lock)(void *arg, const struct lapse_lock *lock);
     /* The snapshot is complete, and the events after `revision` follow. A grant or lock in the snapshot may already be
-     * newer than `revision`; events up to its own revision change nothing. */
+     * newer than `revision`; ignore the events up to its own revision. */
     void (*on_snapshot_end)(void *arg, uint64_t epoch, uint64_t revision, int64_t time_ms);
-    /* Everything in scope up to this point has been delivered, including everything that was committed until 2 s before
-     * `time_ms`. For a watch that starts from now, the first call only reports the starting point. */
+    /* All events in the scope up to `revision` have been delivered, including all that were committed until 2 s before
+     * `time_ms`. For a watch that starts from now, the first call only reports the starting position. */
     void (*on_progress)(void *arg, uint64_t epoch, uint64_t revision, int64_t time_ms);
+    /* The watch has connected, or its connection has failed. */
     void (*on_status)(void *arg, const struct lapse_watch_status *status);
-    /* Last, exactly once: `why` is CANCELLED after lapse_watch_stop or lapse_client_free, else what can't be mended by
-     * waiting (PERMISSION_DENIED, INVALID_ARGUMENT, UNAUTHENTICATED, UNIMPLEMENTED). */
+    /* Runs exactly once, as the last callback; `arg` may be freed here. `why->code` is CANCELLED after lapse_watch_stop or
+     * lapse_client_free. Otherwise it is an error that a retry cannot fix, such as PERMISSION_DENIED, INVALID_ARGUMENT or
+     * UNAUTHENTICATED. */
     void (*on_end)(void *arg, const struct lapse_error *why);
 };
 
-/* Watches until it is stopped. It reconnects by itself, to any endpoint, and goes on behind the last event delivered,
- * so that none is lost or doubled; if the cluster no longer has those events, on_resync and a snapshot follow.
- * The watch moves to another node when its node has no quorum, lags by more than 2 s, fails the connection's keepalive
- * or sends no message for three times progress_ms. on_status reports each such failure, and also RESOURCE_EXHAUSTED,
- * after which the watch retries.
- * INVALID_ARGUMENT for options that can't be. The handle is released with lapse_watch_stop. */
+/* Starts a watch and returns without waiting for a connection. Callbacks can run before this function returns. `arg` must
+ * stay valid until on_end. Release `*watch` with lapse_watch_stop. This function may be called from a callback.
+ *
+ * The watch moves to another node when its node has no quorum, lags by more than 2 s, fails the keepalive, or sends no
+ * message for three times `progress_ms`. It resumes after the last delivered event, so no event is lost or duplicated. If
+ * the cluster no longer has those events, on_resync and a snapshot follow. on_status reports each such failure, and also
+ * RESOURCE_EXHAUSTED, after which the watch retries.
+ *
+ * Errors: INVALID_ARGUMENT for invalid options, and CANCELLED if the client is being freed. No callback runs then. */
 lapse_result lapse_watch_start(struct lapse_client *client, const struct lapse_watch_options *options,
                                const struct lapse_watch_callbacks *callbacks, void *arg, struct lapse_watch **watch,
                                struct lapse_error *error) LAPSE_MUST_USE;
-/* Stops the watch and releases the handle; on_end follows on the client's thread, unless it came before. Exactly once
- * for each watch, also after on_end, also after lapse_client_free. Accepts NULL. */
+
+/* Stops a watch and releases its handle. It does not wait: callbacks can continue until on_end has run. Call it exactly
+ * once for each watch, even after on_end or lapse_client_free. Accepts NULL, and may be called from a callback. */
 void lapse_watch_stop(struct lapse_watch *watch);
 
 #ifdef __cplusplus

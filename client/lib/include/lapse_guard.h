@@ -1,36 +1,36 @@
-/* The guard: an enforcement point in your own process. It keeps the grants of its scope in memory, decides without the
- * network in well under a microsecond, and denies everything when it can no longer know.
+/* The guard: an enforcement point in your own process. It caches the grants of its scope, checks access without the
+ * network, and denies all access when its lease from the cluster expires.
  *
  *   struct lapse_guard_options options = {.client = {.endpoints = ..., ...}, .id = "orders-db-1",
  *                                         .scope = (const char *const[]){"db/prod/orders"}, .n_scope = 1};
- *   struct lapse_guard_query query = {.subject = "user:dev1", .resource = "db/prod/orders",
- *                                     .action = "read"};
+ *   struct lapse_guard_query query = {.subject = "user:dev1", .resource = "db/prod/orders", .action = "read"};
  *   struct lapse_guard_decision decision;
  *   struct lapse_guard *guard;
  *   struct lapse_error error;
  *
- *   if (!lapse_is_ok(lapse_guard_open(&options, &callbacks, arg, &guard, &error)))
+ *   if (!lapse_is_ok(lapse_guard_open(&options, NULL, NULL, &guard, &error)))
  *       errx(1, "%s", error.message);
  *   if (!lapse_is_ok(lapse_guard_wait_ready(guard, 5000, &error)))
  *       errx(1, "%s", error.message);
  *   if (lapse_guard_check(guard, &query, &decision))
  *       serve();
  *   else
- *       refuse(decision.verdict);
+ *       reject(decision.verdict);
  *
- * What a revocation means here. When the cluster revokes a grant, the guard denies it at once, has the sessions under
- * it ended (on_end_session), and confirms. If it is cut off for longer than its lease, it denies everything by itself,
- * and the cluster counts on that. So a revocation that was confirmed holds here, whatever happened to this process, to
- * its machine or to the network. A lock on a subject or a resource means the same until it is lifted: what it concerns
- * is denied (LOCKED), its sessions are ended, and the grants stay.
+ * Revocations. When the cluster revokes a grant, the guard denies it, has the application terminate its sessions
+ * (on_terminate_session), and confirms. The cluster waits for that confirmation or for the lease to expire. After that the
+ * guard permits nothing under the grant, even if the process, the machine or the network has failed. A lock on a subject
+ * or resource has the same effect until it is lifted, but leaves the grants active.
  *
- * A forked child has a copy of what its parent knows, and none of the threads by which it hears of revocations: there
- * every check is denied (FAILED) from its first moment on, calls answer FAILED_PRECONDITION, and closing does nothing.
- * So fork first, and open a guard, with an id of its own, in each child that checks. (fork, that is: what calls clone
- * itself must not check afterwards.)
+ * Time. Leases are measured with CLOCK_BOOTTIME, corrected for detected pauses of the machine. A machine that was
+ * suspended for longer than the lease denies all access when it resumes.
  *
- * Conventions are those of lapse.h. Time is this machine's CLOCK_BOOTTIME, and what that missed in a pause: a machine
- * that was suspended or paused for long wakes up denying. */
+ * fork. A child process does not inherit the guard's threads. In the child, every check is denied with "FAILED",
+ * functions that return a lapse_result fail with FAILED_PRECONDITION, and lapse_guard_close does nothing. Fork first, and
+ * open a guard with its own ID in each child. The guard cannot detect a direct call of clone, so such a child must not
+ * use it.
+ *
+ * The conventions of lapse.h apply. All functions are thread-safe, except for lapse_guard_close. */
 #ifndef LAPSE_GUARD_H
 #define LAPSE_GUARD_H
 
@@ -43,290 +43,359 @@ extern "C" {
 struct lapse_guard;
 struct lapse_guard_session;
 
-/* How far the cluster's history goes that a guard has seen. A cluster that was put back to an earlier state doesn't have it,
- * and may permit what was revoked: the guard denies everything then (FAILED), until a node shows a history that goes on from
- * here, or a restore that the recovery key has signed. */
+/* ---- Opening and closing --------------------------------------------------------------------------------------- */
+
+/* The latest position in the cluster's history that a guard has received. A cluster that was rolled back lacks this
+ * position and may allow revoked grants. The guard is then FAILED until a node presents a history that continues from this
+ * position, or a restore that is signed with the recovery key. */
 struct lapse_guard_history {
     uint64_t epoch, revision;
-    uint8_t hash[32];         /* of the audit chain there; all zero: not known */
-    uint8_t recovery_key[32]; /* the public half; all zero: the cluster has none */
+    uint8_t hash[32];         /* Hash of the audit chain at that revision; all zeros if unknown. */
+    uint8_t recovery_key[32]; /* The cluster's public recovery key; all zeros if it has none. */
 };
 
 /* A location where an enforcement point's work runs, and where a later process can find that work. */
 struct lapse_guard_location {
-    const char *pattern; /* one of the patterns in `scope` */
+    const char *pattern; /* One of the patterns in `scope`. */
     /* For example a host and state directory, or a database server and role; one line of at most 256 bytes. Two processes
-     * may use the same name only if each of them can find all work of the other one. */
+     * may use the same name only if each of them can find all work of the other. */
     const char *name;
 };
 
 struct lapse_guard_options {
-    /* calls_max is not used; keepalive_ms 0: 2000, and two fifths of a lease that is longer than 5 s */
+    /* The connection to the cluster. Its certificate needs the enforcer role for `scope`. `calls_max` is not used. If the
+     * lease is longer than 5 s, the default of `keepalive_ms` is two fifths of the lease. */
     struct lapse_client_options client;
-    const char *id;           /* of this enforcement point, unique in the cluster; at most 64 bytes */
-    const char *const *scope; /* resources that it guards: paths or subtrees; 1 to 8 */
+    /* Required: the ID of this enforcement point, at most 64 bytes. A new process with the same ID fences the old one. */
+    const char *id;
+    const char *const *scope; /* Required: 1 to 8 resources or subtrees that this point protects. */
     size_t n_scope;
-    uint32_t lease_ms;   /* how long it may decide without hearing from the cluster; 0: 3000; 1000 to 60,000. The
-                            cluster may allow less (limits.lease-ms-max of its nodes), and that holds */
-    uint32_t grants_max; /* in the cache; past it the guard denies and says so; 0: 1,000,000 */
-    uint32_t use_share;  /* uses of a grant with max_uses that are taken at a time; 0: 1. What is left of a share when
-                            the grant ends is lost */
-    /* The sessions that this point terminates when access ends. All values but NOTHING need on_end_session. Use ALWAYS only
-     * if no work can continue while this process is dead or frozen: the application only forwards data, and calls
-     * lapse_guard_session_may_pass before each write. With SESSIONS and ASKS, the point's absence opens an exposure. */
+    /* How long the guard may decide without contact with the cluster, from 1000 to 60,000. Default: 3000. The nodes can
+     * impose a shorter lease (limits.lease-ms-max). */
+    uint32_t lease_ms;
+    /* Maximum number of cached grants. Further grants are denied, which lapse_guard_status.message reports. Default:
+     * 1,000,000. */
+    uint32_t grants_max;
+    /* Number of uses that lapse_guard_use consumes with one round trip. Uses that remain when the grant or the guard
+     * terminates are lost. Default: 1. */
+    uint32_t use_share;
+    /* The sessions that this point terminates when access ends. All values but NONE require on_terminate_session. Use ALWAYS
+     * only if no work can continue while this process is dead or frozen: the application only forwards data, and calls
+     * lapse_guard_session_is_valid before each write. With WHILE_RUNNING and CANCEL_ONLY, the point's absence opens an
+     * exposure, which is the cluster's record that access may still be usable. */
     enum lapse_termination_mode termination;
-    /* Terminates all sessions when the guard's lease expires; ALWAYS implies it. Otherwise a session continues until its grant's
-     * deadline or `max_stale_ms`. In both cases the guard admits nothing without a lease, and it terminates all sessions
-     * when it is FENCED or the cluster denies its registration. */
-    bool end_sessions_when_stale;
-    /* How long sessions continue after the lease has expired; at most 30 days. 0: `max_work_ms` if that is set, and otherwise
-     * 30 days. It must be 0 if sessions are terminated when the lease expires. */
+    /* If true, all sessions are terminated when the lease expires; ALWAYS implies it. Otherwise a session continues until its
+     * grant's deadline or `max_stale_ms`. In both cases the guard admits nothing without a lease, and it terminates all
+     * sessions when it is FENCED or the cluster denies its registration. */
+    bool terminate_when_stale;
+    /* How long sessions continue after the lease has expired; at most 30 days. Default: `max_work_ms` if that is set, and
+     * otherwise 30 days. It must be 0 if sessions are terminated when the lease expires. */
     uint32_t max_stale_ms;
-    /* The locations that on_scan covers; copied. A scan resolves an absent instance's exposure only for the patterns whose
-     * locations it shares with that instance. */
+    /* The locations that on_scan covers. A scan resolves an absent instance's exposure only for the patterns whose locations
+     * it shares with that instance. */
     const struct lapse_guard_location *locations;
     size_t n_locations;
-    /* No work lasts longer than this after the point has lost control of it. The cluster attests an exposure when this time
-     * has passed, and for an absent instance also `max_stale_ms`. 0: there is no limit; otherwise 1 s to 30 days. */
+    /* The longest time for which work can continue after the point has lost control of it, from 1 s to 30 days. The cluster
+     * attests an exposure when this time has passed, and for an absent instance also `max_stale_ms`. Default: no limit. */
     uint32_t max_work_ms;
-    /* A session that is not terminated this long after on_end_session becomes an exposure; 0: 2000. With ALWAYS at most
-     * 10,000: a revocation waits so much longer for this point when it is silent. */
-    uint32_t session_end_ms;
-    /* The longest time for which this machine may be stopped together with all its clocks (moved to another host, saved
-     * with its memory); at most 10,000. A revocation waits so much longer for this point when it is silent, and
-     * grants end here so much before their deadlines. A plain pause is noticed on x86-64, and needs nothing here. 0: never. */
+    /* A session that is still open this long after on_terminate_session becomes an exposure. Default: 2000. With ALWAYS the
+     * maximum is 10,000, and a revocation waits this much longer if the point is unreachable. */
+    uint32_t terminate_timeout_ms;
+    /* The longest time for which this machine may be stopped together with all its clocks, for example during a live
+     * migration; at most 10,000. A revocation waits this much longer if the point is unreachable, and grants expire here
+     * this much before their deadlines. On x86-64, the guard detects a plain pause without this option. Default: 0. */
     uint32_t pause_ms;
-    /* The newest head of the audit log that an earlier process was told (on_head); empty: none. A cluster that doesn't
-     * know it any more has lost or changed history: the guard then denies everything (FAILED), until a node has it. */
+    /* The last value that on_head gave to an earlier process, or empty. If the cluster's audit log does not contain that
+     * head, history was lost or altered, and the guard is FAILED until it finds a node that has it. */
     struct lapse_bytes head;
-    /* What an earlier process has told last (on_history); copied. NULL: nothing, and this guard believes whichever history
-     * it finds first. */
+    /* The last value that on_history gave to an earlier process. With NULL, the guard trusts the first history it receives. */
     const struct lapse_guard_history *history;
-    /* Where programs reach what this point guards: "postgresql://HOST:PORT", at most 256 bytes of printable ASCII without
-     * blanks. Told to those who have a grant there (lapse_find_points). NULL: nowhere. */
+    /* The address at which users connect to this point, for example "postgresql://HOST:PORT". The cluster returns it to
+     * users with a grant in the scope. At most 256 bytes of printable ASCII without spaces; NULL if there is none. */
     const char *address;
-    /* People get in without this guard being asked, so it doesn't see all use: no grant in its scope is ever reported
-     * as never used. */
-    bool misses_use;
-    /* Why users can bypass this point, for the evidence; one line of at most 128 bytes. Implies `misses_use`. NULL: no way
-     * is known. */
+    /* Set this if users can access the resource without a check by this guard. The cluster then never reports a grant in
+     * the scope as unused. */
+    bool incomplete_usage;
+    /* How users can bypass this point, for the audit log; one line of at most 128 bytes. It implies `incomplete_usage`. NULL
+     * if no bypass is known. */
     const char *advisory;
 };
 
+/* The guard permits access only while it is DECIDING. */
 enum lapse_guard_state {
-    LAPSE_GUARD_STARTING = 1, /* no complete cache yet: denies everything */
-    LAPSE_GUARD_DECIDING = 2,
-    LAPSE_GUARD_STALE = 3, /* its lease ran out: denies everything, reconnects by itself */
-    LAPSE_GUARD_FENCED =
-        4, /* another process has registered under its ID, or the ID was locked: denies everything, permanently */
-    LAPSE_GUARD_FAILED = 5 /* an error that a retry cannot fix (a role is missing, the scope is foreign): denies
-                               everything; still retries, slowly. So it is, too, while the cluster's history isn't the
-                               one that this guard knows: an operator has to look */
+    LAPSE_GUARD_STARTING = 1, /* The cache is not complete yet. */
+    LAPSE_GUARD_DECIDING = 2, /* The cache is complete, and the lease is valid. */
+    LAPSE_GUARD_STALE = 3,    /* The lease has expired. The guard reconnects automatically. */
+    LAPSE_GUARD_FENCED = 4,   /* Another process has registered with this ID, or the ID is locked. This is permanent. */
+    /* An error needs an operator: for example, a role is missing or the cluster's history was rejected. The guard continues
+     * to retry slowly. */
+    LAPSE_GUARD_FAILED = 5
 };
-/* "STARTING", ...; never NULL. */
+
+/* Returns a static string such as "STARTING", or "UNKNOWN" for an invalid value. */
 const char *lapse_guard_state_name(enum lapse_guard_state state);
 
+/* Maximum size in bytes of the value that on_head receives. */
 #define LAPSE_GUARD_HEAD_MAX 512
 
-/* Why a session ends, or will end. All of it is valid during the callback. */
-struct lapse_guard_ending {
-    const char *grant; /* its id */
-    /* "REVOKED", "EXPIRED", "COMPLETED", "EXHAUSTED", "LOCKED" (the subject, the resource, or who asked for the grant and
-     * may have its token), "ENDED" (somebody has ended this one session, or its grant while the guard was away: the
-     * cluster knows how). With three further reasons the grant may still be active: "STALE" (the guard's lease has expired),
-     * "FENCED" (the point was replaced or locked) and "FAILED" (the cluster denies its registration). Static. */
+/* Why a session must be terminated, now or soon. */
+struct lapse_guard_termination {
+    const char *grant; /* The ID of the session's grant. */
+    /* One of these static strings:
+     *
+     *   "REVOKED", "EXPIRED", "COMPLETED", "EXHAUSTED"   The grant has reached this state.
+     *   "LOCKED"   The subject, the resource, or the requester of a token's grant is locked.
+     *   "ENDED"    A user terminated this session, or the grant reached a terminal state while the guard was disconnected.
+     *   "STALE"    The guard's lease has expired.
+     *   "FENCED"   The enforcement point was replaced or locked.
+     *   "FAILED"   The cluster denies the point's registration. */
     const char *reason;
-    const char *detail; /* what was said with it, for who loses access: "laptop lost"; "": nothing */
-    int64_t left_ms;    /* on_warn_session: until then; otherwise 0 */
-    uint64_t revision;  /* of the change that ended it, for a log; 0: nobody did (its deadline, or "STALE") */
+    const char *detail; /* The explanation for the user, for example "laptop lost"; "" if there is none. */
+    int64_t left_ms;    /* In on_warn_session, the time until the termination; otherwise 0. */
+    uint64_t revision;  /* The revision of the change that caused it; 0 for a deadline or an expired lease. */
 };
 
-/* NULL members are not called. All run on the guard's own thread; they must not block. */
+/* Each member may be NULL. The callbacks run on the guard's own thread, one at a time, and must not block. `arg` is the
+ * argument of lapse_guard_open. */
 struct lapse_guard_callbacks {
+    /* The guard's state has changed. `message` explains why. */
     void (*on_state)(void *arg, enum lapse_guard_state state, const char *message);
-    /* End this session, and call lapse_guard_session_ended, here or later from any thread. Without this callback
-     * sessions count as ended at once. */
-    void (*on_end_session)(void *arg, struct lapse_guard_session *session, const struct lapse_guard_ending *ending);
-    /* Its grant has expired or was completed, and it goes on under this one, which allows the same. */
+    /* The application must terminate this session and then call lapse_guard_session_close, here or later from any thread.
+     * Without this callback, the guard treats the session as terminated at once. */
+    void (*on_terminate_session)(void *arg, struct lapse_guard_session *session,
+                                 const struct lapse_guard_termination *termination);
+    /* The session's grant has expired or was completed, and the session continues under the grant with the ID `grant`. */
     void (*on_move_session)(void *arg, struct lapse_guard_session *session, const char *grant);
-    /* Five minutes before it has to end, and one minute before: no other grant will carry it on. */
-    void (*on_warn_session)(void *arg, struct lapse_guard_session *session, const struct lapse_guard_ending *ending);
-    /* A grant in scope is active, has changed, or has ended. Those that are there when the guard starts are told, too,
-     * before it is DECIDING; and all of them again after a long absence. */
+    /* Runs five minutes and one minute before a session's deadline, if no other grant will continue the session. */
+    void (*on_warn_session)(void *arg, struct lapse_guard_session *session,
+                            const struct lapse_guard_termination *termination);
+    /* A grant in the scope has become active, has changed, or has reached a terminal state. It also runs for each grant of a
+     * snapshot: before the guard is DECIDING for the first time, and again after a long disconnection. */
     void (*on_grant)(void *arg, const struct lapse_grant *grant);
-    /* After an absence: a grant that was told is not there any more. How it ended, the cluster knows. */
-    void (*on_grant_gone)(void *arg, const char *grant);
-    /* A newer head of the audit log, at most LAPSE_GUARD_HEAD_MAX bytes: to be kept where it survives this process, and
-     * given to the next one in its options. Every 30 s at most. */
+    /* A grant that on_grant reported is missing from a new snapshot. `grant` is its ID. */
+    void (*on_grant_removed)(void *arg, const char *grant);
+    /* Receives a newer signed head of the audit log, at most every 30 s. Store it durably, and pass it to the next process
+     * in lapse_guard_options.head. */
     void (*on_head)(void *arg, struct lapse_bytes head);
-    /* The history goes on: to be kept in the same way. Once a second at most, and when the guard is closed. */
+    /* Receives the guard's position in the history, at most once a second and when the guard is closed. Store it durably,
+     * and pass it to the next process in lapse_guard_options.history. */
     void (*on_history)(void *arg, const struct lapse_guard_history *history);
-    /* Start a scan of all `locations` for the work of other instances, and call lapse_guard_scan_complete when it has
-     * succeeded. Only what the application observes after this callback is evidence. The guard requests a scan after each
-     * snapshot and when a related instance has ended, one at a time, and only while it is DECIDING. */
+    /* The application must scan all `locations` for the work of other instances, and call lapse_guard_scan_complete when it
+     * has succeeded. Only what it observes after this callback is evidence. The guard requests a scan after each snapshot
+     * and when a related instance has terminated, one at a time, and only while it is DECIDING. */
     void (*on_scan)(void *arg);
 };
 
-/* INVALID_ARGUMENT (an option), UNAUTHENTICATED (a certificate that can't be used). Returns at once; the guard is
- * STARTING until its cache is complete: lapse_guard_wait_ready. */
+/* Creates a guard and returns without waiting for the cluster; see lapse_guard_wait_ready. `callbacks` may be NULL.
+ * Callbacks can run before this function returns, and `arg` must stay valid until lapse_guard_close has returned.
+ *
+ * Errors: INVALID_ARGUMENT for an invalid option or an unreadable file, and UNAUTHENTICATED for an unusable certificate. */
 lapse_result lapse_guard_open(const struct lapse_guard_options *options, const struct lapse_guard_callbacks *callbacks,
                               void *arg, struct lapse_guard **guard, struct lapse_error *error) LAPSE_MUST_USE;
-/* Sends the last reports (waits at most three seconds), denies from then on, deregisters (waits at most one second), and
- * frees the guard. No other call may be in progress or follow. Release all sessions first: otherwise the cluster opens an
- * exposure, and their handles become invalid. Accepts NULL. Do not call it from a callback. */
+
+/* Sends the last reports (waits at most 3 s), deregisters (waits at most 1 s), and frees the guard. No other call on the
+ * guard may be in progress or follow. Close all sessions first: otherwise the cluster opens an exposure, and their handles
+ * become invalid. Accepts NULL. Aborts if called from a callback. */
 void lapse_guard_close(struct lapse_guard *guard);
-/* Certificate, key and authorities were renewed: a new connection is made with them. They are read again for every new
- * connection anyway, so also when a node ends the old one because its certificate has expired; this tells at once
- * whether they can be used, and not only then. UNAUTHENTICATED and others, naming the file: nothing has changed. Checks
- * go on meanwhile, by the promise that there is. Any thread. */
+
+/* Reads the certificate, key and CA file again, and reconnects with them. Checks continue under the current lease. The
+ * guard also reads the files for every new connection, but only this function reports at once whether they are usable.
+ *
+ * Errors: as for lapse_guard_open, with the name of the file. The guard is then unchanged. */
 lapse_result lapse_guard_reload(struct lapse_guard *guard, struct lapse_error *error) LAPSE_MUST_USE;
-/* UNAVAILABLE when it is not DECIDING after `timeout_ms` (at once when it is FENCED), with the reason. This and the
- * other functions that wait answer FAILED_PRECONDITION when called from a callback. */
+
+/* Blocks until the guard is DECIDING. A `timeout_ms` of 0 does not wait.
+ *
+ * Errors: UNAVAILABLE after the timeout, or at once if the guard is FENCED. FAILED_PRECONDITION in a callback. */
 lapse_result lapse_guard_wait_ready(struct lapse_guard *guard, uint32_t timeout_ms,
                                     struct lapse_error *error) LAPSE_MUST_USE;
 
+/* Blocks until the cache contains `revision`. Pass the revision of an approval, so that the first check finds the new
+ * grant. A `timeout_ms` of 0 does not wait.
+ *
+ * Errors: DEADLINE_EXCEEDED after the timeout. FAILED_PRECONDITION in a callback. */
+lapse_result lapse_guard_wait_revision(struct lapse_guard *guard, uint64_t revision, uint32_t timeout_ms,
+                                       struct lapse_error *error) LAPSE_MUST_USE;
+
+/* ---- Checks ---------------------------------------------------------------------------------------------------- */
+
+/* An access to check. The application must have authenticated everything that it passes about the user. */
 struct lapse_guard_query {
-    const char *subject;
-    const char *resource; /* a path; an invalid one ("db//x", "db/../x") is denied */
+    const char *subject;  /* A principal, for example "user:dev1". It may be NULL if `token_sha256` is set. */
+    const char *resource; /* A path. An invalid path, such as "db//x" or "db/../x", is denied. */
     const char *action;
-    /* What the presenter showed, where a grant is bound; NULL or empty: nothing. */
+    /* The user's SPIFFE ID, the SHA-256 of the user's certificate (DER, 32 bytes) and the user's IP address. A grant with a
+     * binding is denied if the corresponding member is empty or different. */
     const char *spiffe_id;
     struct lapse_bytes certificate_sha256;
     const char *address;
-    /* SHA-256 of the whole text of a bearer token, 32 bytes: only its grant is looked at. `subject` may then be NULL.
-     */
+    /* SHA-256 of a whole bearer token (32 bytes). If it is set, only the token's grant is considered. */
     struct lapse_bytes token_sha256;
-    /* SHA-256 of the public key (SubjectPublicKeyInfo, DER) of the certificate that was shown, 32 bytes: who was logged
-     * out is denied by it. */
+    /* SHA-256 of the public key of the user's certificate (SubjectPublicKeyInfo, DER, 32 bytes). The guard needs it to deny
+     * a user who was logged out. */
     struct lapse_bytes key_sha256;
     /* For a login's certificate, the N in its issuer's common name, "Lapse login signer of node N"; otherwise 0. If that
      * node is not a member of the cluster, the query is denied with SIGNER_REMOVED, and its sessions are terminated. */
     uint64_t login_signer;
-    /* Nobody is let in by this answer: it is a look ahead, or a second look. Otherwise each permission is recorded as a
-     * use of its grant. */
-    bool only_asks;
-    /* It asks who somebody is, not what they may do; it is no use of a grant. Nobody and nothing in the question may be
-     * locked. A token's grant must be active and presented as it is bound, whatever resource, actions and uses it is for. */
-    bool identifies;
+    /* If true, a permitted check is not recorded as a use of its grant. Set it if the result admits no access. */
+    bool dry_run;
+    /* If true, the guard only verifies the identity and records no use. Nothing in the query may be locked. A token's grant
+     * must be active and its binding must match, but its resource, actions and uses are ignored. */
+    bool identity_only;
 };
 
+/* The result of a check. It owns no memory. */
 struct lapse_guard_decision {
     bool permit;
-    /* "ALLOWS", or why not: "LOCKED", "NO_GRANT", "OUT_OF_SCOPE" (this guard doesn't guard the resource:
-     * see `scope`), "UNKNOWN_TOKEN", "STARTING", "STALE", "FENCED", "FAILED", "USE_REQUIRED" (the
-     * grant counts its uses: lapse_guard_use decides), or a grant's: "PAST_DEADLINE", "OTHER_ACTION",
-     * "BINDING_MISSING", ... Static. */
+    /* A static string: "ALLOWS", or the reason for the denial. Reasons include:
+     *
+     *   "STARTING", "STALE", "FENCED", "FAILED"   The guard is not DECIDING.
+     *   "NO_GRANT", "UNKNOWN_TOKEN"   No active grant matches.
+     *   "OUT_OF_SCOPE"   The resource is outside the guard's scope.
+     *   "BAD_VALUE"      The subject or SPIFFE ID is malformed.
+     *   "LOCKED"         The subject, its login, the resource, or the requester of a token's grant is locked.
+     *   "USE_REQUIRED"   The grant has `max_uses`; call lapse_guard_use.
+     *   "OTHER_ACTION", "BINDING_MISSING", "PAST_DEADLINE", "USED_UP"   The closest grant does not allow the access. */
     const char *verdict;
-    char subject[257]; /* of `grant`, as the cluster names them; with a token, also when they are locked */
-    char grant[27];    /* the one that allows it, or the nearest miss; "" when there is none */
-    uint64_t epoch;
-    uint64_t revision;    /* what the cache holds */
-    int64_t staleness_ms; /* since the cluster was last heard; -1: never */
-    int64_t valid_for_ms; /* how long this answer holds without asking again: until the grant's deadline or the lease's
-                             end; 0 for a denial */
+    char subject[257]; /* The canonical subject of `grant` or of the token; "" if unknown. */
+    char grant[27];    /* The ID of the grant that allows the access or came closest to it; "" if there is none. */
+    uint64_t epoch;    /* With `revision`, the position of the cache. */
+    uint64_t revision;
+    int64_t staleness_ms; /* Time since the last contact with the cluster; -1 if there was none. */
+    /* Time until the grant's deadline or the lease's expiry, whichever is first; 0 for a denial. The grant can be revoked
+     * earlier. */
+    int64_t valid_for_ms;
 };
 
-/* Any thread, any number of them: no allocation, and a permission is lock-free and without a system call. It is recorded
- * as a use of its grant, in batches. A refusal is
- * counted for `lapse why`, under a lock that is held for some nanoseconds. Returns decision->permit. */
+/* Checks an access against the cache, fills `decision`, and returns decision->permit. It does not allocate memory or wait
+ * for the network. A permitted check is lock-free, and is reported as a use of its grant in a later batch. A denied check
+ * briefly takes a lock, to count the denial for `lapse why`. */
 bool lapse_guard_check(struct lapse_guard *guard, const struct lapse_guard_query *query,
                        struct lapse_guard_decision *decision);
-/* The same for grants that count their uses: one use is spent, with a round trip to the cluster when no share is left.
- * For a grant without max_uses as lapse_guard_check. UNAVAILABLE, DEADLINE_EXCEEDED: not known whether the use was
- * spent, and not permitted. A denial is OK with permit false. */
+
+/* Checks an access like lapse_guard_check, and consumes one use if the grant has `max_uses`. That blocks for a round trip to
+ * the cluster, unless uses remain from an earlier one (`use_share`). A `timeout_ms` of 0 means 10,000. A denial returns OK,
+ * with decision->permit false.
+ *
+ * After an error, the application must deny the access:
+ *
+ *   UNAVAILABLE           There was no connection to the cluster within the timeout.
+ *   DEADLINE_EXCEEDED     There was no response within the timeout. The use may have been consumed.
+ *   RESOURCE_EXHAUSTED    Too many uses are waiting for the cluster.
+ *   FAILED_PRECONDITION   The function was called from a callback. */
 lapse_result lapse_guard_use(struct lapse_guard *guard, const struct lapse_guard_query *query, uint32_t timeout_ms,
                              struct lapse_guard_decision *decision, struct lapse_error *error) LAPSE_MUST_USE;
-/* Records one use of this grant, now, that the application has seen by other means than a check: a connection at a
- * server, for example. Does nothing for a grant that the guard doesn't hold. Any thread; takes a lock. */
-void lapse_guard_record_use(struct lapse_guard *guard, const char *grant);
-/* Who asked for the grant of query->token_sha256 on its subject's behalf: they can have its token, and then work in that
- * person's name. "": nobody but the subject, or no grant here has this token. Any thread. */
-void lapse_guard_requester(struct lapse_guard *guard, const struct lapse_guard_query *query, char requester[257]);
-/* Waits until the cache holds `revision` (of an approval, say), so that a new grant works on first use.
- * DEADLINE_EXCEEDED otherwise. */
-lapse_result lapse_guard_wait_revision(struct lapse_guard *guard, uint64_t revision, uint32_t timeout_ms,
-                                       struct lapse_error *error) LAPSE_MUST_USE;
 
-/* A use that lasts: a shell, a connection. It has to end when its grant is revoked, or when its subject or resource is
- * locked. When its grant expires or is completed it goes on under another one that allows the same question, if there is
- * one that doesn't count its uses. */
+/* Records a use that the application observed without a check, for example a connection at a server. It does not count
+ * against `max_uses`. Does nothing unless `grant` is the ID of a cached grant. Takes a lock. */
+void lapse_guard_record_use(struct lapse_guard *guard, const char *grant);
+
+/* Writes the principal that requested the grant of query->token_sha256 on behalf of its subject. That principal may also
+ * hold the token. Writes "" if the subject requested the grant, or if no cached grant has this token. */
+void lapse_guard_requester(struct lapse_guard *guard, const struct lapse_guard_query *query, char requester[257]);
+
+/* ---- Sessions -------------------------------------------------------------------------------------------------- */
+
+/* A session is an access that lasts, such as a shell or a connection. It must be terminated when its grant is revoked, or
+ * when its subject or resource is locked. When its grant expires or is completed, the session moves to another grant that
+ * allows the same query and has no `max_uses`. If there is none, it must be terminated. */
 struct lapse_guard_session_options {
-    struct lapse_guard_query query; /* the whole question; copied */
-    /* Its id: begins under this one. For a grant that counts its uses, after lapse_guard_use; and for a session that an
-     * earlier process began. NULL: whichever allows it. */
+    struct lapse_guard_query query;
+    /* The ID of the grant under which the session must start, or NULL for any grant that allows the query. Set it after
+     * lapse_guard_use for a grant with `max_uses`, and for a session that an earlier process started. */
     const char *grant;
-    const char *description; /* for the record: "sshd pts/3"; NULL: "" */
-    void *data;              /* the application's */
-    bool stays;              /* under the grant where it begins: no other carries it on */
-    bool unrecorded;         /* for short ones in great number: the cluster isn't told of it */
+    const char *description; /* For the audit log, for example "sshd pts/3"; one line of at most 256 bytes. */
+    void *data;              /* Owned by the application; see lapse_guard_session_data. */
+    bool pinned;             /* If true, the session never moves to another grant. */
+    bool unrecorded;         /* If true, the session is not reported to the cluster. Use it for many short sessions. */
     /* A scan has found this work, which an earlier process admitted under `grant`. While the guard is DECIDING, the session
-     * begins even if the decision is a denial, and on_end_session follows at once. A failed termination then becomes an
-     * exposure of this session. Needs `grant` and on_end_session. */
+     * starts even if the decision is a denial, and on_terminate_session follows at once. A failed termination then becomes
+     * an exposure of this session. Requires `grant` and on_terminate_session. */
     bool adopts;
 };
-/* Checks and begins in one step, so that no end comes in between. A denial is OK, with decision->permit false and
- * *session NULL (but see `adopts`). RESOURCE_EXHAUSTED: too many are open. */
+
+/* Checks an access and starts a session atomically, so that no revocation can be missed between the two. A denial returns
+ * OK, with decision->permit false and *session NULL (but see `adopts`). Release the session with lapse_guard_session_close.
+ * Callbacks for the session can run before this function returns.
+ *
+ * Errors: INVALID_ARGUMENT for an invalid option, and RESOURCE_EXHAUSTED if too many sessions are open or unreported. */
 lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
                                        struct lapse_guard_decision *decision, struct lapse_guard_session **session,
                                        struct lapse_error *error) LAPSE_MUST_USE;
+
+/* Returns the `data` of the session's options. */
 void *lapse_guard_session_data(const struct lapse_guard_session *session);
-/* Whether it may still pass something on, by this moment's clock: asked before each piece. A process that was stopped
- * finds out here that its time is over; one piece may still go out if it was stopped between this answer and its write,
- * so keep them small. False: the session has to end, and on_end_session tells why; it stays false. Any thread, until
- * lapse_guard_session_ended; as cheap as a check. */
-bool lapse_guard_session_may_pass(struct lapse_guard_session *session);
+
+/* Returns whether the session may still forward data. It reads the clock, so a process that was stopped detects that its
+ * time has passed. Call it before each write, and keep writes small: one write can still happen late if the process is
+ * stopped after this call. A result of false is final, and on_terminate_session reports the reason. It is as cheap as a
+ * check. */
+bool lapse_guard_session_is_valid(struct lapse_guard_session *session);
 
 struct lapse_guard_session_status {
-    const char *end_reason; /* as in struct lapse_guard_ending; NULL: the session may continue */
-    /* Time until its deadline, including the known grants to which it will move; 0 if it must end. A watchdog process can
-     * enforce this and lapse_guard_status.sessions_valid_for_ms while the guard's process is frozen. */
+    const char *end_reason; /* As lapse_guard_termination.reason, or NULL if the session may continue. */
+    /* Time until the session's deadline, including the known grants to which it will move; 0 if it must be terminated. A
+     * watchdog process can enforce this and lapse_guard_status.sessions_valid_for_ms while the guard's process is frozen. */
     int64_t left_ms;
 };
-/* Any thread, until lapse_guard_session_ended; takes a lock. */
+
+/* Fills `status`, which owns no memory. Takes a lock. */
 void lapse_guard_session_get_status(struct lapse_guard_session *session, struct lapse_guard_session_status *status);
 
-struct lapse_guard_session_end {
-    /* NULL: the application has verified that the session is terminated. Otherwise it abandons the session for this reason
-     * (one line; cut off at 256 bytes). When the session's access ends, the cluster opens an exposure that only an operator
+/* How a session was closed. Strings that exceed their limit are truncated. */
+struct lapse_guard_session_result {
+    /* NULL if the application has verified that the session is terminated. Otherwise it abandons the session for this reason
+     * (one line of at most 256 bytes). When the session's access ends, the cluster opens an exposure that only an operator
      * or `max_work_ms` resolves. If a retry can succeed, call lapse_guard_session_failed instead. */
     const char *failure;
-    /* For the record, which is kept for good: what was done, or where that stands. Text of at most 512 bytes; more is cut
-     * off. NULL: nothing. */
+    /* A summary of the session's activity, or the location of its log, for the audit log; at most 512 bytes, or NULL. */
     const char *record;
-    /* The rest is for sessions that are calls to a server. LAPSE_TOOL_CALL_CANCEL_REQUESTED abandons the session, as `failure` does. */
+    /* The remaining members are for sessions that are tool calls. CANCEL_REQUESTED abandons the session, as `failure` does. */
     enum lapse_tool_call_outcome tool_call_outcome;
-    const char *advisory; /* why this caller can get past the point; cut off at 128 bytes. NULL: no way is known */
-    /* Another session of the same call, under another grant. It ends in the same step, with the same verdict. */
-    struct lapse_guard_session *twin;
+    const char *advisory; /* How this caller can bypass the point; at most 128 bytes, or NULL if no bypass is known. */
+    /* Another session of the same tool call under another grant, or NULL. It is closed and freed with the same result. */
+    struct lapse_guard_session *companion;
 };
-/* It is over, of itself or after on_end_session; `end` NULL: and there is no more to say. Frees the session, exactly
- * once. While the guard's thread is in a callback about it this waits for that to return, so that `data` may be freed
- * afterwards: don't hold a lock here that such a callback takes. */
-void lapse_guard_session_ended(struct lapse_guard_session *session, const struct lapse_guard_session_end *end);
-/* Reports that an attempt to terminate the session has failed, after on_end_session. The cluster opens an exposure with this
- * reason (one line; cut off at 256 bytes). The handle stays valid: keep retrying, and call lapse_guard_session_ended
- * once the termination is verified, which resolves the exposure. Any thread; does not wait for callbacks. */
+
+/* Reports that a session has finished or was terminated, and frees its handle. Call it exactly once for each session.
+ * `result` may be NULL, which reports a verified termination.
+ *
+ * If a callback for this session is running on the guard's thread, this function waits for it, so the session's `data` can
+ * be freed afterwards. Do not hold a lock that such a callback takes. It may be called from the callback itself. */
+void lapse_guard_session_close(struct lapse_guard_session *session, const struct lapse_guard_session_result *result);
+
+/* Reports that an attempt to terminate the session has failed, after on_terminate_session. The cluster opens an exposure with
+ * this reason (one line, truncated to 256 bytes). The handle stays valid: keep retrying, and call lapse_guard_session_close
+ * once the termination is verified, which resolves the exposure. This function does not wait for callbacks. */
 void lapse_guard_session_failed(struct lapse_guard_session *session, const char *reason);
-/* Completes the scan that on_scan has requested. Call it only if each piece of other instances' work at all locations is
- * verified as terminated, or has become a session of this guard. Does nothing if no scan is running. Any thread. */
+
+/* Completes the scan that on_scan has requested. Call it only if all work of other instances at all locations is verified
+ * as terminated, or has become a session of this guard. Does nothing if no scan is running. */
 void lapse_guard_scan_complete(struct lapse_guard *guard);
+
+/* ---- Status ---------------------------------------------------------------------------------------------------- */
 
 struct lapse_guard_status {
     enum lapse_guard_state state;
-    const char *message; /* static or until the next call from this thread */
-    const char *endpoint;
-    uint64_t epoch, revision;
-    int64_t staleness_ms, valid_for_ms;
-    int64_t sessions_valid_for_ms; /* until all sessions must end, unless the lease is renewed */
-    uint64_t grants, sessions;
-    uint64_t checks_permitted, checks_denied; /* approximate */
+    /* These two strings are valid until the same thread calls lapse_guard_get_status again, for any guard. */
+    const char *message;           /* The current problem; "" if there is none. */
+    const char *endpoint;          /* The current or last node; "" before the first connection. */
+    uint64_t epoch, revision;      /* The position of the cache. */
+    int64_t staleness_ms;          /* Time since the last contact with the cluster; -1 if there was none. */
+    int64_t valid_for_ms;          /* Time until the lease expires. */
+    int64_t sessions_valid_for_ms; /* Time until all sessions must be terminated, unless the lease is renewed. */
+    uint64_t grants, sessions;     /* The numbers of cached grants and open sessions. */
+    /* Counters since the guard was opened. The first two are approximate. */
+    uint64_t checks_permitted, checks_denied;
     uint64_t resyncs, reconnects, registrations;
-    bool history_refused; /* FAILED, since the cluster's history isn't the one that this guard knows */
+    bool history_rejected; /* The guard is FAILED because the cluster's history does not continue its own. */
     /* The cluster has not committed the current set of unverified sessions. Keep the record of an abandoned session until
      * this is false, so that a successor's scan finds it after a crash. */
     bool has_unreported_exposures;
-    bool is_locked; /* FENCED by a lock on this point: no successor takes over its work */
+    bool is_locked; /* The guard is FENCED by a lock on this point, so no successor takes over its work. */
 };
+
+/* Fills `status`, which owns no memory. Takes a lock. */
 void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status *status);
 
 #ifdef __cplusplus

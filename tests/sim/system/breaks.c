@@ -257,12 +257,12 @@ WRAP(bool, guard_lock_set_denies, (const struct guard_lock_set *set, const struc
 
 WRAP(void, guard_registration, (struct lapse_guard * guard, struct buf *out))
 {
-    const uint32_t session_end_ms = guard->settings.session_end_ms;
-    guard->settings.session_end_ms = is_broken(BREAK_GRACE) ? 0 : session_end_ms;
+    const uint32_t terminate_timeout_ms = guard->settings.terminate_timeout_ms;
+    guard->settings.terminate_timeout_ms = is_broken(BREAK_GRACE) ? 0 : terminate_timeout_ms;
     if (is_broken(BREAK_OMISSION))
         memset(guard->process_id, 1, sizeof guard->process_id);
     __real_guard_registration(guard, out);
-    guard->settings.session_end_ms = session_end_ms;
+    guard->settings.terminate_timeout_ms = terminate_timeout_ms;
 }
 
 WRAP(void, guard_deregister, (struct lapse_guard * guard, bool leaves_work))
@@ -276,8 +276,8 @@ WRAP(void, guard_exposures_conclude, (struct guard_exposures * exposures, bool i
 }
 
 WRAP(void, guard_sessions_remove,
-     (struct guard_sessions * sessions, struct lapse_guard_session *session, const struct lapse_guard_session_end *end,
-      int64_t time_ms))
+     (struct guard_sessions * sessions, struct lapse_guard_session *session,
+      const struct lapse_guard_session_result *end, int64_t time_ms))
 {
     __real_guard_sessions_remove(sessions, session, is_broken(BREAK_ABANDONED) ? NULL : end, time_ms);
 }

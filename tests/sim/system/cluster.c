@@ -206,7 +206,7 @@ struct lapse_client_options cluster_client_options(const char *name)
 {
     const char *certificate = format("spiffe://" TRUST_DOMAIN "/user/%s", name + strlen("user:"));
     return (struct lapse_client_options){
-        .endpoints = endpoints, .certificate = certificate, .key = certificate, .authorities = certificate};
+        .endpoints = endpoints, .certificate = certificate, .key = certificate, .ca_file = certificate};
 }
 
 const char *cluster_find_local_endpoint(const struct host *host)

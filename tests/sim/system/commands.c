@@ -210,7 +210,7 @@ void commands_unlock(struct lapse_client *operator, const char * name)
 {
     char request_id[LAPSE_REQUEST_ID_SIZE];
     struct lapse_change change;
-    lapse_request_id_make(request_id);
+    lapse_request_id_generate(request_id);
     const struct lapse_remove_args args = {request_id, name, REASON};
     while (is_outcome_unknown(lapse_unlock(operator, & args, TIMEOUT_MS, &change, NULL).code))
         thread_sleep(POLL_US);
@@ -385,7 +385,7 @@ static enum lapse_code execute_command(struct lapse_client *client, enum feature
     struct execution execution = {.client = client, .run = run};
     *run = (struct command_run){
         .kind = kind, .coverage = commands[kind].coverage, .grant = grant, .access = access, .began_us = sim_now_us()};
-    lapse_request_id_make(execution.request_id);
+    lapse_request_id_generate(execution.request_id);
     sim_trace("%s begins for grant-%u", feature_name(kind), grant->number);
     faults_notify_command();
     const enum lapse_code code = commands[kind].execute(&execution);

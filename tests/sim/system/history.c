@@ -291,7 +291,7 @@ static void on_snapshot_end(void *arg, uint64_t epoch, uint64_t revision, int64_
     subscriber.revision = revision;
     for (uint32_t i = 0; i < world.n_grants && !history.is_frozen; i++) {
         const struct known_grant *grant = world.grants[i];
-        const bool is_listed = subscriber.states[i] != 0 && !lapse_grant_state_is_ended(subscriber.states[i]);
+        const bool is_listed = subscriber.states[i] != 0 && !lapse_grant_state_is_terminal(subscriber.states[i]);
         const bool had_ended = grant->ended_revision != 0 && grant->ended_revision <= revision;
         const bool was_live_throughout = grant->requested_revision <= revision && grant->ended_revision == 0;
         if (!grant->is_from_old_epoch && (is_listed ? had_ended : was_live_throughout && !may_lack_grants))

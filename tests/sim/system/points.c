@@ -101,7 +101,7 @@ struct known_grant *instance_check(const struct instance *instance, const struct
     struct lapse_guard_decision decision;
     if (!instance_has_guard(instance) || !instance_guards(instance, grant))
         return NULL;
-    query.only_asks = true;
+    query.dry_run = true;
     struct process *previous = process_enter(instance->process);
     const bool is_permitted = lapse_guard_check(instance->guard, &query, &decision);
     process_leave(previous);
@@ -123,7 +123,7 @@ bool access_is_usable(const struct access *access)
         return true;
     /* The point checks the session before it forwards anything, also when it resumes after a pause. */
     struct process *previous = process_enter(session->instance->process);
-    const bool may_pass = lapse_guard_session_may_pass(session->handle);
+    const bool may_pass = lapse_guard_session_is_valid(session->handle);
     process_leave(previous);
     return may_pass;
 }
@@ -153,17 +153,17 @@ static void wait_while_open(struct access *access, int64_t deadline_us)
         (void)thread_wait(&access->changed, min_i64(deadline_us, access->closed_us));
 }
 
-/* Blocks until the access is closed. Unless it is stuck, that takes less than the point's session_end_ms. */
+/* Blocks until the access is closed. Unless it is stuck, that takes less than the point's terminate_timeout_ms. */
 static void terminate_access(struct access *access)
 {
-    const int64_t duration_us = sim_spread(100, access->point->session_end_ms * MILLISECOND * 9 / 10);
+    const int64_t duration_us = sim_spread(100, access->point->terminate_timeout_ms * MILLISECOND * 9 / 10);
     wait_while_open(access, max_i64(sim_now_us() + duration_us, access->stuck_until_us));
     if (access->closed_us > sim_now_us())
         sim_trace("has terminated " ACCESS_PREFIX "%u", access->number);
     access->closed_us = min_i64(access->closed_us, sim_now_us());
 }
 
-static void release_session(struct known_session *session, const struct lapse_guard_session_end *end)
+static void release_session(struct known_session *session, const struct lapse_guard_session_result *end)
 {
     struct instance *instance = session->instance;
     struct lapse_guard_session *handle = session->handle;
@@ -173,7 +173,7 @@ static void release_session(struct known_session *session, const struct lapse_gu
     session->is_abandoned = end->failure != NULL || end->tool_call_outcome == LAPSE_TOOL_CALL_CANCEL_REQUESTED;
     sim_trace("%s %s", session->is_abandoned ? "abandons" : "releases", session->description);
     instance->guard_calls++;
-    lapse_guard_session_ended(handle, end);
+    lapse_guard_session_close(handle, end);
     instance->guard_calls--;
 }
 
@@ -199,7 +199,7 @@ static void run_session(void *arg)
     struct known_session *session = arg;
     struct access *access = session->access;
     const bool is_call = access->point->kind == POINT_GATEWAY;
-    struct lapse_guard_session_end end = {0};
+    struct lapse_guard_session_result end = {0};
     /* An AI agent may abandon a tool call, which then continues at the server. */
     const int64_t abandoned_us = is_call && feature_is_enabled(WITH_ABANDONED_CALLS) && sim_chance(60)
                                      ? sim_now_us() + sim_spread(MILLISECOND, SECOND)
@@ -214,7 +214,7 @@ static void run_session(void *arg)
         end.tool_call_outcome =
             access->closed_us <= sim_now_us() ? LAPSE_TOOL_CALL_COMPLETED : LAPSE_TOOL_CALL_CANCEL_REQUESTED;
     } else if (access->stuck_until_us > sim_now_us() && feature_is_enabled(WITH_REPORTED_FAILURES) && sim_chance(80)) {
-        wait_while_open(access, sim_now_us() + sim_spread(100, access->point->session_end_ms * MILLISECOND));
+        wait_while_open(access, sim_now_us() + sim_spread(100, access->point->terminate_timeout_ms * MILLISECOND));
         if (sim_chance(60))
             retry_termination(session);
         end.failure = access->closed_us > sim_now_us() ? "the resource is unreachable" : NULL;
@@ -236,7 +236,7 @@ static bool begin_session(struct instance *instance, struct access *access, bool
                                                         .grant = requires_grant ? access->grant->id_text : NULL,
                                                         .description = session->description,
                                                         .data = session,
-                                                        .stays = instance->point->kind == POINT_PROVISIONER};
+                                                        .pinned = instance->point->kind == POINT_PROVISIONER};
     struct lapse_guard_decision decision;
     if (!lapse_is_ok(lapse_guard_session_begin(instance->guard, &options, &decision, &session->handle, NULL)) ||
         !decision.permit) {
@@ -336,7 +336,8 @@ static void run_scan(void *arg)
 
 /* --- The guard's callbacks --- */
 
-static void on_end_session(void *arg, struct lapse_guard_session *handle, const struct lapse_guard_ending *ending)
+static void on_terminate_session(void *arg, struct lapse_guard_session *handle,
+                                 const struct lapse_guard_termination *ending)
 {
     struct known_session *session = lapse_guard_session_data(handle);
     sim_trace("must end %s: %s", session->description, ending->reason);
@@ -353,7 +354,7 @@ static void on_move_session(void *arg, struct lapse_guard_session *handle, const
     sim_trace("moves %s to grant-%u", session->description, session->access->grant->number);
 }
 
-static void on_warn_session(void *arg, struct lapse_guard_session *handle, const struct lapse_guard_ending *ending)
+static void on_warn_session(void *arg, struct lapse_guard_session *handle, const struct lapse_guard_termination *ending)
 {
     sim_trace("warns %s", ((struct known_session *)lapse_guard_session_data(handle))->description);
 }
@@ -378,7 +379,7 @@ static void on_grant(void *arg, const struct lapse_grant *grant)
     thread_wake_all(&((struct instance *)arg)->changed);
 }
 
-static void on_grant_gone(void *arg, const char *grant)
+static void on_grant_removed(void *arg, const char *grant)
 {
     thread_wake_all(&((struct instance *)arg)->changed);
 }
@@ -415,17 +416,17 @@ static void open_guard(struct instance *instance)
                                           .lease_ms = point->lease_ms,
                                           .use_share = 1 + sim_below(2),
                                           .termination = kinds[point->kind].ends,
-                                          .end_sessions_when_stale = point->max_stale_ms == 0,
+                                          .terminate_when_stale = point->max_stale_ms == 0,
                                           .max_stale_ms = point->max_stale_ms != 0 && is_broken(BREAK_MAX_STALE)
                                                               ? LIMIT_MAX_STALE_MS
                                                               : point->max_stale_ms,
                                           .locations = locations,
                                           .n_locations = n_locations,
                                           .max_work_ms = point->max_work_ms,
-                                          .session_end_ms = point->session_end_ms,
+                                          .terminate_timeout_ms = point->terminate_timeout_ms,
                                           .head = {point->audit_head.data, keeps_history ? point->audit_head.len : 0},
                                           .history = keeps_history ? &point->history : NULL,
-                                          .misses_use = point->kind == POINT_PROVISIONER};
+                                          .incomplete_usage = point->kind == POINT_PROVISIONER};
     /* A point that knows only the node in its own region cannot move to the leader to obtain its leases. */
     if (feature_is_enabled(WITH_FAR_REGIONS) && (point - world.points) % 2 == 0) {
         options.client.endpoints = cluster_find_local_endpoint(point->host);
@@ -435,7 +436,8 @@ static void open_guard(struct instance *instance)
         (is_broken(BREAK_ENDS_PROXY) && point->kind == POINT_PROXY))
         options.termination = LAPSE_TERMINATION_ALWAYS;
     struct lapse_guard_callbacks callbacks = {.on_state = on_state,
-                                              .on_end_session = point->kind != POINT_CHECKER ? on_end_session : NULL,
+                                              .on_terminate_session =
+                                                  point->kind != POINT_CHECKER ? on_terminate_session : NULL,
                                               .on_move_session = on_move_session,
                                               .on_warn_session = on_warn_session,
                                               .on_head = on_head,
@@ -443,7 +445,7 @@ static void open_guard(struct instance *instance)
                                               .on_scan = n_locations > 0 ? on_scan : NULL};
     if (point->kind == POINT_PROVISIONER) {
         callbacks.on_grant = on_grant;
-        callbacks.on_grant_gone = on_grant_gone;
+        callbacks.on_grant_removed = on_grant_removed;
     }
     struct lapse_error error;
     if (!lapse_is_ok(lapse_guard_open(&options, &callbacks, instance, &instance->guard, &error)))
@@ -463,7 +465,7 @@ static bool has_open_access(const struct enforcement_point *point, const struct 
 
 static void end_all_sessions(const struct instance *instance)
 {
-    const int64_t deadline_us = sim_now_us() + instance->point->session_end_ms * MILLISECOND;
+    const int64_t deadline_us = sim_now_us() + instance->point->terminate_timeout_ms * MILLISECOND;
     for (uint32_t i = 0; i < world.n_sessions; i++) {
         world.sessions[i]->must_end |= world.sessions[i]->instance == instance;
         thread_wake_all(&world.sessions[i]->access->changed);
@@ -582,7 +584,7 @@ static void add_point(enum point_kind kind)
     point->lease_ms = (uint32_t)(feature_is_enabled(WITH_LONG_LEASES) ? sim_between(20000, 40000)
                                  : has_regions                        ? sim_between(3000, 5000)
                                                                       : sim_between(1000, 3000));
-    point->session_end_ms = (uint32_t)sim_between(200, min_i64(point->lease_ms * 2 / 3, 2000));
+    point->terminate_timeout_ms = (uint32_t)sim_between(200, min_i64(point->lease_ms * 2 / 3, 2000));
     if (feature_is_enabled(WITH_MAX_WORK) && (kind == POINT_GATEWAY || kind == POINT_PROXY))
         point->max_work_ms = (uint32_t)sim_between(2000, 15000);
     if (kind == POINT_AGENT)
@@ -611,20 +613,20 @@ void points_create(void)
 
 /* --- Transient enforcement points --- */
 
-static void keep_session(void *arg, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+static void keep_session(void *arg, struct lapse_guard_session *session, const struct lapse_guard_termination *ending)
 {
 }
 
 static void run_transient_point(void *arg)
 {
-    static const struct lapse_guard_callbacks callbacks = {.on_end_session = keep_session};
+    static const struct lapse_guard_callbacks callbacks = {.on_terminate_session = keep_session};
     const struct lapse_guard_options options = {.client = cluster_client_options(ENFORCER),
                                                 .id = process_current()->name,
                                                 .scope = (const char *const[]){TRANSIENT_AREA "*"},
                                                 .n_scope = 1,
                                                 .lease_ms = 1000,
                                                 .max_work_ms = TRANSIENT_MAX_WORK_MS,
-                                                .end_sessions_when_stale = true,
+                                                .terminate_when_stale = true,
                                                 .termination = LAPSE_TERMINATION_WHILE_RUNNING};
     struct lapse_guard *guard;
     struct lapse_error error;

@@ -95,7 +95,7 @@ struct enforcement_point {
     enum point_kind kind;
     struct host *host;
     struct host *spare_host; /* Where a replacement starts; NULL until one is needed. */
-    uint32_t lease_ms, session_end_ms;
+    uint32_t lease_ms, terminate_timeout_ms;
     uint32_t max_work_ms;      /* 0: its work has no maximum duration. */
     uint32_t max_stale_ms;     /* How long it keeps sessions after its lease has expired. */
     struct instance *instance; /* The latest process, which may be dead. */

@@ -165,17 +165,17 @@ void *lapse_guard_session_data(const struct lapse_guard_session *session)
 static void *end_session(void *arg)
 {
     struct lapse_guard_session *session = arg;
-    session->guard->on_end_session(session, &(struct lapse_guard_ending){.reason = "REVOKED", .detail = ""});
+    session->guard->on_terminate_session(session, &(struct lapse_guard_termination){.reason = "REVOKED", .detail = ""});
     return NULL;
 }
 
 /* Waits for a callback that is under way, as the real one does. */
-void lapse_guard_session_ended(struct lapse_guard_session *session, const struct lapse_guard_session_end *end)
+void lapse_guard_session_close(struct lapse_guard_session *session, const struct lapse_guard_session_result *end)
 {
     const char *failure = end == NULL || end->failure == NULL ? "" : end->failure;
     pthread_t thread;
     CHECK(session->data != NULL);
-    if (session->guard->on_end_session != NULL)
+    if (session->guard->on_terminate_session != NULL)
         CHECK(pthread_create(&thread, NULL, end_session, session) == 0 && pthread_join(thread, NULL) == 0);
     (void)snprintf(session->failure, sizeof session->failure, "%s", failure);
     session->guard->n_open--;

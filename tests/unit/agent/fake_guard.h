@@ -40,7 +40,7 @@ struct lapse_guard {
     _Atomic(uint32_t) n_sessions, n_open;
     _Atomic(uint32_t) n_scans; /* calls of lapse_guard_scan_complete */
     /* Not NULL: the guard's thread calls it for each session that is over, at that moment. */
-    void (*on_end_session)(struct lapse_guard_session *session, const struct lapse_guard_ending *ending);
+    void (*on_terminate_session)(struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
     /* What it was opened with. */
     struct lapse_guard_callbacks callbacks;
     void *arg;

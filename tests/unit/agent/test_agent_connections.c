@@ -235,7 +235,7 @@ static bool let_in(const struct agent_connection *connection, const char *resour
 
 static void end_session(uint32_t i, const char *reason)
 {
-    const struct lapse_guard_ending ending = {.grant = "", .reason = reason, .detail = ""};
+    const struct lapse_guard_termination ending = {.grant = "", .reason = reason, .detail = ""};
     connections_on_end_session(&guard.sessions[i], &ending);
     for (int waited = 0; guard.sessions[i].data != NULL && waited < 5000; waited++)
         (void)usleep(1000);
@@ -260,9 +260,9 @@ Test(agent_connections, a_request_may_be_over_while_the_guard_ends_it, .timeout 
 {
     struct pair pair = open_all();
     expect(let_in(&pair.connection, "web/a"));
-    guard.on_end_session = connections_on_end_session;
+    guard.on_terminate_session = connections_on_end_session;
     expect(let_in(&pair.connection, "web/b"));
-    guard.on_end_session = NULL;
+    guard.on_terminate_session = NULL;
     expect_null(guard.sessions[0].data);
     expect(is_open(&pair), "nothing of it flows any more");
 }
@@ -315,7 +315,7 @@ Test(agent_connections, the_last_use_may_finish)
 {
     struct pair pair = open_all();
     expect(let_in(&pair.connection, "web/a"));
-    connections_on_end_session(&guard.sessions[0], &(struct lapse_guard_ending){.reason = "EXHAUSTED"});
+    connections_on_end_session(&guard.sessions[0], &(struct lapse_guard_termination){.reason = "EXHAUSTED"});
     for (int waited = 0; guard.sessions[0].n_failures < 2 && waited < 5000; waited++)
         (void)usleep(1000);
     expect(is_open(&pair));

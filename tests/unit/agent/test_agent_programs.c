@@ -151,7 +151,7 @@ static void confirm(const char *expected, const char *id, const char *connection
 
 static void end_access(uint32_t session)
 {
-    const struct lapse_guard_ending ending = {
+    const struct lapse_guard_termination ending = {
         .grant = "01M0000000000000000000TEST", .reason = "REVOKED", .detail = "laptop\nlost", .revision = 8};
     programs_on_end_session(&guard.sessions[session], &ending);
 }

@@ -63,7 +63,7 @@ static void finish(pid_t pid, int terminal)
 Test(session_terminal, who_is_inside_reads_why_it_ended_and_hidden_characters_do_nothing)
 {
     int terminal;
-    const struct lapse_guard_ending ending = {.reason = "REVOKED", .detail = "laptop lost\x1b[2J\n"};
+    const struct lapse_guard_termination ending = {.reason = "REVOKED", .detail = "laptop lost\x1b[2J\n"};
     char *notice = session_notice(&question, &ending);
     pid_t pid = start(&terminal, true);
     tell(pid, notice);
@@ -78,7 +78,7 @@ Test(session_terminal, who_is_inside_reads_why_it_ended_and_hidden_characters_do
 Test(session_terminal, a_warning_says_how_long_it_is)
 {
     char *notice = session_notice(
-        &question, &(struct lapse_guard_ending){.grant = "01JD", .reason = "EXPIRED", .left_ms = 299000});
+        &question, &(struct lapse_guard_termination){.grant = "01JD", .reason = "EXPIRED", .left_ms = 299000});
     expect_not_null(strstr(notice, "ends in 5 minutes"), "%s", notice);
     expect_not_null(strstr(notice, "lapse extend 01JD"), "%s", notice);
     free(notice);

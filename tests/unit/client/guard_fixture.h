@@ -28,7 +28,7 @@ struct seen {
     uint32_t n_moves, n_warnings;
     char moved_to[27];
     int64_t left_ms;   /* at the last warning */
-    bool ends_at_once; /* on_end_session ends them */
+    bool ends_at_once; /* on_terminate_session ends them */
     const char *failure;
     struct lapse_guard_session *last;
 };
@@ -63,8 +63,8 @@ static inline void on_grant(void *arg, const struct lapse_grant *grant)
     pthread_mutex_unlock(&seen->lock);
 }
 
-static inline void on_end_session(void *arg, struct lapse_guard_session *session,
-                                  const struct lapse_guard_ending *ending)
+static inline void on_terminate_session(void *arg, struct lapse_guard_session *session,
+                                        const struct lapse_guard_termination *ending)
 {
     struct seen *seen = arg;
     pthread_mutex_lock(&seen->lock);
@@ -76,12 +76,12 @@ static inline void on_end_session(void *arg, struct lapse_guard_session *session
     bool ends = seen->ends_at_once;
     pthread_mutex_unlock(&seen->lock);
     expect_eq(lapse_guard_session_data(session), arg);
-    const struct lapse_guard_session_end end = {.failure = seen->failure};
+    const struct lapse_guard_session_result end = {.failure = seen->failure};
     if (ends)
-        lapse_guard_session_ended(session, &end);
+        lapse_guard_session_close(session, &end);
 }
 
-static inline void on_grant_gone(void *arg, const char *grant)
+static inline void on_grant_removed(void *arg, const char *grant)
 {
     struct seen *seen = arg;
     pthread_mutex_lock(&seen->lock);
@@ -101,7 +101,7 @@ static inline void on_move_session(void *arg, struct lapse_guard_session *sessio
 }
 
 static inline void on_warn_session(void *arg, struct lapse_guard_session *session,
-                                   const struct lapse_guard_ending *ending)
+                                   const struct lapse_guard_termination *ending)
 {
     struct seen *seen = arg;
     pthread_mutex_lock(&seen->lock);
@@ -139,11 +139,11 @@ static inline void on_scan(void *arg)
 }
 
 static const struct lapse_guard_callbacks guard_callbacks = {.on_state = on_state,
-                                                             .on_end_session = on_end_session,
+                                                             .on_terminate_session = on_terminate_session,
                                                              .on_move_session = on_move_session,
                                                              .on_warn_session = on_warn_session,
                                                              .on_grant = on_grant,
-                                                             .on_grant_gone = on_grant_gone,
+                                                             .on_grant_removed = on_grant_removed,
                                                              .on_head = on_head,
                                                              .on_history = on_history,
                                                              .on_scan = on_scan};
@@ -186,7 +186,7 @@ static inline void prepare(struct fixture *f)
         .client = {.endpoints = fake_edge_endpoints(f->edge),
                    .certificate = files.certificate,
                    .key = files.key,
-                   .authorities = files.authorities,
+                   .ca_file = files.authorities,
                    .backoff_max_ms = 50,
                    .fixed_endpoints = true,
                    .membership_file = f->membership_file},

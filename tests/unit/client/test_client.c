@@ -24,7 +24,7 @@ static struct lapse_client *connect_on(struct client_thread *thread, struct fake
     struct lapse_client_options options = {.endpoints = endpoints,
                                            .certificate = files.certificate,
                                            .key = files.key,
-                                           .authorities = files.authorities,
+                                           .ca_file = files.authorities,
                                            .backoff_max_ms = 50};
     struct lapse_client *client = NULL;
     struct lapse_error error = {0};
@@ -160,12 +160,12 @@ Test(client, after_a_renewal_calls_go_over_a_new_connection)
 }
 
 struct ended {
-    struct lapse_call_end last;
+    struct lapse_call_info last;
     char request_id[LIMIT_REQUEST_ID + 1], method[64];
     int n;
 };
 
-static void on_call_end(void *arg, const struct lapse_call_end *end)
+static void on_call_end(void *arg, const struct lapse_call_info *end)
 {
     struct ended *ended = arg;
     ended->last = *end;
@@ -182,7 +182,7 @@ Test(client, each_call_tells_its_end_once_with_the_id_by_which_the_node_knows_it
     struct ended ended = {0};
     struct lapse_error error;
 
-    lapse_client_on_call_end(client, on_call_end, &ended);
+    lapse_client_set_call_observer(client, on_call_end, &ended);
     expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_OK);
     expect_eq(ended.last.code, LAPSE_OK);
     expect_str_eq(ended.method, "/lapse.v1.Grants/Revoke");
@@ -512,7 +512,7 @@ Test(client, more_open_calls_than_allowed_are_refused_at_once)
     struct lapse_client_options options = {.endpoints = fake_endpoints(cluster),
                                            .certificate = files.certificate,
                                            .key = files.key,
-                                           .authorities = files.authorities,
+                                           .ca_file = files.authorities,
                                            .calls_max = 2};
     struct lapse_client *client;
     struct outcome outcomes[3] = {0};
@@ -791,8 +791,8 @@ Test(client, fields_of_a_newer_cluster_are_skipped)
 Test(client, request_ids_are_different_uuids_of_version_4)
 {
     char a[LAPSE_REQUEST_ID_SIZE], b[LAPSE_REQUEST_ID_SIZE];
-    lapse_request_id_make(a);
-    lapse_request_id_make(b);
+    lapse_request_id_generate(a);
+    lapse_request_id_generate(b);
     expect_eq(strlen(a), 36);
     expect_eq(a[14], '4');
     expect_neq(strcmp(a, b), 0);

@@ -43,10 +43,25 @@ Test(guard_batches, a_rejected_batch_is_sent_again)
     end(&f);
 }
 
+Test(guard_batches, a_use_that_the_application_records_is_reported)
+{
+    const struct lapse_guard_query query = {
+        .subject = "user:dev1@example.com", .resource = "db/prod/orders", .action = "read", .dry_run = true};
+    struct lapse_guard_decision decision;
+    struct fixture f;
+    begin(&f);
+    WAIT_UNTIL(lapse_guard_check(f.guard, &query, &decision));
+    lapse_guard_record_use(f.guard, "not a grant ID");
+    lapse_guard_record_use(f.guard, decision.grant);
+    WAIT_FOR(f.edge, f.edge->messages.n_batches > 0);
+    expect_eq(f.edge->messages.batch_count, 1);
+    end(&f);
+}
+
 Test(guard_batches, a_question_is_no_use_a_session_that_moves_is_one_and_the_last_batch_comes_before_the_goodbye)
 {
     const struct lapse_guard_query query = {
-        .subject = "user:dev1@example.com", .resource = "db/prod/orders", .action = "read", .only_asks = true};
+        .subject = "user:dev1@example.com", .resource = "db/prod/orders", .action = "read", .dry_run = true};
     struct lapse_guard_decision decision;
     struct fixture f;
     begin(&f);
@@ -61,7 +76,7 @@ Test(guard_batches, a_question_is_no_use_a_session_that_moves_is_one_and_the_las
     fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_COMPLETED});
     WAIT_FOR(f.edge, said->batch_sequence == 2);
     expect_eq(said->batch_count, 1);
-    lapse_guard_session_ended(session, NULL);
+    lapse_guard_session_close(session, NULL);
     use(&f);
     lapse_guard_close(f.guard);
     WAIT_FOR(f.edge, true);

@@ -4,8 +4,8 @@
 #include "client/lib/guard/limits.h"
 #include "tests/unit/client/guard_fixture.h"
 
-static const struct lapse_guard_session_end failed = {.failure = "kill: not permitted"};
-static const struct lapse_guard_session_end asked = {.tool_call_outcome = LAPSE_TOOL_CALL_CANCEL_REQUESTED};
+static const struct lapse_guard_session_result failed = {.failure = "kill: not permitted"};
+static const struct lapse_guard_session_result asked = {.tool_call_outcome = LAPSE_TOOL_CALL_CANCEL_REQUESTED};
 
 /* Returns once the guard has handled all that the node has sent, and the node has received the guard's reaction. Each of
  * the two marks needs a turn of the guard's thread. */
@@ -22,12 +22,12 @@ static struct fake_messages synchronize(struct fixture *f)
 }
 
 /* Opens a guard, and waits until its report after the snapshot is committed. Its first scan is running. */
-static void begin_point(struct fixture *f, uint32_t session_end_ms)
+static void begin_point(struct fixture *f, uint32_t terminate_timeout_ms)
 {
     prepare(f);
     f->options.termination = LAPSE_TERMINATION_WHILE_RUNNING;
     f->options.lease_ms = f->edge->ttl_ms = 60000;
-    f->options.session_end_ms = session_end_ms;
+    f->options.terminate_timeout_ms = terminate_timeout_ms;
     open_guard(f);
     ready(f);
     WAIT_FOR(f->edge, f->edge->messages.n_reports == 1);
@@ -74,7 +74,8 @@ static struct lapse_guard_session *enter_identified(struct fixture *f, const cha
     struct lapse_guard_decision decision;
     struct lapse_guard_session *session;
     const struct lapse_guard_session_options options = {
-        .query = {.resource = resource, .token_sha256 = {token, sizeof token}, .identifies = true}, .data = &f->seen};
+        .query = {.resource = resource, .token_sha256 = {token, sizeof token}, .identity_only = true},
+        .data = &f->seen};
     expect(lapse_is_ok(lapse_guard_session_begin(f->guard, &options, &decision, &session, NULL)));
     expect_not_null(session, "%s", decision.verdict);
     return session;
@@ -143,7 +144,7 @@ Test(guard_exposures, G5_a_revocation_is_not_confirmed_before_the_set_is_committ
     SET(f.edge, holds_reports, false);
     fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_OK);
     wait_confirmed(&f, revision);
-    lapse_guard_session_ended(session, NULL);
+    lapse_guard_session_close(session, NULL);
     WAIT_FOR(f.edge, f.edge->messages.report.n_sessions == 0);
     expect_gt(f.edge->messages.report.version, messages.report.version);
     end(&f);
@@ -176,11 +177,11 @@ Test(guard_exposures, G5_a_failed_session_does_not_confirm_for_one_that_is_still
     begin_point(&f, 60000);
     struct lapse_guard_session *first = enter(&f), *second = enter(&f);
     const uint64_t revision = revoke_grant(&f, 1);
-    lapse_guard_session_ended(first, &asked);
+    lapse_guard_session_close(first, &asked);
     WAIT_FOR(f.edge, f.edge->messages.n_abandoned == 1);
     const struct fake_messages messages = synchronize(&f);
     expect(messages.enforced < revision && messages.report.revision < revision);
-    lapse_guard_session_ended(second, NULL);
+    lapse_guard_session_close(second, NULL);
     wait_confirmed(&f, revision);
     end(&f);
 }
@@ -193,7 +194,7 @@ Test(guard_exposures, G5_a_report_is_repeated_after_an_error_and_on_the_next_str
     const uint64_t revision = revoke_grant(&f, 1);
     SET(f.edge, refuses_reports, LAPSE_UNAVAILABLE);
     const int64_t start_ms = clock_boot_ms();
-    lapse_guard_session_ended(session, &failed);
+    lapse_guard_session_close(session, &failed);
     WAIT_FOR(f.edge, f.edge->messages.n_reports >= 4);
     expect_geq(clock_boot_ms() - start_ms, 190, "the guard pauses between attempts");
     SET(f.edge, holds_reports, true);
@@ -237,7 +238,7 @@ Test(guard_exposures, an_unconfirmed_revocation_gets_a_report_once_its_sessions_
     (void)revoke_grant(&f, 1);
     const uint64_t opened = fake_edge_notify(f.edge, LAPSE_EVENT_EXPOSURE_OPENED);
     expect_eq(synchronize(&f).n_reports, 1);
-    lapse_guard_session_ended(session, NULL);
+    lapse_guard_session_close(session, NULL);
     WAIT_FOR(f.edge, f.edge->messages.report.revision >= opened);
     end(&f);
 }
@@ -253,7 +254,7 @@ Test(guard_exposures, G8_a_set_that_is_too_large_is_truncated_until_it_fits)
     wait_confirmed(&f, revoke_grant(&f, 1));
     expect(f.edge->messages.report.truncated);
     for (size_t i = 1; i < SESSIONS; i++)
-        lapse_guard_session_ended(sessions[i], NULL);
+        lapse_guard_session_close(sessions[i], NULL);
     WAIT_FOR(f.edge, f.edge->messages.report.n_sessions == 1);
     expect_not(f.edge->messages.report.truncated);
     end(&f);
@@ -278,7 +279,7 @@ Test(guard_exposures, G5_an_abandoned_session_is_reported_when_its_access_ends)
 {
     struct fixture f;
     begin_point(&f, 60000);
-    lapse_guard_session_ended(enter(&f), &asked);
+    lapse_guard_session_close(enter(&f), &asked);
     wait_confirmed(&f, fake_edge_lock(f.edge, LOCK_RESOURCE, "db/prod/other"));
     expect_eq(f.edge->messages.n_abandoned, 0);
     const uint64_t locked = fake_edge_lock(f.edge, LOCK_RESOURCE, "db/prod/*");
@@ -299,8 +300,8 @@ Test(guard_exposures, G5_an_abandoned_call_is_reported_for_the_grant_of_its_twin
     add_grant(&f);
     struct lapse_guard_session *call = enter(&f), *twin = enter_table(&f, 1);
     const uint64_t revision = revoke_grant(&f, 2);
-    lapse_guard_session_ended(
-        call, &(struct lapse_guard_session_end){.tool_call_outcome = LAPSE_TOOL_CALL_CANCEL_REQUESTED, .twin = twin});
+    lapse_guard_session_close(call, &(struct lapse_guard_session_result){
+                                        .tool_call_outcome = LAPSE_TOOL_CALL_CANCEL_REQUESTED, .companion = twin});
     wait_confirmed(&f, revision);
     expect_str_eq(f.edge->messages.report.grant, fake_edge_id(2));
     wait_confirmed(&f, revoke_grant(&f, 1));
@@ -314,7 +315,7 @@ Test(guard_exposures, G8_abandoned_sessions_of_an_active_grant_are_merged_and_no
     begin_point(&f, 60000);
     add_grant(&f);
     for (uint32_t i = 0; i < 100; i++)
-        lapse_guard_session_ended(enter_table(&f, i / 2), &asked);
+        lapse_guard_session_close(enter_table(&f, i / 2), &asked);
     expect_eq(status_of(&f).sessions, LIMIT_GUARD_ABANDONED_PER_GRANT + 1);
     wait_confirmed(&f, fake_edge_lock(f.edge, LOCK_RESOURCE, "db/test/t49"));
     expect_eq(f.edge->messages.n_abandoned, 1);
@@ -330,7 +331,7 @@ Test(guard_exposures, G8_abandoned_sessions_without_a_resource_are_merged)
     begin_point(&f, 60000);
     add_token_grant(&f);
     for (uint32_t i = 0; i < 100; i++)
-        lapse_guard_session_ended(enter_identified(&f, NULL), &asked);
+        lapse_guard_session_close(enter_identified(&f, NULL), &asked);
     expect_eq(status_of(&f).sessions, 1);
     wait_confirmed(&f, revoke_grant(&f, 2));
     expect_eq(f.edge->messages.n_abandoned, 1);
@@ -481,7 +482,7 @@ Test(guard_exposures, a_check_only_point_neither_scans_nor_reports)
     begin(&f);
     struct lapse_guard_session *session = enter(&f);
     const uint64_t revision = revoke_grant(&f, 1);
-    lapse_guard_session_ended(session, &failed);
+    lapse_guard_session_close(session, &failed);
     wait_confirmed(&f, revision);
     expect(synchronize(&f).n_reports == 0 && f.seen.n_scans == 0);
     end(&f);
@@ -494,7 +495,7 @@ Test(guard_exposures, a_session_report_is_kept_until_its_result_and_the_end_foll
     struct fixture f;
     begin_point(&f, 60000);
     SET(f.edge, holds_reports, true);
-    lapse_guard_session_ended(enter(&f), NULL);
+    lapse_guard_session_close(enter(&f), NULL);
     WAIT_FOR(f.edge, f.edge->messages.n_began == 1);
     fake_edge_result(f.edge, SESSION_REPORT_ID "1", LAPSE_UNAVAILABLE);
     WAIT_FOR(f.edge, f.edge->messages.n_began == 2);
@@ -533,7 +534,7 @@ Test(guard_exposures, a_rejected_session_report_is_not_repeated)
     struct fixture f;
     begin_point(&f, 60000);
     SET(f.edge, refuses_reports, LAPSE_NOT_FOUND);
-    lapse_guard_session_ended(enter(&f), NULL);
+    lapse_guard_session_close(enter(&f), NULL);
     expect_lt(close_guard(&f), LIMIT_USE_CLOSE_MS);
     expect(f.edge->messages.n_began == 1 && f.edge->messages.n_ended == 1);
     end(&f);
@@ -543,7 +544,7 @@ Test(guard_exposures, G5_closing_commits_abandoned_sessions_and_session_reports)
 {
     struct fixture f;
     begin_point(&f, 60000);
-    lapse_guard_session_ended(enter(&f), &asked);
+    lapse_guard_session_close(enter(&f), &asked);
     expect_lt(close_guard(&f), LIMIT_USE_CLOSE_MS);
     expect(f.edge->messages.n_abandoned == 1 && f.edge->messages.n_ended == 1);
     expect(f.edge->messages.n_goodbyes == 1 && !f.edge->messages.not_ended);
@@ -555,7 +556,7 @@ Test(guard_exposures, G5_the_goodbye_declares_an_abandoned_session_that_is_not_c
     struct fixture f;
     begin_point(&f, 60000);
     SET(f.edge, holds_reports, true);
-    lapse_guard_session_ended(enter(&f), &failed);
+    lapse_guard_session_close(enter(&f), &failed);
     (void)close_guard(&f);
     expect(f.edge->messages.n_goodbyes == 1 && f.edge->messages.not_ended);
     end(&f);

@@ -5,7 +5,7 @@
 static void assert_refuses(struct fixture *f, const char *why)
 {
     /* Decisions follow what the status says by one turn of the loop. */
-    WAIT_UNTIL(status_of(f).history_refused && status_of(f).state == LAPSE_GUARD_FAILED);
+    WAIT_UNTIL(status_of(f).history_rejected && status_of(f).state == LAPSE_GUARD_FAILED);
     expect_not(permits(f));
     expect_str_eq(verdict(f), "FAILED");
     expect_not_null(strstr(status_of(f).message, why), "%s", status_of(f).message);

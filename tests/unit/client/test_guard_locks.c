@@ -184,10 +184,10 @@ Test(guard_locks, G5_a_locked_requester_is_denied_by_the_token_and_its_sessions_
     expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &session, NULL)));
     expect_str_eq(decision.verdict, "LOCKED", "also under a grant that is named");
     expect(permits(&f), "the subject, without the token");
-    lapse_guard_session_ended(f.seen.last, NULL);
+    lapse_guard_session_close(f.seen.last, NULL);
     WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
     expect_eq(f.seen.n_ends, 1);
-    lapse_guard_session_ended(own, NULL);
+    lapse_guard_session_close(own, NULL);
     end(&f);
 }
 
@@ -239,7 +239,7 @@ Test(guard_locks, G5_a_sessions_end_is_waited_for_before_a_lock_is_confirmed)
     expect_lt(f.edge->messages.enforced, revision);
     expect_null(begin_session(&f, "db/prod/orders", "read", &decision));
     expect_str_eq(decision.verdict, "LOCKED");
-    lapse_guard_session_ended(session, NULL);
+    lapse_guard_session_close(session, NULL);
     WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
     end(&f);
 }
@@ -256,11 +256,11 @@ Test(guard_locks, sessions_that_are_denied_now_end_and_others_under_the_same_gra
     wait_acknowledged(&f, fake_edge_lock(f.edge, LOCK_RESOURCE, "db/test/a"));
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_eq(f.seen.last, locked);
-    lapse_guard_session_ended(locked, NULL);
+    lapse_guard_session_close(locked, NULL);
     uint64_t revision = fake_edge_lock(f.edge, LOCK_RESOURCE, "db/none");
     WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
     expect_eq(f.seen.n_ends, 1);
-    lapse_guard_session_ended(other, NULL);
+    lapse_guard_session_close(other, NULL);
     end(&f);
 }
 
@@ -270,7 +270,7 @@ Test(guard_locks, a_session_that_outlives_its_lock_stays_reported_when_its_grant
     struct lapse_guard_decision decision;
     prepare(&f);
     f.options.termination = LAPSE_TERMINATION_WHILE_RUNNING;
-    f.options.session_end_ms = 50;
+    f.options.terminate_timeout_ms = 50;
     open_guard(&f);
     ready(&f);
     struct lapse_guard_session *session = begin_session(&f, "db/prod/orders", "read", &decision);
@@ -281,7 +281,7 @@ Test(guard_locks, a_session_that_outlives_its_lock_stays_reported_when_its_grant
     WAIT_FOR(f.edge, f.edge->messages.enforced == revoked);
     expect_eq(f.edge->messages.report.n_sessions, 1);
     expect_str_eq(f.edge->messages.report.grant, fake_edge_id(1));
-    lapse_guard_session_ended(session, NULL);
+    lapse_guard_session_close(session, NULL);
     end(&f);
 }
 
@@ -387,12 +387,12 @@ Test(guard_heads, a_cluster_that_has_lost_what_it_signed_is_believed_nothing_unt
     WAIT_UNTIL(status_of(&f).state == LAPSE_GUARD_FAILED);
     expect_not(permits(&f), "the promise is worth nothing, either");
     expect_str_eq(verdict(&f), "FAILED");
-    expect(status_of(&f).history_refused);
+    expect(status_of(&f).history_rejected);
     expect_not_null(strstr(status_of(&f).message, "not this one"), "%s", status_of(&f).message);
     SET(f.edge, refuses, LAPSE_OK);
     ready(&f);
     expect(permits(&f), "a node has it after all");
-    expect_not(status_of(&f).history_refused);
+    expect_not(status_of(&f).history_rejected);
     end(&f);
 }
 

@@ -40,7 +40,7 @@ static void wait_moved(struct fixture *f, uint32_t times, uint32_t grant)
 
 static void finish(struct fixture *f, struct lapse_guard_session *session)
 {
-    lapse_guard_session_ended(session, NULL);
+    lapse_guard_session_close(session, NULL);
     end(f);
 }
 
@@ -49,7 +49,7 @@ Test(guard_moves, at_its_deadline_a_session_goes_on_under_another_grant_and_the_
     struct fixture f;
     struct lapse_guard_session *session = begin_soon_over(&f, 0);
     while (f.seen.n_moves == 0)
-        expect(lapse_guard_session_may_pass(session), "without a gap");
+        expect(lapse_guard_session_is_valid(session), "without a gap");
     wait_moved(&f, 1, 3);
     WAIT_FOR(f.edge, f.edge->messages.n_began == 2);
     expect_str_eq(f.edge->messages.began_grant, fake_edge_id(3));
@@ -118,7 +118,7 @@ Test(guard_moves, a_session_that_shall_stay_under_its_grant_ends_with_it)
     const struct lapse_guard_session_options options = {
         .query = {.subject = "user:dev1@example.com", .resource = "db/prod/orders", .action = "write"},
         .data = &f.seen,
-        .stays = true};
+        .pinned = true};
     expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &session, &error)));
     put(&f, writing(3, 0));
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
@@ -136,10 +136,10 @@ Test(guard_moves, G5_a_late_revocation_reaches_a_session_that_has_moved)
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_str_eq(f.seen.reason, "REVOKED");
     expect_str_eq(f.seen.ended_grant, fake_edge_id(2));
-    expect_not(lapse_guard_session_may_pass(session));
+    expect_not(lapse_guard_session_is_valid(session));
     WAIT_FOR(f.edge, f.edge->messages.received == revision);
     expect_lt(f.edge->messages.enforced, revision, "it is still inside");
-    lapse_guard_session_ended(session, NULL);
+    lapse_guard_session_close(session, NULL);
     WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
     end(&f);
 }
@@ -215,6 +215,6 @@ Test(guard_moves, nobody_is_warned_whom_another_grant_carries_on)
     warned = begin_session(&f, "db/prod/customers", "read", &decision);
     WAIT_FOR(&f.seen, f.seen.n_warnings == 1);
     expect_eq(f.seen.last, warned);
-    lapse_guard_session_ended(warned, NULL);
+    lapse_guard_session_close(warned, NULL);
     finish(&f, session);
 }

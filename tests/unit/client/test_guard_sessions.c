@@ -35,7 +35,7 @@ Test(guard_sessions, a_session_is_reported_and_holds_back_the_confirmation)
     struct lapse_guard_decision decision;
     expect_null(begin_session(&f, "db/prod/orders", "read", &decision));
     expect_str_eq(decision.verdict, "NO_GRANT");
-    lapse_guard_session_ended(session, NULL);
+    lapse_guard_session_close(session, NULL);
     WAIT_FOR(f.edge, f.edge->messages.enforced == revision && f.edge->messages.n_ended == 1);
     expect_eq(status_of(&f).sessions, 0);
     end(&f);
@@ -67,7 +67,7 @@ Test(guard_sessions, sessions_end_at_the_deadline_without_a_network)
     fake_edge_stop(f.node);
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_str_eq(f.seen.reason, "EXPIRED");
-    lapse_guard_session_ended(f.seen.last, NULL);
+    lapse_guard_session_close(f.seen.last, NULL);
     lapse_guard_close(f.guard);
     fake_edge_free(f.edge);
 }
@@ -83,7 +83,7 @@ Test(guard_sessions, a_session_that_a_snapshot_does_not_know_is_ended_before_any
     WAIT_FOR(f.edge, f.edge->messages.received == 500);
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_eq(f.edge->messages.enforced, 11);
-    lapse_guard_session_ended(session, NULL);
+    lapse_guard_session_close(session, NULL);
     WAIT_FOR(f.edge, f.edge->messages.enforced == 500);
     end(&f);
 }
@@ -96,7 +96,7 @@ Test(guard_sessions, an_end_without_a_network_is_told_later_with_its_time)
     WAIT_FOR(f.edge, f.edge->messages.n_began == 1);
     uint16_t port = fake_edge_port(f.node);
     fake_edge_stop(f.node);
-    lapse_guard_session_ended(session, NULL);
+    lapse_guard_session_close(session, NULL);
     sleep(3);
     int64_t told_ms = fake_edge_time_ms(f.edge);
     f.node = fake_edge_start(f.edge, port);
@@ -122,7 +122,7 @@ Test(guard_sessions, a_session_begins_only_under_a_grant_that_allows_its_questio
         .data = &f.seen};
     expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &session, &error)));
     expect_not_null(session, "its use was spent before: %s", decision.verdict);
-    lapse_guard_session_ended(session, NULL);
+    lapse_guard_session_close(session, NULL);
     options.grant = fake_edge_id(1);
     expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &session, &error)));
     expect_null(session);
@@ -147,10 +147,10 @@ Test(guard_sessions, the_cluster_is_not_told_of_unrecorded_sessions_but_waits_fo
     expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &session, &error)));
     struct lapse_guard_session *recorded = enter(&f);
     uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
-    lapse_guard_session_ended(recorded, NULL);
+    lapse_guard_session_close(recorded, NULL);
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 1 && f.edge->messages.received == revision);
     expect_lt(f.edge->messages.enforced, revision);
-    lapse_guard_session_ended(session, NULL);
+    lapse_guard_session_close(session, NULL);
     WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
     expect_eq(f.edge->messages.n_began, 1);
     expect_eq(f.edge->messages.n_ended, 1);
@@ -162,12 +162,12 @@ Test(guard_sessions, what_the_application_says_at_the_end_goes_into_the_record)
     struct fixture f;
     char longer[600];
     begin(&f);
-    lapse_guard_session_ended(enter(&f), &(struct lapse_guard_session_end){.record = "3 statements\nsha256:4711"});
+    lapse_guard_session_close(enter(&f), &(struct lapse_guard_session_result){.record = "3 statements\nsha256:4711"});
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
     expect_str_eq(f.edge->messages.record, "3 statements\nsha256:4711");
     memset(longer, 'x', sizeof longer);
     memcpy(longer + 511, "\xc3\xa4", 3); /* a character that lies across the end */
-    lapse_guard_session_ended(enter(&f), &(struct lapse_guard_session_end){.record = longer});
+    lapse_guard_session_close(enter(&f), &(struct lapse_guard_session_result){.record = longer});
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 2);
     expect_eq(strlen(f.edge->messages.record), 511);
     end(&f);
@@ -179,8 +179,8 @@ Test(guard_sessions, a_call_that_began_and_ended_without_a_network_is_told_whole
     begin(&f);
     uint16_t port = fake_edge_port(f.node);
     fake_edge_stop(f.node);
-    lapse_guard_session_ended(enter(&f),
-                              &(struct lapse_guard_session_end){.tool_call_outcome = LAPSE_TOOL_CALL_COMPLETED});
+    lapse_guard_session_close(enter(&f),
+                              &(struct lapse_guard_session_result){.tool_call_outcome = LAPSE_TOOL_CALL_COMPLETED});
     f.node = fake_edge_start(f.edge, port);
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
     expect_eq(f.edge->messages.n_began, 1);
@@ -194,7 +194,7 @@ Test(guard_sessions, a_point_says_what_it_ends_and_how_long_that_takes)
     struct lapse_error error;
     prepare(&f);
     f.options.termination = LAPSE_TERMINATION_ALWAYS;
-    f.options.session_end_ms = 700;
+    f.options.terminate_timeout_ms = 700;
     f.options.pause_ms = 250;
     expect_eq(lapse_guard_open(&f.options, NULL, NULL, &f.guard, &error).code, LAPSE_INVALID_ARGUMENT,
               "nobody would end its sessions");
@@ -227,14 +227,14 @@ Test(guard_sessions, G5_nothing_passes_after_a_pause_that_was_longer_than_the_le
     open_guard(&f);
     ready(&f);
     struct lapse_guard_session *session = enter(&f);
-    expect(lapse_guard_session_may_pass(session));
+    expect(lapse_guard_session_is_valid(session));
     atomic_fetch_add(&f.guard->clock_shift_us, 3000000); /* the guard's thread sleeps on */
-    expect_not(lapse_guard_session_may_pass(session));
+    expect_not(lapse_guard_session_is_valid(session));
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_str_eq(f.seen.reason, "STALE");
     WAIT_UNTIL(permits(&f));
-    expect_not(lapse_guard_session_may_pass(session), "it stays false");
-    lapse_guard_session_ended(session, NULL);
+    expect_not(lapse_guard_session_is_valid(session), "it stays false");
+    lapse_guard_session_close(session, NULL);
     end(&f);
 }
 
@@ -246,19 +246,19 @@ Test(guard_sessions, G3_nothing_passes_at_the_deadline_or_after_a_revocation)
     grant.deadline_ms = fake_edge_time_ms(f.edge) + 600;
     wait_revision(&f, fake_edge_put(f.edge, &grant));
     struct lapse_guard_session *session = enter_for(&f, "write"), *other = enter(&f);
-    expect(lapse_guard_session_may_pass(session));
+    expect(lapse_guard_session_is_valid(session));
     bool passes = true;
     while (passes) {
         int64_t asked_ms = fake_edge_time_ms(f.edge);
-        passes = lapse_guard_session_may_pass(session);
+        passes = lapse_guard_session_is_valid(session);
         expect(!passes || asked_ms < grant.deadline_ms);
     }
-    expect(lapse_guard_session_may_pass(other));
+    expect(lapse_guard_session_is_valid(other));
     uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
     WAIT_FOR(f.edge, f.edge->messages.received == revision);
-    expect_not(lapse_guard_session_may_pass(other));
-    lapse_guard_session_ended(session, NULL);
-    lapse_guard_session_ended(other, NULL);
+    expect_not(lapse_guard_session_is_valid(other));
+    lapse_guard_session_close(session, NULL);
+    lapse_guard_session_close(other, NULL);
     end(&f);
 }
 
@@ -266,7 +266,7 @@ Test(guard_sessions, stale_sessions_are_ended_if_asked_for)
 {
     struct fixture f;
     prepare(&f);
-    f.options.end_sessions_when_stale = true;
+    f.options.terminate_when_stale = true;
     f.options.lease_ms = 1000;
     f.edge->ttl_ms = 1000;
     open_guard(&f);
@@ -304,7 +304,7 @@ Test(guard_sessions, G6_a_session_continues_without_a_lease_until_the_maximum)
     struct lapse_guard_session *session = enter_and_lose_lease(&f, 300000);
     WAIT_FOR(f.edge, f.edge->messages.registrations[0].max_stale_ms == 300000);
     atomic_fetch_add(&f.guard->clock_shift_us, 100000000);
-    expect(lapse_guard_session_may_pass(session));
+    expect(lapse_guard_session_is_valid(session));
     expect_not(permits(&f));
     const int64_t valid_for_ms = status_of(&f).sessions_valid_for_ms;
     expect(valid_for_ms > 0 && valid_for_ms <= 204000);

@@ -58,7 +58,7 @@ static struct lapse_client *client_of(const struct site *site)
     const struct lapse_client_options options = {.endpoints = site->endpoints,
                                                  .certificate = files.certificate,
                                                  .key = files.key,
-                                                 .authorities = files.authorities,
+                                                 .ca_file = files.authorities,
                                                  .connect_timeout_ms = 60000,
                                                  .keepalive_ms = 60000, /* no connection is lost on a busy machine */
                                                  .backoff_min_ms = 5,

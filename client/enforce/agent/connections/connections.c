@@ -98,8 +98,8 @@ static void tie_fail(struct tie *tie, const char *reason)
 static void tie_drop(struct tie *tie, const char *failure)
 {
     struct connections *connections = tie->owner;
-    const struct lapse_guard_session_end end = {.failure = failure};
-    lapse_guard_session_ended(tie->session, &end);
+    const struct lapse_guard_session_result end = {.failure = failure};
+    lapse_guard_session_close(tie->session, &end);
     pthread_mutex_lock(&connections->ending_lock);
     tie_enqueue(tie, NULL);
     pthread_mutex_unlock(&connections->ending_lock);
@@ -229,8 +229,8 @@ static bool tie_begin(struct connections *connections, struct connection *connec
 {
     struct lapse_error error;
     struct lapse_guard_session_options options = {
-        .query = *query, .grant = only, .data = tie, .stays = only != NULL, .unrecorded = true};
-    options.query.only_asks = true; /* the check before it was the use */
+        .query = *query, .grant = only, .data = tie, .pinned = only != NULL, .unrecorded = true};
+    options.query.dry_run = true; /* the check before it was the use */
     if (!lapse_is_ok(lapse_guard_session_begin(connections->guard, &options, decision, &tie->session, &error))) {
         decision->permit = false;
         decision->verdict = "BUSY";
@@ -305,7 +305,7 @@ bool connections_let_in(struct connections *connections, const struct agent_ques
 
 /* ---- Ending */
 
-void connections_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+void connections_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending)
 {
     struct tie *tie = lapse_guard_session_data(session);
     struct connections *connections = tie->owner;

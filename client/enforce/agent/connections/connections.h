@@ -1,7 +1,7 @@
 /* The TCP connections on which a proxy has let people in, so that they end when access does.
  *
  *   permitted --> which socket is it? --> tied to the grant (a session at the guard) --> 200
- *   the grant ends --> on_end_session --> the closer closes the socket --> ended, and the cluster is told so
+ *   the grant ends --> on_terminate_session --> the closer closes the socket --> ended, and the cluster is told so
  *
  * HTTP/1 has one request at a time: when the next one begins and the client has confirmed every byte, the last one is
  * over, and so is its tie. Elsewhere (HTTP/2) all requests may still flow, so ties add up: one for each grant.
@@ -39,6 +39,6 @@ bool connections_let_in(struct connections *connections, const struct agent_ques
                         const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision);
 
 /* The guard's callback, for sessions that were begun here. */
-void connections_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_ending *ending);
+void connections_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
 
 #endif

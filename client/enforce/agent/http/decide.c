@@ -134,7 +134,7 @@ struct lapse_guard_query agent_query_of(const struct agent_question *question)
                                       .spiffe_id = question->spiffe_id,
                                       .address = question->address,
                                       .login_signer = question->login_signer,
-                                      .only_asks = question->is_repeated};
+                                      .dry_run = question->is_repeated};
     if (question->has_certificate)
         query.certificate_sha256 =
             (struct lapse_bytes){question->certificate_sha256, sizeof question->certificate_sha256};
@@ -165,11 +165,11 @@ static void check(struct agent_decider *decider, const struct agent_question *qu
 {
     struct lapse_guard_query query = agent_query_of(question);
     /* A cache that is behind decides again later, and only that is a use. */
-    query.only_asks = query.only_asks || question->revision > 0;
+    query.dry_run = query.dry_run || question->revision > 0;
     bool permit = lapse_guard_check(decider->guard, &query, &answer->decision);
     bool behind = answer->decision.revision < question->revision;
-    if (permit && !behind && query.only_asks && !question->is_repeated) {
-        query.only_asks = false;
+    if (permit && !behind && query.dry_run && !question->is_repeated) {
+        query.dry_run = false;
         permit = lapse_guard_check(decider->guard, &query, &answer->decision);
     }
     bool uses = !permit && strcmp(answer->decision.verdict, "USE_REQUIRED") == 0;
@@ -223,7 +223,7 @@ static lapse_result use(struct agent_decider *decider, const struct agent_questi
     struct lapse_guard_decision *decision = &answer->decision;
     char tied[sizeof decision->grant] = "";
     struct lapse_guard_query ahead = query;
-    ahead.only_asks = true;
+    ahead.dry_run = true;
     if (decider->connections != NULL && !lapse_guard_check(decider->guard, &ahead, decision) &&
         strcmp(decision->verdict, "USE_REQUIRED") == 0) {
         memcpy(tied, decision->grant, sizeof tied);

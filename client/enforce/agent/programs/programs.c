@@ -110,7 +110,7 @@ static void let_go(struct connection_list *over)
     struct connection *connection;
     while ((connection = LIST_FIRST(over)) != NULL) {
         LIST_REMOVE(connection, in_program);
-        lapse_guard_session_ended(connection->session, NULL);
+        lapse_guard_session_close(connection->session, NULL);
         free_connection(connection);
     }
 }
@@ -415,7 +415,7 @@ bool programs_let_in(struct programs *programs, const struct agent_question *que
     if (keep_session(connection, session))
         return true;
     if (session != NULL) {
-        lapse_guard_session_ended(session, NULL);
+        lapse_guard_session_close(session, NULL);
         (void)refuse(decision, "NO_CONNECTION",
                      "access has ended meanwhile, or the program has given the connection up", detail);
     }
@@ -444,7 +444,7 @@ lapse_result programs_ended(struct programs *programs, const char *id, const cha
 }
 
 /* One line, since JSON writes line feeds as \n. */
-static char *event_of(const struct connection *connection, const struct lapse_guard_ending *ending)
+static char *event_of(const struct connection *connection, const struct lapse_guard_termination *ending)
 {
     struct buf text;
     json_t *json = json_pack("{s:s,s:s,s:s,s:s}", "connection", connection->name, "reason", ending->reason, "detail",
@@ -460,7 +460,7 @@ static char *event_of(const struct connection *connection, const struct lapse_gu
     return event;
 }
 
-void programs_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+void programs_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending)
 {
     struct connection *connection = lapse_guard_session_data(session);
     struct programs *programs = connection->owner;

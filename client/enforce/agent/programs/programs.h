@@ -3,7 +3,7 @@
  *   the program                        the agent
  *   GET /v1/connections       ---->    a stream, and an id
  *   POST /v1/check            ---->    permitted: the connection is a session of the guard, under the grant that allows it
- *                                      ... access ends: on_end_session
+ *                                      ... access ends: on_terminate_session
  *   closes the connection     <----    the stream names it, with the reason
  *   POST /v1/connections      ---->    the session is over. Nothing else is taken for that
  *
@@ -64,7 +64,7 @@ lapse_result programs_ended(struct programs *programs, const char *id, const cha
                             struct lapse_error *error) LAPSE_MUST_USE;
 
 /* The guard's callback, for sessions that were begun here. */
-void programs_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_ending *ending);
+void programs_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
 
 struct programs_status {
     uint32_t connected, silent; /* programs */

@@ -35,9 +35,9 @@ void agent_local_free(struct agent_local *local);
 
 /* The guard's callbacks; all its sessions come from here. */
 void agent_local_on_end_session(void *arg, struct lapse_guard_session *session,
-                                const struct lapse_guard_ending *ending);
+                                const struct lapse_guard_termination *ending);
 void agent_local_on_move_session(void *arg, struct lapse_guard_session *session, const char *grant);
 void agent_local_on_warn_session(void *arg, struct lapse_guard_session *session,
-                                 const struct lapse_guard_ending *ending);
+                                 const struct lapse_guard_termination *ending);
 
 #endif

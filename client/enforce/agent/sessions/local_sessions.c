@@ -19,7 +19,7 @@
 #include "proto/grant/reasons.h"
 
 /* Processes may end by themselves for so long; then they are killed; then the failure is named: before the guard gives
- * up by itself (session_end_ms), and before the cluster does (a lease after it knows that we have received). */
+ * up by itself (terminate_timeout_ms), and before the cluster does (a lease after it knows that we have received). */
 #define TERM_US_MAX 1000000
 #define FAILED_US_MAX 1700000
 #define PLACED_US 1000000      /* after its beginning a session's PAM modules have run */
@@ -66,10 +66,10 @@ static void keep(struct local_session *session)
 
 void local_session_tell_guard(struct local_session *session, const char *failure)
 {
-    const struct lapse_guard_session_end end = {.failure = failure};
+    const struct lapse_guard_session_result end = {.failure = failure};
     session->abandoned = session->abandoned || failure != NULL;
     if (session->guarded != NULL)
-        lapse_guard_session_ended(session->guarded, &end);
+        lapse_guard_session_close(session->guarded, &end);
     session->guarded = NULL;
 }
 
@@ -298,7 +298,7 @@ static void wake(const struct local_sessions *sessions)
         CHECK(errno == EAGAIN);
 }
 
-static void leave_notice(struct local_session *session, const struct lapse_guard_ending *ending)
+static void leave_notice(struct local_session *session, const struct lapse_guard_termination *ending)
 {
     if (session->record.end_processes)
         free(atomic_exchange(&session->notice, session_notice(&session->record.question, ending)));
@@ -306,7 +306,7 @@ static void leave_notice(struct local_session *session, const struct lapse_guard
 
 /* On the guard's thread, as the next two. */
 void agent_local_on_end_session(void *point, struct lapse_guard_session *access,
-                                const struct lapse_guard_ending *ending)
+                                const struct lapse_guard_termination *ending)
 {
     struct local_session *session = lapse_guard_session_data(access);
     (void)point;
@@ -320,7 +320,7 @@ void agent_local_on_end_session(void *point, struct lapse_guard_session *access,
 }
 
 void agent_local_on_warn_session(void *point, struct lapse_guard_session *access,
-                                 const struct lapse_guard_ending *ending)
+                                 const struct lapse_guard_termination *ending)
 {
     struct local_session *session = lapse_guard_session_data(access);
     (void)point;

@@ -40,7 +40,7 @@ static lapse_result add_left(struct buf *out, int64_t left_ms)
                       minutes == 1 ? "" : "s", end);
 }
 
-static lapse_result add_end(struct buf *out, const struct lapse_guard_ending *ending)
+static lapse_result add_end(struct buf *out, const struct lapse_guard_termination *ending)
 {
     const char *failure = reason_point_failure(ending->reason);
     if (failure != NULL)
@@ -55,7 +55,7 @@ static lapse_result add_end(struct buf *out, const struct lapse_guard_ending *en
 }
 
 static lapse_result add_advice(struct buf *out, const struct agent_question *question,
-                               const struct lapse_guard_ending *ending)
+                               const struct lapse_guard_termination *ending)
 {
     if (ending->left_ms > 0)
         return buf_printf(out, " To stay, ask for more time: lapse extend %s --duration 1h --reason WHY",
@@ -66,7 +66,7 @@ static lapse_result add_advice(struct buf *out, const struct agent_question *que
     return buf_printf(out, " %s", advice);
 }
 
-char *session_notice(const struct agent_question *question, const struct lapse_guard_ending *ending)
+char *session_notice(const struct agent_question *question, const struct lapse_guard_termination *ending)
 {
     struct buf out;
     buf_init(&out, LIMIT_LOCAL_MESSAGE);

@@ -10,7 +10,7 @@
 #include "client/enforce/agent/sessions/local_processes.h"
 
 /* The line for a session that ends, or will (`left_ms` above 0). To be freed. */
-char *session_notice(const struct agent_question *question, const struct lapse_guard_ending *ending);
+char *session_notice(const struct agent_question *question, const struct lapse_guard_termination *ending);
 /* To the terminals of all processes that are marked in `table`: where one lies within another (sudo, tmux), to the outer
  * one. */
 void session_tell(const struct process_table *table, const char *notice);

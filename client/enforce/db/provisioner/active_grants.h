@@ -23,7 +23,7 @@ struct active_grants {
 
 void active_grants_init(struct active_grants *grants);
 void active_grants_free(struct active_grants *grants);
-/* The guard's on_grant and on_grant_gone. */
+/* The guard's on_grant and on_grant_removed. */
 void active_grants_take(struct active_grants *grants, const struct lapse_grant *grant);
 void active_grants_remove(struct active_grants *grants, const char *id);
 /* Of 64, so actions may share one. Whoever asks the guard for what nobody was granted makes a refusal that people read. */

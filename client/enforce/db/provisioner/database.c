@@ -47,7 +47,8 @@ bool database_is_cleared(const struct database *database)
 }
 
 /* The guard may call this before lapse_guard_session_begin has returned. */
-void database_on_end_session(void *point, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+void database_on_end_session(void *point, struct lapse_guard_session *session,
+                             const struct lapse_guard_termination *ending)
 {
     (void)point;
     struct access *access = lapse_guard_session_data(session);
@@ -112,11 +113,11 @@ struct access *access_find_listed(struct database *database, const struct server
 /* ---- Beginning */
 
 /* Tells the guard that the access has ended, and takes what it has said of it before: nothing may follow later. */
-void access_release(struct access *access, const struct lapse_guard_session_end *end)
+void access_release(struct access *access, const struct lapse_guard_session_result *end)
 {
     if (access->session == NULL)
         return;
-    lapse_guard_session_ended(access->session, end);
+    lapse_guard_session_close(access->session, end);
     access->session = NULL;
     database_take_notices(access->database);
 }
@@ -134,7 +135,7 @@ void log_access(enum log_level level, const char *message, const struct access *
 static void refuse(struct access *access, const char *why)
 {
     char record[LIMIT_SESSION_RECORD];
-    const struct lapse_guard_session_end end = {.record = record};
+    const struct lapse_guard_session_result end = {.record = record};
     const struct database *database = access->database;
     (void)snprintf(record, sizeof record, "the role was not given: %s", why);
     access_release(access, &end);
@@ -209,7 +210,7 @@ static bool give_all(struct database *database)
 {
     struct access *access;
     TAILQ_FOREACH (access, &database->accesses, entry)
-        if (access->phase == OPEN && !access->is_given && lapse_guard_session_may_pass(access->session) &&
+        if (access->phase == OPEN && !access->is_given && lapse_guard_session_is_valid(access->session) &&
             !give(access))
             return false; /* the others would wait as long */
     return true;
@@ -235,7 +236,7 @@ static bool ask_guard(struct access *access, const char *resource, struct lapse_
         return true;
     }
     const struct lapse_guard_session_options options = {
-        .query = {.subject = access->at.subject, .resource = resource, .action = access->at.action, .only_asks = true},
+        .query = {.subject = access->at.subject, .resource = resource, .action = access->at.action, .dry_run = true},
         .description = description,
         .data = access};
     error->message[0] = '\0';
@@ -340,11 +341,11 @@ static void adopt_under(struct access *access, const char *subject, const char *
     while (role < config->roles + config->n_roles - 1 && strcmp(role->name, access->at.role) != 0)
         role++;
     const struct lapse_guard_session_options options = {
-        .query = {.subject = subject, .resource = config->resource, .action = role->action, .only_asks = true},
+        .query = {.subject = subject, .resource = config->resource, .action = role->action, .dry_run = true},
         .grant = grant,
         .description = description,
         .data = access,
-        .stays = true,
+        .pinned = true,
         .unrecorded = true,
         .adopts = true};
     if (!origin_describe(&access->at, access->phase == UNLISTED, description) ||

@@ -1,6 +1,6 @@
 /* One database: its server follows the cluster's word about who has which role there.
  *
- *   a grant allows it --> OPEN --on_end_session--> ENDING --no role, no connection--> gone
+ *   a grant allows it --> OPEN --on_terminate_session--> ENDING --no role, no connection--> gone
  *         |                                          |
  *         '--the server refuses--> REFUSED           |--not in time--> LATE: an exposure; retried --> gone
  *            (tried again each minute)               '--usable another way--> RETAINED: an exposure; polled --> LATE
@@ -43,7 +43,8 @@ void database_scan(struct database *database);
 /* Returns true once the point is locked, and its roles and their connections are removed. Any thread. */
 bool database_is_cleared(const struct database *database);
 /* The guard's callbacks, for sessions that a database has begun. */
-void database_on_end_session(void *point, struct lapse_guard_session *session, const struct lapse_guard_ending *ending);
+void database_on_end_session(void *point, struct lapse_guard_session *session,
+                             const struct lapse_guard_termination *ending);
 void database_on_move_session(void *point, struct lapse_guard_session *session, const char *grant);
 /* Leaves everything at the server as it is: the next process goes on with it. Joins the thread, which may take a
  * statement's time. */

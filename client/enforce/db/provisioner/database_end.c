@@ -195,7 +195,7 @@ void access_report_usable(struct access *access, const char *found)
     report_failure(access, found);
     if (access->session == NULL || access->database->servers.unmanaged_us <= access->added_us)
         return;
-    access_release(access, &(struct lapse_guard_session_end){.failure = found});
+    access_release(access, &(struct lapse_guard_session_result){.failure = found});
     access_forget(access);
 }
 
@@ -243,9 +243,9 @@ static bool finish(struct access *access)
         return true;
     }
     bool keeps_role = what_stays(access->database, access) == SERVER_KEEPS_ROLE;
-    const struct lapse_guard_session_end end = {.record = keeps_role
-                                                              ? "all connections have ended; the role stays"
-                                                              : "the role was taken away, all connections have ended"};
+    const struct lapse_guard_session_result end = {
+        .record = keeps_role ? "all connections have ended; the role stays"
+                             : "the role was taken away, all connections have ended"};
     log_access(LOG_INFO, "access ended", access, access->reason == NULL ? "" : access->reason);
     access_release(access, &end);
     access_forget(access);
@@ -284,7 +284,7 @@ static bool is_answered(struct access *access, bool is_clean)
  * role, that process has an exposure until a scan finds the role. */
 static void drop_those_not_given(struct database *database)
 {
-    const struct lapse_guard_session_end end = {.record = "the role was not given"};
+    const struct lapse_guard_session_result end = {.record = "the role was not given"};
     struct access *access, *next;
     for (access = TAILQ_FIRST(&database->accesses); access != NULL; access = next) {
         next = TAILQ_NEXT(access, entry);

@@ -82,7 +82,7 @@ void access_begin_if_allowed(struct database *database, const char *subject, con
  * outlives this process, even if the server no longer lists the role. After a failure, `session` stays NULL. */
 void access_adopt(struct access *access);
 /* The guard hears that the access has ended. What it had said of it before is taken first. */
-void access_release(struct access *access, const struct lapse_guard_session_end *end);
+void access_release(struct access *access, const struct lapse_guard_session_result *end);
 void access_forget(struct access *access);
 void log_access(enum log_level level, const char *message, const struct access *access, const char *detail);
 /* The one with this account and role; NULL: none. */

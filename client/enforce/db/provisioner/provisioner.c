@@ -68,7 +68,7 @@ static void on_grant(void *point, const struct lapse_grant *grant)
     look(provisioner);
 }
 
-static void on_grant_gone(void *point, const char *grant)
+static void on_grant_removed(void *point, const char *grant)
 {
     active_grants_remove(&CONTAINER_OF(point, struct provisioner, point)->grants, grant);
 }
@@ -146,14 +146,14 @@ static lapse_result begin(struct provisioner *provisioner, bool accept_new_histo
                   .locations = locations.items,
                   .n_locations = locations.n,
                   .termination = LAPSE_TERMINATION_WHILE_RUNNING,
-                  .misses_use = true, /* people log in at the server, which is only looked at from time to time */
+                  .incomplete_usage = true, /* people log in at the server, which is only looked at from time to time */
                   /* Less than the lease, after which the cluster records a failure by itself, without our reason. */
-                  .session_end_ms = (uint32_t)min_i64(config->point.lease_ms * 5 / 6, REPORT_MS_MAX)},
+                  .terminate_timeout_ms = (uint32_t)min_i64(config->point.lease_ms * 5 / 6, REPORT_MS_MAX)},
         .callbacks = {.guard = {.on_state = on_state,
-                                .on_end_session = database_on_end_session,
+                                .on_terminate_session = database_on_end_session,
                                 .on_move_session = database_on_move_session,
                                 .on_grant = on_grant,
-                                .on_grant_gone = on_grant_gone,
+                                .on_grant_removed = on_grant_removed,
                                 .on_scan = on_scan},
                       .reload = reload,
                       .stop = on_stop,

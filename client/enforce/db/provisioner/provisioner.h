@@ -2,7 +2,7 @@
  * its person has a role there; when it ends the role goes, and all their connections with it.
  *
  *   the guard (lapse_guard.h) --on_grant--------> database.c: gives roles --------.
- *                             --on_end_session--> database_end.c: takes them away --+--> postgresql.c, mariadb.c, exec.c
+ *                             --on_terminate_session--> database_end.c: takes them away --+--> postgresql.c, mariadb.c, exec.c
  *                                                 origin.c: is a role that was found at the server from a grant?
  *
  * Nobody asks it, so it has to take away what is over: also when it has not heard from the cluster for its lease. It

@@ -129,6 +129,6 @@ void open_roles_release(struct open_roles *roles, int64_t scan_started_us)
         CHECK(pthread_mutex_lock(&roles->lock) == 0);
         drop(roles, role);
         CHECK(pthread_mutex_unlock(&roles->lock) == 0);
-        lapse_guard_session_ended(session, NULL); /* waits for callbacks, which take the lock */
+        lapse_guard_session_close(session, NULL); /* waits for callbacks, which take the lock */
     }
 }

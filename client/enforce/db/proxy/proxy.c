@@ -59,7 +59,8 @@ static void on_move_session(void *point, struct lapse_guard_session *session, co
             open_roles_on_move(proxy->host.upstreams[i].open_roles, session, grant);
 }
 
-static void on_end_session(void *point, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+static void on_terminate_session(void *point, struct lapse_guard_session *session,
+                                 const struct lapse_guard_termination *ending)
 {
     const struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
     if (lapse_guard_session_data(session) != NULL)
@@ -300,8 +301,8 @@ static lapse_result begin(struct proxy *proxy, const struct proxy_config *config
                   .n_locations = locations.n,
                   /* Not ALWAYS: a statement continues while the proxy and its watchdogs are paused. */
                   .termination = LAPSE_TERMINATION_WHILE_RUNNING,
-                  .session_end_ms = SESSION_END_MS < most_ms ? SESSION_END_MS : most_ms},
-        .callbacks = {.guard = {.on_end_session = on_end_session,
+                  .terminate_timeout_ms = SESSION_END_MS < most_ms ? SESSION_END_MS : most_ms},
+        .callbacks = {.guard = {.on_terminate_session = on_terminate_session,
                                 .on_move_session = on_move_session,
                                 .on_warn_session = session_on_warn,
                                 .on_scan = on_scan},

@@ -78,7 +78,7 @@ void session_leave_access(struct session *session, const char *record, const cha
     struct lapse_guard_session *access = session->access;
     session->access = NULL;
     if (access != NULL)
-        lapse_guard_session_ended(access, &(struct lapse_guard_session_end){.record = record, .failure = failure});
+        lapse_guard_session_close(access, &(struct lapse_guard_session_result){.record = record, .failure = failure});
 }
 
 /* ---- The client's connection */
@@ -161,7 +161,7 @@ void session_news_end(struct session *session)
     CHECK(pthread_mutex_unlock(&host->lock) == 0);
 }
 
-void session_on_end(struct lapse_guard_session *access, const struct lapse_guard_ending *ending)
+void session_on_end(struct lapse_guard_session *access, const struct lapse_guard_termination *ending)
 {
     struct session *session = lapse_guard_session_data(access);
     CHECK(pthread_mutex_lock(&session->host->lock) == 0);
@@ -180,7 +180,7 @@ void session_on_move(struct lapse_guard_session *access, const char *grant)
     session_news_end(session);
 }
 
-void session_on_warn(void *point, struct lapse_guard_session *access, const struct lapse_guard_ending *ending)
+void session_on_warn(void *point, struct lapse_guard_session *access, const struct lapse_guard_termination *ending)
 {
     struct session *session = lapse_guard_session_data(access);
     char end[DURATION_END_SIZE]; /* a program may show it later */

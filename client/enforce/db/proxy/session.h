@@ -74,9 +74,9 @@ bool session_accept(void *arg, struct stream *client, const char *address);
 enum tls_opening session_open_in_clear(struct stream *client, struct slice *bytes, struct buf *answer);
 
 /* The guard's callbacks. Its sessions without data are of open_roles.h: nothing to end there. */
-void session_on_end(struct lapse_guard_session *session, const struct lapse_guard_ending *ending);
+void session_on_end(struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
 void session_on_move(struct lapse_guard_session *session, const char *grant);
-void session_on_warn(void *point, struct lapse_guard_session *session, const struct lapse_guard_ending *ending);
+void session_on_warn(void *point, struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
 
 /* The watchdogs' word about a session: a watchdog_word_cb. */
 void session_on_word(void *session, enum watchdog_word word, const char *why);

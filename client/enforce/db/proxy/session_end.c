@@ -103,7 +103,7 @@ void session_on_server_closed(struct stream *server, const struct lapse_error *w
     (void)why;
     session->server = NULL;
     /* The watchdog may have ended the session before the guard's word came. */
-    if (session->why[0] == '\0' && session->state == SESSION_OPEN && !lapse_guard_session_may_pass(session->access)) {
+    if (session->why[0] == '\0' && session->state == SESSION_OPEN && !lapse_guard_session_is_valid(session->access)) {
         struct lapse_guard_session_status status;
         lapse_guard_session_get_status(session->access, &status);
         CHECK(pthread_mutex_lock(&session->host->lock) == 0);

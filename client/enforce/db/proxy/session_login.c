@@ -157,7 +157,7 @@ static bool check(struct session *session, const struct database_role *role)
     struct lapse_guard_query query;
     session->role = role;
     write_query(session, role->action, &query);
-    query.only_asks = true; /* the session that follows is the use */
+    query.dry_run = true; /* the session that follows is the use */
     (void)lapse_guard_check(session->host->point->guard, &query, &session->decision);
     return session->decision.permit || strcmp(session->decision.verdict, "USE_REQUIRED") == 0;
 }

@@ -65,8 +65,8 @@ static void on_client_message(void *arg, char type, struct slice front, uint32_t
 
 void session_hear(struct session *session, struct slice bytes)
 {
-    if (!lapse_guard_session_may_pass(session->access))
-        return; /* on_end_session tells why */
+    if (!lapse_guard_session_is_valid(session->access))
+        return; /* on_terminate_session tells why */
     session->heard_us = clock_boot_us();
     (void)pg_frames_take(&session->from_client, bytes, on_client_message, session);
     if (session->trace != NULL && (session->from_client.broken || !pg_trace_can_follow(session->trace)))
@@ -107,7 +107,7 @@ static void on_server_data(struct stream *server, struct slice bytes)
     bool was_full = session->trace != NULL && pg_trace_is_full(session->trace);
     session->heard_us = clock_boot_us();
     size_t complete = pg_frames_take(&session->from_server, bytes, on_server_message, session);
-    if (session->state != SESSION_OPEN || !lapse_guard_session_may_pass(session->access))
+    if (session->state != SESSION_OPEN || !lapse_guard_session_is_valid(session->access))
         return;
     if (complete > 0) {
         pass(session, session->server, session->client, buf_slice(&session->held));
