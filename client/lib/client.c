@@ -2,7 +2,6 @@
 #include "client/lib/client.h"
 
 #include <errno.h>
-#include <openssl/rand.h>
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -101,12 +100,11 @@ void client_wait(struct lapse_client *client, struct pending *pending)
 void client_wait_again(struct lapse_client *client, struct pending *pending)
 {
     uint32_t shift = pending->attempts < 8 ? pending->attempts : 8;
-    uint32_t delay = AGAIN_MIN_MS << shift, random = 0;
-    CHECK(RAND_bytes((unsigned char *)&random, sizeof random) == 1);
+    uint32_t delay = AGAIN_MIN_MS << shift;
     if (delay > AGAIN_MAX_MS)
         delay = AGAIN_MAX_MS;
     pending->attempts++;
-    pending->not_before_ms = clock_boot_ms() + delay / 2 + random % (delay / 2 + 1);
+    pending->not_before_ms = clock_boot_ms() + link_jitter_ms(delay);
     client_wait(client, pending);
 }
 

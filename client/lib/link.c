@@ -112,6 +112,11 @@ uint32_t link_random_below(uint32_t bound)
     return value % bound;
 }
 
+uint32_t link_jitter_ms(uint32_t backoff_ms)
+{
+    return backoff_ms / 2 + link_random_below(backoff_ms / 2 + 1);
+}
+
 static uint32_t or_default(uint32_t value, uint32_t fallback)
 {
     return value == 0 ? fallback : value;
@@ -286,8 +291,8 @@ static void schedule_attempt(struct link *link, bool is_round_over)
     link->failed_ms = clock_boot_ms();
     link->failures += link->failures < UINT32_MAX;
     if (is_round_over) {
-        delay_ms = (uint64_t)min_i64((int64_t)link->backoff_min_ms << link->rounds, link->backoff_max_ms);
-        delay_ms = delay_ms / 2 + link_random_below((uint32_t)(delay_ms / 2) + 1);
+        delay_ms =
+            link_jitter_ms((uint32_t)min_i64((int64_t)link->backoff_min_ms << link->rounds, link->backoff_max_ms));
         link->rounds += link->rounds < BACKOFF_DOUBLINGS_MAX;
         begin_round(link);
     }
@@ -338,7 +343,7 @@ void link_retire(struct link_connection *connection)
     if (link->current == connection)
         link->current = NULL;
     if (link->standby.connection == connection)
-        link_standby_lost(link);
+        link_standby_fail(link, 0);
     connection->retired = true;
     if (connection->calls == 0)
         connection_close(connection);
@@ -422,7 +427,7 @@ static void on_channel_close(struct grpc_channel *channel, const struct lapse_er
     if (connection->is_poll)
         link_poll_closed(connection, why);
     if (connection == link->standby.connection)
-        link_standby_lost(link);
+        link_standby_fail(link, 0);
     if (was_current) {
         struct lapse_error error;
         link_near_failed(connection);

@@ -107,4 +107,7 @@ const char *link_connection_endpoint(const struct link_connection *connection);
 lapse_result link_endpoint_parse(struct slice text, char host[LINK_ENDPOINT_SIZE], uint16_t *port,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 
+/* Returns a random delay between half of `backoff_ms` and all of it, so that clients do not retry in step. */
+uint32_t link_jitter_ms(uint32_t backoff_ms);
+
 #endif

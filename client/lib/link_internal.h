@@ -23,6 +23,12 @@ struct endpoint {
     int64_t failed_ms;            /* Boot time at which a connection to it last failed; 0: never. */
 };
 
+/* Returns false for the second address of a member, and for an address at which a non-member was found. */
+static inline bool endpoint_is_candidate(const struct endpoint *endpoint)
+{
+    return !endpoint->is_fallback || endpoint->node == 0;
+}
+
 struct link_connection {
     TAILQ_ENTRY(link_connection) entry;
     struct link *link;
@@ -156,8 +162,9 @@ void link_standby_release(struct link *link);
 /* The link has left an open connection without a hint. Closes the standby connection, and makes its endpoint the next
  * one to dial. One partition may have cut off both nodes, and only a new connection detects that quickly. */
 void link_standby_redial(struct link *link);
-/* The standby connection has failed or was retired. */
-void link_standby_lost(struct link *link);
+/* Forgets the standby connection, which has failed or was retired, and schedules the next with a backoff of at least
+ * `least_backoff_ms`. */
+void link_standby_fail(struct link *link, int64_t least_backoff_ms);
 
 /* --- link_near.c --- */
 /* Returns the connection's round trip in microseconds; 0 if TCP is not connected. */

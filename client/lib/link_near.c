@@ -65,12 +65,6 @@ static bool send_scout(struct link *link, struct endpoint *endpoint)
     return lapse_is_ok(link_connect(link, endpoint, &connection, NULL));
 }
 
-/* Returns false for the second address of a member, and for an address at which a non-member was found. */
-static bool is_candidate(const struct endpoint *endpoint)
-{
-    return !endpoint->is_fallback || endpoint->node == 0;
-}
-
 /* ---- While the current connection opens */
 
 static void scout_for_current(struct link *link)
@@ -79,7 +73,8 @@ static void scout_for_current(struct link *link)
         return;
     link->has_scouted = true;
     for (uint32_t i = 0; i < link->n_endpoints; i++)
-        if (!link->endpoints[i]->has_failed && !link->endpoints[i]->was_left && is_candidate(link->endpoints[i]))
+        if (!link->endpoints[i]->has_failed && !link->endpoints[i]->was_left &&
+            endpoint_is_candidate(link->endpoints[i]))
             send_scout(link, link->endpoints[i]);
 }
 
@@ -215,8 +210,8 @@ static void on_survey(uv_timer_t *timer)
     for (uint32_t i = 0; i < link->n_endpoints && current_us > NEAR_US && link_has_others(link); i++) {
         struct endpoint *endpoint = link->endpoints[i];
         bool is_known = endpoint->trip_us != 0 && now_ms - endpoint->measured_ms < MEASURE_AGAIN_MS;
-        if (endpoint == link->current->endpoint || !is_candidate(endpoint) || now_ms < endpoint->barred_until_ms ||
-            (is_known && !is_much_nearer(endpoint->trip_us, current_us)))
+        if (endpoint == link->current->endpoint || !endpoint_is_candidate(endpoint) ||
+            now_ms < endpoint->barred_until_ms || (is_known && !is_much_nearer(endpoint->trip_us, current_us)))
             continue;
         link_refresh(link);
         send_scout(link, endpoint);

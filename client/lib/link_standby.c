@@ -72,8 +72,7 @@ static struct endpoint *choose_endpoint(const struct link *link)
     for (uint32_t i = 0; i < link->n_endpoints; i++) {
         struct endpoint *endpoint = link->endpoints[i];
         const bool is_current = endpoint == current || (endpoint->node != 0 && endpoint->node == current->node);
-        if (!is_current && (!endpoint->is_fallback || endpoint->node == 0) &&
-            (best == NULL || is_better(endpoint, best)))
+        if (!is_current && endpoint_is_candidate(endpoint) && (best == NULL || is_better(endpoint, best)))
             best = endpoint;
     }
     return best;
@@ -86,7 +85,7 @@ static void back_off(struct link *link, struct endpoint *endpoint, int64_t least
     const int64_t backoff_ms = max_i64(min_i64((int64_t)link->backoff_min_ms << standby->failures, most_ms), least_ms);
     standby->failures += standby->failures < BACKOFF_DOUBLINGS_MAX;
     endpoint->failed_ms = clock_boot_ms();
-    standby->not_before_ms = endpoint->failed_ms + backoff_ms / 2 + link_random_below((uint32_t)(backoff_ms / 2) + 1);
+    standby->not_before_ms = endpoint->failed_ms + link_jitter_ms((uint32_t)backoff_ms);
     link_standby_schedule(link);
 }
 
@@ -133,7 +132,7 @@ void link_set_standby(struct link *link, uint32_t window_ms, const uint8_t insta
     link_standby_schedule(link);
 }
 
-static void fail_standby(struct link *link, int64_t least_backoff_ms)
+void link_standby_fail(struct link *link, int64_t least_backoff_ms)
 {
     struct link_connection *connection = link->standby.connection;
     /* A connection that has lasted is no reason to wait longer. */
@@ -142,11 +141,6 @@ static void fail_standby(struct link *link, int64_t least_backoff_ms)
     link->standby.connection = NULL;
     link->standby.call = NULL;
     back_off(link, connection->endpoint, least_backoff_ms);
-}
-
-void link_standby_lost(struct link *link)
-{
-    fail_standby(link, 0);
 }
 
 /* --- Moving --- */
@@ -224,7 +218,7 @@ static void on_call_end(struct grpc_request *request, enum lapse_code code, cons
     (void)message, (void)sent;
     if (request != link->standby.call || link->closing)
         return;
-    fail_standby(link, code == LAPSE_RESOURCE_EXHAUSTED || code == LAPSE_UNIMPLEMENTED ? REJECTED_BACKOFF_MS : 0);
+    link_standby_fail(link, code == LAPSE_RESOURCE_EXHAUSTED || code == LAPSE_UNIMPLEMENTED ? REJECTED_BACKOFF_MS : 0);
     link_retire(standby);
 }
 
