@@ -174,6 +174,8 @@ static void send_message(struct consensus *core, const struct raft_message *from
         if (message.type == MESSAGE_VOTE && message.vote.granted && core->early.until_ms != 0 &&
             core->raft.state != RAFT_LEADER)
             core->raft.election_timer_start = core->raft.now;
+        if (message.type == MESSAGE_VOTE && message.vote.pre_vote && !message.vote.granted)
+            consensus_early_skip_turn(core, from->server_id);
         if (message.type == MESSAGE_VOTE_REQUEST && message.vote_request.pre_vote)
             core->early.pre_vote_ms = (int64_t)core->raft.now;
     }

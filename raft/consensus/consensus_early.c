@@ -106,6 +106,16 @@ bool consensus_leader_gone(struct consensus *core, int64_t now_ms, uint64_t id)
     return true;
 }
 
+void consensus_early_skip_turn(struct consensus *core, uint64_t candidate)
+{
+    struct early *early = &core->early;
+    if (early->until_ms == 0 || core->raft.state != RAFT_FOLLOWER || consensus_leader(core) != 0 ||
+        candidate > core->options.node_id)
+        return;
+    early->turn_ms = early->turn_ms > FIRST_MS + early->spread_ms ? early->turn_ms - early->spread_ms : FIRST_MS;
+    set_timeout(core, early->turn_ms);
+}
+
 /* --- Evaluating a hint -------------------------------------------------------------------------------------------- */
 
 static void evaluate_hint(struct consensus *core, int64_t now_ms)

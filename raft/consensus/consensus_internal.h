@@ -20,6 +20,12 @@ struct early {
     uint32_t spread_ms, turn_ms;
     int64_t pre_vote_ms; /* Time at which this node last requested pre-votes. */
     bool begun;          /* This node has become a candidate since the hint. */
+    /* The latest pre-vote request that arrived while this node still had a leader. `from` is 0 if there is none. */
+    struct {
+        uint64_t from;
+        int64_t received_ms;
+        struct message message;
+    } premature;
     /* The leader and term of the latest hint, until the next known leader shows whether it was right. `leader` is 0
      * afterwards. */
     uint64_t leader, term;
@@ -82,6 +88,8 @@ lapse_result consensus_deliver(struct consensus *core, int64_t now_ms, struct ra
 
 /* --- consensus_early.c --- */
 void consensus_early_init(struct consensus *core);
+/* Starts this node's election sooner, because it has rejected a candidate whose turn came first. */
+void consensus_early_skip_turn(struct consensus *core, uint64_t candidate);
 /* Updates the early election state. Call it after every step. */
 void consensus_early_watch(struct consensus *core, int64_t now_ms);
 

@@ -50,6 +50,11 @@ static lapse_result receive_vote_request(struct consensus *core, int64_t now_ms,
                           (unsigned long long)from);
     if (wins_pre_vote_tie(core, now_ms, from, message))
         return lapse_ok();
+    if (message->vote_request.pre_vote && consensus_leader(core) != 0) {
+        core->early.premature.from = from;
+        core->early.premature.received_ms = now_ms;
+        core->early.premature.message = *message;
+    }
     /* Only a voter may depose a leader. A removed node may not. */
     const struct replica_member *member = members_find(&core->members, from);
     bool may_disrupt = member != NULL && member->role == REPLICA_VOTER;
@@ -75,6 +80,16 @@ static lapse_result receive_vote_request(struct consensus *core, int64_t now_ms,
     lapse_result result = consensus_deliver(core, now_ms, &request, &update, "a vote request", error);
     self->role = role;
     return result;
+}
+
+lapse_result consensus_reconsider_pre_vote(struct consensus *core, int64_t now_ms, struct lapse_error *error)
+{
+    const uint64_t from = core->early.premature.from;
+    core->early.premature.from = 0;
+    if (from == 0 || now_ms - core->early.premature.received_ms > core->early.spread_ms)
+        return lapse_ok();
+    const struct message request = core->early.premature.message;
+    return receive_vote_request(core, now_ms, from, &request, error);
 }
 
 static lapse_result receive_vote(struct consensus *core, int64_t now_ms, uint64_t from, const struct message *message,

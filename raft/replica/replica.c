@@ -281,13 +281,20 @@ static void estimate_elections(struct replica *replica)
                                   (uint32_t)(ELECTION_MS + disks_ms + 2 * replica->round_trip_us / 1000));
 }
 
-/* Abandons the leader if it has been silent for too long. `asked` means that another node has requested a vote. */
-static void abandon_silent_leader(struct replica *replica, bool asked)
+/* Stops following node `id`, if it is the leader, and answers a pre-vote request that arrived just before. */
+static void abandon_leader(struct replica *replica, uint64_t id)
 {
-    int64_t now_ms = replica_now_ms(replica);
-    uint64_t leader = consensus_silent_leader(replica->core, now_ms, asked);
-    if (leader != 0)
-        (void)consensus_leader_gone(replica->core, now_ms, leader);
+    struct lapse_error error;
+    const int64_t now_ms = replica_now_ms(replica);
+    if (consensus_leader_gone(replica->core, now_ms, id) &&
+        replica_survived(replica, consensus_reconsider_pre_vote(replica->core, now_ms, &error), &error))
+        replica_watch(replica);
+}
+
+/* `has_vote_request` is true if another node has just requested this node's vote. */
+static void abandon_silent_leader(struct replica *replica, bool has_vote_request)
+{
+    abandon_leader(replica, consensus_silent_leader(replica->core, replica_now_ms(replica), has_vote_request));
 }
 
 void replica_tick(struct replica *replica)
@@ -298,6 +305,8 @@ void replica_tick(struct replica *replica)
     replica_clock_read(replica);
     estimate_elections(replica);
     abandon_silent_leader(replica, false);
+    if (replica->stopped)
+        return;
     lapse_result result = consensus_tick(replica->core, replica_now_ms(replica), &error);
     if (!replica_survived(replica, result, &error))
         return;
@@ -318,6 +327,8 @@ static lapse_result receive_for_consensus(struct replica *replica, uint64_t from
         sender_rejected(&replica->sender, from, message->append_result.rejected, consensus_match(replica->core, from));
     if (message->type == MESSAGE_VOTE_REQUEST)
         abandon_silent_leader(replica, true);
+    if (replica->stopped)
+        return lapse_ok();
     lapse_result result = consensus_receive(replica->core, replica_now_ms(replica), from, message, error);
     if (result.code == LAPSE_INVALID_ARGUMENT)
         return result;
@@ -471,8 +482,7 @@ void replica_peer_gone(struct replica *replica, uint64_t id)
     if (!replica->started || replica->stopped)
         return;
     replica_clock_read(replica);
-    if (consensus_leader_gone(replica->core, replica_now_ms(replica), id))
-        replica_watch(replica);
+    abandon_leader(replica, id);
 }
 
 /* The node may be alive and reconnect within three round trips. An election takes about as long, and succeeds only if a

@@ -88,6 +88,41 @@ Test(replica_early, who_has_the_longer_log_leads_although_its_turn_comes_second)
     fixture_free(fixture);
 }
 
+/* Lets one write take 40 ms at all nodes, after which they estimate that an election takes more than 100 ms. */
+static void slow_down_one_write(struct fixture *fixture)
+{
+    struct fixture_write write;
+    for (uint32_t i = 0; i < fixture->n; i++)
+        fixture->nodes[i].hold_disk = true;
+    fixture_write(fixture_leader(fixture), &write, 1, 1, 10000);
+    fixture_run(fixture, 40);
+    for (uint32_t i = 0; i < fixture->n; i++)
+        fixture->nodes[i].hold_disk = false;
+    fixture_run(fixture, 1100);
+}
+
+Test(replica_early, a_follower_that_detects_the_failure_late_does_not_delay_the_election)
+{
+    for (int first_is_behind = 0; first_is_behind <= 1; first_is_behind++) {
+        struct fixture *fixture = three();
+        slow_down_one_write(fixture);
+        struct fixture_node *old = fixture_leader(fixture);
+        struct fixture_node *a = fixture_follower(fixture), *b = another_follower(fixture, a);
+        struct fixture_node *first = a->id < b->id ? a : b, *second = a->id < b->id ? b : a;
+        first->cut_off = first_is_behind;
+        fixture_fill(old, 1, 1);
+        fixture_kill(old);
+        first->cut_off = false;
+        replica_peer_gone(first->replica, old->id);
+        fixture_run(fixture, 8);
+        expect_eq(fixture_status(first).state, REPLICA_CANDIDATE);
+        replica_peer_gone(second->replica, old->id);
+        fixture_run(fixture, 10);
+        expect_eq(fixture_status(first_is_behind ? second : first).state, REPLICA_LEADER);
+        fixture_free(fixture);
+    }
+}
+
 Test(replica_early, a_log_that_is_being_written_holds_an_election_up_no_longer_than_that)
 {
     struct fixture *fixture = three();
