@@ -112,7 +112,8 @@ void consensus_early_skip_turn(struct consensus *core, uint64_t candidate)
     if (early->until_ms == 0 || core->raft.state != RAFT_FOLLOWER || consensus_leader(core) != 0 ||
         candidate > core->options.node_id)
         return;
-    early->turn_ms = early->turn_ms > FIRST_MS + early->spread_ms ? early->turn_ms - early->spread_ms : FIRST_MS;
+    early->turn_ms =
+        early->turn_ms > FIRST_DELAY_MS + early->spread_ms ? early->turn_ms - early->spread_ms : FIRST_DELAY_MS;
     set_timeout(core, early->turn_ms);
 }
 
