@@ -17,6 +17,7 @@ import metrics
 
 DEBIAN = "https://manpages.debian.org/%N.%S"
 DESIGN_INDEX = "docs/design/README.md"
+ARCHITECTURE = "docs/ARCHITECTURE.md"
 
 
 def title(text):
@@ -50,7 +51,9 @@ def manual_page(path):
 class Sources:
     def __init__(self, root, generated_manual, out):
         self.root, self.generated_manual, self.out = root, generated_manual, out
-        self.markdown_files = [*root.glob("*.md"), *root.glob("docs/**/*.md")]
+        # The top-level directories whose README.md is linked from the architecture overview.
+        self.directories = re.findall(r"\]\(\.\./(\w+)/README\.md\)", (root / ARCHITECTURE).read_text())
+        self.markdown_files = [*root.glob("*.md"), *root.glob("docs/**/*.md"), *(root / name / "README.md" for name in self.directories)]
 
     def write(self, name, text):
         path = self.out / name
@@ -102,6 +105,8 @@ class Sources:
         readme.unlink()
         design = (self.out / DESIGN_INDEX).read_text()
         self.write(DESIGN_INDEX, design + "\n" + toctree("Design", re.findall(r"^- \[.*?\]\(([\w-]+)\.md\)", design, re.M)))
+        readmes = toctree("Directories", [f"/{name}/README" for name in self.directories])
+        self.write(ARCHITECTURE, (self.out / ARCHITECTURE).read_text() + "\n" + readmes)
         manuals = sorted([self.generated_manual, *(self.root / "docs/man").iterdir()], key=lambda path: path.name)
         for path in manuals:
             self.write(f"docs/man/{path.name}.md", manual_page(path))

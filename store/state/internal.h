@@ -7,7 +7,7 @@
  *   timers.c              what is due when                  digest.c            a sum over the whole state
  *   requesters.c          how much memory each one's grants take
  *
- * The other directories of store/ build on this one, in the order that docs/ARCHITECTURE.md lists.
+ * The other directories of store/ build on this one, in the order that store/README.md lists.
  *
  * State is what the digest covers. Indexes, the parent index, timers and requesters are derived from it, and a restore
  * derives them again. */

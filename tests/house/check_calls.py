@@ -3,7 +3,8 @@
 
 Checks the layering of the server's object files in BUILD, which must be built completely:
 
-- An object may only refer to symbols of its own directory, or of one that is listed earlier in docs/ARCHITECTURE.md.
+- An object may only refer to symbols of its own directory, or of one that is listed earlier. docs/ARCHITECTURE.md lists
+  the top-level directories, and the README.md of each lists its subdirectories.
 - At most CYCLE_MAX files of store/ may refer to one another in a cycle.
 
 check_includes.py cannot see these dependencies if one header declares the functions of several directories."""
@@ -14,7 +15,7 @@ import pathlib
 import subprocess
 import sys
 
-from check_includes import PLAN, Plan
+from check_includes import ARCHITECTURE, Rules, readme_of
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # client/ and bench/ are not checked, because their tables of commands and of systems refer to later directories.
@@ -47,8 +48,8 @@ def find_references(build, sources):
     return [(source, symbol, definitions[symbol]) for source, symbol in sorted(uses) if symbol in definitions]
 
 
-def check_layers(references, plan):
-    top_directories, directories = list(plan.rooms), list(plan.folders)
+def check_layers(references, rules):
+    top_directories, directories = list(rules.top_directories), list(rules.directories)
 
     def rank(source):
         directory = source.parent.as_posix()
@@ -57,7 +58,8 @@ def check_layers(references, plan):
     for source, symbol, targets in references:
         target = min(targets, key=rank)
         if rank(target) > rank(source):
-            yield f"{source} refers to {symbol} in {target}, but {PLAN} lists {target.parent}/ after {source.parent}/"
+            page = readme_of(source.parts[0]) if source.parts[0] == target.parts[0] else ARCHITECTURE
+            yield f"{source} refers to {symbol} in {target}, but {page} lists {target.parent}/ after {source.parent}/"
 
 
 def find_cycles(references):
@@ -80,12 +82,12 @@ def main():
     if len(sys.argv) != 2:
         sys.exit(__doc__)
     build = pathlib.Path(sys.argv[1]).resolve()
-    plan = Plan((ROOT / PLAN).read_text(encoding="utf-8"))
+    rules = Rules(ROOT)
     references = find_references(build, find_sources(build))
     in_store = [reference for reference in references if reference[0].parts[0] == "store"]
     if not in_store:
         sys.exit(f"cannot check the calls: nm found no references in the objects of store/ in {build}")
-    errors, cycles = list(check_layers(references, plan)), find_cycles(in_store)
+    errors, cycles = list(check_layers(references, rules)), find_cycles(in_store)
     for cycle in cycles:
         if len(cycle) > CYCLE_MAX:
             errors.append(f"{len(cycle)} files form a cycle, and the limit is {CYCLE_MAX}: {' '.join(sorted(map(str, cycle)))}")

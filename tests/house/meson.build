@@ -1,4 +1,4 @@
-# The rules of docs/ARCHITECTURE.md.
+# Checks of the repository: its dependency rules, format and documents.
 test('includes run one way', python, args: [files('check_includes.py'), meson.project_source_root()], suite: 'house', timeout: 900)
 test('calls run one way', python, args: [files('check_calls.py'), meson.project_build_root()], suite: 'house', timeout: 900)
 test('C files are formatted', python, args: [files('check_format.py'), meson.project_source_root()], suite: 'house', timeout: 900)
