@@ -150,7 +150,7 @@ class Guard(WithProbes):
         print(f"{rounds} grants of 3 uses, 9 threads at 3 guards: {permitted} permitted", flush=True)
 
     def test_a_share_of_uses_is_never_more_than_there_are(self):
-        probes = self.one_per_node(use_share=4)
+        probes = self.one_per_node(use_batch_size=4)
         grant = self.cluster.request_active(resource="db/uses/shared", max_uses=10)
         for probe in probes:
             probe.ask("wait", grant.revision, 60000)
