@@ -19,7 +19,8 @@
 #define LIMIT_EXPOSURES 16384u
 /* Maximum number of principals with a merged exposure. Further ones are merged into one record for the cluster. */
 #define LIMIT_EXPOSURES_MERGED 1024u
-/* The newest changes of points that a store remembers for its readers: those of 16 full commands. */
+/* Number of recent changes of enforcement points that a store keeps for its readers. It is enough for 16 full
+ * commands. */
 #define LIMIT_POINT_CHANGES 4096u
 /* Maximum number of enforcement point ids that are reserved for a principal, with or without a registered instance. */
 #define LIMIT_POINT_OWNERS (2 * LIMIT_POINTS)
@@ -44,13 +45,13 @@
 #define LIMIT_BULK_REVOCATION_JUDGED 1000u
 /* The part of LIMIT_BULK_REVOCATIONS that is reserved for offboarding, so that other revocations cannot block it. */
 #define LIMIT_BULK_REVOCATIONS_KEPT 16u
-/* Accounts of people. Each keeps a name and the last groups. */
+/* Maximum number of people's accounts. Each stores a name and the last known groups. */
 #define LIMIT_ACCOUNTS 65536u
 /* Maximum number of eligibilities. */
 #define LIMIT_ELIGIBILITIES 65536u
 /* Maximum number of recertification campaigns. */
 #define LIMIT_CAMPAIGNS 256u
-/* Open break-glass reviews. When there are too many, break-glass requests are refused. */
+/* Maximum number of open break-glass reviews. At the limit, break-glass requests are rejected. */
 #define LIMIT_REVIEWS 4096u
 /* Maximum number of probe targets that have been reported within LIMIT_DOOR_KEPT_MS. */
 #define LIMIT_DOORS 1024u
@@ -66,17 +67,17 @@
 #define LIMIT_MOVERS_MAX 1000u
 /* Factor by which all causes together may exceed the limit of movers. */
 #define LIMIT_MOVERS_CAUSES 10u
-/* People whose grants stay because their hold was dismissed. */
+/* Maximum number of people who keep their grants because their hold was dismissed. */
 #define LIMIT_MOVERS_SPARED 32768u
 /* Maximum number of possible movers that are queued for individual checks. With more, all grants are scanned. */
 #define LIMIT_MOVERS_QUEUED 64u
-/* Confirmed holds that are being carried out at once. */
+/* Maximum number of confirmed holds that are in progress at the same time. */
 #define LIMIT_MOVERS_CONFIRMED 8u
 /* Maximum number of stored tasks. */
 #define LIMIT_TASKS 32768u
 /* Maximum number of AI agents and helpers in all tasks. */
 #define LIMIT_TASK_MEMBERS 131072u
-/* Live grants and open requests of one task: one command ends them all. */
+/* Maximum number of live grants and open requests of one task. One command revokes all of them. */
 #define LIMIT_TASK_GRANTS LIMIT_BULK_REVOCATION_AT_ONCE
 
 #endif

@@ -1,10 +1,11 @@
-/* Commands about enforcement points: they register, they are over, and what they report in between.
+/* The commands that register and remove enforcement points, and that record their reports.
  *
- *   REGISTER --> others of its id are fenced --> POINT_REGISTERED; refused for a locked id
- *   RECEIPTS --> barrier by barrier, in the order given
- *   DEREGISTER_POINT -> POINT_ENDED; an exposure if its work may continue; a receipt for each barrier that waits for it
+ *   REGISTER_POINT   --> other instances with its ID are fenced --> POINT_REGISTERED; rejected for a locked ID
+ *   RECORD_RECEIPTS  --> barrier by barrier, in the given order
+ *   DEREGISTER_POINT --> POINT_ENDED; an exposure if its work may continue; a receipt for each waiting barrier
  *
- * A point repeats itself after each loss of its connection: what is so already is a success without an event. */
+ * A point resends its commands after each reconnect. A command whose result is already in the state succeeds without an
+ * event. */
 #include "store/enforcement/apply_points.h"
 
 #include "proto/command/levels.h"
@@ -20,15 +21,15 @@
 #include "store/lookup/point_lookup.h"
 #include "store/lookup/rules.h"
 
-/* The state that the command asks for has been there since `revision`. */
-static lapse_result unchanged(struct apply *apply, uint64_t revision)
+/* Reports success for a command whose result has been in the state since `revision`. */
+static lapse_result report_unchanged(struct apply *apply, uint64_t revision)
 {
     apply->outcome->repeated = true;
     apply->outcome->revision = revision;
     return lapse_ok();
 }
 
-static void tell_point(struct apply *apply, enum store_event_type type, uint32_t item, enum point_end ended)
+static void emit_point_event(struct apply *apply, enum store_event_type type, uint32_t item, enum point_end ended)
 {
     struct point point;
     point_read(points_at(&apply->store->points, item), apply->store->strings.chunks, &point);
@@ -41,9 +42,9 @@ static void tell_point(struct apply *apply, enum store_event_type type, uint32_t
     events_emit(apply, &event);
 }
 
-/* Going away */
+/* Removal */
 
-/* Receipts still name its id: the item stays until the last of them has gone. */
+/* Removes an instance. Receipts may still refer to its ID, so the item remains until the last of them is removed. */
 static void retire_point(struct store *store, uint32_t item)
 {
     struct points *points = &store->points;
@@ -67,9 +68,10 @@ static void retire_point(struct store *store, uint32_t item)
     points_erase(points, item);
 }
 
-/* REGISTER */
+/* REGISTER_POINT */
 
-static bool same_terms(const struct store *store, const struct point_item *item, const struct command *command)
+static bool is_same_registration(const struct store *store, const struct point_item *item,
+                                 const struct command *command)
 {
     const struct command_register_point *registration = &command->register_point;
     return slice_equal(store_string(store, item->id), registration->point) &&
@@ -90,13 +92,13 @@ static lapse_result check_known(struct apply *apply, uint32_t item)
     if (!point_is_registered(point))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "this instance was ended; drop the cache and register with a new instance");
-    if (!same_terms(apply->store, point, apply->command))
+    if (!is_same_registration(apply->store, point, apply->command))
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
                           "this instance is registered with other terms; draw a new instance to change them");
-    return unchanged(apply, u48_get(point->revision));
+    return report_unchanged(apply, u48_get(point->revision));
 }
 
-/* The id must be free, or the caller's. */
+/* The ID must be unused, or belong to the caller. */
 static lapse_result check_id(struct apply *apply)
 {
     const struct store *store = apply->store;
@@ -129,7 +131,7 @@ static lapse_result check_points(struct apply *apply)
     const struct points *points = &store->points;
     string_id principal = strings_find(&store->strings, apply->command->principal);
     uint32_t first, registered = points->n;
-    if (registered >= LIMIT_POINTS - 1) /* the last one is for points_register_unknown() */
+    if (registered >= LIMIT_POINTS - 1) /* The last slot is reserved for points_register_unknown(). */
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED, "%u points are registered, which is the limit",
                           registered);
     uint32_t own = points_of_principal(points, principal, &first);
@@ -152,7 +154,7 @@ void points_fence(struct apply *apply, struct slice id)
         digest_sub(&store->sum, point_digest(item, chunks));
         ((struct point_item *)slabs_edit(&points->items, at))->state = POINT_FENCED;
         digest_add(&store->sum, point_digest(points_at(points, at), chunks));
-        tell_point(apply, STORE_EVENT_POINT_FENCED, at, 0);
+        emit_point_event(apply, STORE_EVENT_POINT_FENCED, at, 0);
     }
 }
 
@@ -181,7 +183,7 @@ static void insert_point(struct apply *apply, const struct command *command)
     uint32_t item = points_insert(&store->points, store->strings.chunks, &point);
     digest_add(&store->sum, point_digest(&point, store->strings.chunks));
     point_owner_follow(store, registration->point);
-    tell_point(apply, STORE_EVENT_POINT_REGISTERED, item, 0);
+    emit_point_event(apply, STORE_EVENT_POINT_REGISTERED, item, 0);
 }
 
 static lapse_result level_permits_point(struct apply *apply)
@@ -250,14 +252,14 @@ void points_register_unknown(struct apply *apply, struct slice principal)
     /* An earlier restore may have registered the instance already. */
     if (points_of_principal(&apply->store->points, strings_find(&apply->store->strings, principal), &first) > 0)
         return;
-    /* The epoch's number is in no other instance: those are drawn at random. */
+    /* The epoch number serves as the instance ID. It does not collide with other instance IDs, which are random. */
     memcpy(command.register_point.instance.bytes, &apply->store->epoch, sizeof apply->store->epoch);
     insert_point(apply, &command);
 }
 
-/* RECEIPTS, DEREGISTER_POINT */
+/* RECORD_RECEIPTS, DEREGISTER_POINT */
 
-static void take_receipt(struct apply *apply, const struct receipt *receipt)
+static void record_receipt(struct apply *apply, const struct receipt *receipt)
 {
     uint32_t item = points_find(&apply->store->points, &receipt->instance);
     if (points_is_registered(apply->store, item))
@@ -271,7 +273,7 @@ lapse_result apply_receipts(struct apply *apply)
     lapse_result result = apply_permit(apply);
     while (lapse_is_ok(result) && receipts_next(&receipts, &receipt)) {
         do
-            take_receipt(apply, &receipt);
+            record_receipt(apply, &receipt);
         while (receipt_next_instance(&receipt));
     }
     return result;
@@ -289,7 +291,7 @@ lapse_result apply_end_point(struct apply *apply)
     struct store *store = apply->store;
     const enum point_end end = apply->command->deregister_point.cause;
     const string_id id = strings_ref(&store->strings, points_at(&store->points, item)->id);
-    tell_point(apply, STORE_EVENT_POINT_ENDED, item, end);
+    emit_point_event(apply, STORE_EVENT_POINT_ENDED, item, end);
     exposures_note_end(apply, item, end, apply->command->deregister_point.confirmed_revision);
     point_owner_left(apply, store_string(store, id));
     barriers_give_up(apply, item,
@@ -321,26 +323,26 @@ static lapse_result check_session_grant(struct apply *apply, uint32_t point)
     return lapse_ok();
 }
 
-/* One principal may have as many sessions as places are left free for the others, and no more. */
+/* One principal may open a session only while it has fewer sessions than there are free slots. */
 static lapse_result check_session_share(struct apply *apply, uint32_t point)
 {
     const struct store *store = apply->store;
     const struct points *points = &store->points;
     string_id principal = points_at(points, point)->principal;
-    uint32_t own = 0, free_places = LIMIT_SESSIONS - store->sessions.n;
-    if (store->sessions.n < free_places) /* and nobody has to count */
+    uint32_t own = 0, n_free = LIMIT_SESSIONS - store->sessions.n;
+    if (store->sessions.n < n_free) /* No principal can have reached its share, so counting is unnecessary. */
         return lapse_ok();
     uint32_t first, n = points_of_principal(points, principal, &first);
     for (uint32_t i = first; i < first + n; i++)
         own += points_at(points, points_listed(points, POINTS_BY_PRINCIPAL, i))->sessions;
-    if (own < free_places)
+    if (own < n_free)
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                       "%u sessions are open at the points of %.*s, and %u places are left for all: end some of them",
-                      own, SHOWN(store_string(store, principal)), free_places);
+                      own, SHOWN(store_string(store, principal)), n_free);
 }
 
-static lapse_result check_session_room(struct apply *apply, uint32_t point)
+static lapse_result check_session_capacity(struct apply *apply, uint32_t point)
 {
     const struct store *store = apply->store;
     if (store->sessions.n >= LIMIT_SESSIONS)
@@ -352,20 +354,20 @@ static lapse_result check_session_room(struct apply *apply, uint32_t point)
     return check_session_share(apply, point);
 }
 
-/* A point that was cut off reports an end later. The time it gives can't be in the future, nor before the session's
- * beginning. */
+/* Returns the time at which a session ended. A disconnected point reports it late. The reported time is clamped between
+ * the session's start and the current time. */
 static int64_t session_ended_ms(const struct apply *apply, int64_t started_ms)
 {
     const struct command *command = apply->command;
     /* A session that moves to another grant ends under the previous grant when it starts under the new one. */
-    int64_t said_ms = 0;
+    int64_t reported_ms = 0;
     if (command->type == COMMAND_REPORT_SESSION_START)
-        said_ms = command->report_session_start.started_ms;
+        reported_ms = command->report_session_start.started_ms;
     else if (command->type == COMMAND_REPORT_SESSION_END)
-        said_ms = command->report_session_end.ended_ms;
-    if (said_ms == 0 || said_ms > apply->now_ms)
+        reported_ms = command->report_session_end.ended_ms;
+    if (reported_ms == 0 || reported_ms > apply->now_ms)
         return apply->now_ms;
-    return max_i64(said_ms, started_ms);
+    return max_i64(reported_ms, started_ms);
 }
 
 static void emit_session(struct apply *apply, enum store_event_type type, struct session session)
@@ -385,8 +387,8 @@ static void emit_session(struct apply *apply, enum store_event_type type, struct
     events_emit(apply, &(struct store_event){.type = type, .session = &session});
 }
 
-/* `other`: the grant that the session came from, or continues under; zero: there is none. */
-static void tell_session(struct apply *apply, enum store_event_type type, uint32_t item, struct grant_id other)
+/* Emits a session event. `other` is the grant that the session came from or continues under, or zero. */
+static void emit_stored_session(struct apply *apply, enum store_event_type type, uint32_t item, struct grant_id other)
 {
     const struct store *store = apply->store;
     struct session session;
@@ -427,11 +429,11 @@ static void insert_session(struct apply *apply, uint32_t point, int64_t started_
     struct store_digest digest = session_digest(&session, points_at(&store->points, point), store->strings.chunks);
     uint32_t item = sessions_insert(&store->sessions, &store->points, &session, digest);
     digest_add(&store->sum, digest);
-    tell_session(apply, STORE_EVENT_SESSION_STARTED, item, other);
+    emit_stored_session(apply, STORE_EVENT_SESSION_STARTED, item, other);
 }
 
-/* The same session reported again, or moved to another grant: then one record ends and another begins, and each names
- * the other grant. */
+/* Handles a session that is reported again or has moved to another grant. After a move, one record ends and another
+ * starts, and each names the other's grant. */
 static lapse_result continue_session(struct apply *apply, uint32_t item, uint32_t point)
 {
     struct store *store = apply->store;
@@ -443,15 +445,15 @@ static lapse_result continue_session(struct apply *apply, uint32_t item, uint32_
                           "this session has begun with other terms; draw a new id for each");
     const bool has_moved = grant_id_compare(left, apply->command->report_session_start.grant) != 0;
     if (!has_moved && session->point == point)
-        return unchanged(apply, store->revision);
+        return report_unchanged(apply, store->revision);
     lapse_result result = check_session_grant(apply, point);
     if (lapse_is_ok(result) && session->point != point)
-        result = check_session_room(apply, point);
+        result = check_session_capacity(apply, point);
     if (!apply_acts(apply, result))
         return result;
     const int64_t started_ms = (int64_t)u48_get(session->started_ms);
     if (has_moved)
-        tell_session(apply, STORE_EVENT_SESSION_ENDED, item, apply->command->report_session_start.grant);
+        emit_stored_session(apply, STORE_EVENT_SESSION_ENDED, item, apply->command->report_session_start.grant);
     drop_session(store, item);
     insert_session(apply, point, has_moved ? session_ended_ms(apply, started_ms) : started_ms,
                    has_moved ? left : (struct grant_id){{0}});
@@ -470,7 +472,7 @@ lapse_result apply_session_begin(struct apply *apply)
         return continue_session(apply, item, point);
     result = check_session_grant(apply, point);
     if (lapse_is_ok(result))
-        result = check_session_room(apply, point);
+        result = check_session_capacity(apply, point);
     if (apply_acts(apply, result))
         insert_session(apply, point, session_ended_ms(apply, 1), (struct grant_id){{0}});
     return result;
@@ -509,15 +511,15 @@ lapse_result apply_session_end(struct apply *apply)
     if (!apply_acts(apply, result))
         return result;
     apply->outcome->grant = session_at(&store->sessions, item)->grant;
-    tell_session(apply, STORE_EVENT_SESSION_ENDED, item, (struct grant_id){{0}});
+    emit_stored_session(apply, STORE_EVENT_SESSION_ENDED, item, (struct grant_id){{0}});
     drop_session(store, item);
     return lapse_ok();
 }
 
 /* TERMINATE_SESSION */
 
-/* Changes nothing in the store: the session is open until its point reports the end. The caller's node asks a point
- * again that missed the event. */
+/* Changes no state: the session stays open until its point reports the end. If the point misses the event, the caller's
+ * node sends the request again. */
 lapse_result apply_end_session(struct apply *apply)
 {
     const struct store *store = apply->store;
@@ -532,6 +534,6 @@ lapse_result apply_end_session(struct apply *apply)
     if (!apply_acts(apply, result))
         return result;
     apply->outcome->grant = session_at(&store->sessions, item)->grant;
-    tell_session(apply, STORE_EVENT_SESSION_ENDING, item, (struct grant_id){{0}});
+    emit_stored_session(apply, STORE_EVENT_SESSION_ENDING, item, (struct grant_id){{0}});
     return lapse_ok();
 }

@@ -1,8 +1,8 @@
-/* How barriers open, take receipts, are done, and leave.
+/* Opens barriers, records their receipts, completes them and removes them.
  *
- * Opening is on the path of every revocation. Without points it is one small item; with points it is a search for those
- * in scope, and one block of receipts to be. The receipts become events 256 at a time, so that the last one is no large
- * step. */
+ * Every revocation opens a barrier. Without enforcement points, that costs one small item. With points, it costs a
+ * search for those in scope, and one block for their future receipts. Receipts are emitted in events of 256, so that
+ * the last receipt does not cause a large amount of work. */
 #include "store/enforcement/barrier_steps.h"
 
 #include <stdlib.h>
@@ -23,13 +23,13 @@ static struct store_digest digest_of_barrier(const struct store *store, uint32_t
     return barrier_digest(place, track, store->strings.chunks);
 }
 
-/* How many places it counts for in LIMIT_RECEIPTS. */
-static uint32_t weight(const struct track_item *track)
+/* Returns the number of entries that the track counts for in LIMIT_RECEIPTS. */
+static uint32_t track_weight(const struct track_item *track)
 {
     return track->block == NULL || track->block->n == 0 ? 1 : track->block->n;
 }
 
-static void put_aside(struct barriers *barriers, struct receipt_block *block)
+static void retire_block(struct barriers *barriers, struct receipt_block *block)
 {
     if (!barriers->frozen || block == NULL || block->generation == barriers->generation) {
         free(block);
@@ -39,9 +39,9 @@ static void put_aside(struct barriers *barriers, struct receipt_block *block)
     barriers->aside[barriers->n_aside++] = block;
 }
 
-/* Leaving */
+/* Removal */
 
-static void leave_point(struct store *store, uint32_t point)
+static void release_point(struct store *store, uint32_t point)
 {
     struct point_item *item = points_at(&store->points, point);
     if (--item->named > 0 || item->state != POINT_OVER)
@@ -55,15 +55,15 @@ static void drop_track(struct store *store, uint32_t track)
 {
     struct barriers *barriers = &store->barriers;
     struct receipt_block *block = track_at(barriers, track)->block;
-    barriers->places -= weight(track_at(barriers, track));
+    barriers->places -= track_weight(track_at(barriers, track));
     digest_sub(&store->sum, track_at(barriers, track)->receipts_sum);
     for (uint32_t i = 0; block != NULL && i < block->n; i++) {
         CHECK(block->entries[i].level != 0);
         strings_unref(&store->strings, block->entries[i].reason);
-        leave_point(store, block->entries[i].point);
+        release_point(store, block->entries[i].point);
     }
     strings_unref(&store->strings, track_at(barriers, track)->selector);
-    put_aside(barriers, block);
+    retire_block(barriers, block);
     slabs_give(&barriers->tracks, track);
 }
 
@@ -121,7 +121,7 @@ struct matching {
     uint32_t n;
 };
 
-static bool match(void *arg, uint32_t item)
+static bool collect_point(void *arg, uint32_t item)
 {
     struct matching *matching = arg;
     struct barriers *barriers = &matching->store->barriers;
@@ -130,7 +130,7 @@ static bool match(void *arg, uint32_t item)
     return true;
 }
 
-/* Gives the first `n` matched points their places. */
+/* Creates the entries for the first `n` matched points. */
 static void fill_track(struct store *store, uint32_t track, uint32_t n)
 {
     struct barriers *barriers = &store->barriers;
@@ -148,13 +148,14 @@ static void fill_track(struct store *store, uint32_t track, uint32_t n)
     }
 }
 
-/* Makes room for `n` more places by removing the barriers that were done first. */
-static bool make_room(struct store *store, uint32_t n)
+/* Frees capacity for `n` more entries by removing the oldest completed barriers. Returns false if open barriers would
+ * exceed their limit. */
+static bool free_capacity(struct store *store, uint32_t n)
 {
     struct barriers *barriers = &store->barriers;
     if (barriers->places_open + n > (barriers->open.n < LIMIT_BARRIERS_OPEN_FEW ? LIMIT_RECEIPTS_OPEN : LIMIT_RECEIPTS))
         return false;
-    /* Many large barriers may be done at once. They leave by and by: their callers have yet to read them. */
+    /* Many large barriers may complete at once. Remove them gradually, because their callers have yet to read them. */
     for (const uint32_t before = barriers->places;
          barriers->places - barriers->places_open > LIMIT_RECEIPTS && before - barriers->places < 2 * n;)
         drop_oldest(store, &barriers->kept);
@@ -164,7 +165,7 @@ static bool make_room(struct store *store, uint32_t n)
 static void add_plain(struct store *store, uint32_t item)
 {
     struct barriers *barriers = &store->barriers;
-    /* As many as ended grants: each has one at least. */
+    /* The limit is that of ended grants, because each of these barriers has at least one. */
     while (barriers->plain.n >= store->ended_max)
         drop_oldest(store, &barriers->plain);
     barriers_append(barriers, &barriers->plain, item);
@@ -173,8 +174,8 @@ static void add_plain(struct store *store, uint32_t item)
 static void add_open(struct store *store, uint32_t item, uint32_t track)
 {
     struct barriers *barriers = &store->barriers;
-    barriers->places += weight(track_at(barriers, track));
-    barriers->places_open += weight(track_at(barriers, track));
+    barriers->places += track_weight(track_at(barriers, track));
+    barriers->places_open += track_weight(track_at(barriers, track));
     ((struct barrier_item *)slabs_edit(&barriers->items, item))->track = track;
     barriers_append(barriers, &barriers->open, item);
 }
@@ -184,7 +185,7 @@ static void add_open(struct store *store, uint32_t item, uint32_t track)
 struct verdict {
     enum outcome outcome;
     uint32_t exposures;
-    struct wire_writer *summaries; /* NULL: none are needed */
+    struct wire_writer *summaries; /* NULL if no summaries are needed. */
 };
 
 static void visit_exposures(const struct store *store, uint32_t item, store_exposure_cb visit, void *arg)
@@ -221,7 +222,7 @@ static struct verdict decide_outcome(const struct store *store, uint32_t item, s
     return verdict;
 }
 
-/* Being done */
+/* Completion */
 
 static void unlink_open(struct barriers *barriers, uint32_t item)
 {
@@ -239,21 +240,22 @@ static void unlink_open(struct barriers *barriers, uint32_t item)
     open->n--;
 }
 
-/* `revision`: of the event that ends the barrier, or after which there is nothing to wait for. */
-static void settle(struct apply *apply, uint32_t item, uint64_t revision)
+/* Moves the barrier to the list of completed barriers. `revision` is that of its final event, or the revision after
+ * which there is nothing to wait for. */
+static void mark_completed(struct apply *apply, uint32_t item, uint64_t revision)
 {
     struct barriers *barriers = &apply->store->barriers;
     uint32_t track = barrier_at(barriers, item)->track;
     struct track_item *place = slabs_edit(&barriers->tracks, track);
     place->done_ms = u48_of((uint64_t)apply->now_ms);
     place->done_revision = u48_of(revision);
-    barriers->places_open -= weight(place);
+    barriers->places_open -= track_weight(place);
     unlink_open(barriers, item);
     barriers_append(barriers, &barriers->kept, item);
 }
 
-static void tell_some_receipts(struct apply *apply, const struct barrier *barrier, const struct receipt_block *block,
-                               const uint32_t *places, uint32_t n)
+static void emit_receipts(struct apply *apply, const struct barrier *barrier, const struct receipt_block *block,
+                          const uint32_t *places, uint32_t n)
 {
     struct store *store = apply->store;
     struct wire_writer writer = wire_writer(&store->receipts);
@@ -283,9 +285,9 @@ static int compare_places(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-/* Commits the outcome of a barrier that has just completed. The event ENFORCED is omitted only if no point was in scope
- * and the command has succeeded. */
-static void complete(struct apply *apply, uint32_t item)
+/* Commits the outcome of a barrier that has just completed. The event BARRIER_COMPLETED is omitted only if no point was
+ * in scope and the command has succeeded. */
+static void complete_barrier(struct apply *apply, uint32_t item)
 {
     struct store *store = apply->store;
     struct wire_writer summaries = wire_writer(&store->receipts);
@@ -308,9 +310,9 @@ static void complete(struct apply *apply, uint32_t item)
                                              .exposures = buf_slice(&store->receipts)});
 }
 
-/* Called when a barrier was opened or has received a receipt, and is off the digest. Emits the receipts that are due,
- * completes the barrier if it waits for no point, and puts it back on the digest. */
-static void step(struct apply *apply, uint32_t item)
+/* Called when a barrier was opened or has received a receipt, and is out of the digest. Emits the receipts that are
+ * due, completes the barrier if it waits for no point, and adds it to the digest again. */
+static void update_barrier(struct apply *apply, uint32_t item)
 {
     struct store *store = apply->store;
     struct barriers *barriers = &store->barriers;
@@ -319,25 +321,26 @@ static void step(struct apply *apply, uint32_t item)
     const bool has_points = place != NULL && place->untold != NULL, done = !has_points || place->counts[0] == 0;
     uint32_t n = has_points ? track_untold(place) : 0;
     if (has_points && done)
-        settle(apply, item, store->revision + (n + LIMIT_RECEIPTS_PER_COMMAND - 1) / LIMIT_RECEIPTS_PER_COMMAND + 1);
+        mark_completed(apply, item,
+                       store->revision + (n + LIMIT_RECEIPTS_PER_COMMAND - 1) / LIMIT_RECEIPTS_PER_COMMAND + 1);
     if (has_points && (done || n >= LIMIT_RECEIPTS_PER_COMMAND)) {
         struct barrier barrier;
         place->told = done ? 0 : place->told + n;
         barrier_read(barriers, item, store->strings.chunks, &barrier);
-        /* A store that was restored doesn't know in which order they came. */
+        /* Sort the receipts, because a restored store does not have their order of arrival. */
         qsort(place->untold, n, sizeof place->untold[0], compare_places);
         for (uint32_t i = 0; i < n; i++)
-            place->block->entries[place->untold[i]].told = true; /* the block was just written: no view reads it */
+            place->block->entries[place->untold[i]].told = true; /* The block was just written, so no view reads it. */
         for (uint32_t i = 0; i < n; i += LIMIT_RECEIPTS_PER_COMMAND)
-            tell_some_receipts(apply, &barrier, place->block, place->untold + i,
-                               n - i < LIMIT_RECEIPTS_PER_COMMAND ? n - i : LIMIT_RECEIPTS_PER_COMMAND);
+            emit_receipts(apply, &barrier, place->block, place->untold + i,
+                          n - i < LIMIT_RECEIPTS_PER_COMMAND ? n - i : LIMIT_RECEIPTS_PER_COMMAND);
     }
     if (has_points && done) {
         free(place->untold);
         place->untold = NULL;
     }
     if (done && !barrier_at(barriers, item)->untracked)
-        complete(apply, item);
+        complete_barrier(apply, item);
     else
         digest_add(&store->sum, digest_of_barrier(store, item));
 }
@@ -345,13 +348,15 @@ static void step(struct apply *apply, uint32_t item)
 void barrier_announce(struct apply *apply, uint64_t id, struct slice scope)
 {
     struct matching matching = {apply->store, 0};
-    (void)points_over(&apply->store->points, apply->store->strings.chunks, scope, POINTS_BY_AGE, match, &matching);
+    (void)points_over(&apply->store->points, apply->store->strings.chunks, scope, POINTS_BY_AGE, collect_point,
+                      &matching);
     apply->barrier.id = id;
     apply->barrier.points = matching.n;
     apply->barrier.counted = true;
 }
 
-/* How many points were matched for the barrier. The events that follow are about the barrier itself. */
+/* Clears the announcement, and returns the number of points that were matched for the barrier. The events that follow
+ * concern the barrier itself. */
 static uint32_t take_announced(struct apply *apply, uint64_t id)
 {
     uint32_t n = apply->barrier.points;
@@ -369,7 +374,7 @@ void barrier_open(struct apply *apply, uint32_t slot, uint32_t grants)
     uint32_t n = take_announced(apply, store->revision);
     if (n == 0) {
         add_plain(store, item);
-    } else if (barriers->open.n >= LIMIT_BARRIERS_OPEN || !make_room(store, n)) {
+    } else if (barriers->open.n >= LIMIT_BARRIERS_OPEN || !free_capacity(store, n)) {
         ((struct barrier_item *)slabs_edit(&barriers->items, item))->untracked = true;
         add_plain(store, item);
     } else {
@@ -378,7 +383,7 @@ void barrier_open(struct apply *apply, uint32_t slot, uint32_t grants)
         track_at(barriers, track)->revision = barrier_at(barriers, item)->id;
         add_open(store, item, track);
     }
-    step(apply, item);
+    update_barrier(apply, item);
 }
 
 /* Opens a barrier that has no revision and no points yet. */
@@ -389,8 +394,9 @@ static void open_unfinished(struct apply *apply, struct grant_id grant, struct s
     uint32_t track = slabs_take(&store->barriers.tracks);
     ((struct track_item *)slabs_edit(&store->barriers.tracks, track))->selector =
         strings_intern(&store->strings, selector);
-    /* Bulk revocations at work are few: theirs is opened beyond the limit, too, and a done one makes way. */
-    if (!make_room(store, 1) && store->barriers.places >= LIMIT_RECEIPTS && store->barriers.kept.n > 0)
+    /* Few bulk revocations are in progress at a time, so their barriers may exceed the limit. A completed barrier is
+     * removed instead. */
+    if (!free_capacity(store, 1) && store->barriers.places >= LIMIT_RECEIPTS && store->barriers.kept.n > 0)
         drop_oldest(store, &store->barriers.kept);
     add_open(store, item, track);
     digest_add(&store->sum, digest_of_barrier(store, item));
@@ -405,7 +411,8 @@ static struct slice encode_selector(struct store *store, const struct selector *
     return buf_slice(&store->receipts);
 }
 
-/* The names of one person and the strings of a filter, each with a tag and a length, leave room for the numbers. */
+/* The names of one person and the strings of a filter, each with a tag and a length, must leave space for the
+ * numbers. */
 _Static_assert((1 + LIMIT_ACCOUNTS_PER_PERSON + 6) * (LIMIT_PRINCIPAL + 3) + LIMIT_RESOURCE + LIMIT_TICKET +
                        LIMIT_POLICY + LIMIT_LABEL_KEY + LIMIT_LABEL_VALUE + 256 <=
                    STRING_BYTES_MAX,
@@ -444,16 +451,16 @@ void barrier_finish(struct apply *apply, uint64_t id, uint64_t grants)
     uint32_t n = take_announced(apply, id);
     barriers->places--;
     barriers->places_open--;
-    bool room = barriers->open.n <= LIMIT_BARRIERS_OPEN && make_room(store, n);
+    bool room = barriers->open.n <= LIMIT_BARRIERS_OPEN && free_capacity(store, n);
     if (room)
         fill_track(store, track, n);
-    barriers->places += weight(track_at(barriers, track));
-    barriers->places_open += weight(track_at(barriers, track));
+    barriers->places += track_weight(track_at(barriers, track));
+    barriers->places_open += track_weight(track_at(barriers, track));
     ((struct track_item *)slabs_edit(&barriers->tracks, track))->revision = u48_of(store->revision);
     ((struct barrier_item *)slabs_edit(&barriers->items, item))->untracked = !room;
     if (n == 0 || !room)
-        settle(apply, item, store->revision);
-    step(apply, item);
+        mark_completed(apply, item, store->revision);
+    update_barrier(apply, item);
 }
 
 void barrier_open_scope(struct apply *apply, struct slice scope, const struct selector *selector)
@@ -465,7 +472,7 @@ void barrier_open_scope(struct apply *apply, struct slice scope, const struct se
 
 /* Receipts */
 
-/* The block for writing: a copy, when a view reads it. */
+/* Returns the block for writing. It is copied first if a view reads it. */
 static struct receipt_block *edit_block(struct barriers *barriers, uint32_t track)
 {
     struct receipt_block *block = track_at(barriers, track)->block;
@@ -474,12 +481,13 @@ static struct receipt_block *edit_block(struct barriers *barriers, uint32_t trac
     struct receipt_block *copy = receipt_block_new(barriers, block->n);
     memcpy(copy->entries, block->entries, block->n * sizeof block->entries[0]);
     ((struct track_item *)slabs_edit(&barriers->tracks, track))->block = copy;
-    put_aside(barriers, block);
+    retire_block(barriers, block);
     return copy;
 }
 
-/* The place at which a barrier waits for the point that registered at that revision; NULL: it doesn't. */
-static const struct receipt_entry *waits_for(const struct store *store, uint32_t item, uint64_t registered)
+/* Returns the entry in which the barrier waits for the point that registered at this revision, or NULL if it does not
+ * wait for that point. */
+static const struct receipt_entry *find_waiting_entry(const struct store *store, uint32_t item, uint64_t registered)
 {
     uint32_t track = barrier_at(&store->barriers, item)->track;
     const struct receipt_entry *entry =
@@ -487,7 +495,8 @@ static const struct receipt_entry *waits_for(const struct store *store, uint32_t
     return entry != NULL && entry->level == 0 ? entry : NULL;
 }
 
-/* Marks a receipt with the instance's exposures that match the barrier. The marks only inform: they decide nothing. */
+/* Annotates a receipt with the instance's exposures that match the barrier. The annotation is informational and does
+ * not affect the outcome. */
 static void annotate_receipt(const struct store *store, uint32_t item, uint32_t point, struct receipt *receipt)
 {
     const struct point_item *instance = points_at(&store->points, point);
@@ -524,12 +533,13 @@ static bool was_checked(struct apply *apply, uint32_t item, string_id scope)
 }
 
 /* Records the point's receipt, if the barrier waits for it. */
-static void give(struct apply *apply, uint32_t item, uint32_t point, enum receipt_level level, int64_t time_ms)
+static void record_receipt(struct apply *apply, uint32_t item, uint32_t point, enum receipt_level level,
+                           int64_t time_ms)
 {
     struct store *store = apply->store;
     struct barriers *barriers = &store->barriers;
     const struct point_item *instance = points_at(&store->points, point);
-    const struct receipt_entry *waiting = waits_for(store, item, u48_get(instance->revision));
+    const struct receipt_entry *waiting = find_waiting_entry(store, item, u48_get(instance->revision));
     if (waiting == NULL)
         return;
     struct receipt receipt = {.level = level};
@@ -558,14 +568,14 @@ static void give(struct apply *apply, uint32_t item, uint32_t point, enum receip
     track_count(place, u48_get(barrier_at(barriers, item)->id), at, store->strings.chunks, &store->sum);
     place->counts[0]--;
     points_at(&store->points, point)->waits--;
-    step(apply, item);
+    update_barrier(apply, item);
 }
 
 void barrier_receive(struct apply *apply, const struct receipt *receipt, uint32_t point)
 {
     uint32_t item = barriers_find(&apply->store->barriers, receipt->barrier);
     if (item != 0)
-        give(apply, item, point, receipt->level, receipt->time_ms);
+        record_receipt(apply, item, point, receipt->level, receipt->time_ms);
 }
 
 void barriers_give_up(struct apply *apply, uint32_t point, enum receipt_level level)
@@ -574,12 +584,12 @@ void barriers_give_up(struct apply *apply, uint32_t point, enum receipt_level le
     uint32_t item = store->barriers.open.oldest;
     while (points_at(&store->points, point)->waits > 0) {
         uint32_t newer = barrier_at(&store->barriers, item)->newer;
-        give(apply, item, point, level, apply->now_ms);
+        record_receipt(apply, item, point, level, apply->now_ms);
         item = newer;
     }
 }
 
-/* Asking */
+/* Queries */
 
 uint32_t store_barriers_open(const struct store *store)
 {
@@ -591,7 +601,8 @@ bool store_barrier_next_open(const struct store *store, uint64_t after, struct b
     const struct barriers *barriers = &store->barriers;
     uint32_t item = barriers_find(barriers, after), track = item == 0 ? 0 : barrier_at(barriers, item)->track;
     bool open = track != 0 && u48_get(track_at(barriers, track)->done_revision) == 0;
-    /* Behind one that is open it is a step; otherwise, one that is done since, it takes a search. */
+    /* If the barrier `after` is still open, the next one follows it directly. Otherwise search from the oldest open
+     * barrier. */
     item = open ? barrier_at(barriers, item)->newer : barriers->open.oldest;
     while (item != 0 && u48_get(barrier_at(barriers, item)->id) <= after)
         item = barrier_at(barriers, item)->newer;
@@ -642,12 +653,12 @@ static bool is_at_or_below(const struct store *store, uint32_t slot, struct gran
     return slot != 0;
 }
 
-/* A barrier is the last event of its command: its id is that of the grant's end, or as far behind it as grants ended
- * with it. */
+/* A barrier's ID is the revision of its command's last event. It is the revision of the grant's final event, plus at
+ * most the number of grants that ended with it. */
 bool store_barrier_of(const struct store *store, struct grant_id grant, struct barrier *barrier)
 {
     struct task task;
-    /* The barrier of its first grant says nothing of a task that has others still. */
+    /* For a task, use the task's barrier. The barrier of its first grant does not cover its other grants. */
     if (tasks_find(store, grant, &task) && (task.barrier_id != 0 || task.ended_ms == 0))
         return task.barrier_id != 0 && store_barrier_get(store, task.barrier_id, barrier);
     uint32_t slot = slot_find(store, grant);
@@ -671,7 +682,7 @@ bool store_barrier_waits_for(const struct store *store, uint64_t id, struct rand
 {
     uint32_t item = barriers_find(&store->barriers, id), point = points_find(&store->points, &instance);
     return item != 0 && point != 0 &&
-           waits_for(store, item, u48_get(points_at(&store->points, point)->revision)) != NULL;
+           find_waiting_entry(store, item, u48_get(points_at(&store->points, point)->revision)) != NULL;
 }
 
 /* NULL: there is no such barrier, or no point is in its scope. */

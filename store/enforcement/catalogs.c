@@ -1,15 +1,18 @@
-/* Catalogs: what each enforcement point has said that it serves. No decision of the store depends on one, so none is an
- * event. store/operations/offers.c reads them.
+/* Catalogs: the resources that each enforcement point reports to serve. No decision of the store depends on a catalog,
+ * so changes emit no event. store/operations/offers.c reads them.
  *
- *   SET_CATALOG --> kept under the point's id, through restarts --the id is free, or another's (point_owners.c)--> gone */
+ *   SET_CATALOG --> stored under the point's ID, across restarts --ID is released or reassigned--> removed
+ *
+ * point_owners.c releases and reassigns IDs. */
 #include "store/enforcement/catalogs.h"
 
 #include "proto/grant/catalog.h"
 #include "store/enforcement/limits.h"
 #include "store/lookup/point_lookup.h"
 
-/* A principal with many ids makes room among its own: `*former` is that of the id which is longest without an instance. */
-static lapse_result check_room(struct apply *apply, const struct object **former)
+/* Checks the limits on catalogs. At a limit, one of the caller's own catalogs is evicted: `*former` is set to the owner
+ * object of the ID that has been without an instance the longest. */
+static lapse_result check_capacity(struct apply *apply, const struct object **former)
 {
     const struct store *store = apply->store;
     const struct object *catalog, *oldest = NULL;
@@ -55,14 +58,14 @@ lapse_result catalogs_apply(struct apply *apply)
                               "the role enforcer doesn't let it guard %.*s; ask an operator, or leave it out",
                               SHOWN(catalog.entries[i].resource));
     const struct object *was = object_find(&store->objects, OBJECT_CATALOG, catalog.point), *former = NULL;
-    if (was != NULL &&
-        slice_equal(was->value, command->set_catalog.catalog)) { /* as after most restarts: the log is spared */
+    /* The usual case after a restart; it needs no log entry. */
+    if (was != NULL && slice_equal(was->value, command->set_catalog.catalog)) {
         apply->outcome->repeated = true;
         apply->outcome->revision = store->revision;
         return result;
     }
     if (was == NULL)
-        result = check_room(apply, &former);
+        result = check_capacity(apply, &former);
     if (!apply_acts(apply, result))
         return result;
     if (former != NULL)
@@ -78,7 +81,7 @@ void catalogs_forget(struct store *store, struct slice id)
         object_remove(&store->objects, &store->sum, OBJECT_CATALOG, id);
 }
 
-static const char *check(const struct store *store, const struct object *object)
+static const char *check_catalog(const struct store *store, const struct object *object)
 {
     struct catalog catalog;
     return object->due_ms == 0 && lapse_is_ok(catalog_decode(object->value, &catalog, NULL)) &&
@@ -88,4 +91,4 @@ static const char *check(const struct store *store, const struct object *object)
                : "bad catalog of a point";
 }
 
-const struct object_module catalog_module = {.check = check};
+const struct object_module catalog_module = {.check = check_catalog};

@@ -109,9 +109,9 @@ static void record_session(struct apply *apply, const struct reporter *reporter,
     if (old != NULL && (old->resolution != 0 || old->session.abandoned ||
                         (is_own(reporter, old) && !session->abandoned && slice_equal(old->reason, session->reason))))
         return;
-    const bool can_only_ask = reporter->point.termination == TERMINATION_CANCEL_ONLY;
+    const bool can_only_cancel = reporter->point.termination == TERMINATION_CANCEL_ONLY;
     struct exposure exposure =
-        new_exposure(apply, reporter, can_only_ask ? EXPOSURE_CANCEL_REQUESTED : EXPOSURE_SESSION, "");
+        new_exposure(apply, reporter, can_only_cancel ? EXPOSURE_CANCEL_REQUESTED : EXPOSURE_SESSION, "");
     exposure.reason = session->reason;
     exposure.session = *session;
     exposure.session.grants = exposure.session.reason = (struct slice){0};
@@ -343,8 +343,8 @@ void exposures_note_receipt(struct apply *apply, uint32_t point, uint64_t revisi
 
 struct usable_grants {
     const struct store *store;
-    uint64_t after_revision; /* a grant that ended up to this revision is not listed */
-    int64_t after_ms;        /* nor is a grant that ended up to this time */
+    uint64_t after_revision; /* Grants that ended up to this revision are not listed. */
+    int64_t after_ms;        /* Grants that ended up to this time are not listed. */
     struct buf grants;
 };
 

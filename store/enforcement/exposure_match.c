@@ -208,8 +208,8 @@ bool selection_covers(const struct selection *selection, uint32_t slot)
 
 /* --- Sessions --- */
 
-/* Returns true if the command ends a session by who opened it, whatever grant it has. These are the conditions of
- * lock_denies(). */
+/* Returns true if the command terminates a session because of the principal that opened it, regardless of its grant.
+ * These are the conditions of lock_denies(). */
 static bool selects_caller(const struct selection *selection, const struct unverified_session *session)
 {
     const struct selector *selector = &selection->selector;
@@ -329,7 +329,8 @@ bool selection_was_checked(const struct selection *selection, struct slice scope
     if (index_visit_scope(store, narrower, LIMIT_EXPOSURE_SCAN, skip_unchecked, &search) || search.is_found)
         return search.is_found;
 
-    /* The scope has too many grants. The subject index can still rule out a person who has only their own. */
+    /* The scope has too many grants. The subject index can still rule out a person who has requested no grants for
+     * other subjects. */
     const struct person_names *person = selected_names(selector);
     struct barrier barrier;
     barrier_read(&store->barriers, barriers_find(&store->barriers, selection->id), store->strings.chunks, &barrier);

@@ -10,11 +10,12 @@
 #define LIMIT_EXPOSURE_PINS 65536u
 /* Maximum number of grants that the store examines to list the grants of an exposure (about 1 ms). */
 #define LIMIT_EXPOSURE_SCAN 16384u
-/* Maximum number of exposures in the event ENFORCED. */
+/* Maximum number of exposures in the event BARRIER_COMPLETED. */
 #define LIMIT_EXPOSURES_PER_EVENT 8u
 /* How long access that a check-only point has admitted is assumed to continue. */
 #define LIMIT_CHECK_ONLY_MS (3600LL * 1000)
-/* Instances of one id that have not ended yet. A point that restarts faster than its leases run out must wait. */
+/* Maximum number of registered instances with the same id. An enforcement point that restarts faster than its leases
+ * expire must wait. */
 #define LIMIT_POINT_INSTANCES 4u
 /* One principal's share of LIMIT_POINT_OWNERS. */
 #define LIMIT_POINT_OWNERS_PER_PRINCIPAL 1024u

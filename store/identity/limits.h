@@ -14,7 +14,7 @@
 #define LIMIT_LOGINS_PER_WORKLOAD 4096u
 /* Factor by which the login limit of a person or workload is multiplied when terminated logins are included. */
 #define LIMIT_LOGINS_ENDED 4u
-/* Within this time the holder of a certificate has to log in to add the account. */
+/* Time within which the holder of a certificate must log in to add the account. */
 #define LIMIT_ACCOUNT_EXPECTED_MS (15LL * 60 * 1000)
 
 #endif

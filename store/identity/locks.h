@@ -9,7 +9,7 @@ lapse_result locks_validate(const struct command *command, struct lapse_error *e
 /* Removes the principal's eligibilities and the role binding that names exactly this principal. */
 void locks_strip(struct apply *apply, struct slice principal);
 /* Locks or unlocks a target, or offboards a person. */
-lapse_result locks_apply(struct apply *apply) LAPSE_MUST_USE; /* LOCK, UNLOCK, OFFBOARD */
+lapse_result locks_apply(struct apply *apply) LAPSE_MUST_USE;
 /* Validates locks in a snapshot, and removes them when they expire. */
 extern const struct object_module lock_module;
 

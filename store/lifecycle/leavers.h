@@ -20,7 +20,7 @@ void leavers_enable(struct apply *apply, const struct scim_client *sender, struc
 /* Validates the command with which an operator enables a person. */
 lapse_result leavers_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 /* Enables a person on behalf of an operator. */
-lapse_result leavers_apply(struct apply *apply) LAPSE_MUST_USE; /* ENABLE */
+lapse_result leavers_apply(struct apply *apply) LAPSE_MUST_USE;
 /* Confirms and dismisses holds of leavers. */
 extern const struct hold_module leavers_hold_module;
 /* Returns the number of confirmed holds of leavers that are in progress under this barrier, or under any barrier if

@@ -15,7 +15,8 @@
 #define LIMIT_LEAVERS_KEPT_MS_MAX (366LL * 24 * 3600 * 1000)
 /* How long a mover counts against the limit of movers. */
 #define LIMIT_MOVERS_WINDOW_MS (3600LL * 1000)
-/* People whom one hold of movers lists. More are held, too, and a confirmation ends their access. */
+/* Maximum number of people that one hold of movers lists. Further people are held too, and a confirmation revokes their
+ * access. */
 #define LIMIT_MOVERS_LISTED 8192u
 /* Maximum number of movers' grants that one slice revokes, each with a barrier. Opening a barrier examines all
  * enforcement points. */

@@ -39,6 +39,5 @@ struct transition {
 const struct transition *transitions_at(size_t n);
 /* Returns the row for the command in this state, or NULL if the state does not allow the command. */
 const struct transition *transitions_find(int command, int state);
-/* Returns the command's name for error messages. */
 
 #endif

@@ -1,25 +1,25 @@
-/* Fixed-size items addressed by u32, in segments that never move; item 0 doesn't exist. Freed items are used again
- * first. Internal to store/. */
+/* A pool of fixed-size items with u32 addresses, in segments that never move. Item 0 does not exist. Freed items are
+ * reused first. Internal to store/. */
 #ifndef LAPSE_STORE_MEMORY_ITEM_POOL_H
 #define LAPSE_STORE_MEMORY_ITEM_POOL_H
 
 #include <stddef.h>
 #include <stdint.h>
 
-#define ITEM_POOL_SEGMENT 1024u /* items */
+#define ITEM_POOL_SEGMENT 1024u /* Items per segment. */
 
 struct item_pool {
     uint8_t **segments;
     uint32_t segments_capacity;
     uint32_t n_segments;
-    uint32_t n_used; /* items ever handed out, item 0 included */
-    uint32_t free;   /* chained through the first four bytes of each */
+    uint32_t n_used; /* Number of items ever allocated, including item 0. */
+    uint32_t free;   /* Head of the free list, which is linked through the first four bytes of each item. */
     uint32_t item_size;
 };
 
 void item_pool_init(struct item_pool *pool, uint32_t item_size);
 void item_pool_free(struct item_pool *pool);
-/* A zeroed item. */
+/* Allocates a zeroed item. */
 uint32_t item_pool_take(struct item_pool *pool);
 void item_pool_give(struct item_pool *pool, uint32_t item);
 

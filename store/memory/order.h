@@ -1,9 +1,10 @@
-/* A sorted list of values, such as items or pointers, with access by place. The owner says what comes before what.
- * Internal to store/.
+/* A sorted list of values, such as items or pointers, with access by position. The caller defines the order. Internal
+ * to store/.
  *
- *   chunks:  [0: a c d] [3: f g] [5: k m p q]     each knows the place of its first value
+ *   chunks:  [0: a c d] [3: f g] [5: k m p q]     each chunk stores the position of its first value
  *
- * A change moves the values of one chunk, and counts the places of the later chunks up or down. All zero is empty. */
+ * A change moves the values of one chunk, and adjusts the positions of the later chunks. A zeroed struct is an empty
+ * list. */
 #ifndef LAPSE_STORE_MEMORY_ORDER_H
 #define LAPSE_STORE_MEMORY_ORDER_H
 
@@ -24,12 +25,12 @@ struct order {
 
 void order_free(struct order *order);
 size_t order_bytes(const struct order *order);
-/* The place of the first value that is not before `key`; `n` when there is none. */
+/* Returns the position of the first value that is not before `key`, or `n` if there is none. */
 uint32_t order_place(const struct order *order, bool (*is_before)(uint64_t value, const void *key), const void *key);
-/* `place` is below `n`. */
+/* For both functions, `place` must be less than `n`. */
 uint64_t order_at(const struct order *order, uint32_t place);
 void order_remove(struct order *order, uint32_t place);
-/* `place` is at most `n`. The values from there on move up. */
+/* Inserts a value at `place`, which must be at most `n`. The values from that position on move up by one. */
 void order_insert(struct order *order, uint32_t place, uint64_t value);
 
 #endif

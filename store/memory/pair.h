@@ -1,5 +1,5 @@
-/* Two texts in one string: the first, and, if the second is not empty, a NUL and the second. Texts hold no NUL.
- * Internal to store/. */
+/* Stores two strings in one: the first string and, if the second is not empty, a NUL and the second string. Neither may
+ * contain a NUL. Internal to store/. */
 #ifndef LAPSE_STORE_MEMORY_PAIR_H
 #define LAPSE_STORE_MEMORY_PAIR_H
 
@@ -16,7 +16,7 @@ static inline void pair_split(struct slice pair, struct slice *first, struct sli
     }
 }
 
-/* Joins into `out`, which has room for both and one byte more. */
+/* Joins the strings in `out`, which must have capacity for both and one more byte. */
 static inline struct slice pair_join(struct slice first, struct slice second, uint8_t *out)
 {
     size_t len = first.len;

@@ -1,9 +1,9 @@
-/* A hash table of u32 items that grows one bucket at a time (linear hashing, Litwin 1980), so that no insert has to
- * rehash everything. Internal to store/.
+/* A hash table of u32 items that grows by one bucket at a time (linear hashing, Litwin 1980), so that no insert has to
+ * rehash all items. Internal to store/.
  *
- * The items live elsewhere: the table asks their owner for an item's hash and for the place of its chain link. Item 0
- * doesn't exist. Hashes come from a secret seed of each store, so nobody can choose keys that collide. The table never
- * shrinks: its buckets take two bytes for each item of the greatest number that it has held. */
+ * The items are stored elsewhere. The table calls their owner to get an item's hash and the address of its chain link.
+ * Item 0 does not exist. Each store hashes with a secret seed, so that an attacker cannot choose colliding keys. The
+ * table never shrinks: its buckets use two bytes per item of its peak size. */
 #ifndef LAPSE_STORE_MEMORY_TABLE_H
 #define LAPSE_STORE_MEMORY_TABLE_H
 
@@ -11,12 +11,13 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define TABLE_SEGMENT 2048u /* buckets: 8 KiB */
+#define TABLE_SEGMENT 2048u /* Buckets per segment (8 KiB). */
 
 struct table_ops {
     uint64_t (*hash)(const void *owner, uint32_t item);
     uint32_t *(*next)(const void *owner, uint32_t item);
-    const void *(*key)(const void *owner, uint32_t item); /* what `hash` reads, if that lies apart from the link */
+    /* The data that `hash` reads, if it is not next to the link. */
+    const void *(*key)(const void *owner, uint32_t item);
 };
 
 struct table {
@@ -24,18 +25,18 @@ struct table {
     const void *owner;
     uint32_t **segments;
     uint32_t segments_capacity;
-    uint32_t n_buckets; /* low + split buckets so far */
-    uint32_t low;       /* the greatest power of two not above n_buckets */
+    uint32_t n_buckets; /* `low` plus the number of buckets split so far. */
+    uint32_t low;       /* The greatest power of two that does not exceed n_buckets. */
     uint32_t n_items;
 };
 
 void table_init(struct table *table, const struct table_ops *ops, const void *owner);
 void table_free(struct table *table);
-/* The first item of the chain in which `hash` belongs; the caller follows the links and compares. */
+/* Returns the first item of the chain for `hash`. The caller follows the links and compares the keys. */
 uint32_t table_first(const struct table *table, uint64_t hash);
-/* A look-up mostly waits for memory, and each step needs what the step before has fetched. A path prefetches for a
- * look-up to come: first the bucket, then, with each step taken while other work is done, one more item of the chain.
- * The table must not change before the last step. */
+/* Prefetch state for a later lookup. A lookup mostly waits for memory, and each step depends on the previous load. A
+ * path first prefetches the bucket. Each step, which the caller interleaves with other work, prefetches one more item
+ * of the chain. The table must not change before the last step. */
 struct table_path {
     const struct table *table;
     uint64_t hash;

@@ -1,14 +1,14 @@
-/* Applying commands: what each command checks and does.
+/* Applies commands: runs their checks and performs their changes.
  *
- *   store_apply: clock -> limits and form -> seen before? -> permission -> state -> transition(s) -> remember
+ *   store_apply: clock -> syntax and limits -> retry? -> permission -> state -> transitions -> remember outcome
  *
- * The handlers decide by the table of rules.c and act through transition.c; REQUEST and APPROVE have files of their
- * own.
+ * The handlers consult the table in rules.c and change grants through transition.c. REQUEST and APPROVE have their own
+ * files.
  *
- * Only what took effect is remembered under its request key. A refused command changed nothing: it may succeed when it
- * is sent again and the reason for the refusal is gone. Only a task records what is refused in it (tasks.h).
+ * Only commands that took effect are remembered under their request key. A rejected command has changed nothing, so a
+ * retry may succeed once the cause is gone. The only exception is that a task records the refusals within it (tasks.h).
  *
- * store_would_change() goes the same way, and stops where checking ends and acting begins (apply_acts). */
+ * store_would_change() follows the same path, and stops after the last check (apply_acts). */
 #include <string.h>
 
 #include "base/check.h"
@@ -43,7 +43,8 @@
 #include "store/tasks/task_requests.h"
 #include "store/tasks/tasks.h"
 
-/* How much each command cleans up of what views and time have left behind: little, but more than it adds. */
+/* The amount of deferred cleanup (after views, and of expired data) that each command performs. It is small, but more
+ * than a command adds. */
 #define STRINGS_PER_APPLY 32u
 #define SLABS_PER_APPLY 16u
 #define KEYS_PER_APPLY 8u
@@ -51,7 +52,7 @@
 #define BLOCKS_PER_APPLY 4u
 #define SESSIONS_PER_APPLY 64u
 
-/* DENY, CANCEL, COMPLETE, REVOKE */
+/* Applies DENY, CANCEL, COMPLETE and REVOKE. */
 static lapse_result apply_end(struct apply *apply)
 {
     uint32_t slot;
@@ -93,12 +94,13 @@ static lapse_result apply_use(struct apply *apply)
     if (!apply_acts(apply, result))
         return result;
     if (count > 0) {
-        /* Without a maximum the counter stops at its limit; the grant goes on. */
+        /* Without a maximum, the counter saturates and the grant stays active. */
         uses = uses + count > LIMIT_USES_MAX ? LIMIT_USES_MAX : uses + count;
         transition_edit(apply, slot)->uses = uses;
         transition_move(apply, slot, transition);
     }
-    /* A use that lasts is under way still: until it is over, the grant has to be there to be revoked. */
+    /* A long-running use is still in progress. The grant must stay active until it finishes, so that it can be
+     * revoked. */
     if (uses == max && (count == 0 || !apply->command->use.in_progress))
         transition_end_family(apply, slot, transitions_find(TRANSITION_LAST_USE, GRANT_ACTIVE), (struct slice){0});
     return lapse_ok();
@@ -106,7 +108,7 @@ static lapse_result apply_use(struct apply *apply)
 
 /* ADVANCE */
 
-/* The nearest ancestor that has ended, but hasn't ended this grant yet; 0: all ancestors are live. */
+/* Returns the nearest ancestor that has ended without ending this grant yet, or 0 if all ancestors are live. */
 static uint32_t ended_ancestor(const struct store *store, uint32_t slot)
 {
     uint32_t ancestor = parent_index_parent(store, slot);
@@ -115,8 +117,9 @@ static uint32_t ended_ancestor(const struct store *store, uint32_t slot)
     return ancestor;
 }
 
-/* A request that waited for its subject was approved: it needs another reason than that nobody decided. */
-static struct slice why_over(const struct store *store, uint32_t slot)
+/* Returns the reason for a timeout. An approved request that waited for its subject's login needs one, because it did
+ * not time out for lack of a decision. */
+static struct slice timeout_reason(const struct store *store, uint32_t slot)
 {
     struct grant grant;
     if (store_record(store, slot)->state != GRANT_PENDING)
@@ -125,8 +128,8 @@ static struct slice why_over(const struct store *store, uint32_t slot)
     return waiting_is_complete(&grant) ? slice_str("its subject didn't log in in time") : (struct slice){0};
 }
 
-/* Does what the first timer of HEAP_LIVE is for. The caller has checked that it is due at this command's time. */
-static void fire(struct apply *apply, uint32_t slot)
+/* Handles the first timer of HEAP_LIVE. The caller has checked that it is due at this command's time. */
+static void fire_timer(struct apply *apply, uint32_t slot)
 {
     struct store *store = apply->store;
     int state = store_record(store, slot)->state;
@@ -134,7 +137,7 @@ static void fire(struct apply *apply, uint32_t slot)
     if (grant_state_is_ended((enum grant_state)state)) {
         transition_end_below(apply, slot, parent_index_live_child(store, slot));
     } else if (state != GRANT_APPROVED) {
-        transition_end(apply, slot, transition, (struct slice){0}, why_over(store, slot));
+        transition_end(apply, slot, transition, (struct slice){0}, timeout_reason(store, slot));
     } else if (ended_ancestor(store, slot) != 0) {
         transition_end_below(apply, ended_ancestor(store, slot), slot);
     } else if (!bulk_revocations_end(apply, slot)) {
@@ -143,8 +146,7 @@ static void fire(struct apply *apply, uint32_t slot)
     }
 }
 
-/* Acts on at most `count` timers; dropping grants that leave early counts, too. Returns how many more it could have
- * taken. */
+/* Handles at most `count` timers. Grants that are removed early also count. Returns the unused part of `count`. */
 static uint32_t advance_timers(struct apply *apply, uint32_t count)
 {
     struct store *store = apply->store;
@@ -153,7 +155,7 @@ static uint32_t advance_timers(struct apply *apply, uint32_t count)
     for (; done < count && (slot = timers_due(store, apply->now_ms, &kind)) != 0; done++) {
         timers_prefetch(store);
         if (kind == HEAP_LIVE)
-            fire(apply, slot);
+            fire_timer(apply, slot);
         else
             transition_drop(store, slot);
         done += transition_trim(store);
@@ -161,7 +163,7 @@ static uint32_t advance_timers(struct apply *apply, uint32_t count)
     return done < count ? count - done : 0;
 }
 
-/* While a bulk revocation is at work, timers get half of the count at most. */
+/* Applies ADVANCE. While a bulk revocation is in progress, timers get at most half of the budget. */
 static lapse_result apply_advance(struct apply *apply)
 {
     struct store *store = apply->store;
@@ -179,7 +181,7 @@ static lapse_result apply_advance(struct apply *apply)
 
 /* SET_ROLES, SET_ROLE_EXPIRY, INIT */
 
-/* What probers report is believed, so nobody gets the role by a name that they choose, or by a group. */
+/* The reports of probers are trusted, so the role must not be obtainable through a self-chosen name or a group. */
 static lapse_result check_prober(struct apply *apply, const struct command_set_role_expiry *change)
 {
     const struct slice member = change->member;
@@ -221,7 +223,7 @@ static lapse_result apply_set_roles(struct apply *apply)
         result = role_expiries_check(apply, roles);
     if (!apply_acts(apply, result))
         return result;
-    if (!apply->is_item) /* a change set does it once */
+    if (!apply->is_item) /* A change set does this once for all items. */
         role_expiries_begin(apply, change.member);
     role_expiries_bind(apply, STORE_EVENT_ROLES_CHANGED, change.member, roles,
                        keeps ? roles_scope(&store->roles, change.member) : change.scope);
@@ -253,13 +255,14 @@ static lapse_result apply_init(struct apply *apply)
 
 /* Dispatch */
 
-/* Whether the command's names were made by another list of own domains than the store has now. */
-static bool has_other_names(const struct apply *apply)
+/* Returns true if the command's names were canonicalized with a different list of local domains than the store has
+ * now. */
+static bool has_stale_domains(const struct apply *apply)
 {
     return apply->command->principal.len > 0 && apply->command->domains_revision != apply->store->own_domains.revision;
 }
 
-static lapse_result dispatch(struct apply *apply)
+static lapse_result dispatch_command(struct apply *apply)
 {
     static lapse_result (*const handlers[COMMAND_LAST + 1])(struct apply *) = {
         [COMMAND_REQUEST] = presenters_request,
@@ -285,7 +288,7 @@ static lapse_result dispatch(struct apply *apply)
     enum command_type type = apply->command->type;
     if (apply->store->epoch == 0 && type != COMMAND_INIT && type != COMMAND_ADVANCE)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "this cluster is not initialised yet");
-    if (has_other_names(apply))
+    if (has_stale_domains(apply))
         return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE, OWN_DOMAINS_CHANGED);
     lapse_result result = epochs_permit(apply);
     if (lapse_is_ok(result))
@@ -293,7 +296,7 @@ static lapse_result dispatch(struct apply *apply)
     if (!lapse_is_ok(result))
         return result;
     if (type == COMMAND_APPLY_CHANGES)
-        return change_sets_apply(apply, dispatch);
+        return change_sets_apply(apply, dispatch_command);
     bool is_here = (size_t)type < ARRAY_LEN(handlers) && handlers[type] != NULL;
     result = is_here ? handlers[type](apply) : dispatch_apply(apply);
     if (apply->arrived != 0)
@@ -301,9 +304,9 @@ static lapse_result dispatch(struct apply *apply)
     return result;
 }
 
-static lapse_result repeat(struct apply *apply, const struct key_entry *entry, uint32_t content)
+static lapse_result replay_outcome(struct apply *apply, const struct key_entry *entry, uint32_t content)
 {
-    if (entry->content != content && has_other_names(apply)) /* it may be the same command all the same */
+    if (entry->content != content && has_stale_domains(apply)) /* It may still be the same command. */
         return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE, OWN_DOMAINS_CHANGED);
     if (entry->content != content)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
@@ -315,13 +318,13 @@ static lapse_result repeat(struct apply *apply, const struct key_entry *entry, u
     return lapse_ok();
 }
 
-/* A handler may have set it; otherwise it is that of the last event. */
+/* Returns the revision that a handler has set, or otherwise that of the last event. */
 static uint64_t outcome_revision(const struct apply *apply)
 {
     return apply->outcome->revision != 0 ? apply->outcome->revision : apply->store->revision;
 }
 
-static void remember(struct apply *apply, uint32_t content)
+static void remember_outcome(struct apply *apply, uint32_t content)
 {
     struct store *store = apply->store;
     struct key_entry entry = {
@@ -338,22 +341,22 @@ static void remember(struct apply *apply, uint32_t content)
 static lapse_result apply_once(struct apply *apply, struct command_paths *paths)
 {
     if (request_key_is_zero(&apply->command->key))
-        return dispatch(apply);
+        return dispatch_command(apply);
     uint32_t content = command_content_hash(apply->command);
     slot_paths_step(paths);
     const struct key_entry *entry = keys_find(&apply->store->keys, &apply->command->key, apply->now_ms);
     if (entry != NULL)
-        return repeat(apply, entry, content);
-    lapse_result result = dispatch(apply);
-    /* Without an event there is no revision to remember it by, and doing it again changes nothing again. */
+        return replay_outcome(apply, entry, content);
+    lapse_result result = dispatch_command(apply);
+    /* Without an event there is no revision to remember, and a retry has no further effect. */
     const enum command_type type = apply->command->type;
     bool is_silent = (type == COMMAND_RECORD_USE || type == COMMAND_SET_CATALOG) && apply->outcome->n_events == 0;
     if (apply_acts(apply, result) && !apply->outcome->repeated && !is_silent)
-        remember(apply, content);
+        remember_outcome(apply, content);
     return result;
 }
 
-static int64_t tick(struct store *store, int64_t time_ms)
+static int64_t advance_clock(struct store *store, int64_t time_ms)
 {
     if (time_ms > CLUSTER_TIME_MS_MAX)
         time_ms = CLUSTER_TIME_MS_MAX;
@@ -362,7 +365,7 @@ static int64_t tick(struct store *store, int64_t time_ms)
     return store->time_ms;
 }
 
-/* Frees what a view left behind of points, barriers and sessions, and what is left of sessions whose point is over. */
+/* Frees some of the points, barriers and sessions that were kept for a view, and some sessions of removed points. */
 static void drain_points(struct store *store)
 {
     struct slabs *slabs[] = {&store->points.items, &store->sessions.items, &store->barriers.items,
@@ -376,7 +379,7 @@ static void drain_points(struct store *store)
         strings_unref(&store->strings, sessions_reap(&store->sessions));
 }
 
-static lapse_result decide(struct apply *apply)
+static lapse_result run_command(struct apply *apply)
 {
     struct command_paths paths;
     struct store_outcome *outcome = apply->outcome;
@@ -404,8 +407,8 @@ bool store_would_change(struct store *store, const struct command *command, int6
 {
     int64_t was_ms = store->time_ms;
     struct apply apply = {
-        .store = store, .command = command, .now_ms = tick(store, time_ms), .outcome = outcome, .asks = true};
-    lapse_result result = decide(&apply);
+        .store = store, .command = command, .now_ms = advance_clock(store, time_ms), .outcome = outcome, .asks = true};
+    lapse_result result = run_command(&apply);
     store->time_ms = was_ms;
     return (lapse_is_ok(result) && !outcome->repeated) || apply.records_refusal;
 }
@@ -413,13 +416,13 @@ bool store_would_change(struct store *store, const struct command *command, int6
 void store_apply(struct store *store, const struct command *command, int64_t time_ms, store_event_cb on_event,
                  void *arg, struct store_outcome *outcome)
 {
-    struct apply apply = {store, command, tick(store, time_ms), on_event, arg, outcome};
+    struct apply apply = {store, command, advance_clock(store, time_ms), on_event, arg, outcome};
     strings_drain(&store->strings, STRINGS_PER_APPLY);
     slabs_drain(&store->records, SLABS_PER_APPLY);
     slabs_drain(&store->extra_approvals.items, SLABS_PER_APPLY);
     drain_points(store);
     keys_evict(&store->keys, 0, KEYS_PER_APPLY, apply.now_ms, &store->sum);
     barriers_evict(store, BARRIERS_PER_APPLY, apply.now_ms);
-    (void)decide(&apply);
+    (void)run_command(&apply);
     (void)transition_trim(store);
 }

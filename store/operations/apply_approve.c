@@ -1,11 +1,11 @@
-/* APPROVE: who may approve now, and what follows from the last approval.
+/* APPROVE: checks that the caller may approve now, and decides the request after the last approval.
  *
- *   PENDING -- approval --> PENDING -- ... -- the last one --> APPROVED --> ACTIVE
- *                                                            ' PENDING, while it waits for its subject: waiting.h
+ *   PENDING -- approval --> PENDING -- ... -- last approval --+--> APPROVED --> ACTIVE
+ *                                                             '--> PENDING, until its subject logs in (waiting.h)
  *
- * A grant's steps are those of its rule when it was requested. An approval counts for the first step that isn't
- * complete; one person's approval counts once. permissions.c checks that the caller has the role, and doesn't decide for
- * themselves. */
+ * A grant's steps are those that its rule had at the time of the request. An approval counts for the first incomplete
+ * step, and each person counts once. permissions.c checks that the caller has the role and is not approving their own
+ * request. */
 #include "store/operations/apply_approve.h"
 
 #include "store/grants/transition.h"
@@ -20,7 +20,7 @@
 #include "store/policy/basis.h"
 #include "store/tasks/task_requests.h"
 
-/* The step whose turn it is, and how many approvals it still needs. */
+/* The current step, and the number of approvals that it still needs. */
 struct turn {
     uint32_t step, missing;
     struct slice approvers;
@@ -76,8 +76,8 @@ static lapse_result check_turn(struct apply *apply, const struct grant *grant)
                       grant->n_steps, turn.missing, SHOWN(waits_for), SHOWN(who));
 }
 
-/* REVOKE withdraws a request to extend the grant along with it; a bulk revocation, which takes what matches, may
- * not. */
+/* Rejects the extension of a revoked grant. REVOKE cancels such a request itself, but a bulk revocation affects only
+ * matching grants and may leave it pending. */
 static lapse_result check_extended(struct apply *apply, uint32_t slot)
 {
     uint32_t extended = extension_previous(apply->store, slot);

@@ -1,11 +1,11 @@
-/* REQUEST: everything that is checked before a grant is made.
+/* REQUEST: the checks that precede the creation of a grant.
  *
- *   role --> extends another: its terms --> its task --> locked? --> barred? --> times --> parent: narrowed
- *     --> policy's rule --> the task's budget --> approvers? --> depth --> room
- *     --> PENDING; when no approval is needed: APPROVED, and ACTIVE when its time has come; unless it waits for its subject
+ *   role --> parameters of the extended grant --> task --> locks --> overdue reviews --> times --> narrow to parent
+ *     --> policy rule --> task budget --> approvers --> depth --> capacity
+ *     --> PENDING; if no approval is needed and the subject is known: APPROVED, then ACTIVE at its start time
  *
- * A refused request changes nothing but its task's record: so the policy's rule works on a copy of the terms, and an eligibility counts as
- * used only when there is a grant. */
+ * A rejected request changes nothing except its task's record of refusals. The policy rule therefore works on a copy of
+ * the parameters, and an eligibility is marked as used only after the grant exists. */
 #include "store/operations/apply_request.h"
 
 #include "store/grants/transition.h"
@@ -25,7 +25,7 @@
 #include "store/policy/eligibility.h"
 #include "store/policy/policy_decision.h"
 
-/* --- the requester and the subject -------------------------------------------------------------------------------- */
+/* --- Requester and subject ---------------------------------------------------------------------------------------- */
 
 static lapse_result check_barred(struct apply *apply, struct slice principal)
 {
@@ -47,7 +47,7 @@ static lapse_result check_people(struct apply *apply, const struct grant *terms)
     return lapse_is_ok(result) ? check_barred(apply, terms->subject) : result;
 }
 
-/* --- times -------------------------------------------------------------------------------------------------------- */
+/* --- Times -------------------------------------------------------------------------------------------------------- */
 
 static lapse_result check_times(struct apply *apply, const struct grant *terms)
 {
@@ -74,7 +74,7 @@ static lapse_result check_times(struct apply *apply, const struct grant *terms)
     return lapse_ok();
 }
 
-/* --- the parent --------------------------------------------------------------------------------------------------- */
+/* --- Parent ------------------------------------------------------------------------------------------------------- */
 
 static bool actions_covered(const struct grant *parent, const struct grant *child)
 {
@@ -96,7 +96,7 @@ static uint32_t depth_of(const struct store *store, uint32_t slot)
     return depth;
 }
 
-/* A derived grant can't allow more than its parent. Fills `parent`. */
+/* Checks that a derived grant allows no more than its parent. Fills `parent`. */
 static lapse_result check_parent(struct apply *apply, const struct grant *terms, uint32_t slot, struct grant *parent)
 {
     char id[GRANT_ID_TEXT_SIZE];
@@ -121,8 +121,8 @@ static lapse_result check_parent(struct apply *apply, const struct grant *terms,
     return lapse_ok();
 }
 
-/* Narrows the terms to what their parent allows: no later end, and the parent's binding, too. */
-static lapse_result narrow(struct apply *apply, struct grant *terms, uint32_t parent_slot)
+/* Narrows the parameters to the parent's deadline and binding. */
+static lapse_result narrow_to_parent(struct apply *apply, struct grant *terms, uint32_t parent_slot)
 {
     struct grant parent;
     lapse_result result = check_parent(apply, terms, parent_slot, &parent);
@@ -135,8 +135,8 @@ static lapse_result narrow(struct apply *apply, struct grant *terms, uint32_t pa
     return result;
 }
 
-/* How many more generations may be derived below `parent`: the rule of each ancestor limits its own; one under the
- * built-in rule sets no limit. */
+/* Returns how many more generations may be derived from `parent`. The rule of each ancestor limits that ancestor's
+ * descendants. The built-in rule sets no limit. */
 static int64_t depth_left(const struct store *store, uint32_t parent)
 {
     int64_t left = LIMIT_GRANT_DEPTH, distance = 1;
@@ -149,21 +149,21 @@ static int64_t depth_left(const struct store *store, uint32_t parent)
     return left;
 }
 
-static enum token_rule stricter(enum token_rule a, enum token_rule b)
+static enum token_rule stricter_token_rule(enum token_rule a, enum token_rule b)
 {
     if (a == TOKEN_RULE_FORBIDDEN || b == TOKEN_RULE_FORBIDDEN)
         return TOKEN_RULE_FORBIDDEN;
     return a == TOKEN_RULE_BOUND ? a : b;
 }
 
-/* A grant that may have no token must not get one through a derived grant. */
+/* A grant that may not have a token must not obtain one through a derived grant. */
 static void narrow_token(const struct store *store, struct grant *terms, uint32_t parent)
 {
     struct grant above;
     if (parent == 0)
         return;
     slot_read_shared(store, parent, &above);
-    terms->token_rule = stricter(terms->token_rule, above.token_rule);
+    terms->token_rule = stricter_token_rule(terms->token_rule, above.token_rule);
 }
 
 static lapse_result narrow_depth(struct apply *apply, struct grant *terms, uint32_t parent)
@@ -182,9 +182,9 @@ static lapse_result narrow_depth(struct apply *apply, struct grant *terms, uint3
     return lapse_ok();
 }
 
-/* --- room --------------------------------------------------------------------------------------------------------- */
+/* --- Capacity ----------------------------------------------------------------------------------------------------- */
 
-/* The review of a break-glass grant has the grant's id, and may outlive it. */
+/* The review of a break-glass grant has the grant's ID, and may outlive the grant. */
 static bool has_review(const struct apply *apply)
 {
     char id[GRANT_ID_TEXT_SIZE];
@@ -192,7 +192,7 @@ static bool has_review(const struct apply *apply)
     return object_find(&apply->store->objects, OBJECT_REVIEW, slice_str(id)) != NULL;
 }
 
-static lapse_result check_room(struct apply *apply, const struct grant *terms)
+static lapse_result check_capacity(struct apply *apply, const struct grant *terms)
 {
     struct store *store = apply->store;
     if (store_live(store) >= store->live_max)
@@ -219,7 +219,7 @@ static lapse_result check_room(struct apply *apply, const struct grant *terms)
     return lapse_is_ok(result) ? decision_check_review(apply, terms, apply->command->principal) : result;
 }
 
-/* --- all of it ---------------------------------------------------------------------------------------------------- */
+/* --- The whole request -------------------------------------------------------------------------------------------- */
 
 static uint32_t insert_grant(struct apply *apply, const struct grant *terms, uint32_t parent)
 {
@@ -238,7 +238,7 @@ static uint32_t insert_grant(struct apply *apply, const struct grant *terms, uin
     return slot;
 }
 
-static void presenters_hold(const struct apply *apply, struct grant *terms)
+static void require_approval_if_stopped(const struct apply *apply, struct grant *terms)
 {
     if (apply->stopped_slot == 0 || !terms->automatic)
         return;
@@ -260,7 +260,7 @@ lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t pa
     if (lapse_is_ok(result))
         result = check_times(apply, terms);
     if (lapse_is_ok(result) && !grant_id_is_zero(terms->parent))
-        result = narrow(apply, terms, parent);
+        result = narrow_to_parent(apply, terms, parent);
     apply->waits = lapse_is_ok(result) && waiting_is_for(apply->store, apply->command->principal, terms);
     if (lapse_is_ok(result))
         result = responsible_propose(apply, terms, parent);
@@ -272,7 +272,7 @@ lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t pa
     if (lapse_is_ok(result))
         result = task_request_decide(apply, terms, task);
     if (lapse_is_ok(result))
-        presenters_hold(apply, terms);
+        require_approval_if_stopped(apply, terms);
     if (lapse_is_ok(result))
         result = responsible_check(apply, terms);
     if (lapse_is_ok(result))
@@ -284,7 +284,7 @@ lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t pa
     narrow_token(apply->store, terms, parent);
     if (apply->waits)
         result = waiting_check_room(apply, terms->subject);
-    return lapse_is_ok(result) ? check_room(apply, terms) : result;
+    return lapse_is_ok(result) ? check_capacity(apply, terms) : result;
 }
 
 lapse_result apply_request(struct apply *apply)

@@ -1,10 +1,10 @@
-/* A child can't be presented where its parent could not: it takes over what its parent binds, or binds more narrowly.
- * See binding.h for what is passed on to somebody else. */
+/* A child grant must not be usable where its parent is not. It inherits the parent's binding or narrows it. binding.h
+ * describes grants for another subject. */
 #include "store/operations/binding.h"
 
 #include "proto/grant/network.h"
 
-/* Whether one of the parent's networks holds all of `text`. Texts were validated when they entered. */
+/* Returns true if one of the parent's networks contains the network `text`. Both have already been validated. */
 static bool network_covered(const struct grant_binding *parent, struct slice text)
 {
     struct network inner, outer;
@@ -16,7 +16,7 @@ static bool network_covered(const struct grant_binding *parent, struct slice tex
     return covered;
 }
 
-/* An empty text binds nothing: a parent's leaves all open, a child's will be filled. */
+/* An empty string binds nothing. In the parent it allows any value, and in the child it will be inherited. */
 static bool text_kept(struct slice parent, struct slice child)
 {
     return parent.len == 0 || child.len == 0 || slice_equal(parent, child);
@@ -30,13 +30,13 @@ static bool networks_kept(const struct grant_binding *parent, const struct grant
     return kept;
 }
 
-static void fill(struct slice parent, struct slice *child)
+static void inherit_if_empty(struct slice parent, struct slice *child)
 {
     if (child->len == 0)
         *child = parent;
 }
 
-static lapse_result refuse(struct lapse_error *error, const char *member)
+static lapse_result reject_wider_binding(struct lapse_error *error, const char *member)
 {
     return lapse_fail(error, LAPSE_PERMISSION_DENIED,
                       "binding.%s goes beyond the parent grant's; leave it empty to have the parent's", member);
@@ -46,16 +46,16 @@ static lapse_result keep_identity(const struct grant_binding *parent, struct gra
                                   struct lapse_error *error)
 {
     if (!text_kept(parent->spiffe_id, child->spiffe_id))
-        return refuse(error, "spiffe_id");
+        return reject_wider_binding(error, "spiffe_id");
     if (!text_kept(parent->certificate_sha256, child->certificate_sha256))
-        return refuse(error, "certificate_sha256");
-    fill(parent->spiffe_id, &child->spiffe_id);
-    fill(parent->certificate_sha256, &child->certificate_sha256);
+        return reject_wider_binding(error, "certificate_sha256");
+    inherit_if_empty(parent->spiffe_id, &child->spiffe_id);
+    inherit_if_empty(parent->certificate_sha256, &child->certificate_sha256);
     return lapse_ok();
 }
 
-static lapse_result take_own_identity(const struct grant_binding *parent, const struct policy_request *request,
-                                      struct grant_binding *child, struct lapse_error *error)
+static lapse_result bind_to_new_subject(const struct grant_binding *parent, const struct policy_request *request,
+                                        struct grant_binding *child, struct lapse_error *error)
 {
     struct slice own = policy_own_spiffe_id(request), id = child->spiffe_id.len > 0 ? child->spiffe_id : own;
     if (parent->spiffe_id.len > 0 && !slice_equal(id, request->terms->subject))
@@ -76,10 +76,10 @@ lapse_result binding_inherit(const struct grant *parent, const struct policy_req
 {
     const struct grant_binding *above = &parent->binding;
     if (!networks_kept(above, child))
-        return refuse(error, "networks");
+        return reject_wider_binding(error, "networks");
     lapse_result result = slice_equal(parent->subject, request->terms->subject)
                               ? keep_identity(above, child, error)
-                              : take_own_identity(above, request, child, error);
+                              : bind_to_new_subject(above, request, child, error);
     if (lapse_is_ok(result) && child->n_networks == 0 && above->n_networks > 0) {
         memcpy(child->networks, above->networks, above->n_networks * sizeof child->networks[0]);
         child->n_networks = above->n_networks;

@@ -1,10 +1,10 @@
-/* Change sets: several commands as one, all or nothing (docs/design/governance.md#change-sets).
+/* Change sets: several commands that are applied atomically (docs/design/governance.md#change-sets).
  *
- *   is each item as its caller has read it? --> rehearse all --> take all back --> do all --> end grants --> one event
+ *   check for concurrent changes --> trial run --> roll back --> apply all --> revoke grants --> final event
  *
- * An item may depend on the one before it, so only doing them tells whether all are allowed. The rehearsal does that
- * with the items' own commands, on the store itself, and tells no event. Items change objects, role bindings and own
- * domains, and never a grant: that is what can be taken back. */
+ * An item may depend on the previous item, so only applying them shows whether all are allowed. The trial run applies
+ * the items' commands to the store itself and emits no events. Items change objects, role bindings and local domains,
+ * which can be rolled back. They never change a grant. */
 #include "store/operations/change_sets.h"
 
 #include <stdlib.h>
@@ -21,7 +21,7 @@
 
 typedef lapse_result (*dispatch_fn)(struct apply *apply);
 
-/* Puts the item's name in front of the message. */
+/* Prefixes the error message with the item's name. */
 static lapse_result fail_for(const struct change_item *item, struct lapse_error *error, const struct lapse_error *why)
 {
     const struct lapse_error copy = *why;
@@ -42,9 +42,10 @@ lapse_result change_sets_validate(const struct command *command, change_validate
     return result;
 }
 
-/* --- as the caller has read it ------------------------------------------------------------------------------------ */
+/* --- Concurrent changes ------------------------------------------------------------------------------------------- */
 
-/* The first operator's term begins by itself, so a binding that was read without a term may have got one. */
+/* The first operator's binding gets its expiry automatically, so a binding that was read without an expiry may have one
+ * now. */
 static bool has_roles_as_read(const struct store *store, const struct change_item *item)
 {
     const struct object *object = object_find(&store->objects, OBJECT_ROLE_EXPIRY, item->name);
@@ -86,13 +87,13 @@ static lapse_result check_items(struct apply *apply, struct slice items)
             return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                               "%s %.*s: changed since it was read; look at the differences again (lapse diff)",
                               item_kind_words(item.kind), SHOWN(item.name));
-        /* Nothing here tells whose certificates are of this domain: it may be those of all operators. */
+        /* The store does not know which certificates belong to this domain. They may be those of all operators. */
         if (item.kind == ITEM_DOMAIN && item.remove)
             return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                               "domain %.*s: its people would lose their roles, perhaps you too; keep it, or remove it "
                               "by name (lapse cluster domains remove)",
                               SHOWN(item.name));
-        /* Under their old name they could do for themselves what nobody may. */
+        /* Under the old name, the caller could perform operations on themselves that are forbidden. */
         if (item.kind == ITEM_DOMAIN && principal_is_under(apply->command->principal, item.name))
             return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                               "domain %.*s: it would change your own name; add it first (lapse cluster domains add)",
@@ -101,20 +102,20 @@ static lapse_result check_items(struct apply *apply, struct slice items)
     return lapse_ok();
 }
 
-/* --- the rehearsal ------------------------------------------------------------------------------------------------ */
+/* --- Trial run ---------------------------------------------------------------------------------------------------- */
 
-/* One item's command, on the way that all commands go. Missing terms begin with the first item of roles: looking for
- * them at each would keep a node busy for seconds. */
-static lapse_result run(struct apply *whole, const struct change_set *set, const struct change_item *item,
-                        bool rehearses, bool *terms_begun, dispatch_fn dispatch)
+/* Applies one item's command through the normal dispatch. Missing role expiries are set with the first item of roles,
+ * because searching for them with each item would block a node for seconds. */
+static lapse_result apply_item(struct apply *whole, const struct change_set *set, const struct change_item *item,
+                               bool rehearses, bool *expiries_set, dispatch_fn dispatch)
 {
     struct command command = change_item_command(whole->command, set, item);
     struct apply apply = {whole->store, &command,       whole->now_ms,   whole->on_event,
                           whole->arg,   whole->outcome, .is_item = true, .rehearses = rehearses};
     command.domains_revision = whole->store->own_domains.revision;
-    if (item->kind == ITEM_ROLES && !*terms_begun) {
+    if (item->kind == ITEM_ROLES && !*expiries_set) {
         role_expiries_begin(&apply, item->name);
-        *terms_begun = true;
+        *expiries_set = true;
     }
     lapse_result result = dispatch(&apply);
     whole->outcome->repeated = false;
@@ -123,17 +124,18 @@ static lapse_result run(struct apply *whole, const struct change_set *set, const
     return result;
 }
 
-/* What the items change beside objects. */
+/* The state other than objects that the items may change. */
 struct before {
     uint64_t revision;
     struct store_digest sum;
     struct own_domains own_domains;
     bool movers_at_work;
-    struct role_entry *bindings; /* of the items' members; without roles: there was none */
+    /* The bindings of the items' members. An entry without roles means that there was no binding. */
+    struct role_entry *bindings;
     uint32_t n_bindings, capacity;
 };
 
-static void keep_binding(struct before *before, const struct roles *roles, struct slice member)
+static void save_binding(struct before *before, const struct roles *roles, struct slice member)
 {
     const struct slice scope = roles_scope(roles, member);
     ARRAY_GROW(before->bindings, before->n_bindings, before->capacity);
@@ -143,7 +145,7 @@ static void keep_binding(struct before *before, const struct roles *roles, struc
               &before->bindings[before->n_bindings++]);
 }
 
-static void take_back(struct store *store, struct before *before, struct object_journal *journal)
+static void roll_back_items(struct store *store, struct before *before, struct object_journal *journal)
 {
     store->objects.journal = NULL;
     objects_roll_back(store, journal);
@@ -163,7 +165,7 @@ static void take_back(struct store *store, struct before *before, struct object_
     CHECK(memcmp(&store->sum, &before->sum, sizeof store->sum) == 0);
 }
 
-static lapse_result rehearse(struct apply *apply, const struct change_set *set, dispatch_fn dispatch)
+static lapse_result try_items(struct apply *apply, const struct change_set *set, dispatch_fn dispatch)
 {
     struct store *store = apply->store;
     struct before before = {store->revision, store->sum, store->own_domains, store->movers.at_work};
@@ -172,12 +174,12 @@ static lapse_result rehearse(struct apply *apply, const struct change_set *set, 
     struct slice items = set->items;
     struct change_item item;
     lapse_result result = lapse_ok();
-    bool terms_begun = false;
+    bool expiries_set = false;
     store->objects.journal = &journal;
     while (lapse_is_ok(result) && change_item_next(&items, &item)) {
         if (item.kind == ITEM_ROLES)
-            keep_binding(&before, &store->roles, item.name);
-        result = run(apply, set, &item, true, &terms_begun, dispatch);
+            save_binding(&before, &store->roles, item.name);
+        result = apply_item(apply, set, &item, true, &expiries_set, dispatch);
         if (lapse_is_ok(result) && !lapse_is_ok(apply_permit(apply)))
             result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                                 "you would be an operator no longer; keep that role, or ask another operator");
@@ -188,33 +190,33 @@ static lapse_result rehearse(struct apply *apply, const struct change_set *set, 
         result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                             "no policy would be left, and requesters could ask for anything; keep one, or remove the "
                             "last one by name (lapse policy remove --last)");
-    take_back(store, &before, &journal);
+    roll_back_items(store, &before, &journal);
     return result;
 }
 
-/* --- for good ----------------------------------------------------------------------------------------------------- */
+/* --- Final run ---------------------------------------------------------------------------------------------------- */
 
-/* Ends the grants that the new policies don't allow, and tells the event that closes the set. */
-static void finish(struct apply *apply, struct change_set set)
+/* Revokes the grants that the new policies do not allow, and emits the final event of the change set. */
+static void finish_change_set(struct apply *apply, struct change_set set)
 {
-    struct buf items, told;
+    struct buf items, encoded;
     struct change_item item;
     uint32_t judged_max = LIMIT_BULK_REVOCATION_JUDGED;
     buf_init(&items, 2 * LIMIT_CHANGE_BYTES);
-    buf_init(&told, 2 * LIMIT_CHANGE_BYTES);
+    buf_init(&encoded, 2 * LIMIT_CHANGE_BYTES);
     struct wire_writer writer = wire_writer(&items);
     while (change_item_next(&set.items, &item)) {
-        struct apply ending = *apply; /* it gets a barrier of its own */
+        struct apply ending = *apply; /* Each revocation gets its own barrier. */
         if (item.policy.len > 0 && policies_version(apply->store, item.name) >= set.first_revision)
             item.barrier = policies_revoke_disallowed(&ending, item.name, &judged_max);
         item.issuer = item.policy = item.eligibility = (struct slice){0};
         change_item_put(&writer, FIELD_CHANGE_SET_ITEMS, &item);
     }
     set.items = buf_slice(&items);
-    CHECK(!writer.failed && lapse_is_ok(change_set_encode(&set, &told)));
-    events_emit(apply, &(struct store_event){.type = STORE_EVENT_CHANGES_APPLIED, .changes = buf_slice(&told)});
+    CHECK(!writer.failed && lapse_is_ok(change_set_encode(&set, &encoded)));
+    events_emit(apply, &(struct store_event){.type = STORE_EVENT_CHANGES_APPLIED, .changes = buf_slice(&encoded)});
     apply->outcome->revision = apply->store->revision;
-    buf_free(&told);
+    buf_free(&encoded);
     buf_free(&items);
 }
 
@@ -227,9 +229,9 @@ lapse_result change_sets_apply(struct apply *apply, dispatch_fn dispatch)
     if (lapse_is_ok(result))
         result = check_items(apply, set.items);
     if (lapse_is_ok(result))
-        result = rehearse(apply, &set, dispatch);
+        result = try_items(apply, &set, dispatch);
     if (lapse_is_ok(result) && apply->command->apply_changes.dry_run) {
-        /* Like all that changes nothing, a dry run stays out of the log. */
+        /* A dry run changes nothing, so it is not written to the log. */
         apply->outcome->repeated = true;
         apply->outcome->revision = apply->store->revision;
         return result;
@@ -237,9 +239,9 @@ lapse_result change_sets_apply(struct apply *apply, dispatch_fn dispatch)
     if (!apply_acts(apply, result))
         return result;
     set.first_revision = apply->store->revision + 1;
-    bool terms_begun = false;
+    bool expiries_set = false;
     for (struct slice items = set.items; change_item_next(&items, &item);)
-        CHECK(lapse_is_ok(run(apply, &set, &item, false, &terms_begun, dispatch)));
-    finish(apply, set);
+        CHECK(lapse_is_ok(apply_item(apply, &set, &item, false, &expiries_set, dispatch)));
+    finish_change_set(apply, set);
     return result;
 }

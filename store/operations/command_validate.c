@@ -1,4 +1,5 @@
-/* The form and the limits of each command. What a command may do in which state is decided in rules.c and apply.c. */
+/* Validates the syntax and limits of each command. rules.c and apply.c determine which command is allowed in which
+ * state. */
 #include "store/operations/command_validate.h"
 
 #include "base/sha256.h"
@@ -11,7 +12,7 @@
 #include "store/operations/change_sets.h"
 #include "store/operations/dispatch.h"
 
-/* What a policy's rule makes of a request is the store's: no caller sends it. */
+/* Rejects parameters that the store derives from the policy rule. Callers must not set them. */
 static lapse_result validate_undecided(const struct grant *terms, struct lapse_error *error)
 {
     const struct grant_basis *basis = &terms->basis;
@@ -45,7 +46,7 @@ static lapse_result validate_through(const struct command *command, struct lapse
     return lapse_ok();
 }
 
-/* A deadline is asked for as a duration or as a moment, never as both: the store keeps what was asked for. */
+/* A request has either a duration or a deadline, never both. The store keeps the value that was requested. */
 static lapse_result validate_request(const struct command *command, struct lapse_error *error)
 {
     const struct grant *terms = &command->request.terms;
@@ -55,7 +56,7 @@ static lapse_result validate_request(const struct command *command, struct lapse
         return result;
     if (terms->justification.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "justification is missing; say why");
-    /* An extension without a time is as long as the grant that it extends. */
+    /* An extension without either lasts as long as the grant that it extends. */
     if (has_duration == (terms->deadline_ms != 0) && (has_duration || !extends))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "give either a duration or a deadline");
     if (terms->deadline_ms > 0 && terms->deadline_ms <= terms->not_before_ms)
@@ -203,7 +204,8 @@ static lapse_result validate_role_change(struct command_set_role_expiry change, 
     return lapse_is_ok(result) ? validate_roles(change.member, change.roles, change.scope, error) : result;
 }
 
-/* Commands that may take effect without an event: an outcome without a revision of its own can't be remembered. */
+/* Returns true for commands that may take effect without an event. An outcome without its own revision cannot be
+ * remembered. */
 static bool is_keyless(const struct command *command)
 {
     enum command_type type = command->type;

@@ -10,7 +10,7 @@
 #include "store/operations/limits.h"
 #include "store/tasks/task_requests.h"
 
-/* Nobody knows who is in a group before they log in. */
+/* Returns true if any pattern is a group. The members of a group are unknown until they log in. */
 static bool has_group(struct slice patterns)
 {
     struct slice pattern;
@@ -20,7 +20,8 @@ static bool has_group(struct slice patterns)
     return false;
 }
 
-/* Whether enough people could ever approve this step. A prefix or a group that has the role may stand for many. */
+/* Returns true if enough people could ever approve this step. A prefix or a group with the role may represent any
+ * number of people. */
 static bool has_approvers(const struct apply *apply, const struct grant *terms, const struct grant_step *step)
 {
     const struct roles *roles = &apply->store->roles;
@@ -36,7 +37,7 @@ static bool has_approvers(const struct apply *apply, const struct grant *terms, 
         found += (terms->self_approval ? own || !subject : !own && !subject) &&
                  principal_matches_any(step->approvers, member);
     }
-    /* Somebody may ask for the role, and then approve anything but a role. */
+    /* A user may request the approver role, and then approve any request except one for a role. */
     return found == step->count ||
            (power_role_of(terms->resource) == 0 && policies_offer_role(apply->store, ROLE_APPROVER));
 }
@@ -110,8 +111,8 @@ lapse_result decision_check_review(struct apply *apply, const struct grant *term
     return lapse_ok();
 }
 
-/* Nobody who is locked helps anybody to access: neither the subject nor the requester may be locked, and an approver's
- * approvals don't count until their lock is lifted. */
+/* A locked principal must not contribute to any access. Neither the subject nor the requester may be locked, and the
+ * approvals of a locked approver do not count until the lock is lifted. */
 lapse_result decision_check_locks(struct apply *apply, uint32_t slot, const struct grant *grant)
 {
     struct slice none = {0};

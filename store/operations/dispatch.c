@@ -28,13 +28,13 @@
 #include "store/policy/eligibility.h"
 #include "store/policy/policies.h"
 
-/* Which module checks a command's form, and which carries it out. The caller's permission is checked here,
- * but for commands whose module `permits` them itself. */
+/* The functions that validate and apply each command. dispatch_apply() checks the caller's permission, unless `permits`
+ * is set. */
 static const struct {
     lapse_result (*validate)(const struct command *command,
-                             struct lapse_error *error); /* NULL: there is no more to it */
+                             struct lapse_error *error); /* NULL if there is nothing more to validate. */
     lapse_result (*apply)(struct apply *apply);
-    bool permits; /* its module does: it depends on more than the caller's roles */
+    bool permits; /* The module checks the permission, because it depends on more than the caller's roles. */
 } commands[COMMAND_LAST + 1] = {
     [COMMAND_APPLY_POLICY] = {policies_validate, policies_apply},
     [COMMAND_REMOVE_POLICY] = {policies_validate, policies_apply},

@@ -1,5 +1,5 @@
-/* The names of people, resources and points that occur in the store: so that a command about an unknown name can say
- * so. */
+/* Enumerates the names of people, resources and enforcement points that occur in the store, so that a command can
+ * report that a name is unknown. */
 #include "base/check.h"
 #include "proto/policy/names.h"
 #include "store/lookup/policy_index.h"
@@ -10,7 +10,7 @@ struct visiting {
     void *arg;
 };
 
-static lapse_result show(void *arg, struct slice *name, const char *field, struct lapse_error *error)
+static lapse_result visit_name(void *arg, struct slice *name, const char *field, struct lapse_error *error)
 {
     const struct visiting *visiting = arg;
     (void)field;
@@ -19,13 +19,13 @@ static lapse_result show(void *arg, struct slice *name, const char *field, struc
     return lapse_ok();
 }
 
-/* Who is locked, has an eligibility, or is named by a policy; patterns, too. */
+/* Visits the names and patterns in policies, locks and eligibilities. */
 static void visit_governed(const struct store *store, struct visiting *visiting)
 {
     const struct object *object;
     for (int kind = OBJECT_POLICY; kind <= OBJECT_ELIGIBILITY; kind++)
         for (uint32_t i = 0; (object = object_at(&store->objects, (enum object_kind)kind, i)) != NULL; i++)
-            CHECK(lapse_is_ok(object_each_name(object->kind, object->value, true, show, visiting, NULL, NULL)));
+            CHECK(lapse_is_ok(object_each_name(object->kind, object->value, true, visit_name, visiting, NULL, NULL)));
 }
 
 /* Groups are known from the logins of their members. */
@@ -61,7 +61,7 @@ static void visit_people(const struct store *store, struct visiting *visiting)
     }
 }
 
-/* A rule for everything names nothing. */
+/* A rule for all resources contributes no name. */
 static void visit_rule(void *arg, struct slice resource)
 {
     const struct visiting *visiting = arg;
@@ -81,7 +81,7 @@ static void visit_resources(const struct store *store, struct visiting *visiting
     policies_each_resource(store, visit_rule, visiting);
 }
 
-/* An enforcement point that is locked may not be registered any more. */
+/* Visits the targets of locks. A locked enforcement point might no longer be registered. */
 static void visit_locked(const struct store *store, int kind, struct visiting *visiting)
 {
     const struct object *object;

@@ -19,7 +19,7 @@
 /* Maximum number of idempotency keys that are remembered. A retry with a remembered request_id gets the first
  * outcome. */
 #define LIMIT_REQUEST_IDS 1000000u
-/* Pairs of resource and action that one call judges, each as a request is judged. */
+/* Maximum number of pairs of resource and action that one call evaluates. Each is evaluated like a request. */
 #define LIMIT_OFFERS_JUDGED 256u
 /* Maximum number of enforcer bindings that are examined to determine that no enforcement point serves a resource. */
 #define LIMIT_CATALOG_BINDINGS 16u
@@ -27,7 +27,7 @@
 #define LIMIT_WAITING_PER_PERSON 256u
 /* One requester's share of LIMIT_WAITING_PER_PERSON, so that it cannot exhaust the capacity. */
 #define LIMIT_WAITING_PER_REQUESTER 16u
-/* Open reviews of one requester, so that nobody takes break-glass away from all others. */
+/* Maximum number of open reviews of one requester, so that it cannot make break-glass unavailable to others. */
 #define LIMIT_REVIEWS_PER_REQUESTER 64u
 
 #endif

@@ -1,9 +1,10 @@
-/* Offers: the catalogs of enforcement points, as one caller may see them (docs/design/enforcement.md#catalogs).
+/* Offers: the catalogs of enforcement points, filtered for one caller (docs/design/enforcement.md#catalogs).
  *
- *   catalogs --within their points' roles--> served, by resource --a preview of each action--> offers
+ *   catalogs --within the scope of each point's role--> served entries --preview of each action--> offers
  *
- * All that is said about a resource comes from the caller's offers, or is about something that they may request: so
- * nobody learns here what exists beyond their reach. Nothing is changed, and no request depends on an answer. */
+ * Every response about a resource is derived from the caller's offers, or concerns access that the caller may request.
+ * Callers therefore cannot discover resources beyond their permissions. These functions change nothing, and no request
+ * depends on their results. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -19,14 +20,14 @@ struct served {
     bool connects, away;
 };
 
-/* One call's look at the store. */
+/* The working state of one call. */
 struct survey {
     const struct store *store;
     struct store_previewer who;
     int64_t now_ms;
-    struct served *served; /* by resource */
+    struct served *served; /* Sorted by resource. */
     uint32_t n_served;
-    uint32_t judged, looked; /* previews so far, and the grants that they have looked at */
+    uint32_t judged, looked; /* Number of previews so far, and of the grants that they examined. */
     struct lapse_error refusal;
 };
 
@@ -35,7 +36,8 @@ static int compare_served(const void *a, const void *b)
     return slice_compare(((const struct served *)a)->entry.resource, ((const struct served *)b)->entry.resource);
 }
 
-/* A point that has lost its role, or a part of its scope, serves that no more. Free `served`. */
+/* Collects the catalog entries, except those that a point may no longer guard because it has lost its role or a part of
+ * its scope. The caller frees `served`. */
 static struct survey survey_begin(const struct store *store, const struct store_previewer *who, int64_t now_ms)
 {
     const uint32_t n = store->objects.kinds[OBJECT_CATALOG].n;
@@ -57,22 +59,22 @@ static struct survey survey_begin(const struct store *store, const struct store_
     return survey;
 }
 
-static bool has_time(const struct survey *survey)
+static bool has_budget(const struct survey *survey)
 {
     return survey->judged < LIMIT_OFFERS_JUDGED && survey->looked < LIMIT_POLICY_LOOKS;
 }
 
-/* Whether the caller has this, or may ask for it: now, or when a limit of theirs has passed. */
-static bool may_ask(struct survey *survey, struct slice resource, struct slice action,
-                    struct access_preview *access_preview)
+/* Returns true if the caller has this access or may request it, either now or once a quota allows it. */
+static bool may_request(struct survey *survey, struct slice resource, struct slice action,
+                        struct access_preview *access_preview)
 {
     survey->judged++;
     CHECK(lapse_is_ok(store_preview(survey->store, &survey->who, resource, action, survey->now_ms, access_preview,
-                                    &survey->looked, &survey->refusal))); /* only a presenter can be refused */
+                                    &survey->looked, &survey->refusal))); /* A preview fails only for a presenter. */
     return access_preview->availability > AVAILABILITY_PARTIAL || survey->refusal.code == LAPSE_RESOURCE_EXHAUSTED;
 }
 
-/* Where the entries end that have the resource of entry `first`. */
+/* Returns the position after the last entry that has the same resource as entry `first`. */
 static uint32_t end_of_resource(const struct survey *survey, uint32_t first)
 {
     uint32_t end = first + 1;
@@ -81,7 +83,7 @@ static uint32_t end_of_resource(const struct survey *survey, uint32_t first)
     return end;
 }
 
-/* An action of one resource, and what the points that serve it have said together. */
+/* An action on one resource, merged from all points that serve it. */
 struct served_action {
     struct slice name;
     bool connects, away;
@@ -92,7 +94,8 @@ static int compare_actions(const void *a, const void *b)
     return slice_compare(((const struct served_action *)a)->name, ((const struct served_action *)b)->name);
 }
 
-/* The `*n` actions of the entries `first` to `end`, by name and each once. Points can make them thousands. Free them. */
+/* Returns the `*n` distinct actions of the entries from `first` to `end`, sorted by name. Points can report thousands
+ * of them. The caller frees the array. */
 static struct served_action *merge_actions(const struct survey *survey, uint32_t first, uint32_t end, uint32_t *n)
 {
     struct served_action *actions = mem_calloc((end - first) * LIMIT_CATALOG_ACTIONS, sizeof *actions);
@@ -112,26 +115,27 @@ static struct served_action *merge_actions(const struct survey *survey, uint32_t
     return actions;
 }
 
-/* --- the list ----------------------------------------------------------------------------------------------------- */
+/* --- Listing ------------------------------------------------------------------------------------------------------ */
 
-/* The cursor is a place, and no name: the last one that was looked at may be none of the caller's business. Its upper half
- * is the resource's first entry, its lower half how many of its actions are done. */
+/* The cursor is a position rather than a name, because the caller may not be allowed to see the last examined name. Its
+ * upper half is the resource's first entry, and its lower half is the number of that resource's actions already
+ * processed. */
 bool store_list_offers(const struct store *store, const struct store_previewer *who, int64_t now_ms, uint64_t *cursor,
                        void (*visit)(void *arg, const struct offer *offer), void *arg)
 {
     struct survey survey = survey_begin(store, who, now_ms);
     uint32_t first = (uint32_t)(*cursor >> 32), done = (uint32_t)*cursor;
-    while (first < survey.n_served && has_time(&survey)) {
+    while (first < survey.n_served && has_budget(&survey)) {
         const uint32_t end = end_of_resource(&survey, first);
         uint32_t n;
         struct served_action *actions = merge_actions(&survey, first, end, &n);
-        for (; done < n && has_time(&survey); done++) {
+        for (; done < n && has_budget(&survey); done++) {
             struct offer offer = {.resource = survey.served[first].entry.resource,
                                   .action = actions[done].name,
                                   .connectable = actions[done].connects,
                                   .offline = actions[done].away};
             struct grant grant;
-            if (!may_ask(&survey, offer.resource, offer.action, &offer.access_preview))
+            if (!may_request(&survey, offer.resource, offer.action, &offer.access_preview))
                 continue;
             if (offer.access_preview.availability == AVAILABILITY_GRANTED &&
                 store_get(store, offer.access_preview.grant_id, &grant))
@@ -149,7 +153,7 @@ bool store_list_offers(const struct store *store, const struct store_previewer *
     return first < survey.n_served;
 }
 
-/* --- whether the catalogs are all there is ------------------------------------------------------------------------ */
+/* --- Completeness of the catalogs --------------------------------------------------------------------------------- */
 
 static bool has_catalog(const struct store *store, struct slice id)
 {
@@ -161,21 +165,23 @@ struct asking {
     bool connects;
 };
 
-static bool has_told(void *arg, const struct point *point)
+static bool has_reported_catalog(void *arg, const struct point *point)
 {
     const struct asking *asking = arg;
     return (asking->connects && point->address.len == 0) || has_catalog(asking->store, point->id);
 }
 
-/* Whether a point without a catalog guards the resource. `connects`: one that has an address. */
-static bool has_silent_point(const struct store *store, struct slice resource, bool connects)
+/* Returns true if a point without a catalog guards the resource. With `connects`, only points with an address count. */
+static bool has_point_without_catalog(const struct store *store, struct slice resource, bool connects)
 {
-    return !store_points_over(store, resource, has_told, &(struct asking){store, connects});
+    return !store_points_over(store, resource, has_reported_catalog, &(struct asking){store, connects});
 }
 
-/* Whether all who may guard the resource have said what they serve. That they don't serve it at all (`is_served` false)
- * counts only inside a scope that an operator has named ("everything" is no such scope), or where nobody may guard it
- * and it `has_near` name: `lapse run` needs no point, so a name that is like no other may well be meant. */
+/* Returns true if all enforcers that may guard the resource have reported their catalogs. If no catalog lists the
+ * resource (`is_served` is false), that is conclusive in only two cases:
+ * - The resource is inside a scope that an operator has named. The scope of all resources does not count.
+ * - No enforcer may guard the resource, and a similar name exists (`has_near`). `lapse run` needs no enforcement point,
+ *   so a name that resembles no other may be intended. */
 static bool is_complete(const struct store *store, struct slice resource, bool is_served, bool has_near)
 {
     struct role_binding binding;
@@ -194,9 +200,9 @@ static bool is_complete(const struct store *store, struct slice resource, bool i
     return is_inside || (n == 0 && has_near);
 }
 
-/* --- one question ------------------------------------------------------------------------------------------------- */
+/* --- Finding one offer -------------------------------------------------------------------------------------------- */
 
-static bool serves(const struct survey *survey, struct slice resource, struct slice action, bool connects)
+static bool is_in_catalogs(const struct survey *survey, struct slice resource, struct slice action, bool connects)
 {
     for (const struct served *served = survey->served; served < ARRAY_END(survey->served, survey->n_served); served++) {
         if ((connects && !served->connects) || !resource_covers(resource, served->entry.resource))
@@ -208,21 +214,22 @@ static bool serves(const struct survey *survey, struct slice resource, struct sl
     return false;
 }
 
-/* The caller's offers on the resource of entry `first`; at most `most`. */
+/* Collects at most `most` of the caller's offers on the resource of entry `first`. */
 static uint32_t find_actions(struct survey *survey, uint32_t first, bool connects, struct slice *actions, uint32_t most)
 {
     struct access_preview access_preview;
     uint32_t n = 0, n_served;
     struct served_action *served = merge_actions(survey, first, end_of_resource(survey, first), &n_served);
-    for (uint32_t i = 0; i < n_served && n < most && has_time(survey); i++)
+    for (uint32_t i = 0; i < n_served && n < most && has_budget(survey); i++)
         if ((served[i].connects || !connects) &&
-            may_ask(survey, survey->served[first].entry.resource, served[i].name, &access_preview))
+            may_request(survey, survey->served[first].entry.resource, served[i].name, &access_preview))
             actions[n++] = served[i].name;
     free(served);
     return n;
 }
 
-/* "orders" is near "db/prod/orders", too. Among several that are equally near the first is taken. */
+/* Suggests a similar resource. The last path segment also counts, so "orders" is similar to "db/prod/orders". The first
+ * of several equally similar names is chosen. */
 static void suggest_resource(struct survey *survey, const struct offer_question *question,
                              char text[LIMIT_RESOURCE + 32])
 {
@@ -246,51 +253,53 @@ static void suggest_resource(struct survey *survey, const struct offer_question 
     }
 }
 
-#define SAY(answer, ...) (void)snprintf((answer)->message, sizeof(answer)->message, __VA_ARGS__)
+#define SET_MESSAGE(answer, ...) (void)snprintf((answer)->message, sizeof(answer)->message, __VA_ARGS__)
 
-static void say_actions(const struct offer_question *question, struct slice action, bool is_absent,
-                        struct offer_answer *answer)
+static void describe_actions(const struct offer_question *question, struct slice action, bool is_absent,
+                             struct offer_answer *answer)
 {
     char list[LIMIT_CATALOG_ACTIONS * (LIMIT_ACTION + 2) + 1] = "";
     size_t len = 0;
     for (uint32_t i = 0; i < answer->n_actions; i++)
         len += (size_t)snprintf(list + len, sizeof list - len, "%s%.*s", i == 0 ? "" : ", ", SHOWN(answer->actions[i]));
     if (is_absent)
-        SAY(answer, "%.*s has no action %.*s%s%s", SHOWN(question->resource), SHOWN(action),
-            len > 0 ? "; you may ask for: " : "", list);
+        SET_MESSAGE(answer, "%.*s has no action %.*s%s%s", SHOWN(question->resource), SHOWN(action),
+                    len > 0 ? "; you may ask for: " : "", list);
     else
-        SAY(answer, "on %.*s you may ask for: %s", SHOWN(question->resource), list);
+        SET_MESSAGE(answer, "on %.*s you may ask for: %s", SHOWN(question->resource), list);
 }
 
-/* `action` is not among the caller's offers; empty: none was named, and they have none. */
-static void explain(struct survey *survey, const struct offer_question *question, struct slice action,
-                    struct offer_answer *answer)
+/* Explains why `action` is not among the caller's offers. It is empty if the caller named no action and has no offers
+ * on the resource. */
+static void explain_missing_offer(struct survey *survey, const struct offer_question *question, struct slice action,
+                                  struct offer_answer *answer)
 {
     const struct store *store = survey->store;
     const struct slice resource = question->resource, any = {0};
     char near[LIMIT_RESOURCE + 32];
     struct access_preview access_preview;
-    const bool is_silent = has_silent_point(store, resource, question->connectable);
-    const bool is_served = serves(survey, resource, any, question->connectable);
-    const bool may_know = action.len > 0 && may_ask(survey, resource, action, &access_preview);
-    if (may_know && serves(survey, resource, action, question->connectable))
+    const bool is_silent = has_point_without_catalog(store, resource, question->connectable);
+    const bool is_served = is_in_catalogs(survey, resource, any, question->connectable);
+    const bool may_know = action.len > 0 && may_request(survey, resource, action, &access_preview);
+    if (may_know && is_in_catalogs(survey, resource, action, question->connectable))
         return;
     suggest_resource(survey, question, near);
     if (may_know && !is_silent)
         answer->missing = question->connectable || is_complete(store, resource, is_served, near[0] != '\0');
     if (answer->missing && is_served)
-        say_actions(question, action, true, answer);
-    else if (answer->missing && question->connectable && serves(survey, resource, any, false))
-        SAY(answer,
+        describe_actions(question, action, true, answer);
+    else if (answer->missing && question->connectable && is_in_catalogs(survey, resource, any, false))
+        SET_MESSAGE(
+            answer,
             "%.*s is not behind a `lapse proxy` with an address; ask with `lapse request`, then use your own client",
             SHOWN(resource));
     else if (answer->missing)
-        SAY(answer, "%s serves %.*s%s", question->connectable ? "no `lapse proxy`" : "no enforcement point",
-            SHOWN(resource), near);
+        SET_MESSAGE(answer, "%s serves %.*s%s", question->connectable ? "no `lapse proxy`" : "no enforcement point",
+                    SHOWN(resource), near);
     else if (answer->n_actions > 0 && !may_know && question->connectable)
-        say_actions(question, action, false, answer);
+        describe_actions(question, action, false, answer);
     else if (answer->n_actions == 0 && !(may_know && is_silent) && near[0] != '\0')
-        SAY(answer, "%.*s is not in the list of what you may open%s", SHOWN(resource), near);
+        SET_MESSAGE(answer, "%.*s is not in the list of what you may open%s", SHOWN(resource), near);
 }
 
 void store_find_offer(const struct store *store, const struct store_previewer *who, int64_t now_ms,
@@ -305,15 +314,15 @@ void store_find_offer(const struct store *store, const struct store_previewer *w
         answer->n_actions = find_actions(&survey, first, question->connectable, answer->actions, LIMIT_CATALOG_ACTIONS);
     struct slice rest = question->actions, action = {0};
     if (rest.len == 0 && answer->n_actions == 0)
-        explain(&survey, question, action, answer);
+        explain_missing_offer(&survey, question, action, answer);
     while (answer->message[0] == '\0' && scope_next(&rest, &action)) {
         uint32_t i = 0;
         while (i < answer->n_actions && !slice_equal(answer->actions[i], action))
             i++;
         if (i < answer->n_actions)
             continue;
-        /* One is enough: each takes a walk over all points. */
-        explain(&survey, question, action, answer);
+        /* Explain only one action, because each explanation scans all points. */
+        explain_missing_offer(&survey, question, action, answer);
         break;
     }
     free(survey.served);

@@ -1,4 +1,4 @@
-/* Questions about points and sessions. About barriers: barrier_steps.c. */
+/* Queries about enforcement points and sessions. barrier_steps.c has the queries about barriers. */
 #include "store/lookup/lock_lookup.h"
 
 bool store_point_is_locked(const struct store *store, struct slice id)
@@ -84,7 +84,7 @@ bool store_session_get(const struct store *store, struct random_id id, struct se
     return true;
 }
 
-/* A point's sessions are in no order, so the next ones are picked out of all. */
+/* A point's sessions are unordered, so each batch is selected by scanning all of them. */
 #define SESSIONS_AT_ONCE 512u
 
 static int compare_ids(const struct random_id *a, const struct random_id *b)
@@ -92,7 +92,7 @@ static int compare_ids(const struct random_id *a, const struct random_id *b)
     return memcmp(a->bytes, b->bytes, sizeof a->bytes);
 }
 
-/* Puts the item in its place among the smallest ids. */
+/* Inserts the item into the sorted array of the smallest IDs. */
 static void keep_smallest(const struct sessions *sessions, uint32_t item, uint32_t *items, uint32_t *n)
 {
     const struct random_id *id = &session_at(sessions, item)->id;

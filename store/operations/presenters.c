@@ -1,10 +1,10 @@
-/* A door speaks for whom it has seen; and anybody may learn what a request of theirs would come to.
+/* Requests that an enforcement point submits for a presenter that it has authenticated, and previews of requests.
  *
- *   door guards it? --> login and token live? --> the command becomes the presenter's --> what do they have already?
- *     REQUEST   the same is undecided or live: that is the outcome; otherwise apply_request()
- *     preview   HAS or WAITS; otherwise request_check(), which changes nothing
+ *   point guards the resource? --> login and token live? --> presenter becomes the principal --> find its grants
+ *     REQUEST   an equivalent grant is undecided or live: that is the outcome; otherwise apply_request()
+ *     preview   GRANTED or PENDING; otherwise request_check(), which changes nothing
  *
- * So there is one way to decide a request, whoever sends it. */
+ * All requests are therefore decided by the same code, regardless of their sender. */
 #include "store/operations/presenters.h"
 
 #include "store/grants/token_index.h"
@@ -18,12 +18,12 @@
 #include "store/tasks/task_requests.h"
 #include "store/tasks/tasks.h"
 
-/* A preview asks for this long, so that no limit of time is in its way. */
+/* The duration that a preview requests. It is short, so that no time limit rejects it. */
 #define PREVIEW_MS 1000
 
-/* --- whom the door has seen --------------------------------------------------------------------------------------- */
+/* --- The presenter ------------------------------------------------------------------------------------------------ */
 
-static lapse_result check_door(struct apply *apply)
+static lapse_result check_enforcer(struct apply *apply)
 {
     const struct store *store = apply->store;
     const struct command *command = apply->command;
@@ -38,11 +38,11 @@ static lapse_result check_door(struct apply *apply)
     return lapse_ok();
 }
 
-/* Makes `as`, a copy of the door's command, the presenter's own. */
-static lapse_result take_presenter(struct apply *apply, struct command *as)
+/* Turns `as`, a copy of the enforcement point's command, into a command of the presenter. */
+static lapse_result switch_to_presenter(struct apply *apply, struct command *as)
 {
     const struct store *store = apply->store;
-    lapse_result result = check_door(apply);
+    lapse_result result = check_enforcer(apply);
     if (!lapse_is_ok(result))
         return result;
     as->principal = as->request.terms.subject;
@@ -60,7 +60,7 @@ static lapse_result take_presenter(struct apply *apply, struct command *as)
     return locks_permit(apply, store_string(store, store_record(store, slot)->requester), (struct slice){0});
 }
 
-/* That of the token's grant; zero: none. */
+/* Returns the task ID of the token's grant, or zero. */
 static struct grant_id task_of_token(const struct apply *apply)
 {
     struct grant terms;
@@ -70,9 +70,10 @@ static struct grant_id task_of_token(const struct apply *apply)
     return terms.task_id;
 }
 
-/* Who requests a grant for somebody else can hold its token. They must not become that other one by it. A helper is the
- * exception: its token reaches nothing outside of the task, and nobody in the task approves what it asks for. */
-static bool token_speaks_for_subject(const struct apply *apply)
+/* Returns true if the token may be used to act as its subject. A principal that requests a grant for another subject
+ * can hold its token, and must not be able to impersonate that subject. A helper's token is the exception: it gives no
+ * access outside the task, and no member of the task can approve its requests. */
+static bool token_acts_as_subject(const struct apply *apply)
 {
     if (apply->token_slot == 0)
         return true;
@@ -85,23 +86,24 @@ static bool token_speaks_for_subject(const struct apply *apply)
 
 static lapse_result check_token(struct apply *apply)
 {
-    if (token_speaks_for_subject(apply))
+    if (token_acts_as_subject(apply))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                       "somebody else has requested this token's grant, so it allows nothing but that grant; ask its "
                       "requester for more");
 }
 
-/* --- what they have ----------------------------------------------------------------------------------------------- */
+/* --- The subject's existing grants -------------------------------------------------------------------------------- */
 
-/* Slots; 0: none. */
+/* The slots of existing grants; 0 means none. */
 struct holdings {
     uint32_t has, waits, part;
-    uint32_t stopped;                             /* denied or revoked last, by somebody else */
-    uint64_t stopped_revision, approved_revision; /* of that, and of the last yes of an approver */
+    uint32_t stopped;                             /* The latest grant that another principal denied or revoked. */
+    uint64_t stopped_revision, approved_revision; /* Revisions of that event and of the latest manual approval. */
 };
 
-/* `shown` NULL: for a door's request, which is the same as one that is bound in the same way. */
+/* Returns true if the grant's binding fits the presenter. `shown` is NULL for an enforcement point's request, which is
+ * equivalent to an earlier one with the same binding. */
 static bool is_presented(const struct grant *grant, const struct grant *terms, const struct grant_query *shown)
 {
     const struct grant_binding *has = &grant->binding, *asked = &terms->binding;
@@ -115,7 +117,8 @@ static bool is_presented(const struct grant *grant, const struct grant *terms, c
     return shown->subject.len == 0 || grant_allows(grant, &query, 0) != GRANT_BINDING_MISSING;
 }
 
-/* A token of a task opens only that task's grants. And a new task doesn't inherit what was denied in an old one. */
+/* A task's token gives access only to that task's grants. A new task does not inherit the denials of an earlier
+ * task. */
 static bool counts_here(const struct apply *apply, const struct grant *grant)
 {
     const struct grant_id own = task_of_token(apply);
@@ -126,7 +129,8 @@ static bool counts_here(const struct apply *apply, const struct grant *grant)
                                                 tasks_state_at(apply->store, &task, apply->now_ms) == TASK_ACTIVE);
 }
 
-static void consider(const struct apply *apply, uint32_t slot, const struct grant_query *shown, struct holdings *found)
+static void classify_grant(const struct apply *apply, uint32_t slot, const struct grant_query *shown,
+                           struct holdings *found)
 {
     const struct grant *terms = &apply->command->request.terms;
     struct grant grant;
@@ -142,24 +146,24 @@ static void consider(const struct apply *apply, uint32_t slot, const struct gran
     if (covers && grant.n_approvals > 0 && grant.approved_revision > found->approved_revision)
         found->approved_revision = grant.approved_revision;
     if (state == GRANT_DENIED || state == GRANT_REVOKED) {
-        /* One that a revocation of many has taken has no end of its own yet. */
-        const bool is_told = grant.state == state;
-        const uint64_t revision = is_told ? grant.ended_revision : apply->store->revision;
+        /* A grant that a bulk revocation covers may not have its own final event yet. */
+        const bool is_recorded = grant.state == state;
+        const uint64_t revision = is_recorded ? grant.ended_revision : apply->store->revision;
         const bool by_other = grant.ended_by.len > 0 && !slice_equal(grant.ended_by, grant.subject);
-        if ((by_other || !is_told) && revision > found->stopped_revision) {
+        if ((by_other || !is_recorded) && revision > found->stopped_revision) {
             found->stopped = slot;
             found->stopped_revision = revision;
         }
     }
     if (grant_state_is_ended(state) || (grant.max_uses > 0 && grant.uses == grant.max_uses) ||
-        tasks_used_up(apply->store, &grant) || (slot != apply->token_slot && !token_speaks_for_subject(apply)) ||
+        tasks_used_up(apply->store, &grant) || (slot != apply->token_slot && !token_acts_as_subject(apply)) ||
         !is_presented(&grant, terms, shown))
         return;
-    /* The newest is taken. */
+    /* The newest grant takes precedence. */
     *(!covers ? &found->part : state == GRANT_ACTIVE ? &found->has : &found->waits) = slot;
 }
 
-/* Looks at the subject's first LIMIT_POLICY_LOOKS grants. Returns how many it has. */
+/* Examines the subject's first LIMIT_POLICY_LOOKS grants. Returns the number of all of its grants. */
 static uint32_t find_holdings(const struct apply *apply, const struct grant_query *shown, struct holdings *found)
 {
     const struct store *store = apply->store;
@@ -171,7 +175,7 @@ static uint32_t find_holdings(const struct apply *apply, const struct grant_quer
     for (uint32_t slot = list->head, n = 0; slot != 0 && n < LIMIT_POLICY_LOOKS;
          slot = index_next(store, INDEX_SUBJECT, list->string, slot), n++)
         if (resource_overlaps(store_string(store, store_record(store, slot)->resource), terms->resource))
-            consider(apply, slot, shown, found);
+            classify_grant(apply, slot, shown, found);
     if (found->approved_revision > found->stopped_revision)
         found->stopped = 0;
     return list->count;
@@ -199,11 +203,11 @@ static lapse_result request_as_presenter(struct apply *apply)
 
 lapse_result presenters_request(struct apply *apply)
 {
-    const struct command *doors = apply->command;
-    if (doors->request.terms.requested_via.len == 0)
+    const struct command *original = apply->command;
+    if (original->request.terms.requested_via.len == 0)
         return apply_request(apply);
-    struct command as = *doors;
-    lapse_result result = take_presenter(apply, &as);
+    struct command as = *original;
+    lapse_result result = switch_to_presenter(apply, &as);
     apply->command = &as;
     if (lapse_is_ok(result))
         result = logins_permit(apply);
@@ -211,13 +215,13 @@ lapse_result presenters_request(struct apply *apply)
         result = check_token(apply);
     if (lapse_is_ok(result))
         result = request_as_presenter(apply);
-    apply->command = doors; /* its key is remembered */
+    apply->command = original; /* The request key of the original command is remembered. */
     return result;
 }
 
-/* --- previews ----------------------------------------------------------------------------------------------------- */
+/* --- Previews ----------------------------------------------------------------------------------------------------- */
 
-static void tell_steps(const struct grant *grant, struct access_preview *access_preview)
+static void copy_steps(const struct grant *grant, struct access_preview *access_preview)
 {
     access_preview->n_steps = grant->n_steps;
     memcpy(access_preview->steps, grant->steps, grant->n_steps * sizeof grant->steps[0]);
@@ -246,7 +250,7 @@ static lapse_result preview_request(struct apply *apply, struct access_preview *
     access_preview->availability =
         grant_approvals_needed(&terms) > 0 ? AVAILABILITY_NEEDS_APPROVAL : AVAILABILITY_AUTOMATIC;
     access_preview->needs_manual_approval = terms.needs_manual_approval;
-    tell_steps(&terms, access_preview);
+    copy_steps(&terms, access_preview);
     if (rule == NULL)
         return result;
     access_preview->max_uses = rule->max_uses;
@@ -260,13 +264,15 @@ static lapse_result preview_request(struct apply *apply, struct access_preview *
     return result;
 }
 
-static uint32_t preview(struct apply *apply, const struct grant_query *shown, struct access_preview *access_preview)
+static uint32_t build_preview(struct apply *apply, const struct grant_query *shown,
+                              struct access_preview *access_preview)
 {
     const struct command *command = apply->command;
     const struct slice resource = command->request.terms.resource;
     struct holdings found;
     struct grant grant;
-    /* A lock on a part of a subtree leaves the other parts: so it is asked about a path in it that nobody has. */
+    /* A lock on a part of a subtree does not affect the other parts, so check a path in the subtree that cannot
+     * exist. */
     char path[LIMIT_PATH];
     memcpy(path, resource.data, resource.len);
     if (path[resource.len - 1] == '*')
@@ -285,7 +291,7 @@ static uint32_t preview(struct apply *apply, const struct grant_query *shown, st
                                     .resource = grant.resource,
                                     .max_uses = grant.max_uses};
         if (own != found.has)
-            tell_steps(&grant, access_preview);
+            copy_steps(&grant, access_preview);
         return looked;
     }
     if (found.stopped != 0)
@@ -302,20 +308,20 @@ lapse_result store_preview(const struct store *store, const struct store_preview
                            struct slice action, int64_t now_ms, struct access_preview *access_preview, uint32_t *looked,
                            struct lapse_error *error)
 {
-    const bool is_door = who->presenter.subject.len > 0;
+    const bool has_presenter = who->presenter.subject.len > 0;
     struct command command = {.type = COMMAND_REQUEST,
                               .principal = who->caller,
                               .login = who->login,
                               .request = {.presented_login = who->presenter.key,
                                           .presented_token = who->presenter.token_sha256,
-                                          .terms = {.subject = is_door ? who->presenter.subject : who->caller,
-                                                    .requested_via = is_door ? who->caller : (struct slice){0},
+                                          .terms = {.subject = has_presenter ? who->presenter.subject : who->caller,
+                                                    .requested_via = has_presenter ? who->caller : (struct slice){0},
                                                     .resource = resource,
                                                     .actions = {action},
                                                     .n_actions = 1,
                                                     .duration_ms = PREVIEW_MS}}};
     struct store_outcome outcome = {0};
-    /* With `asks` nothing is written but scratch memory. */
+    /* With `asks` set, only scratch memory is written. */
     struct apply apply = {.store = (struct store *)(uintptr_t)store,
                           .command = &command,
                           .now_ms = max_i64(now_ms, store->time_ms),
@@ -323,9 +329,9 @@ lapse_result store_preview(const struct store *store, const struct store_preview
                           .asks = true,
                           .previews = true,
                           .any_login = who->any_login};
-    lapse_result result = is_door ? take_presenter(&apply, &command) : lapse_ok();
+    lapse_result result = has_presenter ? switch_to_presenter(&apply, &command) : lapse_ok();
     if (lapse_is_ok(result))
-        *looked += preview(&apply, &who->presenter, access_preview);
+        *looked += build_preview(&apply, &who->presenter, access_preview);
     *error = outcome.error;
     if (lapse_is_ok(result) && access_preview->availability <= AVAILABILITY_PARTIAL)
         access_preview->refusal = slice_str(error->message);

@@ -10,23 +10,24 @@
 struct grant_id store_extension(const struct store *store, struct grant_id id)
 {
     uint32_t slot = slot_find(store, id), next = slot == 0 ? 0 : extension_next(store, slot);
-    /* Requests that came to nothing have the states from DENIED on. */
+    /* The states from DENIED on are those of requests that were never granted. */
     return next == 0 || store_record(store, next)->state >= GRANT_DENIED ? (struct grant_id){{0}}
                                                                          : store_record(store, next)->id;
 }
 
 /* Listing
  *
- *   cursor:  way (3 bits) | slot of the last grant looked at (24) | low bits of its order in the list (37)
+ *   cursor:  method (3 bits) | slot of the last examined grant (24) | low bits of its sort key in the list (37)
  *
- * The way is chosen by the first call and kept by the others. Along a list, the slot finds the place again at once; if
- * that grant has left meanwhile, the order does, by walking from the head. A list too long for such a walk is not used:
- * looking at all slots in their order, which needs no place to be found, then costs little more. */
+ * The first call chooses the scan method (enum way), and later calls keep it. On a list, the slot gives the position
+ * immediately. If that grant has been removed, the position is found from the sort key by walking from the head. A list
+ * that is too long for such a walk is not used. Scanning all slots in order needs no search for the position, and then
+ * costs little more. */
 enum way {
     WAY_NONE = 0,
     WAY_SLOTS = 1,
     WAY_CHILDREN = 2,
-    WAY_INDEX = 3, /* + enum index_kind */
+    WAY_INDEX = 3, /* Plus an enum index_kind. */
 };
 _Static_assert(WAY_INDEX + INDEX_KINDS <= 8, "three bits");
 
@@ -41,7 +42,7 @@ struct walk {
     const struct store_filter *filter;
     uint32_t way;
     const struct index_list *list;
-    uint32_t parent; /* slot */
+    uint32_t parent; /* The parent's slot. */
 };
 
 static struct slice filter_member(const struct store_filter *filter, enum index_kind kind)
@@ -62,7 +63,7 @@ static struct slice filter_member(const struct store_filter *filter, enum index_
     }
 }
 
-/* Chooses the shortest way; false when nothing can match. */
+/* Chooses the cheapest scan method. Returns false if no grant can match. */
 static bool choose_way(struct walk *walk)
 {
     uint32_t best = INDEX_COUNT_MAX + 1;
@@ -86,7 +87,7 @@ static bool choose_way(struct walk *walk)
     return true;
 }
 
-/* Finds the list or the parent of this way again; false when it has gone. */
+/* Looks up the list or the parent for the scan method. Returns false if it no longer exists. */
 static bool enter_way(struct walk *walk)
 {
     if (walk->way == WAY_CHILDREN)
@@ -115,9 +116,9 @@ static uint32_t next_along(const struct walk *walk, uint32_t slot)
     return index_next(walk->store, (enum index_kind)(walk->way - WAY_INDEX), walk->list->string, slot);
 }
 
-/* Whether the grant in `slot` is the one that the cursor remembers. Its order is a revision of its own, so no other
- * grant of this list has it. */
-static bool is_place(const struct walk *walk, uint32_t slot, uint64_t order)
+/* Returns true if the grant in `slot` is the one that the cursor refers to. Its sort key is one of its own revisions,
+ * so no other grant in the list has the same key. */
+static bool is_cursor_grant(const struct walk *walk, uint32_t slot, uint64_t order)
 {
     if (slot == 0 || slot >= walk->store->records.n_items || store_record(walk->store, slot)->state == GRANT_NONE)
         return false;
@@ -128,13 +129,13 @@ static bool is_place(const struct walk *walk, uint32_t slot, uint64_t order)
     return index_holds(walk->store, (enum index_kind)(walk->way - WAY_INDEX), walk->list->string, slot);
 }
 
-static uint32_t resume(const struct walk *walk, uint64_t cursor)
+static uint32_t resume_scan(const struct walk *walk, uint64_t cursor)
 {
     uint64_t order = cursor & ORDER_MASK;
     uint32_t slot = (uint32_t)(cursor >> ORDER_BITS & SLOT_MASK);
-    if (is_place(walk, slot, order))
+    if (is_cursor_grant(walk, slot, order))
         return next_along(walk, slot);
-    /* Revisions closer than 2^36 compare rightly by their low bits. */
+    /* The low bits order two revisions correctly if they differ by less than 2^36. */
     slot = next_along(walk, 0);
     while (slot != 0 && ((order_of(walk, slot) - order - 1) & ORDER_MASK) >> (ORDER_BITS - 1) != 0)
         slot = next_along(walk, slot);
@@ -146,8 +147,8 @@ static uint64_t cursor_make(uint32_t way, uint64_t slot, uint64_t order)
     return (uint64_t)way << (ORDER_BITS + SLOT_BITS) | (slot & SLOT_MASK) << ORDER_BITS | (order & ORDER_MASK);
 }
 
-/* Shows the grant to the visitor if it matches; false to stop. */
-static bool look_at(const struct walk *walk, uint32_t slot, store_visit_cb visit, void *arg)
+/* Passes the grant to the visitor if it matches. Returns false to stop. */
+static bool visit_if_matches(const struct walk *walk, uint32_t slot, store_visit_cb visit, void *arg)
 {
     struct grant grant;
     const struct record *record = store_record(walk->store, slot);
@@ -160,22 +161,22 @@ static bool look_at(const struct walk *walk, uint32_t slot, store_visit_cb visit
 static bool list_slots(const struct walk *walk, uint64_t *cursor, uint32_t scan_max, store_visit_cb visit, void *arg)
 {
     uint32_t n_slots = walk->store->records.n_items;
-    uint64_t slot = (*cursor & ORDER_MASK) + 1; /* the order of slots is their number */
-    bool go_on = true;
-    for (; go_on && scan_max > 0 && slot < n_slots; slot++, scan_max--)
+    uint64_t slot = (*cursor & ORDER_MASK) + 1; /* The sort key of a slot is its number. */
+    bool should_continue = true;
+    for (; should_continue && scan_max > 0 && slot < n_slots; slot++, scan_max--)
         if (store_record(walk->store, (uint32_t)slot)->state != GRANT_NONE)
-            go_on = look_at(walk, (uint32_t)slot, visit, arg);
+            should_continue = visit_if_matches(walk, (uint32_t)slot, visit, arg);
     *cursor = cursor_make(WAY_SLOTS, 0, slot - 1);
     return slot < n_slots;
 }
 
 static bool list_along(const struct walk *walk, uint64_t *cursor, uint32_t scan_max, store_visit_cb visit, void *arg)
 {
-    uint32_t slot = (*cursor & ORDER_MASK) == 0 ? next_along(walk, 0) : resume(walk, *cursor);
-    bool go_on = true;
-    for (; go_on && scan_max > 0 && slot != 0; scan_max--) {
+    uint32_t slot = (*cursor & ORDER_MASK) == 0 ? next_along(walk, 0) : resume_scan(walk, *cursor);
+    bool should_continue = true;
+    for (; should_continue && scan_max > 0 && slot != 0; scan_max--) {
         *cursor = cursor_make(walk->way, slot > SLOT_MASK ? 0 : slot, order_of(walk, slot));
-        go_on = look_at(walk, slot, visit, arg);
+        should_continue = visit_if_matches(walk, slot, visit, arg);
         slot = next_along(walk, slot);
     }
     return slot != 0;
@@ -195,17 +196,19 @@ bool store_list(const struct store *store, const struct store_filter *filter, ui
 
 /* Checking
  *
- * The grants are looked at for one that allows the query, and, only when there is none, once more for an ended one that
- * would have. So somebody who is refused hears of the grant that they have just lost, and not of another one. */
+ * The first pass searches the live grants for one that allows the query. If there is none, a second pass searches for
+ * an ended grant that would have allowed it. A denied user is therefore shown the grant that has just ended, rather
+ * than an unrelated grant. */
 
 struct search {
     const struct store *store;
     const struct grant_query *query;
     int64_t now_ms;
-    bool ended; /* look at those, and at no others */
+    bool ended; /* Examine only ended grants instead of live grants. */
     enum grant_verdict verdict;
-    uint32_t slot;  /* 0: none yet */
-    uint64_t order; /* among equals the greatest wins: of those that allow by deadline, of the others the newest */
+    uint32_t slot; /* The best match so far, or 0. */
+    /* Breaks ties; the greatest wins. It is the deadline of an allowing grant, and otherwise the revision. */
+    uint64_t order;
 };
 
 static int rank_of(enum grant_verdict verdict)
@@ -213,11 +216,11 @@ static int rank_of(enum grant_verdict verdict)
     return verdict == GRANT_ALLOWS ? INT32_MAX : (int)verdict;
 }
 
-static enum grant_verdict judge(const struct search *search, uint32_t slot)
+static enum grant_verdict evaluate_grant(const struct search *search, uint32_t slot)
 {
     struct grant grant;
     slot_read(search->store, slot, &grant);
-    /* Its own end may still be due: it lost its parent, or was revoked with many others. */
+    /* The grant's own final event may still be pending, if its parent has ended or a bulk revocation covers it. */
     if (state_at(search->store, slot, search->now_ms) == GRANT_REVOKED)
         grant.state = GRANT_REVOKED;
     enum grant_verdict verdict = grant_allows(&grant, search->query, search->now_ms);
@@ -225,15 +228,15 @@ static enum grant_verdict judge(const struct search *search, uint32_t slot)
                                                                                                  : verdict;
 }
 
-static void consider(struct search *search, uint32_t slot)
+static void consider_grant(struct search *search, uint32_t slot)
 {
     const struct record *record = store_record(search->store, slot);
     bool ended = grant_state_is_ended((enum grant_state)record->state);
-    /* There may be many ended grants, and most are for something else. */
+    /* There may be many ended grants, and most of them are for other resources. */
     if (ended != search->ended ||
         (ended && !resource_covers(store_string(search->store, record->resource), search->query->resource)))
         return;
-    enum grant_verdict verdict = judge(search, slot);
+    enum grant_verdict verdict = evaluate_grant(search, slot);
     uint64_t order = u48_get(verdict == GRANT_ALLOWS ? record->deadline_ms : record->revision);
     int rank = rank_of(verdict), best = search->slot == 0 ? -1 : rank_of(search->verdict);
     if (rank < best || (rank == best && order <= search->order))
@@ -243,7 +246,7 @@ static void consider(struct search *search, uint32_t slot)
     search->order = order;
 }
 
-/* How many grants, of any subject, have a resource that covers the path. */
+/* Returns the number of grants, of any subject, whose resource covers the path. */
 static uint64_t count_resource(const struct store *store, struct slice resource)
 {
     struct patterns patterns;
@@ -268,22 +271,22 @@ static void check_resource(struct search *search, string_id subject)
         for (uint32_t slot = list == NULL ? 0 : list->head; slot != 0;
              slot = index_next(store, INDEX_RESOURCE, list->string, slot))
             if (store_record(store, slot)->subject == subject)
-                consider(search, slot);
+                consider_grant(search, slot);
     }
 }
 
 static void check_list(struct search *search, const struct index_list *list)
 {
-    /* A subject with many grants (a deploying service) is cheaper to find from the resource's side. */
+    /* For a subject with many grants, such as a deployment service, searching by resource is cheaper. */
     static const uint32_t few = 64;
     bool by_subject = list->count <= few || count_resource(search->store, search->query->resource) >= list->count;
     for (int i = 0; i < 2 && (search->slot == 0 || search->verdict != GRANT_ALLOWS); i++) {
         search->ended = i == 1;
         if (by_subject) {
-            /* Through the subject's grants. */
+            /* Search the subject's grants. */
             for (uint32_t slot = list->head; slot != 0;
                  slot = index_next(search->store, INDEX_SUBJECT, list->string, slot))
-                consider(search, slot);
+                consider_grant(search, slot);
         } else {
             check_resource(search, list->string);
         }
@@ -299,7 +302,8 @@ static void read_found(const struct search *search, struct grant *grant)
         grant->state = state_at(search->store, search->slot, search->now_ms);
 }
 
-/* By a bearer token only its own grant can allow anything. Without a subject the grant's subject is assumed. */
+/* With a bearer token, only the token's own grant can allow the query. If the query has no subject, the grant's subject
+ * is assumed. */
 static enum grant_verdict check_token(const struct store *store, const struct grant_query *query, int64_t now_ms,
                                       struct grant *grant, bool *found)
 {
@@ -313,7 +317,7 @@ static enum grant_verdict check_token(const struct store *store, const struct gr
     asked.requester = store_string(store, store_record(store, slot)->requester);
     if (locks_deny(store, &asked, now_ms))
         return GRANT_LOCKED;
-    search.verdict = judge(&search, slot);
+    search.verdict = evaluate_grant(&search, slot);
     read_found(&search, grant);
     *found = true;
     return search.verdict;

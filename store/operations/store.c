@@ -16,10 +16,10 @@
 #include "store/lookup/review_index.h"
 #include "store/operations/limits.h"
 
-/* Room for the encoding of one command, or of the terms that grants share. */
+/* Capacity for one encoded command, or for the encoded parameters that grants share. */
 #define SCRATCH_BYTES LIMIT_COMMAND_BYTES
-/* Room for one event: the largest has LIMIT_RECEIPTS_PER_COMMAND receipts with their reasons. */
-#define TOLD_BYTES (256u * 1024)
+/* Capacity for one encoded event. The largest has LIMIT_RECEIPTS_PER_COMMAND receipts with their reasons. */
+#define EVENT_BUFFER_BYTES (256u * 1024)
 
 const char *store_event_name(enum store_event_type type)
 {
@@ -129,11 +129,12 @@ struct store *store_new(const struct store_options *options)
     store->retention_ms = options->ended_retention_ms != 0 ? options->ended_retention_ms : LIMIT_ENDED_RETENTION_MS;
     uint32_t keys_max = options->request_ids_max != 0 ? options->request_ids_max : LIMIT_REQUEST_IDS;
     level_set(store, LEVEL_FIRST);
-    /* Secret: nobody can choose keys that collide in the hash tables. Neither order nor digests depend on it. */
+    /* The seed is secret, so that an attacker cannot choose keys that collide in the hash tables. No order or digest
+     * depends on it. */
     CHECK(getentropy(&store->seed, sizeof store->seed) == 0);
     buf_init(&store->scratch, SCRATCH_BYTES);
-    buf_init(&store->told, TOLD_BYTES);
-    buf_init(&store->receipts, TOLD_BYTES);
+    buf_init(&store->told, EVENT_BUFFER_BYTES);
+    buf_init(&store->receipts, EVENT_BUFFER_BYTES);
     slabs_init(&store->records, sizeof(struct record));
     strings_init(&store->strings, store->seed);
     keys_init(&store->keys, keys_max, store->seed);

@@ -56,10 +56,10 @@ lapse_result waiting_refuse_more(struct apply *apply, const struct grant *grant)
                : lapse_ok();
 }
 
-/* --- they are here ------------------------------------------------------------------------------------------------ */
+/* --- After the first login ---------------------------------------------------------------------------------------- */
 
-/* The reason is for the requester. It is cut between two characters. */
-static void end(struct apply *apply, uint32_t slot, struct slice subject)
+/* Denies the request, with a reason for the requester. The reason is truncated at a character boundary. */
+static void deny_request(struct apply *apply, uint32_t slot, struct slice subject)
 {
     char text[LIMIT_REASON];
     int len = snprintf(text, sizeof text, "%.*s has logged in for the first time: %s", SHOWN(subject),
@@ -71,7 +71,7 @@ static void end(struct apply *apply, uint32_t slot, struct slice subject)
     transition_end(apply, slot, transitions_find(COMMAND_DENY, GRANT_PENDING), (struct slice){0}, reason);
 }
 
-static void go_on(struct apply *apply, uint32_t slot)
+static void resume_request(struct apply *apply, uint32_t slot)
 {
     struct grant grant;
     struct decision decision;
@@ -87,7 +87,7 @@ static void go_on(struct apply *apply, uint32_t slot)
     if (lapse_is_ok(result) && complete)
         result = decision_make(apply, &grant, parent_index_parent(apply->store, slot), &decision);
     if (!lapse_is_ok(result)) {
-        end(apply, slot, grant.subject);
+        deny_request(apply, slot, grant.subject);
     } else if (complete) {
         transition_edit(apply, slot);
         decision_carry_out(apply, slot, &decision);
@@ -103,6 +103,6 @@ void waiting_go_on(struct apply *apply)
         next = index_next(store, INDEX_SUBJECT, apply->arrived, slot);
         if (is_pending(store, slot, apply->now_ms) &&
             !slice_equal(store_string(store, store_record(store, slot)->requester), subject))
-            go_on(apply, slot);
+            resume_request(apply, slot);
     }
 }

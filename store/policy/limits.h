@@ -13,12 +13,13 @@
 #define LIMIT_ROLE_EXPIRY_WARN_MS (21LL * 24 * 3600 * 1000)
 /* The last operator's binding is extended past its expiry by this much at a time, each time with an event. */
 #define LIMIT_ROLE_EXPIRY_KEPT_MS (24LL * 3600 * 1000)
-/* Rules of all policies. A request looks at each: 0.1 ms; 7 ms when each looks at the longest justification and refuses
- * it, and 74 ms with the worst possible pattern. */
+/* Maximum number of rules in all policies. A request examines each rule. That takes 0.1 ms, 7 ms if each rule checks
+ * and rejects the longest justification, and 74 ms with the worst possible pattern. */
 #define LIMIT_POLICY_RULES 4096u
 /* Maximum lifetime of an eligibility. */
 #define LIMIT_ELIGIBILITY_MS_MAX (366LL * 24 * 3600 * 1000)
-/* Eligibilities of one principal. A request looks at all of them, and an offboarding ends them in one command. */
+/* Maximum number of eligibilities of one principal. A request examines all of them, and an offboarding removes them in
+ * one command. */
 #define LIMIT_ELIGIBILITIES_PER_MEMBER 256u
 
 #endif

@@ -1,8 +1,9 @@
-/* Restoring a store from a snapshot's bytes. Nothing is trusted: each record is validated as if a client had sent it,
- * records must come in their order, and the counts and the digest at the end must be those of the restored state.
+/* Restores a store from a snapshot. The input is untrusted. Each record is validated as if a client had sent it,
+ * records must be in order, and the counts and the digest in the trailer must match the restored state.
  *
  *   feed: bytes -> whole records -> state (records, roles, keys)
- *   end:  state -> indexes in revision order, parent index, timers -> compare digest */
+ *   end:  check barriers -> compare digest -> build indexes in revision order, parent index and timers
+ */
 #include "store/snapshot/restore.h"
 
 #include <stdlib.h>
@@ -17,22 +18,22 @@
 #include "store/lookup/role_grants.h"
 #include "store/operations/object_kinds.h"
 
-/* Input is taken in such pieces, so that a snapshot that is handed over whole isn't copied whole. */
+/* Input is consumed in pieces of this size, so that a snapshot that is passed in one call is not copied as a whole. */
 #define PIECE_BYTES (64u * 1024)
-/* Tag and length of a record. */
+/* Maximum size of a record's tag and length. */
 #define PREFIX_BYTES_MAX 6u
 
 struct store_restore {
     struct store *store;
     struct buf pending;
-    uint64_t offset;      /* of the first pending byte */
-    uint32_t last_field;  /* of Snapshot */
-    lapse_result failure; /* sticky */
+    uint64_t offset;      /* Offset of the first pending byte. */
+    uint32_t last_field;  /* The last field number of the Snapshot message. */
+    lapse_result failure; /* Once set, it is returned by all later calls. */
     uint64_t n_roles, n_grants, n_keys, n_bulk_revocations, n_objects;
     struct restored_points points;
     struct grant_id last_id;
-    struct store_digest digest; /* as the trailer says */
-    uint32_t newer_level;       /* that this program doesn't know; 0: it does */
+    struct store_digest digest; /* The digest in the trailer. */
+    uint32_t newer_level;       /* The snapshot's feature level if this program does not support it, or 0. */
 };
 
 struct store_restore *store_restore_begin(const struct store_options *options)
@@ -52,8 +53,8 @@ void store_restore_abort(struct store_restore *restore)
     free(restore);
 }
 
-/* The fault is reported once, with its place; nothing can be fed afterwards. */
-static lapse_result damaged(struct store_restore *restore, const char *what, struct lapse_error *error)
+/* Reports the defect once, with its offset. No more input is accepted afterwards. */
+static lapse_result report_damage(struct store_restore *restore, const char *what, struct lapse_error *error)
 {
     restore->failure = lapse_failed(restore->newer_level != 0 ? LAPSE_FAILED_PRECONDITION : LAPSE_DATA_LOSS);
     if (restore->newer_level != 0)
@@ -68,7 +69,8 @@ static const char *read_header(struct store_restore *restore, struct slice bytes
     struct store *store = restore->store;
     struct snapshot_header header = {0};
     bool is_known = snapshot_header_read(bytes, &header);
-    /* What a newer program wrote isn't damage, whatever else is in it. The levels of earlier formats mean nothing. */
+    /* A snapshot from a newer version is not reported as corrupt, regardless of its content. The levels in earlier
+     * formats are meaningless. */
     const bool is_newer = header.format_version >= SNAPSHOT_FORMAT_VERSION && header.level > level_newest();
     restore->newer_level = is_newer ? header.level : 0;
     if (!is_known || restore->newer_level != 0)
@@ -173,15 +175,16 @@ static const char *read_key(struct store_restore *restore, struct slice bytes)
 
 static const char *read_trailer(struct store_restore *restore, struct slice bytes)
 {
-    struct snapshot_trailer told = {0};
-    if (!snapshot_trailer_read(bytes, &told))
+    struct snapshot_trailer trailer = {0};
+    if (!snapshot_trailer_read(bytes, &trailer))
         return "bad trailer";
-    if (told.roles != restore->n_roles || told.grants != restore->n_grants || told.request_keys != restore->n_keys ||
-        told.bulk_revocations != restore->n_bulk_revocations || told.points != restore->points.n_points ||
-        told.barriers != restore->points.n_barriers || told.receipts != restore->points.n_receipts ||
-        told.sessions != restore->points.n_sessions || told.objects != restore->n_objects)
+    if (trailer.roles != restore->n_roles || trailer.grants != restore->n_grants ||
+        trailer.request_keys != restore->n_keys || trailer.bulk_revocations != restore->n_bulk_revocations ||
+        trailer.points != restore->points.n_points || trailer.barriers != restore->points.n_barriers ||
+        trailer.receipts != restore->points.n_receipts || trailer.sessions != restore->points.n_sessions ||
+        trailer.objects != restore->n_objects)
         return "records are missing";
-    restore->digest = (struct store_digest){{told.digest_low, told.digest_high}};
+    restore->digest = (struct store_digest){{trailer.digest_low, trailer.digest_high}};
     return NULL;
 }
 
@@ -223,8 +226,8 @@ static const char *read_record(struct store_restore *restore, uint32_t number, s
     }
 }
 
-/* The size of the first record in `bytes`, with its tag and length. 0 when more bytes are needed to tell, SIZE_MAX when
- * the record is malformed. */
+/* Returns the size of the first record in `bytes`, including its tag and length. Returns 0 if more bytes are needed,
+ * and SIZE_MAX if the record is malformed. */
 static size_t record_size(struct slice bytes)
 {
     size_t length = 0, at = 1;
@@ -242,7 +245,7 @@ static size_t record_size(struct slice bytes)
     return (bytes.data[0] & 7) != WIRE_BYTES || length > LIMIT_SNAPSHOT_RECORD ? SIZE_MAX : at + 1 + length;
 }
 
-/* Reads the whole records that are pending. */
+/* Reads all complete records in the pending buffer. */
 static lapse_result read_pending(struct store_restore *restore, struct lapse_error *error)
 {
     size_t used = 0;
@@ -255,10 +258,10 @@ static lapse_result read_pending(struct store_restore *restore, struct lapse_err
         rest.len = size;
         struct wire_reader reader = wire_reader(size == SIZE_MAX ? (struct slice){0} : rest);
         if (size == SIZE_MAX || !wire_next(&reader, &field))
-            return damaged(restore, "not a record", error);
+            return report_damage(restore, "not a record", error);
         const char *why = read_record(restore, field.number, field.bytes);
         if (why != NULL)
-            return damaged(restore, why, error);
+            return report_damage(restore, why, error);
         used += size;
         restore->offset += size;
     }
@@ -284,7 +287,8 @@ lapse_result store_restore_feed(struct store_restore *restore, struct slice byte
 static bool digest_agrees(const struct store_restore *restore)
 {
 #ifdef FUZZING_BUILD_MODE_UNSAFE_FOR_PRODUCTION
-    /* A fuzzer has to get past this: whoever can write a snapshot can also write its digest. */
+    /* Fuzzers must be able to pass this check, because an attacker who can write a snapshot can also compute its
+     * digest. */
     (void)restore;
     return true;
 #else
@@ -293,12 +297,12 @@ static bool digest_agrees(const struct store_restore *restore)
 #endif
 }
 
-static lapse_result finish(struct store_restore *restore, struct lapse_error *error)
+static lapse_result finish_restore(struct store_restore *restore, struct lapse_error *error)
 {
     if (!lapse_is_ok(restore->failure))
         return lapse_fail(error, restore->failure.code, "snapshot is damaged; start again with another one");
     if (restore->last_field != DISK_SNAPSHOT_TRAILER || restore->pending.len > 0)
-        return damaged(restore, "it ends too early", error);
+        return report_damage(restore, "it ends too early", error);
     const char *why = restore_points_link(restore->store);
     if (why == NULL && !digest_agrees(restore))
         why = "its digest is another";
@@ -309,7 +313,7 @@ static lapse_result finish(struct store_restore *restore, struct lapse_error *er
     if (why == NULL)
         why = tokens_link(restore->store);
     if (why != NULL)
-        return damaged(restore, why, error);
+        return report_damage(restore, why, error);
     bulk_revocations_link(restore->store);
     role_grants_link(restore->store);
     movers_link(restore->store);
@@ -318,7 +322,7 @@ static lapse_result finish(struct store_restore *restore, struct lapse_error *er
 
 lapse_result store_restore_end(struct store_restore *restore, struct store **store, struct lapse_error *error)
 {
-    lapse_result result = finish(restore, error);
+    lapse_result result = finish_restore(restore, error);
     if (lapse_is_ok(result)) {
         *store = restore->store;
         restore->store = NULL;

@@ -1,6 +1,6 @@
-/* Points come before barriers, and barriers before their receipts: so each record can be judged when it comes, but
- * for the sums over a barrier's receipts. A new store hands out its items in order: point `i` of a snapshot is item
- * i + 1. */
+/* Points precede barriers, and barriers precede their receipts. Each record can therefore be validated when it is read,
+ * except for the totals over a barrier's receipts. A new store allocates its items in order, so point `i` of a snapshot
+ * is item i + 1. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -15,7 +15,7 @@ static bool is_past(const struct store *store, uint64_t time_ms)
     return time_ms <= (uint64_t)store->time_ms;
 }
 
-static bool is_told(const struct store *store, uint64_t revision)
+static bool is_valid_revision(const struct store *store, uint64_t revision)
 {
     return revision > 0 && revision <= store->revision;
 }
@@ -72,7 +72,8 @@ const char *restore_point(struct store *store, struct restored_points *read, str
     struct disk_point point = {0};
     if (!disk_point_read(bytes, &point) || !point_valid(&point))
         return "bad point";
-    if (point.revision <= read->revision || !is_told(store, point.revision) || !is_past(store, point.registered_ms))
+    if (point.revision <= read->revision || !is_valid_revision(store, point.revision) ||
+        !is_past(store, point.registered_ms))
         return "points out of order";
     if (points_find(&store->points, &point.instance) != 0)
         return "two points of one instance";
@@ -86,7 +87,7 @@ const char *restore_point(struct store *store, struct restored_points *read, str
     return NULL;
 }
 
-/* The point that registered at that revision; 0: there is none. */
+/* Returns the item of the point that registered at this revision, or 0. */
 static uint32_t find_point(const struct store *store, uint64_t revision)
 {
     uint32_t low = 1, high = store->points.items.n_items;
@@ -110,13 +111,13 @@ static bool has_track(const struct disk_barrier *barrier)
     return grant_id_is_zero(barrier->grant) || barrier->points > 0 || barrier->revision > barrier->id;
 }
 
-/* A barrier is done when it had to receive something, and not before. */
+/* Checks that the completion time and revision are consistent with the barrier's revision and points. */
 static bool done_valid(const struct store *store, const struct disk_barrier *barrier)
 {
     if (barrier->done_revision == 0)
         return barrier->done_ms == 0 && !barrier->untracked && (barrier->revision == 0) == (barrier->points == 0);
     return barrier->revision > 0 && barrier->done_revision >= barrier->revision &&
-           is_told(store, barrier->done_revision) && barrier->done_ms >= barrier->time_ms &&
+           is_valid_revision(store, barrier->done_revision) && barrier->done_ms >= barrier->time_ms &&
            is_past(store, barrier->done_ms) && (barrier->points == 0 || !barrier->untracked) &&
            (barrier->points > 0) == (barrier->done_revision > barrier->revision);
 }
@@ -140,7 +141,8 @@ static bool barrier_valid(const struct store *store, const struct disk_barrier *
     if (!has_track(barrier))
         return barrier->revision == 0 && barrier->done_revision == 0 && barrier->done_ms == 0;
     if (grant_id_is_zero(barrier->grant) || barrier->revision > barrier->id)
-        return (barrier->revision == 0 || (barrier->revision >= barrier->id && is_told(store, barrier->revision))) &&
+        return (barrier->revision == 0 ||
+                (barrier->revision >= barrier->id && is_valid_revision(store, barrier->revision))) &&
                done_valid(store, barrier);
     return barrier->revision == barrier->id && !barrier->untracked && done_valid(store, barrier);
 }
@@ -158,7 +160,7 @@ static void insert_track(struct store *store, uint32_t item, const struct disk_b
     barrier_at(barriers, item)->track = track;
     barriers->places += weight;
     if (barrier->done_revision != 0)
-        return; /* listed by restore_points_link() */
+        return; /* restore_points_link() adds it to the list of completed barriers. */
     place->untold = barrier->points == 0 ? NULL : mem_alloc(barrier->points * sizeof place->untold[0]);
     barriers->places_open += weight;
     barriers_append(barriers, &barriers->open, item);
@@ -184,7 +186,7 @@ static void insert_barrier(struct store *store, const struct disk_barrier *barri
         barriers_append(barriers, &barriers->plain, item);
 }
 
-static bool has_room(const struct store *store, const struct disk_barrier *barrier)
+static bool has_capacity(const struct store *store, const struct disk_barrier *barrier)
 {
     const struct barriers *barriers = &store->barriers;
     if (!has_track(barrier))
@@ -201,9 +203,9 @@ const char *restore_barrier(struct store *store, struct restored_points *read, s
     if (!disk_barrier_read(bytes, &barrier) || !barrier_valid(store, &barrier))
         return "bad barrier";
     uint64_t previous = read->n_barriers == 0 ? 0 : read->revision;
-    if (barrier.id <= previous || !is_told(store, barrier.id))
+    if (barrier.id <= previous || !is_valid_revision(store, barrier.id))
         return "barriers out of order";
-    if (!has_room(store, &barrier))
+    if (!has_capacity(store, &barrier))
         return "too many barriers";
     insert_barrier(store, &barrier);
     read->revision = barrier.id;
@@ -295,7 +297,7 @@ const char *restore_session(struct store *store, struct restored_points *read, s
     if (!disk_session_read(bytes, &session) || grant_id_is_zero(session.grant) || !is_past(store, session.started_ms) ||
         !lapse_is_ok(printable_validate(session.description, LIMIT_SESSION_DESCRIPTION, "description", NULL)))
         return "bad session";
-    /* The first one is above zero, too. */
+    /* The first session's ID must also be greater than zero. */
     if (memcmp(read->session.bytes, session.id.bytes, sizeof session.id.bytes) >= 0)
         return "sessions out of order";
     uint32_t point = find_point(store, session.point);
@@ -318,7 +320,7 @@ const char *restore_session(struct store *store, struct restored_points *read, s
     return NULL;
 }
 
-/* Link */
+/* Final checks */
 
 struct kept {
     uint64_t done_revision;
@@ -331,7 +333,7 @@ static int compare_kept(const void *a, const void *b)
     return x->done_revision < y->done_revision ? -1 : x->done_revision > y->done_revision;
 }
 
-/* Lists the barriers that are done, in the order in which that happened. */
+/* Builds the list of completed barriers, in order of completion. */
 static const char *list_kept(struct barriers *barriers, struct kept *kept, uint32_t n)
 {
     if (n > 0)
@@ -344,7 +346,7 @@ static const char *list_kept(struct barriers *barriers, struct kept *kept, uint3
     return NULL;
 }
 
-static bool is_at_work(const struct store *store, uint64_t id)
+static bool is_in_progress(const struct store *store, uint64_t id)
 {
     for (uint32_t i = 0; i < store->bulk_revocations.n; i++)
         if (store->bulk_revocations.entries[i].id == id)
@@ -352,14 +354,14 @@ static bool is_at_work(const struct store *store, uint64_t id)
     return movers_confirmed(store, id) + leavers_confirmed(store, id) > 0;
 }
 
-static const char *check_track(const struct store *store, const struct barrier_item *barrier, uint32_t *at_work)
+static const char *check_track(const struct store *store, const struct barrier_item *barrier, uint32_t *n_in_progress)
 {
     const struct track_item *track = track_at(&store->barriers, barrier->track);
     if (places_filled(track) != (track->block == NULL ? 0 : track->block->n))
         return "a barrier with fewer receipts than points";
     if (u48_get(track->revision) == 0) {
-        ++*at_work;
-        return is_at_work(store, u48_get(barrier->id)) ? NULL : "a barrier without its sweep";
+        ++*n_in_progress;
+        return is_in_progress(store, u48_get(barrier->id)) ? NULL : "a barrier without its sweep";
     }
     bool open = u48_get(track->done_revision) == 0;
     return open == (track->counts[0] > 0) ? NULL : "an open barrier that waits for nobody";
@@ -368,18 +370,18 @@ static const char *check_track(const struct store *store, const struct barrier_i
 static const char *check_barriers(struct store *store, struct kept *kept, uint32_t *n_kept)
 {
     struct barriers *barriers = &store->barriers;
-    uint32_t at_work = 0;
+    uint32_t n_in_progress = 0;
     for (uint32_t item = 1; item < barriers->items.n_items; item++) {
         const struct barrier_item *barrier = barrier_at(barriers, item);
         const struct track_item *track = barrier->track == 0 ? NULL : track_at(barriers, barrier->track);
-        const char *why = track == NULL ? NULL : check_track(store, barrier, &at_work);
+        const char *why = track == NULL ? NULL : check_track(store, barrier, &n_in_progress);
         if (why != NULL)
             return why;
         if (track != NULL && u48_get(track->done_revision) != 0)
             kept[(*n_kept)++] = (struct kept){u48_get(track->done_revision), item};
         digest_add(&store->sum, barrier_digest(barrier, track, store->strings.chunks));
     }
-    return at_work == store->bulk_revocations.n + movers_confirmed(store, 0) + leavers_confirmed(store, 0)
+    return n_in_progress == store->bulk_revocations.n + movers_confirmed(store, 0) + leavers_confirmed(store, 0)
                ? NULL
                : "a sweep without its barrier";
 }

@@ -7,7 +7,7 @@
 #include "store/lookup/extensions.h"
 #include "store/snapshot/restore.h"
 
-static const char *check_texts(const struct grant *grant)
+static const char *check_strings(const struct grant *grant)
 {
     bool good = lapse_is_ok(terms_validate(grant, NULL)) &&
                 lapse_is_ok(principal_validate(grant->requester, "requester", NULL)) &&
@@ -21,7 +21,7 @@ static const char *check_texts(const struct grant *grant)
     return good ? NULL : "a grant with a text or time that is not valid";
 }
 
-/* Whether a policy's rule can have made this of the request. */
+/* Checks that a policy rule can have produced these parameters. */
 static const char *check_rule(const struct grant *grant)
 {
     bool good = lapse_is_ok(printable_validate(grant->rule, LIMIT_POLICY, "rule", NULL)) &&
@@ -34,13 +34,13 @@ static const char *check_rule(const struct grant *grant)
     good = good && (grant->responsible.len == 0) == (grant->responsible_by == RESPONSIBLE_BY_NONE) &&
            lapse_is_ok(kept_claims_validate(grant->claims, grant->n_claims, NULL));
     good = good && (grant->token_sha256.len == 0 || grant->activated_revision > 0);
-    /* Break-glass doesn't wait: its review opens in the command that decides. */
+    /* A break-glass grant is never APPROVED with a later start. Its review opens in the command that decides it. */
     good = good && !(grant->break_glass && grant->state == GRANT_APPROVED);
     return good ? NULL : "a grant under a rule that is not valid";
 }
 
-/* Each approval has a revision of its own, after the request. The last one is the decision, unless the grant waited for
- * its subject then. A single approval that is the decision is written without its revision. */
+/* Each approval has its own revision, after that of the request. The last approval is the decision, unless the grant
+ * was waiting for its subject's login. A single approval that is the decision is stored without its revision. */
 static const char *check_approvals(struct grant *grant)
 {
     uint64_t before = grant->requested_revision;
@@ -65,7 +65,7 @@ static const char *check_approvals(struct grant *grant)
     return good ? NULL : "a grant whose approvals contradict each other";
 }
 
-/* Each state has had those before it, in their order. */
+/* Checks that the grant has passed through the states that precede its current state, in order. */
 static const char *check_steps(const struct grant *grant)
 {
     bool approved = grant->approved_revision > 0, activated = grant->activated_revision > 0;
@@ -94,7 +94,7 @@ const char *snapshot_grant_decode(struct slice bytes, struct grant *grant)
     if (!disk_grant_read(bytes, grant) || grant_id_is_zero(grant->id) || grant->state == 0 ||
         (grant->token_sha256.len > 0 && grant->token_sha256.len != TOKEN_HASH_BYTES))
         return "bad grant";
-    const char *why = check_texts(grant);
+    const char *why = check_strings(grant);
     if (why == NULL)
         why = check_rule(grant);
     if (why == NULL)
@@ -126,7 +126,7 @@ void snapshot_grant_insert(struct store *store, const struct grant *grant)
     if (!grant_state_is_ended(grant->state))
         slot_mark_live(store, slot, true);
     digest_add(&store->sum, digest_grant(record, store->strings.chunks));
-    /* The numbers leave the digest and come back, since n_approvals is one of them. */
+    /* The numeric fields are subtracted from the digest and added again, because n_approvals is one of them. */
     bool only = grant->n_approvals == 1 && grant->approvals[0].revision == grant->approved_revision;
     digest_sub(&store->sum, digest_grant_numbers(store_record(store, slot)));
     for (uint32_t i = 0; i < grant->n_approvals; i++)
@@ -136,7 +136,8 @@ void snapshot_grant_insert(struct store *store, const struct grant *grant)
         extra_approvals_set_token(store, slot, grant->token_sha256);
 }
 
-/* A step of a grant, at its revision. Indexes and the parent index must be built in the order in which they grew. */
+/* A request or an approval, with its revision. The indexes and the parent index must be rebuilt in their original
+ * insertion order. */
 struct step {
     uint64_t revision;
     uint32_t slot;
@@ -149,7 +150,7 @@ static int compare_steps(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-static uint64_t requested(const struct store *store, uint32_t slot)
+static uint64_t requested_revision_of(const struct store *store, uint32_t slot)
 {
     return u48_get(store_record(store, slot)->requested_revision);
 }
@@ -158,8 +159,8 @@ static uint32_t sort_requests(const struct store *store, struct step *steps)
 {
     uint32_t n = 0;
     for (uint32_t slot = 1; slot < store->records.n_items; slot++)
-        if (requested(store, slot) > 0)
-            steps[n++] = (struct step){.revision = requested(store, slot), .slot = slot};
+        if (requested_revision_of(store, slot) > 0)
+            steps[n++] = (struct step){.revision = requested_revision_of(store, slot), .slot = slot};
     if (n > 0)
         qsort(steps, n, sizeof steps[0], compare_steps);
     return n;
@@ -187,14 +188,14 @@ static void link_approvals(struct store *store)
     free(steps);
 }
 
-/* The parent must be there, older, and not too many generations up: so there is no cycle and no endless chain. The
- * grant that this one extends must be older, or have left. */
+/* The parent must exist, be older, and be within the depth limit, which rules out cycles and unbounded chains. An
+ * extended grant must be older, or have been removed. */
 static const char *link_parent(struct store *store, uint32_t slot)
 {
     struct grant terms;
     slot_read_shared(store, slot, &terms);
     uint32_t extended = grant_id_is_zero(terms.extends) ? 0 : slot_find(store, terms.extends);
-    if (extended != 0 && requested(store, extended) >= requested(store, slot))
+    if (extended != 0 && requested_revision_of(store, extended) >= requested_revision_of(store, slot))
         return "a grant older than what it extends";
     extension_link(store, terms.extends, slot);
     if (!grant_id_is_zero(terms.task_id) && !grant_state_is_ended((enum grant_state)store_record(store, slot)->state)) {
@@ -207,7 +208,7 @@ static const char *link_parent(struct store *store, uint32_t slot)
     uint32_t parent = slot_find(store, terms.parent), depth = 1;
     if (parent == 0)
         return "a grant without its parent";
-    if (requested(store, parent) >= requested(store, slot))
+    if (requested_revision_of(store, parent) >= requested_revision_of(store, slot))
         return "a grant older than its parent";
     for (uint32_t above = parent; above != 0; above = parent_index_parent(store, above))
         depth++;

@@ -1,13 +1,14 @@
 /* Frozen views, and the snapshots that are written from them.
  *
  * Freezing copies three directories (slabs of records, chunks of strings, segments of request keys) and the few role
- * bindings. What the directories point to stays in place until the thaw. The reader touches nothing else, so it needs
- * no lock:
+ * bindings. The memory that the directories point to stays in place until the thaw. The reader accesses nothing else,
+ * so it needs no lock:
  *
- *   owner's thread    freeze ....... applies, copying slabs it changes, keeping strings it drops ....... free
+ *   store's thread    freeze ....... applies; copies changed slabs, keeps released strings ....... free
  *   reader's thread          read, read, read, ... done
  *
- * Slots depend on a store's history: so the grants are sorted by id, and equal states give equal bytes. */
+ * Slot numbers depend on a store's history. The grants are therefore sorted by ID, so that equal states produce equal
+ * bytes. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -16,7 +17,7 @@
 #include "store/memory/pair.h"
 #include "store/snapshot/view_points.h"
 
-/* In the order in which they are written. */
+/* The sections of a snapshot, in the order in which they are written. */
 enum view_phase {
     VIEW_HEADER,
     VIEW_ROLES,
@@ -38,8 +39,8 @@ struct sorted_grant {
 };
 
 struct store_view {
-    struct store *store; /* for the owner's thread only */
-    /* What is frozen. */
+    struct store *store; /* Only the store's thread may access it. */
+    /* The frozen state. */
     uint64_t revision, epoch;
     uint32_t level;
     int64_t time_ms;
@@ -53,17 +54,17 @@ struct store_view {
     uint8_t **chunks;
     struct key_segment **keys;
     uint32_t first_key, n_keys;
-    struct roles roles;          /* a copy */
-    struct buf bulk_revocations; /* their records: few and small */
+    struct roles roles;          /* A copy. */
+    struct buf bulk_revocations; /* The encoded records, which are few and small. */
     size_t bulk_revocation_ends[LIMIT_BULK_REVOCATIONS];
     uint32_t n_bulk_revocations;
     struct points_view points;
-    struct held_object **objects; /* shared */
+    struct held_object **objects; /* Shared with the store. */
     uint32_t n_objects;
     struct chain_head chain;
-    /* How far the reader is. */
+    /* The reader's position. */
     enum view_phase phase;
-    uint32_t next; /* in its phase */
+    uint32_t next; /* The next record of the current phase. */
     struct sorted_grant *sorted;
 };
 
@@ -188,7 +189,7 @@ static void put_role(struct wire_writer *writer, const struct role_entry *entry)
         &(struct role_binding){role_member(entry), entry->roles, role_scope(entry), entry->certificate_expires_ms});
 }
 
-/* The terms as they were asked for, without what record_read() adds. */
+/* Writes the parameters as they were requested, without the values that record_read() derives. */
 static void put_terms(struct wire_writer *writer, const struct record *record, uint8_t *const *chunks)
 {
     struct grant own;
@@ -201,13 +202,14 @@ static void put_terms(struct wire_writer *writer, const struct record *record, u
     pair_split(string_at(chunks, record->story), &own.justification, &own.task);
     size_t mark = wire_begin(writer, DISK_GRANT_TERMS);
     terms_write_own(writer, &own);
-    /* Encoded long ago, and canonical. */
+    /* The shared part is already in its canonical encoding. */
     if (!writer->failed && !lapse_is_ok(buf_append(writer->out, shared.data, shared.len)))
         writer->failed = true;
     wire_end(writer, mark);
 }
 
-/* The single approval of a grant was at its approved_revision, unless the grant waited for its subject then. */
+/* The revision of a single approval is omitted if it equals approved_revision. They differ only if the grant was
+ * waiting for its subject's login. */
 static void read_approvals(const struct record *record, const struct extra_approvals *extra, uint8_t *const *chunks,
                            struct grant *grant)
 {
@@ -228,7 +230,7 @@ static void put_grant(struct wire_writer *writer, const struct store_view *view,
     uint8_t *const *chunks = view->chunks;
     const struct record *record = record_at(view->slabs, slot);
     const struct extra_approvals *extra = extra_approvals_view_find(&view->extra_approvals, slot);
-    struct grant grant; /* what is not of its terms */
+    struct grant grant; /* Only the members other than the parameters are set. */
     grant.id = record->id;
     grant.state = (enum grant_state)record->state;
     grant.requester = string_at(chunks, record->requester);
@@ -266,7 +268,7 @@ static void put_key(struct wire_writer *writer, const struct key_entry *entry)
                          });
 }
 
-/* As it was encoded at the freeze. */
+/* Copies the record that was encoded when the view was frozen. */
 static void put_bulk_revocation(struct wire_writer *writer, const struct store_view *view, uint32_t i)
 {
     size_t start = i == 0 ? 0 : view->bulk_revocation_ends[i - 1];
@@ -388,7 +390,7 @@ lapse_result store_view_read(struct store_view *view, size_t max, struct buf *ou
         }
         view->next++;
     }
-    /* Phases without records left take no room: the last piece says so at once. */
+    /* Skip phases without remaining records, so that `*done` is set with the last piece. */
     while (view->phase != VIEW_DONE && view->next == phase_length(view)) {
         view->phase++;
         view->next = 0;

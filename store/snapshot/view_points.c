@@ -4,7 +4,7 @@
 
 #include "proto/model.h"
 
-static void freeze(struct frozen_slabs *frozen, struct slabs *slabs)
+static void freeze_slabs(struct frozen_slabs *frozen, struct slabs *slabs)
 {
     *frozen =
         (struct frozen_slabs){.item_size = slabs->item_size, .n_slabs = slabs->n_slabs, .n_items = slabs->n_items};
@@ -19,10 +19,10 @@ void points_view_freeze(struct points_view *view, struct store *store)
         .n_barriers = barriers->open.n + barriers->kept.n + barriers->plain.n,
         .n_sessions = store->sessions.n,
     };
-    freeze(&view->points, &store->points.items);
-    freeze(&view->barriers, &store->barriers.items);
-    freeze(&view->tracks, &store->barriers.tracks);
-    freeze(&view->sessions, &store->sessions.items);
+    freeze_slabs(&view->points, &store->points.items);
+    freeze_slabs(&view->barriers, &store->barriers.items);
+    freeze_slabs(&view->tracks, &store->barriers.tracks);
+    freeze_slabs(&view->sessions, &store->sessions.items);
     barriers_freeze(&store->barriers);
 }
 
@@ -56,11 +56,11 @@ static int compare_ids(const void *a, const void *b)
     return memcmp(x->id.bytes, y->id.bytes, sizeof x->id.bytes);
 }
 
-/* Fills `sorted` with the items in use, of which there must be `n`, and sorts it. */
-static struct sorted_item *sort(const struct points_view *view, const struct frozen_slabs *frozen, uint32_t n,
-                                bool (*read)(const struct points_view *view, const void *item,
-                                             struct sorted_item *sorted),
-                                int (*compare)(const void *a, const void *b))
+/* Returns a new sorted array of the items in use, of which there must be exactly `n`. */
+static struct sorted_item *sort_items(const struct points_view *view, const struct frozen_slabs *frozen, uint32_t n,
+                                      bool (*read)(const struct points_view *view, const void *item,
+                                                   struct sorted_item *sorted),
+                                      int (*compare)(const void *a, const void *b))
 {
     struct sorted_item *sorted = mem_alloc(n * sizeof sorted[0]);
     uint32_t found = 0;
@@ -111,7 +111,7 @@ static uint32_t places_of(const struct points_view *view, uint32_t item)
     return track == NULL || track->block == NULL ? 0 : track->block->n;
 }
 
-static void make_batches(struct points_view *view)
+static void build_batches(struct points_view *view)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < view->n_barriers; i++)
@@ -127,10 +127,10 @@ static void make_batches(struct points_view *view)
 
 void points_view_sort(struct points_view *view)
 {
-    view->sorted_points = sort(view, &view->points, view->n_points, read_point, compare_revisions);
-    view->sorted_barriers = sort(view, &view->barriers, view->n_barriers, read_barrier, compare_revisions);
-    view->sorted_sessions = sort(view, &view->sessions, view->n_sessions, read_session, compare_ids);
-    make_batches(view);
+    view->sorted_points = sort_items(view, &view->points, view->n_points, read_point, compare_revisions);
+    view->sorted_barriers = sort_items(view, &view->barriers, view->n_barriers, read_barrier, compare_revisions);
+    view->sorted_sessions = sort_items(view, &view->sessions, view->n_sessions, read_session, compare_ids);
+    build_batches(view);
 }
 
 void points_view_put_point(const struct points_view *view, uint32_t i, uint8_t *const *chunks,

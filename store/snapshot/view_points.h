@@ -1,6 +1,6 @@
-/* What a frozen view holds of points, barriers and sessions, and how it writes them. Internal to store/.
+/* The points, barriers and sessions of a frozen view, and the functions that write them. Internal to store/.
  *
- * The directories of four slabs are copied. Blocks of receipts are copied by the owner before it changes them. */
+ * The view has copies of four slab directories. The store copies a block of receipts before changing it. */
 #ifndef LAPSE_STORE_SNAPSHOT_VIEW_POINTS_H
 #define LAPSE_STORE_SNAPSHOT_VIEW_POINTS_H
 
@@ -12,17 +12,17 @@ struct frozen_slabs {
     uint32_t item_size, n_slabs, n_items;
 };
 
-/* Sorted by revision or by id; `id` is used by sessions only. */
+/* An item with its sort key, which is the revision or, for sessions, the ID. */
 struct sorted_item {
     uint64_t revision;
     struct random_id id;
     uint32_t item;
 };
 
-/* A record of receipts. */
+/* One snapshot record of receipts. */
 struct batch {
-    uint32_t barrier; /* item */
-    uint32_t first;   /* place in its block */
+    uint32_t barrier; /* The barrier's item. */
+    uint32_t first;   /* Position of the first entry in the barrier's block. */
 };
 
 struct points_view {
@@ -32,11 +32,11 @@ struct points_view {
     struct batch *batches;
 };
 
-/* Owner's thread. */
+/* Call these functions on the store's thread. */
 void points_view_freeze(struct points_view *view, struct store *store);
 void points_view_thaw(struct points_view *view, struct store *store);
 
-/* Reader's thread. Called once, before anything is written: afterwards all counts are known. */
+/* Call this function once on the reader's thread, before anything is written. All counts are known afterwards. */
 void points_view_sort(struct points_view *view);
 void points_view_put_point(const struct points_view *view, uint32_t i, uint8_t *const *chunks,
                            struct wire_writer *writer);

@@ -1,4 +1,4 @@
-/* Barriers as a container: the items, their lists, their digests. How they open and end: barrier_steps.c. */
+/* The container for barriers: their items, lists and digests. barrier_steps.c opens and completes them. */
 #include "store/state/barriers.h"
 
 #include <stdlib.h>
@@ -6,7 +6,7 @@
 #include "base/check.h"
 #include "proto/grant/hash.h"
 
-/* Ids are revisions: dense, and nobody can choose them. */
+/* IDs are revisions, which are dense and cannot be chosen by a caller. */
 static uint64_t hash_item(const void *owner, uint32_t item)
 {
     return u48_get(barrier_at(owner, item)->id);
@@ -49,7 +49,7 @@ size_t barriers_bytes(const struct barriers *barriers)
 
 void barriers_freeze(struct barriers *barriers)
 {
-    /* What is put aside from here on belongs to this view. */
+    /* From now on, all retired blocks belong to the new view. */
     barriers_drain(barriers, UINT32_MAX);
     barriers->frozen = true;
     barriers->generation++;
@@ -146,7 +146,7 @@ void track_count(struct track_item *track, uint64_t barrier, uint32_t place, uin
     digest_add(sum, digest);
 }
 
-/* Murmur's finalizer: sums of such numbers tell sets apart. */
+/* The finalizer of MurmurHash3. Sums of these values distinguish sets of revisions. */
 uint64_t receipt_member(uint64_t revision)
 {
     revision = (revision ^ revision >> 33) * 0xFF51AFD7ED558CCDULL;

@@ -1,4 +1,4 @@
-/* What the store keeps of bulk revocations. What they do: store/grants/bulk_revocations.h. Internal to
+/* The stored state of bulk revocations. store/grants/bulk_revocations.h describes their behavior. Internal to
  * store/. */
 #ifndef LAPSE_STORE_STATE_BULK_REVOCATION_STATE_H
 #define LAPSE_STORE_STATE_BULK_REVOCATION_STATE_H
@@ -6,13 +6,13 @@
 #include "store/memory/strings.h"
 #include "store/state/digest.h"
 
-/* How a bulk revocation gets to its grants. This is state, and so in snapshots. */
+/* The scan method of a bulk revocation. It is replicated state, and therefore part of snapshots. */
 enum bulk_revocation_way {
     BULK_REVOCATION_WAITS = 0,
-    BULK_REVOCATION_COLLECTS = 1, /* looks at all live grants, `left` slices more */
-    BULK_REVOCATION_ENDS = 2,     /* what was collected, in the order of the requests */
-    BULK_REVOCATION_CHILDREN = 3, /* along the children of filter.parent */
-    BULK_REVOCATION_ALONG = 4     /* + enum index_kind: along that list */
+    BULK_REVOCATION_COLLECTS = 1, /* Scans all live grants; `left` slices remain. */
+    BULK_REVOCATION_ENDS = 2,     /* Revokes the collected grants in request order. */
+    BULK_REVOCATION_CHILDREN = 3, /* Follows the children of filter.parent. */
+    BULK_REVOCATION_ALONG = 4     /* Plus an enum index_kind: follows that index list. */
 };
 
 #define BULK_REVOCATION_NAMES_MAX 33u
@@ -24,28 +24,30 @@ struct bulk_revocation_names {
 };
 
 struct bulk_revocation_entry {
-    uint64_t id; /* revision */
+    uint64_t id; /* The revision at which it started. */
     string_id subject, resource, requester, approver, ticket, policy, binding, label, person, responsible, by, reason;
     struct bulk_revocation_names person_names, responsible_names;
     struct grant_id parent, task_id;
     uint32_t states;
     uint64_t policy_version;
-    bool disallowed; /* only what the policy, which the filter names, would not allow any more */
+    bool disallowed; /* Covers only grants that the filter's policy would no longer allow. */
     uint32_t way, left;
-    uint64_t after;          /* along a list: the order of the last one looked at, see bulk_revocation_walk.c */
-    uint64_t grants;         /* ended so far, those below included */
-    struct store_digest sum; /* its part of the store's */
+    uint64_t after;          /* On a list: the sort key of the last examined grant (see bulk_revocation_walk.c). */
+    uint64_t grants;         /* Number of grants revoked so far, including descendants. */
+    struct store_digest sum; /* Its contribution to the store's digest. */
 };
 
-/* How far this process has come with the bulk revocation at work. Not state: a restore derives it. */
+/* This process's position in the bulk revocation in progress. It is not replicated state; a restore derives it. */
 struct bulk_revocation_walk {
-    uint32_t next; /* slot: to be looked at, 0 at the end of a list; the first one not collected yet */
+    /* On a list: the next slot to examine, or 0 at the end. While collecting: the first slot not yet collected. */
+    uint32_t next;
     struct bulk_revocation_run *runs;
     uint32_t n_runs;
 };
 
 struct bulk_revocations {
-    /* By id; the first one is in progress. Two more: for a bulk revocation that is done at once, and for a task that it ends. */
+    /* Sorted by ID; the first is in progress. The two extra entries are for a bulk revocation that completes
+     * immediately, and for a task that it terminates. */
     struct bulk_revocation_entry entries[LIMIT_BULK_REVOCATIONS + 2];
     uint32_t n;
     struct bulk_revocation_walk walk;

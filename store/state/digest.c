@@ -27,7 +27,7 @@ struct store_digest digest_of_message(enum digest_part part, const struct digest
     return digest_of(part, message->bytes, message->len);
 }
 
-static void start(struct digest_message *message, const struct record *record)
+static void start_grant_message(struct digest_message *message, const struct record *record)
 {
     message->len = 0;
     digest_put(message, record->id.bytes, sizeof record->id.bytes);
@@ -36,7 +36,7 @@ static void start(struct digest_message *message, const struct record *record)
 struct store_digest digest_grant_terms(const struct record *record, uint8_t *const *chunks)
 {
     struct digest_message message;
-    start(&message, record);
+    start_grant_message(&message, record);
     digest_put_string(&message, chunks, record->subject);
     digest_put_string(&message, chunks, record->resource);
     digest_put_string(&message, chunks, record->requester);
@@ -55,7 +55,7 @@ struct store_digest digest_grant_numbers(const struct record *record)
 struct store_digest digest_grant_approval(const struct record *record, uint8_t *const *chunks)
 {
     struct digest_message message;
-    start(&message, record);
+    start_grant_message(&message, record);
     digest_put_string(&message, chunks, record->approver);
     digest_put_string(&message, chunks, record->comment);
     return digest_of_message(DIGEST_GRANT_APPROVAL, &message);
@@ -64,7 +64,7 @@ struct store_digest digest_grant_approval(const struct record *record, uint8_t *
 struct store_digest digest_grant_ending(const struct record *record, uint8_t *const *chunks)
 {
     struct digest_message message;
-    start(&message, record);
+    start_grant_message(&message, record);
     digest_put_string(&message, chunks, record->ending);
     return digest_of_message(DIGEST_GRANT_ENDING, &message);
 }
@@ -74,7 +74,7 @@ struct store_digest digest_grant_use(const struct record *record)
     struct digest_message message;
     if (record->times_used == 0)
         return (struct store_digest){{0, 0}};
-    start(&message, record);
+    start_grant_message(&message, record);
     digest_put(&message, &record->times_used, sizeof record->times_used);
     digest_put(&message, &record->first_use_ms, sizeof record->first_use_ms);
     digest_put(&message, &record->last_use_ms, sizeof record->last_use_ms);

@@ -1,8 +1,8 @@
-/* The digest of the whole state: a sum, modulo 2^128, of one XXH3-128 for each part of it.
+/* The digest of the whole state: the sum, modulo 2^128, of one XXH3-128 hash for each part of the state.
  *
- * A sum doesn't depend on the order and is easy to keep up: before a change the part's old hash is subtracted, and
- * after it the new one is added. It finds divergence and damage, but doesn't protect against somebody who can choose
- * both states. These hashes have no secret seed, since all nodes must get the same. */
+ * A sum is independent of order and cheap to maintain. The old hash of a part is subtracted before a change, and the
+ * new hash is added afterwards. The digest detects divergence and corruption, but does not protect against an attacker
+ * who can choose both states. The hashes have no secret seed, because all nodes must compute the same value. */
 #ifndef LAPSE_STORE_STATE_DIGEST_H
 #define LAPSE_STORE_STATE_DIGEST_H
 
@@ -10,7 +10,7 @@
 #include "store/state/records.h"
 #include "store/store.h"
 
-/* So that equal bytes in different parts have different hashes. */
+/* Seeds that give equal bytes in different parts different hashes. */
 enum digest_part {
     DIGEST_GRANT_TERMS = 1,
     DIGEST_GRANT_NUMBERS = 2,
@@ -34,8 +34,8 @@ struct store_digest digest_of(enum digest_part part, const void *data, size_t le
 void digest_add(struct store_digest *sum, struct store_digest part);
 void digest_sub(struct store_digest *sum, struct store_digest part);
 
-/* The bytes of a part, put together from numbers and strings. Each string comes with its length, so that different
- * lists of strings have different bytes. Set `len` to 0 to begin. */
+/* The bytes of one part, assembled from numbers and strings. Each string is prefixed with its length, so that different
+ * lists of strings have different bytes. Set `len` to 0 before use. */
 struct digest_message {
     size_t len;
     uint8_t bytes[sizeof(struct grant_id) + STRING_BYTES_MAX + 6 * (LIMIT_JUSTIFICATION + LIMIT_TASK + 8)];
@@ -56,16 +56,16 @@ static inline void digest_put_string(struct digest_message *message, uint8_t *co
 }
 struct store_digest digest_of_message(enum digest_part part, const struct digest_message *message);
 
-/* A grant has four parts. The terms never change; the numbers change with each event; one part is added for the first
- * approval, and one at the end. Further approvals are kept in its extra, which has a part of its own
- * (extra_approvals.h). */
+/* A grant has four parts: its immutable parameters, its numeric fields (which change with each event), its first
+ * approval, and the actor and reason of its final state. The last two are added when they occur. Further approvals are
+ * stored in an extra entry, which is a separate part (extra_approvals.h). */
 struct store_digest digest_grant_terms(const struct record *record, uint8_t *const *chunks);
 struct store_digest digest_grant_numbers(const struct record *record);
 struct store_digest digest_grant_approval(const struct record *record, uint8_t *const *chunks);
 struct store_digest digest_grant_ending(const struct record *record, uint8_t *const *chunks);
-/* Zero for a grant without recorded use. */
+/* Returns zero for a grant without recorded use. */
 struct store_digest digest_grant_use(const struct record *record);
-/* The sum of all its parts, without that of its extra. */
+/* Returns the sum of all parts of the grant, excluding its extra entry. */
 struct store_digest digest_grant(const struct record *record, uint8_t *const *chunks);
 
 #endif

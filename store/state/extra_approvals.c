@@ -45,9 +45,9 @@ size_t extra_approvals_bytes(const struct store *store)
     return slabs_bytes(&store->extra_approvals.items) + table_bytes(&store->extra_approvals.table);
 }
 
-/* --- by slot ------------------------------------------------------------------------------------------------------ */
+/* --- Lookup by slot ----------------------------------------------------------------------------------------------- */
 
-/* 0: none. */
+/* Returns the item of the grant's entry, or 0. */
 static uint32_t find_item(const struct store *store, uint32_t slot)
 {
     if (!links_at(store, slot)->has_extra_approvals)
@@ -71,7 +71,7 @@ struct list_place *extra_approvals_place(const struct store *store, uint32_t slo
     return &item_at(store, find_item(store, slot))->places[i - 1];
 }
 
-/* All of an entry is one part of the digest. */
+/* A whole entry is one part of the digest. */
 static struct store_digest digest_extra_approvals(const struct store *store, const struct extra_approvals *extra)
 {
     const struct record *record = store_record(store, extra->slot);
@@ -92,7 +92,8 @@ static struct store_digest digest_extra_approvals(const struct store *store, con
     return digest_of_message(DIGEST_EXTRA_APPROVALS, &message);
 }
 
-/* The grant's entry, for writing and off the digest. A new one gets what the record has. */
+/* Returns the grant's entry for writing, and subtracts it from the digest. A new entry is initialized from the
+ * record. */
 static struct extra_approvals *begin_edit(struct store *store, uint32_t slot)
 {
     uint32_t item = find_item(store, slot);
@@ -130,7 +131,7 @@ void extra_approvals_drop(struct store *store, uint32_t slot)
     links_at(store, slot)->has_extra_approvals = 0;
 }
 
-/* --- approvals ---------------------------------------------------------------------------------------------------- */
+/* --- Approvals ---------------------------------------------------------------------------------------------------- */
 
 static void add_first(struct store *store, uint32_t slot, const struct grant_approval *approval, bool last)
 {
@@ -141,7 +142,7 @@ static void add_first(struct store *store, uint32_t slot, const struct grant_app
     record->n_approvals = 1;
     digest_add(&store->sum, digest_grant_approval(record, store->strings.chunks));
     if (last)
-        return; /* its revision is the record's approved_revision */
+        return; /* The approval's revision is the record's approved_revision. */
     struct extra_approvals *extra = begin_edit(store, slot);
     extra->first_revision = u48_of(approval->revision);
     end_edit(store, extra);
@@ -197,7 +198,7 @@ uint64_t approved_at(const struct store *store, uint32_t slot, string_id approve
     return i < store_record(store, slot)->n_approvals ? u48_get(approval_at(store, slot, i).revision) : 0;
 }
 
-/* --- tokens ------------------------------------------------------------------------------------------------------- */
+/* --- Tokens ------------------------------------------------------------------------------------------------------- */
 
 void extra_approvals_set_token(struct store *store, uint32_t slot, struct slice sha256)
 {
@@ -215,7 +216,7 @@ struct slice extra_approvals_token(const struct store *store, uint32_t slot)
     return extra == NULL || !extra->has_token ? (struct slice){0} : slice_of(extra->token, sizeof extra->token);
 }
 
-/* --- views -------------------------------------------------------------------------------------------------------- */
+/* --- Views -------------------------------------------------------------------------------------------------------- */
 
 void extra_approvals_freeze(struct store *store, struct extra_approvals_view *view)
 {

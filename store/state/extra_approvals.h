@@ -1,12 +1,13 @@
-/* What only few grants have, beside their records: approvals after the first one, and a bearer token's hash. A grant
- * that one approver decided and that has no token takes nothing here. Internal to store/.
+/* Data that few grants have, stored outside their records: approvals after the first, and the hash of a bearer token. A
+ * grant that one approver decided and that has no token uses no memory here. Internal to store/.
  *
  *   record (every grant):   first approver, comment, time
- *   entry  (few):           the first approval's revision | approvals 2 to 8 | token
+ *   entry  (few grants):    revision of the first approval | approvals 2 to 8 | token
  *
- * A grant has an entry exactly when it has a token, more than one approval, or a first approval that was not enough: so
- * all nodes agree on it. Entries are state: in the digest (DIGEST_EXTRA_APPROVALS, one part for each entry), in views
- * and in snapshots. A hash table finds them by slot; links_at(slot)->has_extra_approvals says whether to look. */
+ * A grant has an entry if and only if it has a token, more than one approval, or a first approval that was not
+ * sufficient. All nodes therefore have the same entries. Entries are replicated state: they are in the digest (one part
+ * DIGEST_EXTRA_APPROVALS each), in views and in snapshots. A hash table finds them by slot, and
+ * links_at(slot)->has_extra_approvals indicates whether a grant has an entry. */
 #ifndef LAPSE_STORE_STATE_EXTRA_APPROVALS_H
 #define LAPSE_STORE_STATE_EXTRA_APPROVALS_H
 
@@ -25,56 +26,58 @@ struct approval {
 };
 
 struct list_place {
-    uint32_t prev, next; /* slots */
+    uint32_t prev, next; /* Slots. */
 };
 
 struct extra_approvals {
-    uint32_t next; /* in the hash chain; of free ones */
-    uint32_t slot; /* 0: free */
+    uint32_t next; /* Link in the hash chain or in the free list. */
+    uint32_t slot; /* 0 if the entry is free. */
     struct u48 first_revision;
     bool has_token;
     uint8_t unused;
     struct approval more[LIMIT_APPROVALS - 1];
     uint8_t token[TOKEN_HASH_BYTES];
-    struct list_place places[LIMIT_APPROVALS - 1]; /* in the approvers' lists: not state, written in place */
+    struct list_place places[LIMIT_APPROVALS - 1]; /* Links in the approvers' lists; derived, and written in place. */
 };
 
 struct extra_approvals_table {
     struct slabs items;
-    struct table table; /* by slot */
+    struct table table; /* By slot. */
 };
 
 void extra_approvals_init(struct store *store);
 void extra_approvals_free(struct store *store);
 size_t extra_approvals_bytes(const struct store *store);
-/* NULL: it has none. Valid until the next change of any. */
+/* Returns the grant's entry, or NULL. The pointer is valid until any entry changes. */
 const struct extra_approvals *extra_approvals_find(const struct store *store, uint32_t slot);
-/* The place of approval `i` (1 and up, which must be there) in its approver's list. */
+/* Returns the links of approval `i` in its approver's list. The approval must exist, and `i` must be at least 1. */
 struct list_place *extra_approvals_place(const struct store *store, uint32_t slot, uint32_t i);
-/* Called when a grant leaves, before its record and strings do: takes its entry, if it has one, off the digest. */
+/* Removes the grant's entry, if any, and subtracts it from the digest. Call it when a grant is removed, before its
+ * record and strings are freed. */
 void extra_approvals_drop(struct store *store, uint32_t slot);
 
-/* Adds an approval to a grant that has fewer than LIMIT_APPROVALS; `last`: it decides. The record's numbers must be off
- * the digest (transition_edit). The caller sets its approved_revision. The approval isn't in the index yet. */
+/* Adds an approval to a grant that has fewer than LIMIT_APPROVALS. `last` is true if this approval decides the request.
+ * The record's numeric fields must be out of the digest (transition_edit). The caller sets approved_revision and adds
+ * the approval to the index. */
 void approvals_add(struct store *store, uint32_t slot, const struct grant_approval *approval, bool last);
-/* Approval `i` of a record whose entry is `extra` (NULL: none), in a store or in a view. */
+/* Returns approval `i` of a record in a store or in a view. `extra` is the record's entry, or NULL. */
 struct approval approval_of(const struct record *record, const struct extra_approvals *extra, uint32_t i);
 struct approval approval_at(const struct store *store, uint32_t slot, uint32_t i);
-/* The number of the approval by that string; n_approvals when there is none. */
+/* Returns the position of this approver's approval, or n_approvals if there is none. */
 uint32_t approval_by(const struct store *store, uint32_t slot, string_id approver);
-/* The revision at which that string approved the grant; 0: it hasn't. */
+/* Returns the revision at which this approver approved the grant, or 0. */
 uint64_t approved_at(const struct store *store, uint32_t slot, string_id approver);
 
-/* The grant must not have a token yet. `sha256` has 32 bytes. */
+/* Stores the token's hash, which has 32 bytes. The grant must not have a token yet. */
 void extra_approvals_set_token(struct store *store, uint32_t slot, struct slice sha256);
-/* 32 bytes, or empty. */
+/* Returns the token's hash (32 bytes), or an empty slice. */
 struct slice extra_approvals_token(const struct store *store, uint32_t slot);
 
-/* What a frozen view holds of them, sorted by slot on the reader's thread. */
+/* The entries of a frozen view. The reader's thread sorts them by slot. */
 struct extra_approvals_view {
     uint8_t **directory;
     uint32_t n_slabs, n_items;
-    uint32_t *sorted; /* items, by slot */
+    uint32_t *sorted; /* Items, sorted by slot. */
     uint32_t n;
 };
 void extra_approvals_freeze(struct store *store, struct extra_approvals_view *view);

@@ -1,5 +1,5 @@
-/* Lists of grants that have the same string in the same role: intrusive, doubly linked, in the order of revisions. A
- * list exists while it has members; a hash table finds it by (kind, string). */
+/* Indexes: lists of the grants that have the same string in the same field. They are intrusive, doubly linked and in
+ * revision order. A list exists while it has members, and a hash table finds it by (kind, string). */
 
 #include <stdlib.h>
 
@@ -10,7 +10,7 @@
 
 static uint64_t hash_list(const struct store *store, uint32_t kind, string_id string)
 {
-    /* Our own small numbers, which nobody can choose. */
+    /* These are small internal numbers that a caller cannot choose. */
     return XXH3_64bits_withSeed(&(uint32_t[]){kind, string}, 2 * sizeof(uint32_t), store->seed);
 }
 
@@ -74,7 +74,7 @@ static uint32_t resource_position(const struct store *store, struct slice resour
     return order_place(&store->resources, is_before_resource, &(struct resource_key){store, resource});
 }
 
-static uint32_t find_or_make(struct store *store, uint32_t kind, string_id string)
+static uint32_t find_or_create_list(struct store *store, uint32_t kind, string_id string)
 {
     uint32_t item = find_item(store, kind, string);
     if (item == 0) {
@@ -91,7 +91,7 @@ static uint32_t find_or_make(struct store *store, uint32_t kind, string_id strin
     return item;
 }
 
-/* The string by which a grant is in the list of this place. */
+/* Returns the string under which a grant is indexed by the link `place`. */
 static string_id string_of(const struct record *record, uint32_t place)
 {
     switch (place) {
@@ -128,7 +128,7 @@ static uint32_t kind_of(uint32_t place)
     return place < INDEX_APPROVER ? place : INDEX_APPROVER;
 }
 
-/* By which of its places a grant is in the list of `string`. */
+/* Returns which of the grant's links connects it to the list of `string`. */
 static uint32_t place_of(const struct store *store, enum index_kind kind, string_id string, uint32_t slot)
 {
     if (kind != INDEX_APPROVER)
@@ -137,12 +137,12 @@ static uint32_t place_of(const struct store *store, enum index_kind kind, string
     return INDEX_APPROVER + (i < store_record(store, slot)->n_approvals ? i : 0);
 }
 
-static void append(struct store *store, uint32_t slot, uint32_t place)
+static void append_to_list(struct store *store, uint32_t slot, uint32_t place)
 {
     string_id string = string_at_place(store, slot, place);
     if (string == 0 && place != INDEX_POLICY)
         return;
-    struct index_list *list = list_at(store, find_or_make(store, kind_of(place), string));
+    struct index_list *list = list_at(store, find_or_create_list(store, kind_of(place), string));
     *place_at(store, slot, place) = (struct list_place){.prev = list->tail};
     if (list->tail == 0)
         list->head = slot;
@@ -155,12 +155,12 @@ static void append(struct store *store, uint32_t slot, uint32_t place)
 void index_add(struct store *store, uint32_t slot, enum index_kind kind)
 {
     CHECK(kind < INDEX_APPROVER);
-    append(store, slot, kind);
+    append_to_list(store, slot, kind);
 }
 
 void index_add_approval(struct store *store, uint32_t slot, uint32_t approval)
 {
-    append(store, slot, INDEX_APPROVER + approval);
+    append_to_list(store, slot, INDEX_APPROVER + approval);
 }
 
 static void remove_from(struct store *store, uint32_t slot, uint32_t place)

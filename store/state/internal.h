@@ -1,16 +1,16 @@
-/* The store from inside: the struct that holds its parts, and the functions that they offer one another.
+/* The definition of struct store, and the functions that the parts of the store provide to one another.
  *
- *   records.c, slots.c    the grants themselves             extra_approvals.c   what only few grants have
- *   keys.c, roles.c       request keys; who has which role  object_table.c      policies, locks, ... by name
- *   point_table.c, barriers.c, sessions.c                   enforcement points, and what they report
- *   index.c               lists by subject, resource, ...   parent_index.c      parents and children
- *   timers.c              what is due when                  digest.c            a sum over the whole state
- *   requesters.c          how much memory each one's grants take
+ *   records.c, slots.c    grants                              extra_approvals.c   data that few grants have
+ *   keys.c, roles.c       request keys; role bindings         object_table.c      policies, locks, ... by name
+ *   point_table.c, barriers.c, sessions.c                     enforcement points and their reports
+ *   index.c               lists by subject, resource, ...     parent_index.c      parents and children
+ *   timers.c              deadlines                           digest.c            digest of the whole state
+ *   requesters.c          memory usage of each requester
  *
  * The other directories of store/ build on this one, in the order that store/README.md lists.
  *
- * State is what the digest covers. Indexes, the parent index, timers and requesters are derived from it, and a restore
- * derives them again. */
+ * Replicated state is the data that the digest covers. Indexes, the parent index, timers and requesters are derived
+ * from it, and a restore rebuilds them. */
 #ifndef LAPSE_STORE_STATE_INTERNAL_H
 #define LAPSE_STORE_STATE_INTERNAL_H
 
@@ -37,57 +37,58 @@ enum index_kind {
     INDEX_RESOURCE,
     INDEX_TICKET,
     INDEX_POLICY,
-    INDEX_APPROVER, /* one place for each approval: the first one's here, the others' in the extra */
+    INDEX_APPROVER, /* One link for each approval: the first is here, the others are in the extra entry. */
     INDEX_KINDS
 };
 
-/* Everything about a slot that isn't state: no view reads it, so it is never copied. */
+/* The derived data of a slot. Views do not read it, so it is never copied. */
 struct links {
-    uint32_t next_id;                 /* hash chain of ids; the free list when the slot is free */
-    uint32_t timer : 28;              /* place in a heap, see timers.c */
-    uint32_t has_responsible : 1;     /* its shared terms name a responsible person */
-    uint32_t has_relatives : 1;       /* it has a struct parent_entry */
-    uint32_t has_extra_approvals : 1; /* see extra_approvals.h */
+    uint32_t next_id;                 /* Link in the hash chain of IDs, or in the free list. */
+    uint32_t timer : 28;              /* Position in a heap (see timers.c). */
+    uint32_t has_responsible : 1;     /* The grant's shared parameters name a responsible person. */
+    uint32_t has_relatives : 1;       /* The grant has a struct parent_entry. */
+    uint32_t has_extra_approvals : 1; /* See extra_approvals.h. */
     struct list_place index[INDEX_KINDS];
 };
 _Static_assert(sizeof(struct links) == 48, "a million of them are kept");
 
-/* The grants that have the same string in the same role, in the order in which they got it. */
+/* The grants that have the same string in the same indexed field, in insertion order. */
 struct index_list {
-    uint32_t next; /* in the hash chain */
+    uint32_t next; /* Link in the hash chain. */
     string_id string;
     uint32_t kind;
-    uint32_t head, tail; /* slots */
+    uint32_t head, tail; /* Slots. */
     uint32_t count;
 };
 
-/* A grant that has children or a parent, or was to be extended; found by its slot, since only few are. Children are in
- * two chains: all of them, and the live ones. */
+/* The entry of a grant that has a parent, children, or a request to extend it. Few grants have one, so a hash table
+ * finds it by slot. Children are linked in two lists: all children, and live children. */
 struct parent_entry {
     uint32_t slot;
-    uint32_t next_slot; /* in the hash chain */
-    uint32_t parent;    /* its entry; 0: none */
+    uint32_t next_slot; /* Link in the hash chain. */
+    uint32_t parent;    /* The parent's entry, or 0. */
     uint32_t prev, next;
     uint32_t live_prev, live_next;
-    uint32_t first, last;           /* children */
-    uint32_t live_first, live_last; /* live children */
-    uint32_t extension;             /* slot of the latest request to extend it; it may have left: extension_next() */
+    uint32_t first, last;           /* All children. */
+    uint32_t live_first, live_last; /* Live children. */
+    /* Slot of the latest request to extend the grant. That request may have been removed; use extension_next(). */
+    uint32_t extension;
 };
 
 struct timer {
-    uint16_t due[3]; /* ms, 48 bits, the low ones first */
+    uint16_t due[3]; /* Time in milliseconds: 48 bits, least significant part first. */
     uint16_t slot[2];
 };
 
-/* A heap with four children to a node, ordered by (due, id). */
+/* A 4-ary heap, ordered by (due, ID). */
 struct heap {
     struct timer *timers;
     uint32_t n, capacity;
 };
 
 enum heap_kind {
-    HEAP_LIVE, /* lapse, activation, deadline; an ended parent whose children still have to end */
-    HEAP_ENDED /* ended grants that may leave, by the time of their end */
+    HEAP_LIVE, /* Timeouts, activations, deadlines, and ended parents that still have live children. */
+    HEAP_ENDED /* Ended grants that may be removed, by the time at which they ended. */
 };
 
 /* The live grants that give a role, by subject (store/lookup/role_grants.c). */
@@ -96,7 +97,7 @@ struct role_grants {
     uint32_t n, capacity;
 };
 
-/* The live grants of each task that has any, by its id (store/state/task_grants.c). */
+/* The live grants of each task that has any, by task ID (store/state/task_grants.c). */
 struct task_grants {
     struct task_slots *tasks;
     uint32_t n, capacity;
@@ -107,9 +108,9 @@ struct store {
     uint64_t requester_bytes_max, ended_bytes_max;
     int64_t retention_ms;
 
-    /* State. */
+    /* Replicated state. */
     uint64_t revision, epoch;
-    uint32_t level; /* proto/command/levels.h */
+    uint32_t level; /* The feature level (proto/command/levels.h). */
     int64_t time_ms;
     char cluster[LIMIT_CLUSTER];
     uint32_t cluster_len;
@@ -124,33 +125,33 @@ struct store {
     struct sessions sessions;
     struct bulk_revocations bulk_revocations;
     struct object_table objects;
-    struct chain_head chain; /* at `revision` */
-    struct store_digest sum; /* of all but the numbers */
+    struct chain_head chain; /* The head of the audit chain at `revision`. */
+    struct store_digest sum; /* The digest, excluding the values that store_digest_of() adds. */
 
-    /* Derived from it. */
-    struct item_pool links; /* by slot */
+    /* Derived data. */
+    struct item_pool links; /* By slot. */
     uint32_t free_slot;
-    uint64_t *live; /* a bit for each slot with a live grant */
+    uint64_t *live; /* A bit for each slot that holds a live grant. */
     uint32_t n_live_words;
     struct table ids;
     struct table lists;
     struct item_pool list_pool;
-    struct order resources; /* the items of those of INDEX_RESOURCE, sorted by resource */
-    uint32_t *policy_lists; /* the items of those of INDEX_POLICY, in any order */
+    struct order resources; /* Items of the INDEX_RESOURCE lists, sorted by resource. */
+    uint32_t *policy_lists; /* Items of the INDEX_POLICY lists, in any order. */
     uint32_t n_policy_lists, policy_lists_capacity;
     struct {
-        bool at_work;  /* an ADVANCE has something to do */
-        uint32_t next; /* the slot that the walk over all grants looks at next; 0: it has to be found */
+        bool at_work;  /* The next ADVANCE has work to do. */
+        uint32_t next; /* The next slot that the scan over all grants examines, or 0 if it must be looked up. */
     } movers;
     struct requesters requesters;
     struct item_pool parent_index;
     struct table parent_index_slots;
     struct heap heaps[2];
-    uint32_t states[GRANT_TIMED_OUT + 1]; /* how many grants are in each */
+    uint32_t states[GRANT_TIMED_OUT + 1]; /* Number of grants in each state. */
     uint32_t locked_logins;
-    struct login_shares *login_shares;          /* NULL: nobody has logged in */
-    uint32_t other_names;                       /* of people, in their certificates */
-    uint32_t locked_subjects, locked_resources; /* how many of these locks there are */
+    struct login_shares *login_shares;          /* NULL before the first login. */
+    uint32_t other_names;                       /* Number of additional names that people have in their certificates. */
+    uint32_t locked_subjects, locked_resources; /* Number of locks of each kind. */
     struct role_grants role_grants;
     struct task_grants task_grants;
     struct cluster_time cluster_time;
@@ -158,8 +159,8 @@ struct store {
 
     struct store_view *view;
     struct buf scratch;
-    struct buf told;     /* the event that is being told, encoded */
-    struct buf receipts; /* of an event, likewise */
+    struct buf told;     /* The encoding of the event that is being emitted. */
+    struct buf receipts; /* The encoded receipts of that event. */
 
     /* Indexes over objects and tokens. Each belongs to the module of the same name, and is NULL until it is needed. */
     struct policy_index *policies;
@@ -170,7 +171,7 @@ struct store {
     struct exposure_index exposures;
 };
 
-/* slots.c: a grant's place, its id and its derived data. */
+/* slots.c: a grant's slot, ID and derived data. */
 static inline struct links *links_at(const struct store *store, uint32_t slot)
 {
     return item_pool_at(&store->links, slot);
@@ -183,11 +184,11 @@ static inline struct slice store_string(const struct store *store, string_id id)
 {
     return string_at(store->strings.chunks, id);
 }
-/* 0 when there is none. */
+/* Returns the slot of the grant with this ID, or 0. */
 uint32_t slot_find(const struct store *store, struct grant_id id);
-/* Prefetches what belongs to a record that is needed next. */
+/* Prefetches the data of a record that will be needed next. */
 void slot_prefetch(const struct store *store, uint32_t slot);
-/* Prefetches for all look-ups that a command will make. */
+/* Prefetch state for all lookups that a command will perform. */
 #define COMMAND_PATHS 6
 struct command_paths {
     struct table_path paths[COMMAND_PATHS];
@@ -195,23 +196,23 @@ struct command_paths {
 };
 void slot_paths(const struct store *store, const struct command *command, struct command_paths *paths);
 void slot_paths_step(struct command_paths *paths);
-/* A free slot. Its record is zeroed but for the id, and can be found by that. */
+/* Allocates a slot. Its record is zeroed except for the ID, by which it can then be found. */
 uint32_t slot_take(struct store *store, struct grant_id id);
 void slot_give(struct store *store, uint32_t slot);
-/* Notes whether the slot's grant is live. */
+/* Records whether the slot's grant is live. */
 void slot_mark_live(struct store *store, uint32_t slot, bool live);
-/* The next slot with a live grant, `from` included; 0: there is none. */
+/* Returns the first slot from `from` on that holds a live grant, or 0. */
 uint32_t slot_next_live(const struct store *store, uint32_t from);
-/* Fills a new record's terms; the requester isn't among them. */
+/* Fills a new record with the grant's parameters. The requester is passed separately, because it is not one of them. */
 void slot_set_terms(struct store *store, uint32_t slot, const struct grant *terms, struct slice requester);
-/* Sets who ended the grant, and why. */
+/* Sets the actor that ended the grant, and the reason. */
 void slot_set_ending(struct store *store, uint32_t slot, struct slice ended_by, struct slice reason);
-/* The whole grant. Its slices are valid until the next apply. */
+/* Reads the whole grant. Its slices are valid until the next apply. */
 void slot_read(const struct store *store, uint32_t slot, struct grant *grant);
-/* Only the terms that grants share: limits, actions, parent, what the policy's rule says. Slices are valid until the
- * next apply. */
+/* Reads only the parameters that grants share: limits, actions, parent, and the values that the policy rule determines.
+ * The slices are valid until the next apply. */
 void slot_read_shared(const struct store *store, uint32_t slot, struct grant *terms);
-/* The person who answers for the grant; empty: nobody. Valid until the next apply. */
+/* Returns the person responsible for the grant, or an empty slice. It is valid until the next apply. */
 struct slice slot_responsible(const struct store *store, uint32_t slot);
 uint32_t store_live(const struct store *store);
 uint32_t store_ended(const struct store *store);
@@ -225,20 +226,22 @@ void index_add(struct store *store, uint32_t slot, enum index_kind kind);
 void index_add_approval(struct store *store, uint32_t slot, uint32_t approval);
 /* Removes the grant from all lists. */
 void index_remove_all(struct store *store, uint32_t slot);
-/* NULL when no grant has that string in that role. */
+/* Returns the list of grants that have this string in this field, or NULL if there are none. */
 const struct index_list *index_find(const struct store *store, enum index_kind kind, struct slice text);
-/* The list of INDEX_POLICY with the first name from `policy` on, or behind it; NULL: there is none. Grants without a
- * policy have one, too, so these lists together hold all grants. */
+/* Returns the INDEX_POLICY list with the smallest name that is not less than `policy` or, with `behind`, greater than
+ * it. Returns NULL if there is none. Grants without a policy also have a list, so these lists together contain all
+ * grants. */
 const struct index_list *index_policy_from(const struct store *store, struct slice policy, bool behind);
 /* Visits the grants whose resource overlaps `scope`, in the same order on all nodes. It may visit a grant more than once.
  * Returns false if the visitor has returned false, or if there are more than `max` visits to make. */
 bool index_visit_scope(const struct store *store, struct slice scope, uint32_t max,
                        bool (*visit)(void *arg, uint32_t slot), void *arg);
-/* Whether the grant in `slot`, which is in use, is in the list of `string`. */
+/* Returns true if the grant in `slot`, which must be in use, is in the list of `string`. */
 bool index_holds(const struct store *store, enum index_kind kind, string_id string, uint32_t slot);
-/* The next slot in the list of `list_string`; 0 at its end. */
+/* Returns the next slot in the list of `list_string`, or 0 at the end. */
 uint32_t index_next(const struct store *store, enum index_kind kind, string_id list_string, uint32_t slot);
-/* The list of `string` is ordered by this revision, ascending: of the request, or of that approver's approval. */
+/* Returns the revision by which the list of `string` is sorted in ascending order: that of the request, or of that
+ * approver's approval. */
 uint64_t index_order(const struct store *store, enum index_kind kind, string_id string, uint32_t slot);
 
 /* parent_index.c */
@@ -248,46 +251,48 @@ size_t parent_index_bytes(const struct store *store);
 void parent_index_adopt(struct store *store, uint32_t parent_slot, uint32_t child_slot);
 /* Called when a child ends. */
 void parent_index_child_ended(struct store *store, uint32_t slot);
-/* Called when a grant without children leaves. Returns its parent's slot if that has no children left, else 0. */
+/* Called when a grant without children is removed. Returns its parent's slot if the parent has no children left, and 0
+ * otherwise. */
 uint32_t parent_index_leave(struct store *store, uint32_t slot);
 bool parent_index_has_children(const struct store *store, uint32_t slot);
-/* The first live child's slot; 0 when there is none. */
+/* Returns the slot of the first live child, or 0. */
 uint32_t parent_index_live_child(const struct store *store, uint32_t slot);
-/* The live descendants, the nearest first, at most LIMIT_CASCADE of them. Returns how many. */
+/* Writes at most LIMIT_CASCADE live descendants to `below`, nearest first. Returns their number. */
 uint32_t parent_index_live_below(const struct store *store, uint32_t slot, uint32_t below[LIMIT_CASCADE]);
 uint32_t parent_index_parent(const struct store *store, uint32_t slot);
-/* The next child of the same parent; `child_slot` 0 gives the first. */
+/* Returns the next child of the same parent, or the first child if `child_slot` is 0. */
 uint32_t parent_index_next_child(const struct store *store, uint32_t parent_slot, uint32_t child_slot);
 void parent_index_set_extension(struct store *store, uint32_t slot, uint32_t extension);
 uint32_t parent_index_extension(const struct store *store, uint32_t slot);
 
 /* task_grants.c */
 void task_grants_free(struct store *store);
-/* Called when a grant of a task is made, in the order of requests, and when it ends. */
+/* Called when a grant of a task is created, in request order, and when it ends. */
 void task_grants_add(struct store *store, struct grant_id task, uint32_t slot);
 void task_grants_remove(struct store *store, struct grant_id task, uint32_t slot);
-/* How many live grants the task has. Copies them to `slots`, which may be NULL, the oldest first. */
+/* Returns the number of the task's live grants. Copies their slots to `slots`, oldest first, unless it is NULL. */
 uint32_t task_grants_live(const struct store *store, struct grant_id task, uint32_t slots[LIMIT_TASK_GRANTS]);
 
 /* timers.c */
 void timers_free(struct store *store);
-/* Sets the timer that the grant's state needs. */
+/* Sets the timer that the grant's state requires. */
 void timers_arm(struct store *store, uint32_t slot);
 void timers_disarm(struct store *store, uint32_t slot);
 int64_t timers_next_due(const struct store *store);
-/* The grant whose timer comes next and is due at `now_ms`; 0 when there is none. */
+/* Returns the slot of the grant with the earliest timer if that is due at `now_ms`, or 0. */
 uint32_t timers_due(const struct store *store, int64_t now_ms, enum heap_kind *kind);
 /* Prefetches the grants whose timers may be next. */
 void timers_prefetch(const struct store *store);
-/* The ended grant that may leave first; 0: there is none. */
+/* Returns the slot of the ended grant that will be removed first, or 0. */
 uint32_t timers_oldest_ended(const struct store *store);
 
-/* --- snapshots: what writing and restoring them share, beside proto/lapse/disk/v1/snapshot.proto ------------------- */
+/* --- Snapshots: definitions for writer and reader, in addition to proto/lapse/disk/v1/snapshot.proto -------------- */
 
 #define SNAPSHOT_FORMAT_VERSION 4u
-/* Places in one record of receipts: with the longest reasons it stays below LIMIT_SNAPSHOT_RECORD. */
+/* Number of entries in one record of receipts. Even with the longest reasons, the record stays below
+ * LIMIT_SNAPSHOT_RECORD. */
 #define SNAPSHOT_PLACES 64u
-/* Room for all bulk revocations: each has names, a reason and a few numbers. */
+/* Capacity for all encoded bulk revocations. Each has names, a reason and a few numbers. */
 #define SNAPSHOT_BULK_REVOCATIONS_BYTES (LIMIT_BULK_REVOCATIONS * 4096u)
 
 #endif

@@ -58,8 +58,8 @@ static uint32_t segment_number(const struct keys *keys, uint32_t by_age)
     return keys->order[(keys->order_first + by_age) % keys->order_capacity];
 }
 
-/* Both arrays grow together, so that each segment's number has a place in the ring. */
-static void grow(struct keys *keys)
+/* Both arrays grow together, so that the ring can hold the number of every segment. */
+static void grow_arrays(struct keys *keys)
 {
     uint32_t old = keys->order_capacity, capacity = old == 0 ? 16 : old * 2;
     uint32_t *order = mem_alloc(capacity * sizeof order[0]);
@@ -77,8 +77,8 @@ static void grow(struct keys *keys)
 static void add_segment(struct keys *keys)
 {
     if (keys->n_segments == keys->order_capacity)
-        grow(keys);
-    /* Numbers are given back in the order in which they were taken, so a free one is next to the newest. */
+        grow_arrays(keys);
+    /* Numbers are released in the order of their allocation, so a free number follows the newest one. */
     uint32_t number =
         keys->n_segments == 0 ? 0 : (segment_number(keys, keys->n_segments - 1) + 1) % keys->order_capacity;
     while (keys->segments[number] != NULL)
@@ -103,7 +103,7 @@ static void drop_first_segment(struct keys *keys)
     keys->first = 0;
 }
 
-static bool is_past(const struct key_entry *entry, int64_t now_ms)
+static bool is_expired(const struct key_entry *entry, int64_t now_ms)
 {
     return (int64_t)u48_get(entry->time_ms) + LIMIT_REQUEST_ID_WINDOW_MS <= now_ms;
 }
@@ -118,7 +118,7 @@ const struct key_entry *keys_find(const struct keys *keys, const struct request_
     uint32_t item = table_first(&keys->table, hash_key(keys, key));
     while (item != 0) {
         const struct key_entry *entry = entry_at(keys, item);
-        if (memcmp(entry->key.bytes, key->bytes, sizeof key->bytes) == 0 && !is_past(entry, now_ms))
+        if (memcmp(entry->key.bytes, key->bytes, sizeof key->bytes) == 0 && !is_expired(entry, now_ms))
             return entry;
         item = entry->next;
     }
@@ -153,7 +153,7 @@ void keys_append(struct keys *keys, const struct key_entry *entry, struct store_
     digest_add(sum, keys_digest(entry));
 }
 
-static const struct key_entry *oldest(const struct keys *keys)
+static const struct key_entry *oldest_entry(const struct keys *keys)
 {
     return &keys->segments[segment_number(keys, 0)]->entries[keys->first];
 }
@@ -167,9 +167,9 @@ static void evict_first(struct keys *keys, struct store_digest *sum)
     keys->n--;
     if (++keys->first == KEY_SEGMENT)
         drop_first_segment(keys);
-    /* Once there is one to evict, there will soon be the next. */
+    /* Prefetch the next entry, which is likely to be evicted soon. */
     if (keys->n > 0)
-        (void)keys_path(keys, &oldest(keys)->key);
+        (void)keys_path(keys, &oldest_entry(keys)->key);
 }
 
 void keys_evict(struct keys *keys, uint32_t room, uint32_t extra, int64_t now_ms, struct store_digest *sum)
@@ -177,7 +177,7 @@ void keys_evict(struct keys *keys, uint32_t room, uint32_t extra, int64_t now_ms
     while (keys->n + room > keys->max && keys->n > 0)
         evict_first(keys, sum);
     for (; extra > 0 && keys->n > 0; extra--) {
-        if (!is_past(oldest(keys), now_ms))
+        if (!is_expired(oldest_entry(keys), now_ms))
             break;
         evict_first(keys, sum);
     }

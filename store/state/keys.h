@@ -1,23 +1,25 @@
-/* Idempotency: the outcomes of the latest commands that had a request key; the oldest leave first. Internal to
+/* Idempotency: the outcomes of the latest commands that had a request key. The oldest are evicted first. Internal to
  * store/.
  *
- * Entries are appended to segments and never overwritten, so a frozen view reads them in place: a segment that becomes
- * empty while a view exists is put aside until the thaw. A key past its window counts as absent, although its entry may
- * stay a little longer: few are removed at a time, so that no command pays for a long pause before it. */
+ * Entries are appended to segments and never overwritten, so a frozen view reads them in place. A segment that becomes
+ * empty while a view exists is kept until the thaw. A key that is older than its window counts as absent, although its
+ * entry may remain a little longer. Only a few entries are removed at a time, so that the first command after a long
+ * pause is not delayed. */
 #ifndef LAPSE_STORE_STATE_KEYS_H
 #define LAPSE_STORE_STATE_KEYS_H
 
 #include "store/memory/table.h"
 #include "store/state/digest.h"
 
-#define KEY_SEGMENT 275u /* entries: 14 KiB less a few bytes, the last of malloc's sizes that has no page of padding */
+/* Entries per segment. They fill just under 14 KiB, the largest size class of malloc without a page of padding. */
+#define KEY_SEGMENT 275u
 
 /* Only `next` changes after the entry is written. */
 struct key_entry {
     struct request_key key;
     struct grant_id grant;
-    uint32_t content; /* hash of the command's content */
-    uint32_t next;    /* in the hash chain */
+    uint32_t content; /* Hash of the command's content. */
+    uint32_t next;    /* Link in the hash chain. */
     struct u48 time_ms, revision;
 };
 _Static_assert(sizeof(struct key_entry) == 52, "a million of them are kept");
@@ -27,12 +29,12 @@ struct key_segment {
 };
 
 struct keys {
-    struct key_segment **segments; /* by number; item = number * KEY_SEGMENT + place + 1 */
+    struct key_segment **segments; /* By number; item = number * KEY_SEGMENT + position + 1. */
     uint32_t segments_capacity;
-    uint32_t *order; /* ring of segment numbers, by age */
+    uint32_t *order; /* A ring of segment numbers, oldest first. */
     uint32_t order_capacity, order_first, n_segments;
-    uint32_t first; /* the oldest entry's place in the oldest segment */
-    uint32_t n;     /* entries */
+    uint32_t first; /* Position of the oldest entry in the oldest segment. */
+    uint32_t n;     /* Number of entries. */
     uint32_t max;
     uint64_t seed;
     struct table table;
@@ -44,19 +46,20 @@ struct keys {
 void keys_init(struct keys *keys, uint32_t max, uint64_t seed);
 void keys_free(struct keys *keys);
 
-/* The entry of `key` if it is not older than the window at `now_ms`; NULL otherwise. */
+/* Returns the entry of `key`, or NULL if there is none within the window at `now_ms`. */
 const struct key_entry *keys_find(const struct keys *keys, const struct request_key *key, int64_t now_ms);
-/* Prefetches for a keys_find() to come. */
+/* Starts prefetching for a later keys_find(). */
 struct table_path keys_path(const struct keys *keys, const struct request_key *key);
-/* NULL when there is none. */
+/* Returns the newest entry, or NULL. */
 const struct key_entry *keys_newest(const struct keys *keys);
-/* Appends an entry; the caller has made room (keys_evict). Its digest is added to `sum`. */
+/* Appends an entry and adds its digest to `sum`. The caller must have freed capacity with keys_evict(). */
 void keys_append(struct keys *keys, const struct key_entry *entry, struct store_digest *sum);
-/* Drops the oldest entries: those that exceed `max - room`, and up to `extra` of those past the window. */
+/* Evicts the oldest entries until at most `max - room` remain, and then up to `extra` entries that are older than the
+ * window. */
 void keys_evict(struct keys *keys, uint32_t room, uint32_t extra, int64_t now_ms, struct store_digest *sum);
 
-/* The segments that hold entries, oldest first: a view needs them beside `first` and `n`. The caller of keys_thaw()
- * frees them. */
+/* Returns the segments that hold entries, oldest first. A view needs them in addition to `first` and `n`. The caller of
+ * keys_thaw() frees the returned array. */
 struct key_segment **keys_freeze(struct keys *keys);
 void keys_thaw(struct keys *keys);
 

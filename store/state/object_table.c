@@ -15,7 +15,7 @@ uint32_t object_kind_max(enum object_kind kind)
 {
     static const uint32_t most[OBJECT_KINDS] = {
         [OBJECT_POLICY] = LIMIT_POLICIES,
-        [OBJECT_LOCK] = LIMIT_LOCKS + LIMIT_LOGINS + LIMIT_LEAVERS, /* see check_room() in locks.c */
+        [OBJECT_LOCK] = LIMIT_LOCKS + LIMIT_LOGINS + LIMIT_LEAVERS, /* See locks.c. */
         [OBJECT_ELIGIBILITY] = LIMIT_ELIGIBILITIES,
         [OBJECT_CAMPAIGN] = LIMIT_CAMPAIGNS,
         [OBJECT_REVIEW] = LIMIT_REVIEWS,
@@ -35,20 +35,22 @@ uint32_t object_kind_max(enum object_kind kind)
         [OBJECT_HOLD] = LIMIT_HOLDS,
         [OBJECT_HELD] = LIMIT_HELD,
         [OBJECT_MOVER] = 2 + LIMIT_MOVERS_QUEUED + LIMIT_MOVERS_CONFIRMED + LIMIT_MOVERS_SPARED +
-                         3 * LIMIT_MOVERS_CAUSES * LIMIT_MOVERS_MAX, /* moved, and twice as many admitted */
+                         /* The "moved" objects, and twice as many "admitted" objects. */
+                         3 * LIMIT_MOVERS_CAUSES * LIMIT_MOVERS_MAX,
         [OBJECT_STANDING_SCAN] = LIMIT_STANDING_SCANS,
         [OBJECT_STANDING_FINDING] = LIMIT_STANDING_FINDINGS,
         [OBJECT_ROLE_EXPIRY] = LIMIT_ROLE_BINDINGS,
         [OBJECT_TASK] = LIMIT_TASKS,
         [OBJECT_TASK_MEMBER] = LIMIT_TASK_MEMBERS,
         [OBJECT_TASK_CARRIED] = LIMIT_TASK_MEMBERS + LIMIT_TASKS,
-        /* Two are merged for the whole cluster, and one is a successor whose predecessor is still there. */
+        /* The three extra objects are two merged exposures for the whole cluster, and a successor whose predecessor
+         * still exists. */
         [OBJECT_EXPOSURE] = LIMIT_EXPOSURES + LIMIT_EXPOSURES_MERGED + 3,
     };
     return most[kind];
 }
 
-static void unref(struct held_object *held)
+static void release_object(struct held_object *held)
 {
     if (--held->refs == 0)
         free(held);
@@ -58,14 +60,14 @@ void object_table_free(struct object_table *table)
 {
     for (int kind = OBJECT_POLICY; kind < OBJECT_KINDS; kind++) {
         for (uint32_t i = 0; i < table->kinds[kind].n; i++)
-            unref(table->kinds[kind].held[i]);
+            release_object(table->kinds[kind].held[i]);
         free(table->kinds[kind].held);
     }
     free(table->heap);
     *table = (struct object_table){0};
 }
 
-/* --- by name ------------------------------------------------------------------------------------------------------ */
+/* --- Lookup by name ----------------------------------------------------------------------------------------------- */
 
 uint32_t object_lower_bound(const struct object_table *table, enum object_kind kind, struct slice name)
 {
@@ -98,15 +100,15 @@ const struct object *object_find(const struct object_table *table, enum object_k
     return found_at(&table->kinds[kind], i, name) ? object_at(table, kind, i) : NULL;
 }
 
-/* --- by the time when they are due ------------------------------------------------------------------------------- */
+/* --- The heap of due times ---------------------------------------------------------------------------------------- */
 
-static bool before(const struct held_object *a, const struct held_object *b)
+static bool is_due_before(const struct held_object *a, const struct held_object *b)
 {
     if (a->object.due_ms != b->object.due_ms)
         return a->object.due_ms < b->object.due_ms;
     if (a->object.kind != b->object.kind)
         return a->object.kind < b->object.kind;
-    /* From the last name to the first: removing at the end of a list moves little. */
+    /* Descending name order, because removing from the end of a list moves few elements. */
     return slice_compare(a->object.name, b->object.name) > 0;
 }
 
@@ -118,7 +120,7 @@ static void heap_set(struct object_table *table, uint32_t place, struct held_obj
 
 static void heap_up(struct object_table *table, uint32_t place, struct held_object *held)
 {
-    for (; place > 1 && before(held, table->heap[place / 2]); place /= 2)
+    for (; place > 1 && is_due_before(held, table->heap[place / 2]); place /= 2)
         heap_set(table, place, table->heap[place / 2]);
     heap_set(table, place, held);
 }
@@ -126,9 +128,9 @@ static void heap_up(struct object_table *table, uint32_t place, struct held_obje
 static void heap_down(struct object_table *table, uint32_t place, struct held_object *held)
 {
     for (uint32_t child = 2 * place; child <= table->n_heap; child = 2 * place) {
-        if (child < table->n_heap && before(table->heap[child + 1], table->heap[child]))
+        if (child < table->n_heap && is_due_before(table->heap[child + 1], table->heap[child]))
             child++;
-        if (!before(table->heap[child], held))
+        if (!is_due_before(table->heap[child], held))
             break;
         heap_set(table, place, table->heap[child]);
         place = child;
@@ -143,7 +145,7 @@ static void heap_remove(struct object_table *table, struct held_object *held)
     held->place = 0;
     if (last == held)
         return;
-    if (place > 1 && before(last, table->heap[place / 2]))
+    if (place > 1 && is_due_before(last, table->heap[place / 2]))
         heap_up(table, place, last);
     else
         heap_down(table, place, last);
@@ -154,15 +156,16 @@ const struct object *object_next_due(const struct object_table *table)
     return table->n_heap == 0 ? NULL : &table->heap[1]->object;
 }
 
-/* --- changes ------------------------------------------------------------------------------------------------------ */
+/* --- Changes ------------------------------------------------------------------------------------------------------ */
 
-/* Name and value follow each other, and their lengths come before them: different objects have different bytes. */
+/* The name and value are hashed as one byte string. Their lengths are hashed too, so that different objects have
+ * different inputs. */
 static struct store_digest digest_of_object(const struct held_object *held)
 {
     const struct object *object = &held->object;
     const uint64_t numbers[] = {object->kind, (uint64_t)object->due_ms, object->name.len, object->value.len};
     struct store_digest sum = digest_of(DIGEST_OBJECT, held->bytes, object->name.len + object->value.len);
-    /* The numbers are hashed with the hash of the bytes: both have to be right. */
+    /* The numbers are hashed together with the hash of the bytes, so the result depends on both. */
     uint64_t mixed[ARRAY_LEN(numbers) + 2];
     memcpy(mixed, numbers, sizeof numbers);
     memcpy(mixed + ARRAY_LEN(numbers), sum.words, sizeof sum.words);
@@ -174,7 +177,7 @@ static size_t held_size(const struct object *object)
     return sizeof(struct held_object) + object->name.len + object->value.len;
 }
 
-static struct held_object *hold(const struct object *object)
+static struct held_object *copy_object(const struct object *object)
 {
     struct held_object *held = mem_alloc(held_size(object));
     uint8_t *value = held->bytes + object->name.len;
@@ -189,7 +192,7 @@ static struct held_object *hold(const struct object *object)
     return held;
 }
 
-static void note(struct object_journal *journal, struct held_object *held, bool was_there)
+static void journal_change(struct object_journal *journal, struct held_object *held, bool was_there)
 {
     if (journal == NULL)
         return;
@@ -201,28 +204,28 @@ static void note(struct object_journal *journal, struct held_object *held, bool 
 void object_journal_free(struct object_journal *journal)
 {
     for (uint32_t i = 0; i < journal->n; i++)
-        unref(journal->changes[i].held);
+        release_object(journal->changes[i].held);
     free(journal->changes);
 }
 
-static void forget(struct object_table *table, struct store_digest *sum, struct held_object *held)
+static void unlink_object(struct object_table *table, struct store_digest *sum, struct held_object *held)
 {
-    note(table->journal, held, true);
+    journal_change(table->journal, held, true);
     digest_sub(sum, digest_of_object(held));
     table->held_bytes -= held_size(&held->object);
     if (held->place != 0)
         heap_remove(table, held);
-    unref(held);
+    release_object(held);
 }
 
 const struct object *object_put(struct object_table *table, struct store_digest *sum, const struct object *object)
 {
     struct object_list *list = &table->kinds[object->kind];
     uint32_t at = object_lower_bound(table, object->kind, object->name);
-    /* `object` may point into the bytes of the one that it replaces. */
-    struct held_object *held = hold(object);
+    /* Copy first, because `object` may point into the object that it replaces. */
+    struct held_object *held = copy_object(object);
     if (found_at(list, at, object->name)) {
-        forget(table, sum, list->held[at]);
+        unlink_object(table, sum, list->held[at]);
         list->held[at] = held;
     } else {
         CHECK(list->n < object_kind_max(object->kind));
@@ -230,7 +233,7 @@ const struct object *object_put(struct object_table *table, struct store_digest 
         memmove(list->held + at + 1, list->held + at, (list->n - at) * sizeof(struct held_object *));
         list->held[at] = held;
         list->n++;
-        note(table->journal, held, false);
+        journal_change(table->journal, held, false);
     }
     digest_add(sum, digest_of_object(held));
     table->held_bytes += held_size(&held->object);
@@ -252,7 +255,7 @@ void object_remove(struct object_table *table, struct store_digest *sum, enum ob
     struct held_object *held = list->held[at];
     list->n--;
     memmove(list->held + at, list->held + at + 1, (list->n - at) * sizeof(struct held_object *));
-    forget(table, sum, held);
+    unlink_object(table, sum, held);
 }
 
 size_t object_table_bytes(const struct object_table *table)
@@ -263,7 +266,7 @@ size_t object_table_bytes(const struct object_table *table)
     return bytes;
 }
 
-/* --- views and snapshots ------------------------------------------------------------------------------------------ */
+/* --- Views and snapshots ------------------------------------------------------------------------------------------ */
 
 struct held_object **object_table_freeze(const struct object_table *table, uint32_t *n)
 {
@@ -283,17 +286,17 @@ struct held_object **object_table_freeze(const struct object_table *table, uint3
 void object_table_thaw(struct held_object **held, uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++)
-        unref(held[i]);
+        release_object(held[i]);
     free(held);
 }
 
-static bool decode(struct slice bytes, struct object *object)
+static bool decode_object(struct slice bytes, struct object *object)
 {
     return disk_object_read(bytes, object) && object->kind >= OBJECT_POLICY && object->kind < OBJECT_KINDS &&
            object->name.len > 0 && object->name.len <= LIMIT_OBJECT_NAME && object->value.len <= LIMIT_OBJECT_BYTES;
 }
 
-/* Whether nothing has come yet that belongs after it. */
+/* Returns true if the table has no object yet that sorts at or after this object. */
 static bool in_order(const struct object_table *table, const struct object *object)
 {
     for (int kind = object->kind + 1; kind < OBJECT_KINDS; kind++)
@@ -306,7 +309,7 @@ static bool in_order(const struct object_table *table, const struct object *obje
 const char *object_read(struct object_table *table, struct store_digest *sum, struct slice bytes)
 {
     struct object object = {0};
-    if (!decode(bytes, &object))
+    if (!decode_object(bytes, &object))
         return "bad object";
     if (!in_order(table, &object))
         return "objects out of order";

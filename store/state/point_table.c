@@ -61,13 +61,13 @@ uint32_t points_find(const struct points *points, const struct random_id *instan
 
 /* --- The lists --- */
 
-/* What a list is sorted by. A value of a list is an item; in POINTS_BY_PATTERN, the offset and the length of the
- * pattern in its scope are above it, 16 bits each. */
+/* The sort key of a list. The low 32 bits of a list's value are the item. In POINTS_BY_PATTERN, the upper bits hold the
+ * offset and the length of the pattern in the point's scope, 16 bits each. */
 struct key {
     const struct points *points;
     uint8_t *const *chunks;
     enum point_order order;
-    struct slice text; /* an id or a pattern */
+    struct slice text; /* An ID or a pattern. */
     string_id principal;
     uint64_t revision;
 };
@@ -139,7 +139,7 @@ static void set_value(struct points *points, uint8_t *const *chunks, enum point_
     order_remove(&points->orders[order], place);
 }
 
-/* Puts the item into the lists that its state belongs to, or takes it out. */
+/* Adds the item to the lists of registered instances, or removes it from them. */
 static void set_listed(struct points *points, uint8_t *const *chunks, uint32_t item, bool is_in)
 {
     const struct point_item *point = points_at(points, item);
@@ -153,12 +153,13 @@ static void set_listed(struct points *points, uint8_t *const *chunks, uint32_t i
     points->n = points->orders[POINTS_BY_AGE].n;
 }
 
-/* --- Who guards a resource --- */
+/* --- Finding the points that guard a resource --------------------------------------------------------------------- */
 
-/* When more than this share of all points is found by its patterns, a walk through all is faster than sorting them. */
+/* If the patterns yield more than one in this many of all points, scanning all points is faster than sorting the
+ * candidates. */
 #define SORTED_SHARE 16u
 
-/* The items that were found by their patterns; when `items` is NULL they are only counted. */
+/* The items that were found by their patterns. If `items` is NULL, they are only counted. */
 struct found {
     uint32_t *items;
     uint32_t n;
@@ -176,8 +177,9 @@ static uint32_t pattern_place(const struct points *points, uint8_t *const *chunk
     return place_of((struct key){points, chunks, POINTS_BY_PATTERN, .text = text, .revision = revision});
 }
 
-/* For a/b/c these are the patterns of everything, of all below a and below a/b, and a/b/c. For a subtree they are
- * those above it, and all inside. A point may be found twice. */
+/* Finds the points with a pattern that overlaps the resource. For a/b/c, these patterns are the subtree of all
+ * resources, the subtrees of a and of a/b, and a/b/c itself. For a subtree, they are the enclosing subtrees and all
+ * patterns inside it. A point may be found more than once. */
 static void find_patterns(const struct points *points, uint8_t *const *chunks, struct slice resource,
                           struct found *found)
 {
@@ -223,20 +225,20 @@ bool points_over(const struct points *points, uint8_t *const *chunks, struct sli
         find_patterns(points, chunks, resource, &found);
         qsort_r(found.items, n, sizeof found.items[0], compare_items, &(struct key){points, chunks, order});
     }
-    bool goes_on = true, overlaps = false;
-    string_id scope = 0; /* many points have the same */
-    for (uint32_t i = 0, last = 0; goes_on && i < n; i++) {
+    bool should_continue = true, overlaps = false;
+    string_id scope = 0; /* Many points have the same scope, so the last result is cached. */
+    for (uint32_t i = 0, last = 0; should_continue && i < n; i++) {
         uint32_t item = found.items != NULL ? found.items[i] : points_listed(points, order, i);
         if (points_at(points, item)->scope != scope) {
             scope = points_at(points, item)->scope;
             overlaps = scope_overlaps(string_at(chunks, scope), resource);
         }
         if (overlaps && item != last)
-            goes_on = visit(arg, item);
+            should_continue = visit(arg, item);
         last = item;
     }
     free(found.items);
-    return goes_on;
+    return should_continue;
 }
 
 /* --- Changes --- */

@@ -1,10 +1,10 @@
-/* The registered instances of enforcement points, and those that have ended but are still named by receipts. Internal
- * to store/.
+/* The registered instances of enforcement points, and removed instances that receipts still refer to. Internal to
+ * store/.
  *
- *   LIVE --fence--> FENCED --end--> OVER --its last receipt leaves--> (forgotten)
- *     '---------------end------------'
+ *   LIVE --fence--> FENCED --deregister--> OVER --its last receipt is removed--> (freed)
+ *     '--------------deregister------------'
  *
- * Registered instances (LIVE, FENCED) are in sorted lists, so that no command has to scan all of them. */
+ * Registered instances (LIVE, FENCED) are kept in sorted lists, so that no command has to scan all of them. */
 #ifndef LAPSE_STORE_STATE_POINT_TABLE_H
 #define LAPSE_STORE_STATE_POINT_TABLE_H
 
@@ -16,55 +16,55 @@
 
 enum point_state { POINT_LIVE = 1, POINT_FENCED = 2, POINT_OVER = 3 };
 
-/* A point's batches of use (store/enforcement/use_records.c). All zero before its first one. */
+/* The state of a point's use reports (store/enforcement/use_records.c). All members are zero before its first batch. */
 struct point_use {
     uint64_t sequence;
     uint64_t through_ms, lost_ms;
-    uint64_t paid_ms;  /* it has spent the records that it earns up to this moment */
+    uint64_t paid_ms;  /* The point has spent the credit for records that it earns up to this time. */
     uint64_t complete; /* 0 or 1 */
 };
 
 struct point_item {
-    uint32_t next; /* in the hash chain of instances */
-    /* What a look-up reads is beside the link: with many points each line of memory is waited for. */
+    uint32_t next; /* Link in the hash chain of instances. */
+    /* The members that a lookup reads are next to the link, because with many points each cache line is a miss. */
     struct random_id instance;
-    uint8_t state;       /* enum point_state; 0: the item is free */
+    uint8_t state;       /* enum point_state, or 0 if the item is free. */
     uint8_t termination; /* enum termination_mode */
     struct u48 revision;
-    /* Derived, written in place. */
-    uint32_t waits;                   /* open barriers that have no receipt of it yet */
-    uint32_t named;                   /* places in all barriers */
-    uint32_t sessions;                /* how many */
-    uint32_t first_session;           /* of its chain */
-    struct store_digest sessions_sum; /* of their digests: it goes with the point in one step */
-    /* The rest of its state. */
+    /* Derived data, written in place. */
+    uint32_t waits;                   /* Number of open barriers that wait for its receipt. */
+    uint32_t named;                   /* Number of entries in all barriers that refer to it. */
+    uint32_t sessions;                /* Number of open sessions. */
+    uint32_t first_session;           /* Head of its list of sessions. */
+    struct store_digest sessions_sum; /* Sum of the sessions' digests, so that they are removed in one step. */
+    /* The remaining replicated state. */
     struct u48 registered_ms;
     uint32_t lease_ms, grace_ms, max_work_ms, max_stale_ms;
     struct random_id process;
-    uint64_t report_version; /* of its last committed ExposureReport; 0: none */
-    uint32_t level;          /* feature level; 0 when OVER */
+    uint64_t report_version; /* Version of its last committed ExposureReport, or 0. */
+    uint32_t level;          /* Feature level; 0 when OVER. */
     string_id id;
-    string_id principal, scope, address, locations; /* none when OVER */
+    string_id principal, scope, address, locations; /* 0 when OVER. */
     struct point_use use;
 };
 
-/* The lists. Equals are in the order of age, that is of the revision of their registration. */
+/* The sorted lists. Ties are ordered by age, which is the revision of the registration. */
 enum point_order {
     POINTS_BY_AGE,
     POINTS_BY_ID,
-    POINTS_BY_PATTERN, /* once for each pattern of its scope */
+    POINTS_BY_PATTERN, /* One element for each pattern of a point's scope. */
     POINTS_BY_PRINCIPAL,
     POINT_ORDERS
 };
 
 struct points {
     struct slabs items;
-    struct table table; /* by instance */
+    struct table table; /* By instance. */
     struct order orders[POINT_ORDERS];
-    struct order owners, idle_owners; /* of store/enforcement/point_owners.c */
-    uint32_t n;                       /* listed ones */
+    struct order owners, idle_owners; /* See store/enforcement/point_owners.c. */
+    uint32_t n;                       /* Number of registered instances. */
     uint32_t n_over;
-    struct random_id *changes; /* a ring of LIMIT_POINT_CHANGES; NULL before the first */
+    struct random_id *changes; /* A ring of LIMIT_POINT_CHANGES instances; NULL before the first change. */
     uint64_t n_changes;
     uint64_t seed;
 };
@@ -83,24 +83,25 @@ static inline bool point_is_registered(const struct point_item *point)
     return point->state == POINT_LIVE || point->state == POINT_FENCED;
 }
 
-/* The instance, also one that is OVER; 0: there is none. */
+/* Returns the instance's item, even if it is OVER, or 0. */
 uint32_t points_find(const struct points *points, const struct random_id *instance);
-/* The item at a place of a list; 0 past its end. */
+/* Returns the item at this position of a list, or 0 past the end. */
 uint32_t points_listed(const struct points *points, enum point_order order, uint32_t place);
-/* The place in POINTS_BY_ID of the first instance after (id, revision); revision 0 finds the first of that id. */
+/* Returns the position in POINTS_BY_ID of the first instance after (id, revision). Revision 0 finds the first instance
+ * with that ID. */
 uint32_t points_behind(const struct points *points, uint8_t *const *chunks, struct slice id, uint64_t revision);
-/* The item at a place of POINTS_BY_ID if it has that id, or 0. */
+/* Returns the item at this position of POINTS_BY_ID if it has that ID, or 0. */
 uint32_t points_with_id(const struct points *points, uint8_t *const *chunks, struct slice id, uint32_t place);
-/* The place in POINTS_BY_AGE of the first instance that registered at this revision or later. */
+/* Returns the position in POINTS_BY_AGE of the first instance that registered at this revision or later. */
 uint32_t points_since(const struct points *points, uint64_t revision);
 /* Returns how many instances a principal has, and sets `first` to their position in POINTS_BY_PRINCIPAL. */
 uint32_t points_of_principal(const struct points *points, string_id principal, uint32_t *first);
-/* Visits the listed items whose scope overlaps `resource`, by age or by id, until the visitor returns false. Returns
- * false then. The visitor doesn't change the lists. */
+/* Visits the registered items whose scope overlaps `resource`, by age or by ID. Stops and returns false if the visitor
+ * returns false. The visitor must not change the lists. */
 bool points_over(const struct points *points, uint8_t *const *chunks, struct slice resource, enum point_order order,
                  bool (*visit)(void *arg, uint32_t item), void *arg);
 
-/* Adds a new item with the state in `point`, and takes over its strings. */
+/* Adds a new item with the state in `point`, and takes ownership of its strings. */
 uint32_t points_insert(struct points *points, uint8_t *const *chunks, const struct point_item *point);
 /* Removes an item from all lists. */
 void points_unlist(struct points *points, uint8_t *const *chunks, uint32_t item);

@@ -12,7 +12,7 @@ int64_t pending_until_ms(const struct grant *terms, int64_t requested_ms)
     return grant_deadline_is_fixed(terms) && terms->deadline_ms < until ? terms->deadline_ms : until;
 }
 
-/* A grant was approved with its last approval; if it needs none, when it was requested. */
+/* A grant's approval time is that of its last approval or, if it needs none, that of its request. */
 static void read_approvals(const struct record *record, const struct extra_approvals *extra, uint8_t *const *chunks,
                            struct grant *grant)
 {
@@ -35,8 +35,8 @@ static int64_t earlier(uint64_t recorded_ms, int64_t limit_ms)
     return (int64_t)recorded_ms < limit_ms ? (int64_t)recorded_ms : limit_ms;
 }
 
-/* A cluster that was down records late what ended meanwhile. Yet no access begins or ends after its deadline, and no
- * request waits longer than it may. */
+/* A cluster that was down records overdue transitions late. The reported times are clamped, because no access starts or
+ * ends after its deadline, and no request stays pending beyond its timeout. */
 static void read_steps(const struct record *record, struct grant *grant)
 {
     bool ended = grant_state_is_ended(grant->state), decided = grant->approved_revision > 0;
@@ -46,14 +46,14 @@ static void read_steps(const struct record *record, struct grant *grant)
     grant->requested_revision = u48_get(record->requested_revision);
     grant->activated_revision = u48_get(record->activated_revision);
     grant->revision = u48_get(record->revision);
-    /* Nothing happens to a grant after its end. */
+    /* A grant has no events after its final one. */
     grant->ended_revision = ended ? grant->revision : 0;
 }
 
 void record_read(const struct record *record, const struct extra_approvals *extra, uint8_t *const *chunks,
                  struct grant *grant)
 {
-    /* Lists keep old entries behind their counts: clearing them would cost more than all the rest. */
+    /* Arrays keep stale entries beyond their counts. Clearing them would cost more than the rest of this function. */
     terms_clear(grant);
     bool read = terms_read(string_at(chunks, record->shared), grant);
     CHECK(read);

@@ -1,9 +1,9 @@
-/* Grants in their compact form: 132 bytes each, in slabs (store/memory/slabs.h). Internal to store/.
+/* The compact representation of grants: 132 bytes each, in slabs (store/memory/slabs.h). Internal to store/.
  *
- * A record holds what can't be derived. Strings are interned ids; times and revisions take six bytes. Terms that never
- * change and that many grants share (actions, limits, binding, labels, parent) are one interned string of wire bytes,
- * `shared`. Index links, heap positions and the like aren't state and are kept elsewhere (struct links in internal.h),
- * so that changing them copies nothing. */
+ * A record holds only data that cannot be derived. Strings are interned IDs, and times and revisions use six bytes.
+ * Immutable parameters that many grants share (actions, limits, binding, labels, parent) are encoded into one interned
+ * string, `shared`. Index links and heap positions are not replicated state. They are stored separately (struct links
+ * in internal.h), so that changing them copies no slab. */
 #ifndef LAPSE_STORE_STATE_RECORDS_H
 #define LAPSE_STORE_STATE_RECORDS_H
 
@@ -11,7 +11,7 @@
 #include "store/memory/slabs.h"
 #include "store/memory/strings.h"
 
-/* The digest reads numbers of records as they lie in memory. */
+/* The digest hashes the numeric fields of a record in their in-memory representation. */
 _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "digests would differ between machines");
 
 /* A time or a revision below 2^48. */
@@ -32,49 +32,50 @@ static inline struct u48 u48_of(uint64_t value)
 #define U48_MAX ((1ULL << 48) - 1)
 
 struct record {
-    /* From here to `subject`: what changes in numbers; hashed as it lies. */
+    /* The numeric fields, from here up to `subject`, are hashed as raw bytes. */
     struct grant_id id;
     struct u48 requested_ms, activated_ms, end_recorded_ms;
-    struct u48 deadline_ms; /* before the decision: the moment asked for, 0 when a duration was */
+    struct u48 deadline_ms; /* Before the decision: the requested deadline, or 0 if a duration was requested. */
     struct u48 requested_revision, approved_revision, activated_revision, revision;
-    struct u48 approval_ms; /* of the first approval */
-    uint8_t state;          /* enum grant_state; 0: the slot is free */
-    uint8_t n_approvals;    /* the first one is here, the others in its extra: extra_approvals.h */
+    struct u48 approval_ms; /* Time of the first approval. */
+    uint8_t state;          /* enum grant_state, or 0 if the slot is free. */
+    uint8_t n_approvals;    /* The first approval is in the record, the others in extra_approvals.h. */
     uint32_t uses;
     string_id subject;
     string_id resource;
     string_id requester;
     string_id ticket;
     string_id policy;
-    string_id shared;   /* terms_write_shared() */
-    string_id story;    /* justification, then NUL and task if there is one */
-    string_id ending;   /* ended_by, then NUL and reason if there is one */
-    string_id approver; /* of the first approval */
+    string_id shared;   /* Encoded by terms_write_shared(). */
+    string_id story;    /* The justification, followed by NUL and the task if there is one. */
+    string_id ending;   /* ended_by, followed by NUL and the reason if there is one. */
+    string_id approver; /* Approver of the first approval. */
     string_id comment;
-    /* Its recorded use: a part of its own in the digest, when there is any. */
+    /* The recorded use. If there is any, it is a separate part of the digest. */
     uint32_t times_used;
     struct u48 first_use_ms, last_use_ms;
 };
 _Static_assert(sizeof(struct record) == 132, "no holes: the numbers are hashed");
 _Static_assert(SLAB_ITEMS == 4096 / sizeof(struct record), "a slab fills one page");
 
-/* In a directory of slabs, the present one or a view's. */
+/* Returns the record in a directory of slabs, which is either the store's or a view's. */
 static inline const struct record *record_at(uint8_t *const *directory, uint32_t slot)
 {
     return slabs_in(directory, sizeof(struct record), slot);
 }
 
-/* For writing: see slabs_edit. */
+/* Returns the record for writing (see slabs_edit). */
 static inline struct record *record_edit(struct slabs *records, uint32_t slot)
 {
     return slabs_edit(records, slot);
 }
 
-/* The grant that a record and its extra (NULL: none) stand for. Slices point into the chunks and the extra. */
+/* record_read() expands a record and its extra entry, which may be NULL, into `grant`. The slices point into the chunks
+ * and the entry. */
 struct extra_approvals;
 void record_read(const struct record *record, const struct extra_approvals *extra, uint8_t *const *chunks,
                  struct grant *grant);
-/* When an undecided request lapses, by the terms that were asked for. */
+/* Returns the time at which an undecided request with these parameters times out. */
 int64_t pending_until_ms(const struct grant *terms, int64_t requested_ms);
 
 #endif

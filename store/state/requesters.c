@@ -4,10 +4,10 @@
 #include "proto/grant/hash.h"
 #include "store/state/internal.h"
 
-/* What a grant takes beside its texts: record and links, and places in tables, lists and heaps. */
+/* The size of a grant without its strings: its record, its links, and its entries in tables, lists and heaps. */
 #define GRANT_BYTES 256u
 
-static struct requester *at(const struct store *store, uint32_t item)
+static struct requester *requester_at(const struct store *store, uint32_t item)
 {
     return item_pool_at(&store->requesters.pool, item);
 }
@@ -19,12 +19,12 @@ static uint64_t hash_name(const struct store *store, string_id name)
 
 static uint64_t hash_item(const void *owner, uint32_t item)
 {
-    return hash_name(owner, at(owner, item)->name);
+    return hash_name(owner, requester_at(owner, item)->name);
 }
 
 static uint32_t *next_item(const void *owner, uint32_t item)
 {
-    return &at(owner, item)->next;
+    return &requester_at(owner, item)->next;
 }
 
 static const struct table_ops table_ops = {hash_item, next_item, NULL};
@@ -46,16 +46,16 @@ size_t requesters_bytes(const struct store *store)
     return item_pool_bytes(&store->requesters.pool) + table_bytes(&store->requesters.table);
 }
 
-static uint32_t find(const struct store *store, string_id name)
+static uint32_t find_requester(const struct store *store, string_id name)
 {
     uint32_t item = table_first(&store->requesters.table, hash_name(store, name));
-    while (item != 0 && at(store, item)->name != name)
-        item = at(store, item)->next;
+    while (item != 0 && requester_at(store, item)->name != name)
+        item = requester_at(store, item)->next;
     return item;
 }
 
-/* None of these texts changes while the grant exists. */
-static uint64_t weight(const struct store *store, uint32_t slot)
+/* Returns the size that is charged for the grant. None of these strings changes while the grant exists. */
+static uint64_t charged_bytes(const struct store *store, uint32_t slot)
 {
     const struct record *record = store_record(store, slot);
     const string_id texts[] = {record->subject, record->resource, record->ticket,
@@ -68,10 +68,10 @@ static uint64_t weight(const struct store *store, uint32_t slot)
 
 static uint32_t find_or_add(struct store *store, string_id name)
 {
-    uint32_t item = find(store, name);
+    uint32_t item = find_requester(store, name);
     if (item == 0) {
         item = item_pool_take(&store->requesters.pool);
-        at(store, item)->name = name;
+        requester_at(store, item)->name = name;
         table_insert(&store->requesters.table, item, hash_name(store, name));
     }
     return item;
@@ -79,7 +79,7 @@ static uint32_t find_or_add(struct store *store, string_id name)
 
 static void remove_if_idle(struct store *store, uint32_t item)
 {
-    const struct requester *requester = at(store, item);
+    const struct requester *requester = requester_at(store, item);
     if (requester->live_bytes + requester->ended_bytes > 0 || requester->answers_for > 0)
         return;
     table_remove(&store->requesters.table, item, hash_name(store, requester->name));
@@ -90,28 +90,29 @@ void requesters_add(struct store *store, uint32_t slot)
 {
     const struct record *record = store_record(store, slot);
     bool ended = grant_state_is_ended((enum grant_state)record->state);
-    uint64_t bytes = weight(store, slot);
+    uint64_t bytes = charged_bytes(store, slot);
     uint32_t item = find_or_add(store, record->requester);
-    *(ended ? &at(store, item)->ended_bytes : &at(store, item)->live_bytes) += bytes;
+    *(ended ? &requester_at(store, item)->ended_bytes : &requester_at(store, item)->live_bytes) += bytes;
     *(ended ? &store->requesters.ended_bytes : &store->requesters.live_bytes) += bytes;
-    at(store, item)->pending += record->state == GRANT_PENDING;
-    at(store, item)->for_others += !ended && record->subject != record->requester;
-    /* No record holds this name, so each live grant has a reference to it. */
+    requester_at(store, item)->pending += record->state == GRANT_PENDING;
+    requester_at(store, item)->for_others += !ended && record->subject != record->requester;
+    /* No record refers to this name, so each live grant holds a reference to it here. */
     if (!ended && links_at(store, slot)->has_responsible)
-        at(store, find_or_add(store, strings_intern(&store->strings, slot_responsible(store, slot))))->answers_for++;
+        requester_at(store, find_or_add(store, strings_intern(&store->strings, slot_responsible(store, slot))))
+            ->answers_for++;
 }
 
 void requesters_decide(struct store *store, uint32_t slot)
 {
-    struct requester *requester = at(store, find(store, store_record(store, slot)->requester));
+    struct requester *requester = requester_at(store, find_requester(store, store_record(store, slot)->requester));
     CHECK(requester->pending > 0);
     requester->pending--;
 }
 
 void requesters_end(struct store *store, uint32_t slot)
 {
-    struct requester *requester = at(store, find(store, store_record(store, slot)->requester));
-    uint64_t bytes = weight(store, slot);
+    struct requester *requester = requester_at(store, find_requester(store, store_record(store, slot)->requester));
+    uint64_t bytes = charged_bytes(store, slot);
     CHECK(requester->live_bytes >= bytes && store->requesters.live_bytes >= bytes);
     requester->live_bytes -= bytes;
     requester->for_others -= store_record(store, slot)->subject != requester->name;
@@ -120,8 +121,8 @@ void requesters_end(struct store *store, uint32_t slot)
     store->requesters.ended_bytes += bytes;
     if (links_at(store, slot)->has_responsible) {
         string_id person = strings_find(&store->strings, slot_responsible(store, slot));
-        uint32_t item = find(store, person);
-        at(store, item)->answers_for--;
+        uint32_t item = find_requester(store, person);
+        requester_at(store, item)->answers_for--;
         remove_if_idle(store, item);
         strings_unref(&store->strings, person);
     }
@@ -130,10 +131,10 @@ void requesters_end(struct store *store, uint32_t slot)
 void requesters_drop(struct store *store, uint32_t slot)
 {
     string_id name = store_record(store, slot)->requester;
-    uint32_t item = find(store, name);
-    uint64_t bytes = weight(store, slot);
-    CHECK(at(store, item)->ended_bytes >= bytes && store->requesters.ended_bytes >= bytes);
-    at(store, item)->ended_bytes -= bytes;
+    uint32_t item = find_requester(store, name);
+    uint64_t bytes = charged_bytes(store, slot);
+    CHECK(requester_at(store, item)->ended_bytes >= bytes && store->requesters.ended_bytes >= bytes);
+    requester_at(store, item)->ended_bytes -= bytes;
     store->requesters.ended_bytes -= bytes;
     remove_if_idle(store, item);
 }
@@ -141,6 +142,6 @@ void requesters_drop(struct store *store, uint32_t slot)
 const struct requester *requesters_find(const struct store *store, struct slice name)
 {
     string_id string = strings_find(&store->strings, name);
-    uint32_t item = string == 0 ? 0 : find(store, string);
-    return item == 0 ? NULL : at(store, item);
+    uint32_t item = string == 0 ? 0 : find_requester(store, string);
+    return item == 0 ? NULL : requester_at(store, item);
 }

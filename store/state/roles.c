@@ -15,7 +15,7 @@ void roles_free(struct roles *roles)
     *roles = (struct roles){0};
 }
 
-/* The first entry whose member is not less than `member`. */
+/* Returns the position of the first entry whose member is not less than `member`. */
 static uint32_t lower_bound(const struct roles *roles, struct slice member)
 {
     uint32_t low = 0, high = roles->n;
@@ -40,15 +40,15 @@ uint32_t roles_bound(const struct roles *roles, struct slice member)
     return found_at(roles, i, member) ? roles->entries[i].roles : 0;
 }
 
-/* A prefix without its asterisk. */
+/* Returns a prefix without its asterisk. */
 static struct slice stem(const struct roles *roles, const struct role_prefix *prefix)
 {
     struct slice member = role_member(&roles->entries[prefix->entry]);
     return slice_of(member.data, member.len - 1);
 }
 
-/* The longest of the first `n` prefixes that `text` starts with, as index + 1. It is the greatest stem not above
- * `text`, or one of that stem's own prefixes. */
+/* Returns 1 + the index of the longest of the first `n` prefixes that `text` starts with, or 0. That prefix is the
+ * greatest stem that is not greater than `text`, or one of that stem's own prefixes. */
 static uint32_t longest_prefix(const struct roles *roles, uint32_t n, struct slice text)
 {
     uint32_t low = 0, high = n;
@@ -64,7 +64,7 @@ static uint32_t longest_prefix(const struct roles *roles, uint32_t n, struct sli
     return low;
 }
 
-/* The roles of everybody whose name begins with `text`. */
+/* Returns the roles that every principal has whose name begins with `text`. */
 static uint32_t roles_of_all(const struct roles *roles, struct slice text)
 {
     uint32_t prefix = longest_prefix(roles, roles->n_prefixes, text);
@@ -97,7 +97,7 @@ static bool entry_guards(const struct role_entry *entry, struct slice pattern, b
     return all ? scope_covers(role_scope(entry), pattern) : scope_overlaps(role_scope(entry), pattern);
 }
 
-static bool guards(const struct roles *roles, struct slice principal, struct slice pattern, bool all)
+static bool may_guard(const struct roles *roles, struct slice principal, struct slice pattern, bool all)
 {
     uint32_t i = lower_bound(roles, principal), prefix = longest_prefix(roles, roles->n_prefixes, principal);
     if (found_at(roles, i, principal) && entry_guards(&roles->entries[i], pattern, all))
@@ -110,12 +110,12 @@ static bool guards(const struct roles *roles, struct slice principal, struct sli
 
 bool roles_guard_all(const struct roles *roles, struct slice principal, struct slice pattern)
 {
-    return guards(roles, principal, pattern, true);
+    return may_guard(roles, principal, pattern, true);
 }
 
 bool roles_guard_some(const struct roles *roles, struct slice principal, struct slice pattern)
 {
-    return guards(roles, principal, pattern, false);
+    return may_guard(roles, principal, pattern, false);
 }
 
 static int compare_stems(const void *a, const void *b, void *arg)
@@ -130,7 +130,7 @@ static void rebuild_prefixes(struct roles *roles)
     for (uint32_t i = 0; i < roles->n; i++)
         if (roles->entries[i].member[roles->entries[i].len - 1] == '*')
             roles->prefixes[roles->n_prefixes++] = (struct role_prefix){.entry = i};
-    /* Sorted by stem: with the asterisk the order would be another one. */
+    /* Sort by stem, because the asterisk would change the order. */
     if (roles->n_prefixes > 0)
         qsort_r(roles->prefixes, roles->n_prefixes, sizeof roles->prefixes[0], compare_stems, roles);
     for (uint32_t i = 0; i < roles->n_prefixes; i++) {
@@ -167,7 +167,7 @@ void role_copy(const struct role_entry *from, struct role_entry *to)
     to->scope = copy_of(role_scope(from));
 }
 
-static void insert(struct roles *roles, uint32_t at, struct slice member)
+static void insert_entry(struct roles *roles, uint32_t at, struct slice member)
 {
     ARRAY_GROW(roles->entries, roles->n, roles->capacity);
     memmove(roles->entries + at + 1, roles->entries + at, (roles->n - at) * sizeof roles->entries[0]);
@@ -182,7 +182,7 @@ void roles_set(struct roles *roles, struct slice member, uint32_t bits, struct s
     if (found)
         digest_sub(sum, entry_digest(&roles->entries[at]));
     else if (bits != 0)
-        insert(roles, at, member);
+        insert_entry(roles, at, member);
     if (bits != 0) {
         free(roles->entries[at].scope);
         roles->entries[at].scope = copy_of(scope);

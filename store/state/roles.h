@@ -1,54 +1,54 @@
-/* Role bindings: who may do what. Internal to store/.
+/* Role bindings, which assign roles to principals. Internal to store/.
  *
- * They are sorted by member. A member that ends in an asterisk is a prefix. Each prefix knows the next shorter one
- * that it starts with (`up`): so a look-up is one binary search and a walk up that chain, however many bindings
- * there are. */
+ * Bindings are sorted by member. A member that ends in an asterisk is a prefix. Each prefix links to the next shorter
+ * prefix that it starts with (`up`). A lookup is therefore one binary search and a walk up that chain, regardless of
+ * the number of bindings. */
 #ifndef LAPSE_STORE_STATE_ROLES_H
 #define LAPSE_STORE_STATE_ROLES_H
 
 #include "store/state/digest.h"
 
 struct role_entry {
-    uint8_t *member; /* owned; with its asterisk */
-    uint8_t *scope;  /* owned; what an enforcer may guard. NULL: all */
+    uint8_t *member; /* Owned. A prefix includes its asterisk. */
+    uint8_t *scope;  /* Owned. The resources that an enforcer may guard; NULL means all. */
     uint32_t len, scope_len;
     uint32_t roles;
-    int64_t certificate_expires_ms; /* 0: none is registered */
+    int64_t certificate_expires_ms; /* 0 if no offline certificate is registered. */
 };
 
 struct role_prefix {
-    uint32_t entry; /* index in entries */
-    uint32_t up;    /* index in prefixes + 1 of the longest one that this one starts with; 0: none */
-    uint32_t roles; /* of this and all above */
+    uint32_t entry; /* Index in `entries`. */
+    uint32_t up;    /* 1 + the index in `prefixes` of the longest prefix that this one starts with, or 0. */
+    uint32_t roles; /* The roles of this prefix and of all shorter ones in its chain. */
 };
 
 struct roles {
     struct role_entry *entries;
     uint32_t n, capacity;
-    struct role_prefix *prefixes; /* sorted as entries are */
+    struct role_prefix *prefixes; /* Sorted by member without the asterisk. */
     uint32_t n_prefixes;
 };
 
 void roles_free(struct roles *roles);
 uint32_t roles_of(const struct roles *roles, struct slice principal);
-/* The roles that the principal has only because of its name behind the first `given` bytes. */
+/* Returns the roles that the principal has only because of the part of its name after the first `given` bytes. */
 uint32_t roles_by_choice(const struct roles *roles, struct slice principal, size_t given);
-/* The roles bound to exactly this member; 0 when there is no binding. */
+/* Returns the roles bound to exactly this member, or 0 if it has no binding. */
 uint32_t roles_bound(const struct roles *roles, struct slice member);
-/* Binds a member, or removes its binding when `bits` is 0. The caller has checked the limits. `sum` is kept up. */
+/* Binds a member, or removes its binding if `bits` is 0, and updates `sum`. The caller must have checked the limits. */
 void roles_set(struct roles *roles, struct slice member, uint32_t bits, struct slice scope, struct store_digest *sum);
-/* When the certificate ends that this member keeps offline. The member must be bound; the time is kept as long as the
- * binding. */
+/* Sets the expiry time of the certificate that this member keeps offline. The member must have a binding, and the time
+ * is stored as long as that binding exists. */
 void roles_set_certificate(struct roles *roles, struct slice member, int64_t expires_ms, struct store_digest *sum);
 int64_t roles_certificate_expires_ms(const struct roles *roles, struct slice member);
-/* The scope in exactly this member's binding. */
+/* Returns the scope of the binding of exactly this member. */
 struct slice roles_scope(const struct roles *roles, struct slice member);
-/* Whether one of the bindings that make `principal` an enforcer lets it guard everything that matches the pattern. */
+/* Returns true if one of the principal's enforcer bindings allows it to guard everything that matches the pattern. */
 bool roles_guard_all(const struct roles *roles, struct slice principal, struct slice pattern);
-/* Whether it may guard at least a part of that. */
+/* Returns true if the principal may guard at least a part of the pattern. */
 bool roles_guard_some(const struct roles *roles, struct slice principal, struct slice pattern);
 
-/* A copy that owns its texts. */
+/* Copies an entry. The copy owns its strings. */
 void role_copy(const struct role_entry *from, struct role_entry *to);
 
 static inline struct slice role_scope(const struct role_entry *entry)

@@ -1,5 +1,5 @@
-/* Slots: where a grant is kept. A slot number stands for the same grant in the records (state) and in the links
- * (indexes) until the grant leaves. A hash table finds slots by id. */
+/* Slots store grants. A slot number identifies the same grant in the records (replicated state) and in the links
+ * (indexes) until the grant is removed. A hash table finds slots by grant ID. */
 
 #include "base/check.h"
 #include "proto/command/command_internal.h"
@@ -43,7 +43,7 @@ void slot_paths(const struct store *store, const struct command *command, struct
     const struct slice texts[] = {command->request.terms.justification, command->request.terms.subject,
                                   command->request.terms.resource, command->request.terms.ticket};
     _Static_assert(2 + ARRAY_LEN(texts) <= COMMAND_PATHS, "a path for each");
-    /* Not validated yet: texts that are too long will be refused. */
+    /* The command has not been validated yet. Strings that are too long will be rejected later. */
     for (size_t i = 0; i < ARRAY_LEN(texts); i++)
         if (texts[i].len > 0 && texts[i].len <= STRING_BYTES_MAX)
             paths->paths[paths->n++] = strings_path(&store->strings, texts[i]);
@@ -73,7 +73,7 @@ uint32_t slot_take(struct store *store, struct grant_id id)
     return slot;
 }
 
-#define LIVE_WORDS 1024u /* in steps of this many words the bits grow */
+#define LIVE_WORDS 1024u /* The bitmap grows in steps of this many words. */
 
 static void grow_live(struct store *store, uint32_t n_words)
 {
@@ -132,7 +132,7 @@ void slot_set_terms(struct store *store, uint32_t slot, const struct grant *term
     struct record *record = record_edit(&store->records, slot);
     record->subject = strings_intern(&store->strings, terms->subject);
     record->resource = strings_intern(&store->strings, terms->resource);
-    /* Most people request for themselves. */
+    /* Most requesters are also the subject. */
     record->requester = slice_equal(requester, terms->subject) ? strings_ref(&store->strings, record->subject)
                                                                : strings_intern(&store->strings, requester);
     record->ticket = strings_intern(&store->strings, terms->ticket);

@@ -1,5 +1,5 @@
-/* The live grants of each task, so that one command finds and ends them all. Derived from the grants' terms; a grant
- * without a task has no place here. */
+/* An index of the live grants of each task, so that one command can find and revoke all of them. It is derived from the
+ * grants. Grants without a task are not indexed. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -8,12 +8,12 @@
 
 struct task_slots {
     struct grant_id task;
-    uint32_t *slots; /* in the order of their requests */
+    uint32_t *slots; /* In request order. */
     uint32_t n, capacity;
 };
 
-/* NULL when the task has no live grant; `*at` is its place in any case. */
-static struct task_slots *find(const struct task_grants *index, struct grant_id task, uint32_t *at)
+/* Returns the task's entry, or NULL if it has no live grant. Always sets `*at` to the entry's sorted position. */
+static struct task_slots *find_task(const struct task_grants *index, struct grant_id task, uint32_t *at)
 {
     uint32_t low = 0, high = index->n;
     while (low < high) {
@@ -31,7 +31,7 @@ void task_grants_add(struct store *store, struct grant_id task, uint32_t slot)
 {
     struct task_grants *index = &store->task_grants;
     uint32_t at;
-    if (find(index, task, &at) == NULL) {
+    if (find_task(index, task, &at) == NULL) {
         ARRAY_GROW(index->tasks, index->n, index->capacity);
         memmove(index->tasks + at + 1, index->tasks + at, (index->n++ - at) * sizeof index->tasks[0]);
         index->tasks[at] = (struct task_slots){.task = task};
@@ -45,7 +45,7 @@ void task_grants_remove(struct store *store, struct grant_id task, uint32_t slot
 {
     struct task_grants *index = &store->task_grants;
     uint32_t at, i = 0;
-    struct task_slots *live = find(index, task, &at);
+    struct task_slots *live = find_task(index, task, &at);
     CHECK(live != NULL);
     while (i < live->n && live->slots[i] != slot)
         i++;
@@ -60,7 +60,7 @@ void task_grants_remove(struct store *store, struct grant_id task, uint32_t slot
 uint32_t task_grants_live(const struct store *store, struct grant_id task, uint32_t slots[LIMIT_TASK_GRANTS])
 {
     uint32_t at;
-    const struct task_slots *live = find(&store->task_grants, task, &at);
+    const struct task_slots *live = find_task(&store->task_grants, task, &at);
     if (live == NULL)
         return 0;
     CHECK(live->n <= LIMIT_TASK_GRANTS);

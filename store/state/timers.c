@@ -1,13 +1,14 @@
-/* What is due when. Every grant has at most one timer, and its state says which:
+/* Timers. Each grant has at most one timer, which depends on its state:
  *
- *   PENDING    lapses at pending_until          ended, live children   now: they have to end, too
- *   APPROVED   becomes active at not_before     ended, no children     leaves when its retention is over
- *   ACTIVE     expires at its deadline          ended, others          none: it leaves after its children
+ *   PENDING    times out at pending_until       ended, live children   due now: the children must end too
+ *   APPROVED   becomes active at not_before     ended, no children     removed after the retention period
+ *   ACTIVE     expires at its deadline          ended, ended children  none: it is removed after its children
  *
  * An ended grant also has no timer while an exposure names it.
  *
- * Two heaps by (time, id): one of what produces events, one of ended grants by when their end was recorded, whose first
- * member is also the one to leave early when there are too many. */
+ * There are two heaps, both ordered by (time, ID). One has the timers that produce events. The other has ended grants,
+ * by the time at which their end was recorded. Its first member is also the first to be removed early when there are
+ * too many. */
 #include <endian.h>
 #include <stdlib.h>
 
@@ -17,7 +18,7 @@
 #include "store/state/internal.h"
 
 #define CHILDREN 4u
-/* links.timer: place in the heap + 1, with this bit for HEAP_ENDED; 0: no timer. */
+/* links.timer is the position in the heap + 1, with this bit set for HEAP_ENDED. It is 0 if the grant has no timer. */
 #define ENDED_BIT 0x8000000u
 _Static_assert(LIMIT_LIVE_GRANTS + LIMIT_ENDED_GRANTS < ENDED_BIT, "each has its place");
 
@@ -38,7 +39,7 @@ static struct timer timer_make(int64_t due_ms, uint32_t slot)
                           {(uint16_t)slot, (uint16_t)(slot >> 16)}};
 }
 
-/* As grant_id_compare() < 0, but without a call: heaps with equal times compare ids all the time. */
+/* Equals grant_id_compare() < 0, but avoids the call, because heaps with equal times compare IDs very often. */
 static bool id_before(struct grant_id a, struct grant_id b)
 {
     uint64_t x[2], y[2];
@@ -48,7 +49,7 @@ static bool id_before(struct grant_id a, struct grant_id b)
     return be64toh(x[high]) < be64toh(y[high]);
 }
 
-static bool before(const struct store *store, const struct timer *a, const struct timer *b)
+static bool is_due_before(const struct store *store, const struct timer *a, const struct timer *b)
 {
     int64_t due_a = due_of(a), due_b = due_of(b);
     if (due_a != due_b)
@@ -56,7 +57,7 @@ static bool before(const struct store *store, const struct timer *a, const struc
     return id_before(store_record(store, slot_of(a))->id, store_record(store, slot_of(b))->id);
 }
 
-static void put(struct store *store, enum heap_kind kind, uint32_t place, struct timer timer)
+static void put_timer(struct store *store, enum heap_kind kind, uint32_t place, struct timer timer)
 {
     store->heaps[kind].timers[place] = timer;
     links_at(store, slot_of(&timer))->timer = (place + 1) | (kind == HEAP_ENDED ? ENDED_BIT : 0);
@@ -67,15 +68,15 @@ static void sift_up(struct store *store, enum heap_kind kind, uint32_t place, st
     struct timer *timers = store->heaps[kind].timers;
     while (place > 0) {
         uint32_t above = (place - 1) / CHILDREN;
-        if (!before(store, &timer, &timers[above]))
+        if (!is_due_before(store, &timer, &timers[above]))
             break;
-        put(store, kind, place, timers[above]);
+        put_timer(store, kind, place, timers[above]);
         place = above;
     }
-    put(store, kind, place, timer);
+    put_timer(store, kind, place, timer);
 }
 
-/* Equal times are decided by ids, which are far apart in memory: prefetches those of all children at once. */
+/* Ties are broken by IDs, which are scattered in memory, so this prefetches the IDs of all children at once. */
 static void prefetch_ids(const struct store *store, const struct timer *timers, uint32_t first, uint32_t end)
 {
     if (end - first < 2 || due_of(&timers[first]) != due_of(&timers[first + 1]))
@@ -94,21 +95,21 @@ static void sift_down(struct store *store, enum heap_kind kind, uint32_t place, 
             break;
         prefetch_ids(store, heap->timers, first, end);
         for (uint32_t child = first + 1; child < end; child++)
-            if (before(store, &heap->timers[child], &heap->timers[best]))
+            if (is_due_before(store, &heap->timers[child], &heap->timers[best]))
                 best = child;
-        if (!before(store, &heap->timers[best], &timer))
+        if (!is_due_before(store, &heap->timers[best], &timer))
             break;
-        put(store, kind, place, heap->timers[best]);
+        put_timer(store, kind, place, heap->timers[best]);
         place = best;
     }
-    put(store, kind, place, timer);
+    put_timer(store, kind, place, timer);
 }
 
-/* Moves the timer at `place`, whose value there is out of date, to where `timer` belongs. */
-static void settle(struct store *store, enum heap_kind kind, uint32_t place, struct timer timer)
+/* Replaces the outdated timer at `place` with `timer`, and restores the heap order. */
+static void reposition_timer(struct store *store, enum heap_kind kind, uint32_t place, struct timer timer)
 {
     struct timer *timers = store->heaps[kind].timers;
-    if (place > 0 && before(store, &timer, &timers[(place - 1) / CHILDREN]))
+    if (place > 0 && is_due_before(store, &timer, &timers[(place - 1) / CHILDREN]))
         sift_up(store, kind, place, timer);
     else
         sift_down(store, kind, place, timer);
@@ -125,11 +126,11 @@ void timers_disarm(struct store *store, uint32_t slot)
     links_at(store, slot)->timer = 0;
     struct timer last = heap->timers[--heap->n];
     if (place < heap->n)
-        settle(store, kind, place, last);
+        reposition_timer(store, kind, place, last);
 }
 
-/* Which timer the grant's state needs; false: none. */
-static bool wanted(const struct store *store, uint32_t slot, enum heap_kind *kind, int64_t *due_ms)
+/* Determines the timer that the grant's state requires. Returns false if it requires none. */
+static bool compute_timer(const struct store *store, uint32_t slot, enum heap_kind *kind, int64_t *due_ms)
 {
     const struct record *record = store_record(store, slot);
     struct grant terms;
@@ -160,10 +161,10 @@ void timers_arm(struct store *store, uint32_t slot)
     enum heap_kind kind;
     int64_t due_ms;
     uint32_t mark = links_at(store, slot)->timer;
-    bool armed = wanted(store, slot, &kind, &due_ms);
+    bool armed = compute_timer(store, slot, &kind, &due_ms);
     bool stays = armed && mark != 0 && ((mark & ENDED_BIT) != 0) == (kind == HEAP_ENDED);
     if (stays) {
-        settle(store, kind, (mark & ~ENDED_BIT) - 1, timer_make(due_ms, slot));
+        reposition_timer(store, kind, (mark & ~ENDED_BIT) - 1, timer_make(due_ms, slot));
         return;
     }
     timers_disarm(store, slot);
@@ -174,7 +175,7 @@ void timers_arm(struct store *store, uint32_t slot)
     }
 }
 
-/* When the first timer of a heap is due; INT64_MAX: never. */
+/* Returns the time at which the heap's first timer is due, or INT64_MAX if the heap is empty. */
 static int64_t heap_due(const struct store *store, enum heap_kind kind)
 {
     const struct heap *heap = &store->heaps[kind];
@@ -193,7 +194,7 @@ uint32_t timers_due(const struct store *store, int64_t now_ms, enum heap_kind *k
     int64_t live = heap_due(store, HEAP_LIVE), ended = heap_due(store, HEAP_ENDED);
     if (live > now_ms && ended > now_ms)
         return 0;
-    /* An empty heap has no memory: only a timer that is due is looked at. */
+    /* An empty heap may have no array, so only a timer that is due is dereferenced. */
     const struct timer *const *first =
         (const struct timer *const[]){store->heaps[HEAP_LIVE].timers, store->heaps[HEAP_ENDED].timers};
     if (live != ended) {
