@@ -1,6 +1,7 @@
 #include "store/changes/events.h"
 
-/* A grant whose time has run out needs no confirmation, also when that is noticed as the grant above it is revoked. */
+/* Adds the announced barrier to the event. An expiry or timeout needs no confirmation, even if it is detected while an
+ * ancestor is revoked. */
 static void name_barrier(const struct apply *apply, struct store_event *event)
 {
     if (event->type == STORE_EVENT_EXPIRED || event->type == STORE_EVENT_TIMED_OUT)
@@ -23,7 +24,7 @@ void events_emit_at_revision(struct apply *apply, struct store_event *event)
     const struct role_binding roles = {
         event->member, event->roles, event->scope,
         event->member.len > 0 ? roles_certificate_expires_ms(&store->roles, event->member) : 0};
-    const struct event_message told = {
+    const struct event_message outgoing = {
         .revision = event->revision,
         .time_ms = event->time_ms,
         .type = (uint32_t)event->type,
@@ -47,7 +48,7 @@ void events_emit_at_revision(struct apply *apply, struct store_event *event)
         .barrier_points = event->barrier_points,
         .level = event->type == STORE_EVENT_INITIALIZED || event->type == STORE_EVENT_LEVEL_RAISED ? store->level : 0};
     buf_clear(&store->told);
-    CHECK(lapse_is_ok(event_encode(&told, &store->told)));
+    CHECK(lapse_is_ok(event_encode(&outgoing, &store->told)));
     event->encoded = buf_slice(&store->told);
     chain_extend(&store->chain, store->epoch, event->encoded);
     event->head = &store->chain;
@@ -64,7 +65,7 @@ void events_next_revision(struct store *store)
 
 void events_emit(struct apply *apply, const struct store_event *event)
 {
-    struct store_event told = *event;
+    struct store_event outgoing = *event;
     events_next_revision(apply->store);
-    events_emit_at_revision(apply, &told);
+    events_emit_at_revision(apply, &outgoing);
 }

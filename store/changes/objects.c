@@ -31,7 +31,7 @@ static void unindex_account(struct store *store, const struct object *object)
     accounts_index_remove(store, object, account.person);
 }
 
-/* Mostly there are no locks, and then nothing is looked up. */
+/* Counts locks by kind, so that lookups can be skipped in the common case that there are none. */
 static void count_lock(struct store *store, const struct object *object, uint32_t more)
 {
     const struct lock lock = locks_read(object);
@@ -61,8 +61,8 @@ void objects_discard(struct store *store, enum object_kind kind, struct slice na
 
 /* The indexes that are derived from objects. A changed object is removed and added again. */
 static const struct {
-    void (*add)(struct store *store, const struct object *object);    /* after the object was put into the table */
-    void (*remove)(struct store *store, const struct object *object); /* before it is removed */
+    void (*add)(struct store *store, const struct object *object); /* Called after the object was put into the table. */
+    void (*remove)(struct store *store, const struct object *object); /* Called before the object is removed. */
 } indexes[OBJECT_KINDS] = {
     [OBJECT_POLICY] = {policy_index_add, policy_index_remove},
     [OBJECT_LOCK] = {index_lock, unindex_lock},
@@ -87,7 +87,7 @@ static void remove_from_index(struct store *store, const struct object *object)
         indexes[object->kind].remove(store, object);
 }
 
-static const struct object *replace(struct store *store, const struct object *object)
+static const struct object *replace_object(struct store *store, const struct object *object)
 {
     const struct object *was = object_find(&store->objects, object->kind, object->name);
     if (was != NULL)
@@ -99,13 +99,13 @@ static const struct object *replace(struct store *store, const struct object *ob
 
 void objects_publish(struct apply *apply, enum store_event_type type, const struct object *object)
 {
-    const struct object *now = replace(apply->store, object);
+    const struct object *now = replace_object(apply->store, object);
     events_emit(apply, &(struct store_event){.type = type, .object = now});
 }
 
 void objects_write(struct store *store, const struct object *object)
 {
-    (void)replace(store, object);
+    (void)replace_object(store, object);
 }
 
 void objects_delete(struct apply *apply, enum store_event_type type, enum object_kind kind, struct slice name,
@@ -124,7 +124,7 @@ void objects_roll_back(struct store *store, const struct object_journal *journal
     for (uint32_t i = journal->n; i > 0; i--) {
         const struct object *object = &journal->changes[i - 1].held->object;
         if (journal->changes[i - 1].was_there) {
-            (void)replace(store, object);
+            (void)replace_object(store, object);
         } else {
             remove_from_index(store, object_find(&store->objects, object->kind, object->name));
             object_remove(&store->objects, &store->sum, object->kind, object->name);

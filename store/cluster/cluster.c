@@ -1,4 +1,4 @@
-/* What the cluster keeps about itself: one object for each name CLUSTER_* in proto/command/objects.h. */
+/* The objects that describe the cluster itself: one for each name CLUSTER_* in proto/command/objects.h. */
 #include "store/cluster/cluster.h"
 
 #include "proto/model.h"
@@ -45,7 +45,7 @@ static const struct {
     {CLUSTER_FAR_NODES, far_nodes_check}, {CLUSTER_LIFECYCLE, lifecycle_check}, {CLUSTER_PREFERENCE, preference_check},
 };
 
-static const char *check(const struct store *store, const struct object *object)
+static const char *check_cluster_object(const struct store *store, const struct object *object)
 {
     for (size_t i = 0; i < ARRAY_LEN(names); i++)
         if (object->due_ms == 0 && slice_equal(object->name, slice_str(names[i].name)))
@@ -53,19 +53,19 @@ static const char *check(const struct store *store, const struct object *object)
     return "bad object of the cluster";
 }
 
-const struct object_module cluster_module = {.check = check};
+const struct object_module cluster_module = {.check = check_cluster_object};
 
-/* --- far nodes ---------------------------------------------------------------------------------------------------- */
+/* --- Distant nodes ------------------------------------------------------------------------------------------------ */
 
 lapse_result far_nodes_apply(struct apply *apply)
 {
-    /* A repetition changes nothing: a leader may not know whether its first try succeeded. */
+    /* The command is idempotent, because a leader may not know whether its first attempt succeeded. */
     if (apply_acts(apply, lapse_ok()))
         objects_write(apply->store, &(struct object){.kind = OBJECT_CLUSTER, .name = slice_str(CLUSTER_FAR_NODES)});
     return lapse_ok();
 }
 
-/* --- where the leader should be ----------------------------------------------------------------------------------- */
+/* --- Leader preference -------------------------------------------------------------------------------------------- */
 
 lapse_result preference_validate(const struct command *command, struct lapse_error *error)
 {
@@ -76,7 +76,8 @@ lapse_result preference_validate(const struct command *command, struct lapse_err
     return result;
 }
 
-/* The same list again is a change, too: it ends the rest that follows a transfer (raft/replica/replica_prefer.c). */
+/* Setting the same list again also counts as a change: it ends the pause that follows a leadership transfer
+ * (raft/replica/replica_prefer.c). */
 lapse_result preference_apply(struct apply *apply)
 {
     struct buf *scratch = &apply->store->scratch;

@@ -1,13 +1,15 @@
-/* What happens when cluster time is wrong.
+/* Corrects cluster time when it is wrong.
  *
- *                                 .--MARK_TIME_UNVERIFIED--> in doubt --SET_TIME--> later than it was: set forward
- *   all machines started anew ----'                                  \
- *   it is ahead of real time -------------------------------SET_TIME--+-> earlier: at half speed until real time is there
+ *   all machines restarted --MARK_TIME_UNVERIFIED--> unverified --SET_TIME--+--> later time: jump forward
+ *                                                                           '--> earlier time: slow down
+ *   cluster time is ahead of real time --------------------------SET_TIME------> slow down
  *
- * It never goes back. It is set forward only while it is in doubt: otherwise enforcement points rely on it. In doubt
- * nothing is allowed and no point has a promise, so no point does.
+ * Cluster time never goes backwards. To slow down, it runs at half speed until real time has caught up. It jumps
+ * forward only while it is unverified, because enforcement points otherwise rely on it. While it is unverified, no
+ * access is allowed and no point has a lease.
  *
- * While it runs slowly, durations are shortened, so that they last as long in real time as the caller meant. */
+ * While cluster time runs at half speed, durations are shortened, so that they last as long in real time as the caller
+ * requested. */
 #include "store/cluster/cluster_time.h"
 
 #include <stdlib.h>
@@ -16,10 +18,10 @@
 #include "store/changes/objects.h"
 #include "store/grants/bulk_revocations.h"
 
-/* Nobody types the time more exactly. */
-#define RIGHT_MS 2000
+/* Tolerance for a time that an operator has entered. */
+#define TOLERANCE_MS 2000
 
-/* --- the object --------------------------------------------------------------------------------------------------- */
+/* --- The clock object --------------------------------------------------------------------------------------------- */
 
 const char *cluster_time_check(const struct store *store, struct slice value)
 {
@@ -28,7 +30,7 @@ const char *cluster_time_check(const struct store *store, struct slice value)
     return cluster_time_read(value, &time) ? NULL : "bad state of the clock";
 }
 
-static void change(struct apply *apply, enum store_event_type type, const struct cluster_time *time)
+static void publish_time(struct apply *apply, enum store_event_type type, const struct cluster_time *time)
 {
     struct buf *scratch = &apply->store->scratch;
     struct wire_writer writer = wire_writer(scratch);
@@ -39,7 +41,7 @@ static void change(struct apply *apply, enum store_event_type type, const struct
     apply->outcome->revision = apply->store->revision;
 }
 
-/* --- commands ----------------------------------------------------------------------------------------------------- */
+/* --- Commands ----------------------------------------------------------------------------------------------------- */
 
 lapse_result cluster_time_validate(const struct command *command, struct lapse_error *error)
 {
@@ -51,21 +53,21 @@ lapse_result cluster_time_validate(const struct command *command, struct lapse_e
     return lapse_ok();
 }
 
-static lapse_result doubt(struct apply *apply)
+static lapse_result mark_unverified(struct apply *apply)
 {
     struct cluster_time time = apply->store->cluster_time;
     if (time.unverified)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "cluster time is in doubt already");
     time.unverified = true;
     if (apply_acts(apply, lapse_ok()))
-        change(apply, STORE_EVENT_TIME_UNVERIFIED, &time);
+        publish_time(apply, STORE_EVENT_TIME_UNVERIFIED, &time);
     return lapse_ok();
 }
 
-/* Until when it runs at half speed to lose what it is ahead. 0: it isn't ahead. */
+/* Returns the time until which the clock must run at half speed to lose its lead, or 0 if it is not ahead. */
 static int64_t slow_until(int64_t now_ms, int64_t ahead_ms)
 {
-    if (ahead_ms <= RIGHT_MS)
+    if (ahead_ms <= TOLERANCE_MS)
         return 0;
     return ahead_ms < CLUSTER_TIME_MS_MAX - now_ms ? now_ms + ahead_ms : CLUSTER_TIME_MS_MAX;
 }
@@ -77,17 +79,17 @@ static lapse_result check_running(struct apply *apply, int64_t ahead_ms)
     if (apply->command->principal.len == 0)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "cluster time is known already");
     if (is_slow && apply->command->set_time.grants != TIME_GRANTS_REVOKE &&
-        llabs(slow_until(apply->now_ms, ahead_ms) - slow_until_ms) <= RIGHT_MS)
+        llabs(slow_until(apply->now_ms, ahead_ms) - slow_until_ms) <= TOLERANCE_MS)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "cluster time runs slower already, until it is right: wait");
-    if (is_slow) /* by a mistake, perhaps: it ends, or another difference counts */
+    if (is_slow) /* The earlier correction may have been a mistake. This command cancels or replaces it. */
         return lapse_ok();
-    if (ahead_ms < -RIGHT_MS)
+    if (ahead_ms < -TOLERANCE_MS)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "cluster time is %lld s behind that, and can't be set forward while enforcement points count "
                           "on it: see \"Wrong clocks\" in OPERATIONS.md",
                           (long long)(-ahead_ms / 1000));
-    if (ahead_ms <= RIGHT_MS)
+    if (ahead_ms <= TOLERANCE_MS)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "cluster time is right already");
     return lapse_ok();
 }
@@ -95,12 +97,13 @@ static lapse_result check_running(struct apply *apply, int64_t ahead_ms)
 static const struct bulk_revocation all_grants = {.filter = {.resource = {(const uint8_t *)"*", 1}},
                                                   .reason = {(const uint8_t *)"cluster time was ahead", 22}};
 
-/* Whoever slows the clock says what becomes of the grants in force: no access gets longer without a decision. */
+/* An operator who slows the clock must choose whether current grants are kept or revoked, so that no access is
+ * prolonged without a decision. */
 static lapse_result check_grants(struct apply *apply, int64_t ahead_ms)
 {
     const struct store *store = apply->store;
     const struct command *command = apply->command;
-    if (ahead_ms <= RIGHT_MS || command->principal.len == 0 || command->set_time.grants == TIME_GRANTS_KEEP)
+    if (ahead_ms <= TOLERANCE_MS || command->principal.len == 0 || command->set_time.grants == TIME_GRANTS_KEEP)
         return lapse_ok();
     if (command->set_time.grants == TIME_GRANTS_REVOKE)
         return bulk_revocations_have_room(apply, &all_grants.filter);
@@ -113,7 +116,7 @@ static lapse_result check_grants(struct apply *apply, int64_t ahead_ms)
         (long long)(ahead_ms / 1000));
 }
 
-static lapse_result set(struct apply *apply)
+static lapse_result correct_time(struct apply *apply)
 {
     struct store *store = apply->store;
     int64_t time_ms = apply->command->set_time.time_ms, ahead_ms = apply->now_ms - time_ms;
@@ -124,7 +127,8 @@ static lapse_result set(struct apply *apply)
         return result;
     if (ahead_ms < 0 && store->cluster_time.unverified)
         store->time_ms = apply->now_ms = time_ms;
-    change(apply, STORE_EVENT_TIME_SET, &(struct cluster_time){.slow_until_ms = slow_until(apply->now_ms, ahead_ms)});
+    publish_time(apply, STORE_EVENT_TIME_SET,
+                 &(struct cluster_time){.slow_until_ms = slow_until(apply->now_ms, ahead_ms)});
     if (apply->command->set_time.grants == TIME_GRANTS_REVOKE) {
         struct bulk_revocation all = all_grants;
         all.by = apply->command->principal;
@@ -135,5 +139,5 @@ static lapse_result set(struct apply *apply)
 
 lapse_result cluster_time_apply(struct apply *apply)
 {
-    return apply->command->type == COMMAND_MARK_TIME_UNVERIFIED ? doubt(apply) : set(apply);
+    return apply->command->type == COMMAND_MARK_TIME_UNVERIFIED ? mark_unverified(apply) : correct_time(apply);
 }

@@ -1,12 +1,14 @@
-/* A new epoch: the cluster was restored from a backup, or goes on with one node after a majority was lost for good.
+/* A new epoch starts when the cluster is restored from a backup, or continues with one node after a majority was
+ * permanently lost.
  *
  *   BEGIN_EPOCH --> closed: operators only ----OPEN_CLUSTER----> open
- *        '--> all grants end, unless somebody said that they stay
+ *        '--> all grants are revoked, unless the command keeps them
  *
- * What happened since the restored state is unknown. Grants may have been revoked: so all end. Enforcement points may
- * have registered, with promises from nodes that aren't in this cluster any more: one point stands for all of them, and
- * nothing is confirmed before it has been waited out. That begins when an operator opens the cluster, and so says that
- * the old nodes are off (node/leases/lease_table.c). */
+ * The changes after the restored state are unknown. Any grant may have been revoked, so all grants are revoked.
+ * Enforcement points may have registered, and may hold leases from nodes that are no longer in this cluster. One
+ * placeholder point represents all of them, and no revocation is confirmed before its lease has expired. That lease
+ * starts to run out when an operator opens the cluster, and thereby confirms that the old nodes are stopped
+ * (node/leases/lease_table.c). */
 #include "store/cluster/epochs.h"
 
 #include "proto/model.h"
@@ -74,7 +76,7 @@ static void put_start(struct apply *apply, enum store_event_type type, const str
     objects_publish(apply, type, &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_EPOCH), buf_slice(scratch), 0});
 }
 
-static lapse_result begin(struct apply *apply)
+static lapse_result begin_new_epoch(struct apply *apply)
 {
     struct store *store = apply->store;
     const struct command *command = apply->command;
@@ -90,7 +92,7 @@ static lapse_result begin(struct apply *apply)
     if (!apply_acts(apply, lapse_ok()))
         return lapse_ok();
     store->epoch = command->begin_epoch.epoch;
-    /* Its ids were those of other machines. */
+    /* The preference names the node IDs of the previous cluster. */
     if (store_preference(store).set_ms != 0)
         object_remove(&store->objects, &store->sum, OBJECT_CLUSTER, slice_str(CLUSTER_PREFERENCE));
     if (command->begin_epoch.recovery_operator.len > 0)
@@ -112,7 +114,7 @@ static lapse_result begin(struct apply *apply)
     return lapse_ok();
 }
 
-static lapse_result open(struct apply *apply)
+static lapse_result open_restored_cluster(struct apply *apply)
 {
     const struct command *command = apply->command;
     struct epoch_start start = {0};
@@ -134,5 +136,5 @@ static lapse_result open(struct apply *apply)
 
 lapse_result epochs_apply(struct apply *apply)
 {
-    return apply->command->type == COMMAND_BEGIN_EPOCH ? begin(apply) : open(apply);
+    return apply->command->type == COMMAND_BEGIN_EPOCH ? begin_new_epoch(apply) : open_restored_cluster(apply);
 }

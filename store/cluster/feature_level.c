@@ -1,8 +1,8 @@
-/* The feature level: what the log may hold (proto/command/levels.h).
+/* The feature level determines what the log may contain (proto/command/levels.h).
  *
- * It only rises. Enforcement points that know a lower level would not understand a higher one. They keep the level from
- * rising, unless they are left behind: fenced, and refused until they are upgraded. Whether the nodes can follow is
- * checked by the leader (node/core/core_upgrade.c). */
+ * It can only be raised. Enforcement points that support only a lower level block the upgrade, unless the command skips
+ * them. Skipped points are fenced, and rejected until they are upgraded. The leader checks that all nodes support the
+ * level (node/core/core_upgrade.c). */
 #include "store/cluster/feature_level.h"
 
 #include <stdio.h>
@@ -12,7 +12,7 @@
 #include "store/changes/events.h"
 #include "store/enforcement/apply_points.h"
 
-/* How many ids a refusal names. */
+/* Maximum number of IDs in an error message. */
 #define NAMED_MAX 5u
 
 void level_set(struct store *store, uint32_t level)
@@ -46,13 +46,13 @@ static bool is_named(struct slice ids, struct slice id)
     return false;
 }
 
-/* Whether the point would not understand a cluster of this level. */
-static bool is_behind(const struct point_item *item, uint32_t level)
+/* Returns true if the point is live and does not support this level. */
+static bool is_too_old(const struct point_item *item, uint32_t level)
 {
     return item->state == POINT_LIVE && item->level < level;
 }
 
-/* The registered instance of that id that isn't fenced; NULL: there is none. */
+/* Returns the registered instance with this ID that is not fenced, or NULL. */
 static const struct point_item *find_live(const struct store *store, struct slice id)
 {
     const struct points *points = &store->points;
@@ -63,7 +63,7 @@ static const struct point_item *find_live(const struct store *store, struct slic
     return NULL;
 }
 
-static lapse_result check_left_behind(struct apply *apply)
+static lapse_result check_skipped_points(struct apply *apply)
 {
     struct slice rest = apply->command->set_feature_level.points_to_fence, id;
     while (scope_next(&rest, &id))
@@ -79,12 +79,12 @@ static void skip_points(struct apply *apply)
     struct slice rest = apply->command->set_feature_level.points_to_fence, id;
     while (scope_next(&rest, &id)) {
         const struct point_item *item = find_live(apply->store, id);
-        if (item != NULL && is_behind(item, apply->store->level))
+        if (item != NULL && is_too_old(item, apply->store->level))
             points_fence(apply, id);
     }
 }
 
-/* All points that are too old must be named as left behind. */
+/* Checks that the command lists all points that are too old for the new level. */
 static lapse_result check_points(struct apply *apply)
 {
     const struct store *store = apply->store;
@@ -93,7 +93,7 @@ static lapse_result check_points(struct apply *apply)
     for (uint32_t i = 0; i < store->points.n; i++) {
         const struct point_item *item = points_at(&store->points, points_listed(&store->points, POINTS_BY_ID, i));
         struct slice id = store_string(store, item->id);
-        if (!is_behind(item, apply->command->set_feature_level.feature_level) ||
+        if (!is_too_old(item, apply->command->set_feature_level.feature_level) ||
             is_named(apply->command->set_feature_level.points_to_fence, id) || n++ >= NAMED_MAX)
             continue;
         len += (size_t)snprintf(names + len, sizeof names - len, "%s%.*s", len == 0 ? "" : ", ", (int)id.len,
@@ -112,7 +112,7 @@ lapse_result level_apply(struct apply *apply)
     if (command->set_feature_level.feature_level <= apply->store->level)
         return lapse_fail(&apply->outcome->error, LAPSE_ALREADY_EXISTS, "the cluster is at feature level %u already",
                           apply->store->level);
-    lapse_result result = check_left_behind(apply);
+    lapse_result result = check_skipped_points(apply);
     if (lapse_is_ok(result))
         result = check_points(apply);
     if (!apply_acts(apply, result))

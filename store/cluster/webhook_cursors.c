@@ -1,10 +1,10 @@
-/* Webhooks: up to which event each one's deliveries have been accepted. The leader delivers (node/core/core_hooks.h);
- * from this revision on its successor continues. */
+/* The revision up to which each webhook has accepted events. The leader delivers the events (node/core/core_hooks.h),
+ * and its successor resumes from this revision. */
 #include "store/cluster/webhook_cursors.h"
 
 #include "proto/grant/identifiers.h"
 
-static const char *check(const struct store *store, const struct object *object)
+static const char *check_cursor(const struct store *store, const struct object *object)
 {
     if (!lapse_is_ok(printable_validate(object->name, LIMIT_POLICY, "webhook", NULL)) || object->due_ms != 0 ||
         object->value.len != OBJECT_HOOK_BYTES)
@@ -12,7 +12,7 @@ static const char *check(const struct store *store, const struct object *object)
     return object_hook_revision(object) > store->revision ? "a webhook from the future" : NULL;
 }
 
-const struct object_module hook_module = {.check = check};
+const struct object_module hook_module = {.check = check_cursor};
 
 lapse_result hooks_validate(const struct command *command, struct lapse_error *error)
 {
@@ -32,7 +32,7 @@ lapse_result hooks_apply(struct apply *apply)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "nothing has that revision yet");
     if (was == NULL && store->objects.kinds[OBJECT_HOOK].n == LIMIT_HOOKS)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%u webhooks are known, which is the limit", LIMIT_HOOKS);
-    /* An earlier leader may repeat what its successor has gone past. */
+    /* A former leader may submit a revision that its successor has already passed. */
     if (was != NULL && object_hook_revision(was) >= command->set_webhook_cursor.revision)
         return lapse_ok();
     for (int i = 0; i < OBJECT_HOOK_BYTES; i++)

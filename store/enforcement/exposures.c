@@ -230,7 +230,7 @@ static void merge_exposure(struct apply *apply, const struct exposure *exposure)
     merged.since_ms = min_i64(merged.since_ms, old->since_ms);
     merged.until_ms = later_or_never(merged.until_ms, old->until_ms);
     merged.attest_ms = later_or_never(merged.attest_ms, old->attest_ms);
-    /* The new ID keeps an operator from attesting more than they have seen. One new ID for each command is enough. */
+    /* The new ID prevents an operator from attesting more than they have seen. One new ID per command is sufficient. */
     const bool is_from_this_command = old->id > store->revision - apply->outcome->n_events;
     if (!is_from_this_command || !slice_equal(merged.scope, old->scope) || merged.until_ms != old->until_ms ||
         merged.attest_ms != old->attest_ms)

@@ -1,7 +1,8 @@
-/* Who owns a point's id while no instance of it is registered: the principal that registered it last. So nobody takes
- * the place of a database's proxy while it restarts.
+/* While no instance is registered, an enforcement point's ID belongs to the principal that registered it last. Another
+ * principal therefore cannot take over the ID of a database proxy while that proxy restarts.
  *
- *   REGISTER --> owned --no instance for LIMIT_POINT_OWNED_MS, or the owner isn't an enforcement point any more--> free */
+ *   REGISTER_POINT --> owned --no instance for LIMIT_POINT_OWNED_MS, or the owner loses the role enforcer--> free
+ */
 #include "store/enforcement/point_owners.h"
 
 #include "store/enforcement/catalogs.h"
@@ -15,23 +16,24 @@ bool point_owner_allows(const struct store *store, struct slice id, struct slice
            (store_roles_of(store, owner->value) & ROLE_ENFORCER) == 0;
 }
 
-/* --- changes ------------------------------------------------------------------------------------------------------ */
+/* --- Changes ------------------------------------------------------------------------------------------------------ */
 
-static void set_free(struct store *store, const struct object *owner)
+static void release_id(struct store *store, const struct object *owner)
 {
     catalogs_forget(store, owner->name);
     point_owner_index_remove(store, owner);
     object_remove(&store->objects, &store->sum, OBJECT_POINT_OWNER, owner->name);
 }
 
-/* Of a principal's ids without an instance, the one that was registered longest ago makes way. */
-static bool make_room(struct store *store, struct slice principal)
+/* Returns true if another ID can be reserved. If the principal is at its limit, its oldest ID without an instance is
+ * released first. */
+static bool free_capacity(struct store *store, struct slice principal)
 {
     const struct order *idle = &store->points.idle_owners;
     uint32_t first = order_place(idle, point_owner_is_before, &(struct object){.value = principal, .due_ms = 0});
     uint32_t end = order_place(idle, point_owner_is_before, &(struct object){.value = principal, .due_ms = INT64_MAX});
     if (end - first >= LIMIT_POINT_OWNERS_PER_PRINCIPAL)
-        set_free(store, point_owner_of(order_at(idle, first)));
+        release_id(store, point_owner_of(order_at(idle, first)));
     return store->objects.kinds[OBJECT_POINT_OWNER].n < LIMIT_POINT_OWNERS;
 }
 
@@ -41,7 +43,7 @@ void point_owner_keep(struct apply *apply, struct slice id, struct slice princip
     const struct object *owner = object_find(&store->objects, OBJECT_POINT_OWNER, id);
     if (owner != NULL && !slice_equal(owner->value, principal))
         catalogs_forget(store, id);
-    if (owner != NULL || make_room(store, principal))
+    if (owner != NULL || free_capacity(store, principal))
         objects_write(store, &(struct object){OBJECT_POINT_OWNER, id, principal, apply->now_ms + LIMIT_POINT_OWNED_MS});
 }
 
@@ -52,9 +54,9 @@ void point_owner_left(struct apply *apply, struct slice id)
         point_owner_keep(apply, id, object_find(objects, OBJECT_POINT_OWNER, id)->value);
 }
 
-/* --- the module --------------------------------------------------------------------------------------------------- */
+/* --- The object module -------------------------------------------------------------------------------------------- */
 
-static const char *check(const struct store *store, const struct object *object)
+static const char *check_owner(const struct store *store, const struct object *object)
 {
     (void)store;
     return object->name.len > 0 && object->name.len <= LIMIT_POINT_ID && object->due_ms > 0 &&
@@ -63,14 +65,14 @@ static const char *check(const struct store *store, const struct object *object)
                : "bad owner of a point's id";
 }
 
-static void due(struct apply *apply, const struct object *object)
+static void expire_owner(struct apply *apply, const struct object *object)
 {
     struct store *store = apply->store;
     if (points_has_registered(store, object->name))
         objects_write(store, &(struct object){OBJECT_POINT_OWNER, object->name, object->value,
                                               apply->now_ms + LIMIT_POINT_OWNED_MS});
     else
-        set_free(store, object);
+        release_id(store, object);
 }
 
-const struct object_module point_owner_module = {.check = check, .due = due};
+const struct object_module point_owner_module = {.check = check_owner, .due = expire_owner};

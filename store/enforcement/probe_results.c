@@ -1,31 +1,31 @@
-/* What probes have reported: for each prober and door the last report, a day long. The story is in the audit log; what is
- * here bounds how much anybody can write there.
+/* Stores the last report for each prober and probe target, for one day. The audit log has the history. These objects
+ * limit how much a prober can write to that log.
  *
- *   REPORT_PROBE_RESULT --> PROBE_RESULT, "PROBER DOOR" --a day without another one--> forgotten
+ *   REPORT_PROBE_RESULT --> PROBE_RESULT, object "PROBER TARGET" --one day without another report--> removed
  *
- * Each prober's reports stand for themselves: nobody else's replaces them, or stops them. */
+ * The reports of each prober are independent. Another prober can neither replace nor block them. */
 #include "store/enforcement/probe_results.h"
 
 #include "proto/grant/door_report.h"
 #include "store/enforcement/limits.h"
 
-#define DOOR_NAME_SIZE (LIMIT_PRINCIPAL + 1 + LIMIT_POLICY)
-_Static_assert(DOOR_NAME_SIZE <= LIMIT_OBJECT_NAME, "each name fits");
+#define REPORT_NAME_SIZE (LIMIT_PRINCIPAL + 1 + LIMIT_POLICY)
+_Static_assert(REPORT_NAME_SIZE <= LIMIT_OBJECT_NAME, "each name fits");
 
-/* "PROBER DOOR"; with an empty door what the names of all of the prober's begin with. */
-static struct slice door_name(struct slice prober, struct slice door, char name[DOOR_NAME_SIZE])
+/* Returns the name "PROBER TARGET". With an empty target, the result is the prefix of all of the prober's names. */
+static struct slice format_report_name(struct slice prober, struct slice target, char name[REPORT_NAME_SIZE])
 {
     memcpy(name, prober.data, prober.len);
     name[prober.len] = ' ';
-    if (door.len > 0)
-        memcpy(name + prober.len + 1, door.data, door.len);
-    return slice_of(name, prober.len + 1 + door.len);
+    if (target.len > 0)
+        memcpy(name + prober.len + 1, target.data, target.len);
+    return slice_of(name, prober.len + 1 + target.len);
 }
 
-static uint32_t count_doors(const struct store *store, struct slice prober)
+static uint32_t count_targets(const struct store *store, struct slice prober)
 {
-    char name[DOOR_NAME_SIZE];
-    const struct slice start = door_name(prober, (struct slice){0}, name);
+    char name[REPORT_NAME_SIZE];
+    const struct slice start = format_report_name(prober, (struct slice){0}, name);
     const uint32_t first = object_lower_bound(&store->objects, OBJECT_PROBE_REPORT, start);
     const struct object *object;
     uint32_t n = 0;
@@ -35,7 +35,7 @@ static uint32_t count_doors(const struct store *store, struct slice prober)
     return n;
 }
 
-static lapse_result check_room(struct apply *apply, const struct object *was)
+static lapse_result check_capacity(struct apply *apply, const struct object *was)
 {
     const struct store *store = apply->store;
     if (was != NULL && was->due_ms - LIMIT_DOOR_KEPT_MS + LIMIT_PROBE_REPORT_MS > apply->now_ms)
@@ -43,7 +43,7 @@ static lapse_result check_room(struct apply *apply, const struct object *was)
                           "you have just reported this door: add what comes now to the next report, %d s later",
                           LIMIT_PROBE_REPORT_MS / 1000);
     if (was == NULL && (store->objects.kinds[OBJECT_PROBE_REPORT].n >= LIMIT_DOORS ||
-                        count_doors(store, apply->command->principal) >= LIMIT_DOORS_PER_PROBER))
+                        count_targets(store, apply->command->principal) >= LIMIT_DOORS_PER_PROBER))
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%u doors have been reported within a day, %u by one prober: that is the limit", LIMIT_DOORS,
                           LIMIT_DOORS_PER_PROBER);
@@ -60,35 +60,35 @@ lapse_result doors_apply(struct apply *apply)
 {
     const struct command *command = apply->command;
     struct probe_report report;
-    char name[DOOR_NAME_SIZE];
+    char name[REPORT_NAME_SIZE];
     lapse_result result = probe_report_decode(command->report_probe_result.result, &report, apply_error(apply));
     if (!lapse_is_ok(result))
         return result;
     struct object object = {.kind = OBJECT_PROBE_REPORT,
-                            .name = door_name(command->principal, report.target, name),
+                            .name = format_report_name(command->principal, report.target, name),
                             .value = command->report_probe_result.result,
                             .due_ms = apply->now_ms + LIMIT_DOOR_KEPT_MS};
-    result = check_room(apply, object_find(&apply->store->objects, OBJECT_PROBE_REPORT, object.name));
+    result = check_capacity(apply, object_find(&apply->store->objects, OBJECT_PROBE_REPORT, object.name));
     if (apply_acts(apply, result))
         objects_publish(apply, STORE_EVENT_PROBE_RESULT, &object);
     return result;
 }
 
-/* --- the module --------------------------------------------------------------------------------------------------- */
+/* --- The object module -------------------------------------------------------------------------------------------- */
 
-static const char *check(const struct store *store, const struct object *object)
+static const char *check_report(const struct store *store, const struct object *object)
 {
     struct probe_report report;
     (void)store;
     return object->due_ms > 0 && lapse_is_ok(probe_report_decode(object->value, &report, NULL)) &&
-                   object->name.len > report.target.len && object->name.len <= DOOR_NAME_SIZE
+                   object->name.len > report.target.len && object->name.len <= REPORT_NAME_SIZE
                ? NULL
                : "bad report about a door";
 }
 
-static void due(struct apply *apply, const struct object *object)
+static void expire_report(struct apply *apply, const struct object *object)
 {
     object_remove(&apply->store->objects, &apply->store->sum, OBJECT_PROBE_REPORT, object->name);
 }
 
-const struct object_module door_module = {.check = check, .due = due};
+const struct object_module door_module = {.check = check_report, .due = expire_report};

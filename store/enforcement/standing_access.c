@@ -1,9 +1,11 @@
-/* What people have at databases without Lapse, as enforcement points report it: a scan for each reporter and database, and
- * its findings. The store adds what a point can't know or be trusted with: when each was first seen, and who said so.
+/* Database privileges that exist without a grant, as reported by enforcement points. The store keeps one scan for each
+ * reporter and database, with its findings. It adds the data that a point cannot know or be trusted with: the reporter,
+ * and the time at which each finding was first seen.
  *
- *   REPORT_STANDING --> STANDING_SCANNED with its changes --30 days without another one--> forgotten, findings too
+ *   REPORT_STANDING_ACCESS --> STANDING_SCANNED with the changes --30 days without a report--> removed, with findings
  *
- * Each reporter's lists stand for themselves: nobody else's report changes them. Names: proto/grant/standing.h. */
+ * The lists of each reporter are independent, so another principal's report cannot change them. proto/grant/standing.h
+ * defines the object names. */
 #include "store/enforcement/standing_access.h"
 
 #include "proto/model.h"
@@ -11,22 +13,23 @@
 #include "store/enforcement/limits.h"
 #include "store/lookup/lock_lookup.h"
 
-/* The place behind all names that begin with `prefix`. */
+/* Returns the position after all names that begin with `prefix`. */
 static uint32_t end_of(const struct store *store, enum object_kind kind, struct slice prefix)
 {
-    char behind[STANDING_SCAN_LEN + 1];
-    memcpy(behind, prefix.data, prefix.len);
-    behind[prefix.len] = '~';
-    return object_lower_bound(&store->objects, kind, slice_of(behind, prefix.len + 1));
+    char upper_bound[STANDING_SCAN_LEN + 1];
+    memcpy(upper_bound, prefix.data, prefix.len);
+    upper_bound[prefix.len] = '~';
+    return object_lower_bound(&store->objects, kind, slice_of(upper_bound, prefix.len + 1));
 }
 
-static uint32_t count(const struct store *store, enum object_kind kind, struct slice prefix)
+static uint32_t count_with_prefix(const struct store *store, enum object_kind kind, struct slice prefix)
 {
     return end_of(store, kind, prefix) - object_lower_bound(&store->objects, kind, prefix);
 }
 
-/* Checks that the report fits, and adds its cost. What is gone in it makes room for the next report, not for this one. */
-static lapse_result pay(struct apply *apply, bool is_new, struct standing_scan *scan)
+/* Checks that the report fits the limits, and charges its cost. The findings that it removes free capacity only for the
+ * next report. */
+static lapse_result charge_report(struct apply *apply, bool is_new, struct standing_scan *scan)
 {
     const struct store *store = apply->store;
     const struct slice reporter = slice_of(scan->name.data, STANDING_REPORTER_LEN);
@@ -39,14 +42,14 @@ static lapse_result pay(struct apply *apply, bool is_new, struct standing_scan *
         n_new += !finding.gone && object_find(&store->objects, OBJECT_STANDING_FINDING,
                                               standing_finding_name(scan->name, &finding, name)) == NULL;
     if (is_new && (store->objects.kinds[OBJECT_STANDING_SCAN].n >= LIMIT_STANDING_SCANS ||
-                   count(store, OBJECT_STANDING_SCAN, reporter) >= LIMIT_STANDING_SCANS_PER_PRINCIPAL))
+                   count_with_prefix(store, OBJECT_STANDING_SCAN, reporter) >= LIMIT_STANDING_SCANS_PER_PRINCIPAL))
         return lapse_fail(
             apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
             "the cluster keeps the standing access of %u databases, and of %u for one principal: that is the limit",
             LIMIT_STANDING_SCANS, LIMIT_STANDING_SCANS_PER_PRINCIPAL);
     if (store->objects.kinds[OBJECT_STANDING_FINDING].n + n_new > LIMIT_STANDING_FINDINGS ||
-        count(store, OBJECT_STANDING_FINDING, reporter) + n_new > LIMIT_STANDING_FINDINGS_PER_PRINCIPAL ||
-        count(store, OBJECT_STANDING_FINDING, scan->name) + n_new > LIMIT_STANDING_FINDINGS_PER_SCAN)
+        count_with_prefix(store, OBJECT_STANDING_FINDING, reporter) + n_new > LIMIT_STANDING_FINDINGS_PER_PRINCIPAL ||
+        count_with_prefix(store, OBJECT_STANDING_FINDING, scan->name) + n_new > LIMIT_STANDING_FINDINGS_PER_SCAN)
         return lapse_fail(
             apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
             "the cluster keeps %u findings, %u for one principal and %u for one database: that is the limit",
@@ -59,13 +62,13 @@ static lapse_result pay(struct apply *apply, bool is_new, struct standing_scan *
     return lapse_ok();
 }
 
-/* Puts or removes the finding, and gives it the time at which it was first seen. */
+/* Stores or removes the finding, and sets the time at which it was first seen. */
 static void change_finding(struct apply *apply, struct slice scan, struct standing_finding *finding)
 {
     struct store *store = apply->store;
     struct standing_finding kept = {.first_seen_ms = 0};
-    char room[STANDING_FINDING_LEN + 1];
-    const struct slice name = standing_finding_name(scan, finding, room);
+    char name_buf[STANDING_FINDING_LEN + 1];
+    const struct slice name = standing_finding_name(scan, finding, name_buf);
     const struct object *was = object_find(&store->objects, OBJECT_STANDING_FINDING, name);
     CHECK(was == NULL || standing_finding_read(was->value, &kept));
     finding->first_seen_ms = was != NULL ? kept.first_seen_ms : apply->now_ms;
@@ -88,13 +91,13 @@ static struct object scan_object(struct store *store, const struct standing_scan
     buf_clear(&store->scratch);
     struct wire_writer writer = wire_writer(&store->scratch);
     standing_scan_write(&writer, scan);
-    CHECK(!writer.failed); /* LIMIT_STANDING_REPORT_BYTES leaves room for what the store adds */
+    CHECK(!writer.failed); /* LIMIT_STANDING_REPORT_BYTES leaves space for what the store adds. */
     return (struct object){OBJECT_STANDING_SCAN, scan->name, buf_slice(&store->scratch),
                            scan->reported_ms + LIMIT_STANDING_KEPT_MS};
 }
 
-/* The store keeps the scan without its changes; the event has them. */
-static void record(struct apply *apply, struct standing_scan *scan)
+/* Stores the scan without its changes, and emits an event that contains them. */
+static void record_scan(struct apply *apply, struct standing_scan *scan)
 {
     struct standing_finding finding;
     struct buf changes;
@@ -105,7 +108,7 @@ static void record(struct apply *apply, struct standing_scan *scan)
         standing_finding_put(&writer, FIELD_STANDING_SCAN_CHANGES, &finding);
     }
     CHECK(!writer.failed);
-    scan->findings = count(apply->store, OBJECT_STANDING_FINDING, scan->name);
+    scan->findings = count_with_prefix(apply->store, OBJECT_STANDING_FINDING, scan->name);
     struct object object = scan_object(apply->store, scan);
     objects_write(apply->store, &object);
     scan->changes = buf_slice(&changes);
@@ -139,9 +142,9 @@ lapse_result standing_apply(struct apply *apply)
     scan.first_ms = was != NULL ? before.first_ms : apply->now_ms;
     scan.complete_ms = scan.problem.len == 0 && !scan.more ? apply->now_ms : before.complete_ms;
     scan.rate_limit_ms = before.rate_limit_ms;
-    result = pay(apply, was == NULL, &scan);
+    result = charge_report(apply, was == NULL, &scan);
     if (apply_acts(apply, result))
-        record(apply, &scan);
+        record_scan(apply, &scan);
     return result;
 }
 
@@ -157,7 +160,7 @@ const char *store_leaver_state(const struct store *store, struct slice principal
     return lock.offboarded ? "offboarded" : "locked";
 }
 
-/* --- the modules -------------------------------------------------------------------------------------------------- */
+/* --- The object modules ------------------------------------------------------------------------------------------- */
 
 static const char *check_scan(const struct store *store, const struct object *object)
 {
@@ -167,7 +170,7 @@ static const char *check_scan(const struct store *store, const struct object *ob
                    slice_equal(object->name, standing_scan_name(scan.reported_by, &scan, name)) &&
                    slice_equal(object->name, scan.name) && object->due_ms > 0 &&
                    scan.rate_limit_ms <= LIMIT_TIME_MS_MAX + LIMIT_STANDING_KEPT_MS &&
-                   scan.findings == count(store, OBJECT_STANDING_FINDING, scan.name) &&
+                   scan.findings == count_with_prefix(store, OBJECT_STANDING_FINDING, scan.name) &&
                    scan.findings <= LIMIT_STANDING_FINDINGS_PER_SCAN
                ? NULL
                : "bad scan of standing access";
@@ -185,8 +188,9 @@ static const char *check_finding(const struct store *store, const struct object 
                : "bad finding of standing access";
 }
 
-/* A long list goes in several steps, each as long as a report: the scan stays due until it is empty. */
-static void due(struct apply *apply, const struct object *object)
+/* Removes an expired scan. A long list of findings is removed in several steps, each the size of one report. The scan
+ * stays due until its list is empty. */
+static void expire_scan(struct apply *apply, const struct object *object)
 {
     struct store *store = apply->store;
     struct standing_scan scan = {.findings = 0};
@@ -207,5 +211,5 @@ static void due(struct apply *apply, const struct object *object)
     objects_write(store, &rest);
 }
 
-const struct object_module standing_scan_module = {.check = check_scan, .due = due};
+const struct object_module standing_scan_module = {.check = check_scan, .due = expire_scan};
 const struct object_module standing_finding_module = {.check = check_finding};

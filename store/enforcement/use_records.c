@@ -1,10 +1,11 @@
-/* RECORD_USE: what an enforcement point, or a node, has let in since its last batch.
+/* RECORD_USE: the accesses that an enforcement point or a node has admitted since its last batch.
  *
- *   batch --> its instance is registered --> not seen before --> all in its scope --> it has earned the records
- *         --> for each grant: its totals, and USE_RECORDED --> how far the point's record is known to be whole
+ *   batch --> instance is registered --> not a duplicate --> all grants in its scope --> within its rate limit
+ *         --> for each grant: update totals, emit USE_RECORDED --> update the time up to which the record is complete
  *
- * A point's batches are numbered, so a repetition changes nothing; a node's have a request key. A grant that has ended
- * takes its last uses for as long as it is kept. Its revision stays: nobody who enforces it has to hear of this. */
+ * A point's batches are numbered, so a retry changes nothing. A node's batches have a request key instead. An ended
+ * grant accepts reports of its last uses for as long as it is stored. A grant's revision does not change, because
+ * enforcement points do not need this information. */
 #include "store/enforcement/use_records.h"
 
 #include "proto/model.h"
@@ -12,7 +13,7 @@
 #include "store/enforcement/limits.h"
 #include "store/lookup/point_lookup.h"
 
-/* 0: the grant isn't kept any more, or has never allowed anything. */
+/* Returns the slot of the use's grant, or 0 if the grant is no longer stored or was never active. */
 static uint32_t slot_of(const struct store *store, const struct grant_use *use)
 {
     struct grant_id id;
@@ -21,7 +22,7 @@ static uint32_t slot_of(const struct store *store, const struct grant_use *use)
     return slot != 0 && u48_get(store_record(store, slot)->activated_revision) != 0 ? slot : 0;
 }
 
-/* Up to which moment the point has spent what it earns; what it didn't spend long ago is gone. */
+/* Returns the time up to which the point has spent its credit for records. Old unspent credit expires. */
 static int64_t paid_ms(const struct point_item *point, int64_t now_ms)
 {
     int64_t first_ms = (int64_t)u48_get(point->registered_ms) - LIMIT_USE_ADVANCE_MS;
@@ -42,7 +43,7 @@ static lapse_result check_point(struct apply *apply, const struct point_item *po
                               "grant %.*s is for nothing that this point guards; report only what it has let in",
                               SHOWN(use.grant_id));
     }
-    /* Each instance has only one last batch, and can't wait with it. */
+    /* An instance's last batch is exempt from the rate limit, because there is only one and it cannot be postponed. */
     int64_t wait_ms = paid_ms(point, apply->now_ms) - apply->now_ms;
     if (wait_ms > 0 && !batch->last)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
@@ -50,7 +51,8 @@ static lapse_result check_point(struct apply *apply, const struct point_item *po
     return lapse_ok();
 }
 
-/* The reporter's clock may be wrong. No use lies in the future, before the grant's beginning or after its deadline. */
+/* Records one use. The reporter's clock may be wrong, so the times are clamped: a use is never in the future, before
+ * the grant's activation or after its deadline. */
 static void record_use(struct apply *apply, uint32_t slot, struct grant_use use, struct slice point)
 {
     struct store *store = apply->store;
@@ -75,7 +77,7 @@ static void record_use(struct apply *apply, uint32_t slot, struct grant_use use,
     events_emit(apply, &(struct store_event){.type = STORE_EVENT_USE_RECORDED, .use = &use});
 }
 
-/* A use that has no grant to go to is lost. */
+/* Records all uses of a batch. A use without a stored grant counts as lost. */
 static void record_all(struct apply *apply, struct use_batch *batch, struct slice point)
 {
     struct grant_use use;
@@ -88,7 +90,7 @@ static void record_all(struct apply *apply, struct use_batch *batch, struct slic
     }
 }
 
-static void take_batch(struct apply *apply, uint32_t item, struct use_batch *batch)
+static void apply_point_batch(struct apply *apply, uint32_t item, struct use_batch *batch)
 {
     struct store *store = apply->store;
     int64_t now_ms = apply->now_ms, each_ms = max_i64(LIMIT_USE_RECORD_MS, store->points.n);
@@ -104,8 +106,8 @@ static void take_batch(struct apply *apply, uint32_t item, struct use_batch *bat
     digest_add(&store->sum, point_digest(point, store->strings.chunks));
 }
 
-/* Only a command with an event is remembered by its key, so one that would have none is refused. */
-static lapse_result take_nodes_batch(struct apply *apply, struct use_batch *batch)
+/* Only a command with an event is remembered by its request key, so a batch that would emit none is rejected. */
+static lapse_result apply_node_batch(struct apply *apply, struct use_batch *batch)
 {
     struct grant_use use;
     bool is_known = false;
@@ -125,7 +127,7 @@ lapse_result apply_record_use(struct apply *apply)
     uint32_t item = 0;
     CHECK(lapse_is_ok(use_batch_decode(command->record_use.batch, &batch, NULL)));
     if (command->principal.len == 0)
-        return take_nodes_batch(apply, &batch);
+        return apply_node_batch(apply, &batch);
     lapse_result result = points_find_reporter(apply, &item);
     if (!lapse_is_ok(result))
         return result;
@@ -137,6 +139,6 @@ lapse_result apply_record_use(struct apply *apply)
     }
     result = check_point(apply, point, &batch);
     if (apply_acts(apply, result))
-        take_batch(apply, item, &batch);
+        apply_point_batch(apply, item, &batch);
     return result;
 }

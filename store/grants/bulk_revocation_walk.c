@@ -1,15 +1,15 @@
-/* How a bulk revocation gets to its grants, in slices that don't hold up a loop.
+/* Finds the grants of a bulk revocation, in slices that are short enough not to block the event loop.
  *
- * What ends when must be the same on every node. So a slice is measured by what all nodes share: the members of a list
- * that were looked at, the grants that ended, and, where no index helps (a subtree, a requester), a number of
- * collecting slices that follows from the number of live grants. Slots differ between nodes, so collected grants are
- * sorted by the revisions of their requests:
+ * Every node must revoke the same grants in the same command. A slice is therefore measured only in quantities that are
+ * equal on all nodes: the examined members of a list, and the revoked grants. If no index applies (a subtree, a
+ * requester), the number of collecting slices follows from the number of live grants. Slots differ between nodes, so
+ * collected grants are sorted by the revisions of their requests.
  *
- *   lists      in the order of the index (index_order), which a restore rebuilds; `after` is that of the last one seen
- *   collected  a run of matches for each slice, sorted; merged when they are ended
+ *   lists      in index order (index_order), which a restore rebuilds; `after` is the key of the last examined grant
+ *   collected  one sorted run of matches for each slice; the runs are merged while the grants are revoked
  *
- * A restored store has no runs: it collects the remaining grants at once, off the loop. A grant that reached its own
- * deadline meanwhile may be in one node's runs and not in another's: it is passed over and not counted. */
+ * A restored store has no runs. It collects the remaining grants in one pass, outside the event loop. A grant that has
+ * reached its own deadline meanwhile may be in the runs of only some nodes, so it is skipped and not counted. */
 #include "store/grants/bulk_revocation_walk.h"
 
 #include <stdlib.h>
@@ -22,22 +22,22 @@
 #include "store/lookup/rules.h"
 
 struct bulk_revocation_match {
-    uint64_t revision; /* of the request */
+    uint64_t revision; /* Revision of the request. */
     uint32_t slot;
 };
 
 struct bulk_revocation_run {
     struct bulk_revocation_match *matches;
     uint32_t n, capacity;
-    uint32_t at; /* the first one not dealt with */
+    uint32_t at; /* The first unprocessed match. */
 };
 
-static uint64_t requested(const struct store *store, uint32_t slot)
+static uint64_t requested_revision_of(const struct store *store, uint32_t slot)
 {
     return u48_get(store_record(store, slot)->requested_revision);
 }
 
-/* Ways */
+/* Scan methods */
 
 static struct slice member_of(const struct store_filter *filter, int kind)
 {
@@ -50,7 +50,7 @@ static struct slice member_of(const struct store_filter *filter, int kind)
     return subtree ? (struct slice){0} : member;
 }
 
-/* The shortest index list that holds all matches, and its length; false when no index helps. */
+/* Finds the shortest index list that contains all matches, and its length. Returns false if no index applies. */
 static bool shortest_list(const struct store *store, const struct store_filter *filter, uint32_t *way, uint32_t *count)
 {
     *count = UINT32_MAX;
@@ -107,21 +107,22 @@ bool bulk_revocation_is_short(const struct store *store, const struct store_filt
            (filter->person.len > 0 && has_few_own_grants(store, filter->person));
 }
 
-/* Ending one */
+/* Revoking one grant */
 
 struct budget {
-    uint32_t grants; /* to be ended still */
-    uint32_t below;  /* of those below them; the others follow with the timers of their parents */
+    uint32_t grants; /* Number of grants that may still be revoked. */
+    uint32_t below;  /* Likewise for their descendants. The remaining descendants follow with their parents' timers. */
 };
 
-/* Whether it still has to end here: it may have reached its own deadline. */
-static bool is_due(const struct store *store, const struct bulk_revocation_entry *entry, uint32_t slot, int64_t now_ms)
+/* Returns true if this bulk revocation must still revoke the grant, which may have reached its own deadline. */
+static bool must_revoke(const struct store *store, const struct bulk_revocation_entry *entry, uint32_t slot,
+                        int64_t now_ms)
 {
     return store_record(store, slot)->state != GRANT_NONE && !grant_state_is_ended(own_state_at(store, slot, now_ms)) &&
            bulk_revocation_takes(store, entry, slot);
 }
 
-static void end_one(struct apply *apply, struct bulk_revocation_entry *entry, uint32_t slot, struct budget *budget)
+static void revoke_grant(struct apply *apply, struct bulk_revocation_entry *entry, uint32_t slot, struct budget *budget)
 {
     uint32_t before = apply->outcome->n_events, below, family[LIMIT_CASCADE];
     const struct transition *transition =
@@ -136,9 +137,9 @@ static void end_one(struct apply *apply, struct bulk_revocation_entry *entry, ui
     budget->grants--;
 }
 
-/* Along a list */
+/* Scanning a list */
 
-/* The string whose index list it follows. */
+/* Returns the string whose index list the bulk revocation follows. */
 static string_id string_of(const struct bulk_revocation_entry *entry)
 {
     const string_id strings[INDEX_KINDS] = {
@@ -151,7 +152,7 @@ static string_id string_of(const struct bulk_revocation_entry *entry)
 static uint64_t order_of(const struct store *store, const struct bulk_revocation_entry *entry, uint32_t slot)
 {
     if (entry->way == BULK_REVOCATION_CHILDREN)
-        return requested(store, slot);
+        return requested_revision_of(store, slot);
     return index_order(store, (enum index_kind)(entry->way - BULK_REVOCATION_ALONG), string_of(entry), slot);
 }
 
@@ -177,8 +178,8 @@ void bulk_revocation_walk_begin(const struct store *store, struct bulk_revocatio
     struct bulk_revocation bulk_revocation;
     uint32_t count, live = store_live(store);
     bulk_revocation_show(store, entry, &bulk_revocation);
-    /* A list may be long with ended grants: then the live ones are fewer. But a collecting slice asks too many for a
-     * policy to judge each. */
+    /* A list may contain so many ended grants that scanning all live grants is cheaper. But a collecting slice examines
+     * too many grants to evaluate a policy for each. */
     if (!grant_id_is_zero(entry->parent)) {
         entry->way = BULK_REVOCATION_CHILDREN;
     } else if (!shortest_list(store, &bulk_revocation.filter, &entry->way, &count) ||
@@ -189,7 +190,7 @@ void bulk_revocation_walk_begin(const struct store *store, struct bulk_revocatio
     walk->next = entry->way == BULK_REVOCATION_COLLECTS ? 1 : first_along(store, entry);
 }
 
-/* What comes behind the bulk revocation's own revision was requested, or approved, later. */
+/* Entries after the bulk revocation's own revision were requested or approved later, and are not covered. */
 static bool is_past_end(const struct store *store, const struct bulk_revocation_entry *entry, uint32_t slot)
 {
     return slot == 0 || order_of(store, entry, slot) > entry->id;
@@ -199,7 +200,7 @@ static bool slice_along(struct apply *apply, struct bulk_revocation_entry *entry
                         struct budget *budget)
 {
     struct store *store = apply->store;
-    for (uint32_t looks = 0; looks < LIMIT_BULK_REVOCATION_LOOKS && budget->grants > 0; looks++) {
+    for (uint32_t n_examined = 0; n_examined < LIMIT_BULK_REVOCATION_LOOKS && budget->grants > 0; n_examined++) {
         uint32_t slot = walk->next;
         if (is_past_end(store, entry, slot))
             break;
@@ -207,24 +208,24 @@ static bool slice_along(struct apply *apply, struct bulk_revocation_entry *entry
         walk->next = next_along(store, entry, slot);
         if (walk->next != 0)
             slot_prefetch(store, walk->next);
-        if (is_due(store, entry, slot, apply->now_ms))
-            end_one(apply, entry, slot, budget);
+        if (must_revoke(store, entry, slot, apply->now_ms))
+            revoke_grant(apply, entry, slot, budget);
     }
     return is_past_end(store, entry, walk->next);
 }
 
-/* A task has so few live grants that one slice takes all. */
+/* A task has so few live grants that one slice revokes all of them. */
 static void slice_task(struct apply *apply, struct bulk_revocation_entry *entry, struct budget *budget)
 {
     uint32_t slots[LIMIT_TASK_GRANTS], n = task_grants_live(apply->store, entry->task_id, slots);
     apply->barrier.id = entry->id;
     for (uint32_t i = 0; i < n; i++)
-        if (is_due(apply->store, entry, slots[i], apply->now_ms))
-            end_one(apply, entry, slots[i], budget);
+        if (must_revoke(apply->store, entry, slots[i], apply->now_ms))
+            revoke_grant(apply, entry, slots[i], budget);
     apply->barrier.id = 0;
 }
 
-/* Ends the grants of a person for whom has_few_own_grants() is true. */
+/* Revokes the grants of a person for whom has_few_own_grants() is true. */
 static void slice_person(struct apply *apply, struct bulk_revocation_entry *entry, struct budget *budget)
 {
     const struct store *store = apply->store;
@@ -234,8 +235,8 @@ static void slice_person(struct apply *apply, struct bulk_revocation_entry *entr
         const struct index_list *list = index_find(store, INDEX_SUBJECT, store_string(store, name));
         for (uint32_t slot = list == NULL ? 0 : list->head; slot != 0;
              slot = index_next(store, INDEX_SUBJECT, name, slot))
-            if (is_due(store, entry, slot, apply->now_ms))
-                end_one(apply, entry, slot, budget);
+            if (must_revoke(store, entry, slot, apply->now_ms))
+                revoke_grant(apply, entry, slot, budget);
     }
     apply->barrier.id = 0;
 }
@@ -249,14 +250,14 @@ static int compare_matches(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-/* Looks at the next `count` live grants: one sorted run. */
-static void collect(const struct store *store, const struct bulk_revocation_entry *entry,
-                    struct bulk_revocation_walk *walk, uint32_t count)
+/* Examines the next `count` live grants, and stores the matches as one sorted run. */
+static void collect_matches(const struct store *store, const struct bulk_revocation_entry *entry,
+                            struct bulk_revocation_walk *walk, uint32_t count)
 {
     struct bulk_revocation_run run = {0};
     bool ascends = true;
     for (; count > 0 && (walk->next = slot_next_live(store, walk->next)) != 0; count--, walk->next++) {
-        uint64_t revision = requested(store, walk->next);
+        uint64_t revision = requested_revision_of(store, walk->next);
         if (!bulk_revocation_takes(store, entry, walk->next))
             continue;
         ascends = ascends && (run.n == 0 || run.matches[run.n - 1].revision < revision);
@@ -271,7 +272,7 @@ static void collect(const struct store *store, const struct bulk_revocation_entr
     walk->runs[walk->n_runs++] = run;
 }
 
-/* Takes the oldest match out of all runs; false when there is none. */
+/* Removes the oldest match from all runs. Returns false if there is none. */
 static bool take_oldest(struct bulk_revocation_walk *walk, struct bulk_revocation_match *match)
 {
     struct bulk_revocation_run *oldest = NULL;
@@ -295,15 +296,16 @@ static bool slice_end(struct apply *apply, struct bulk_revocation_entry *entry, 
     while (budget->grants > 0) {
         if (!take_oldest(walk, &match))
             return true;
-        /* Should another grant have moved in, it was requested after the bulk revocation began and isn't taken. */
-        if (!is_due(store, entry, match.slot, apply->now_ms))
+        /* If another grant has reused the slot, it was requested after the bulk revocation started and is not
+         * covered. */
+        if (!must_revoke(store, entry, match.slot, apply->now_ms))
             continue;
-        end_one(apply, entry, match.slot, budget);
+        revoke_grant(apply, entry, match.slot, budget);
     }
     return false;
 }
 
-/* All of it */
+/* Slices */
 
 bool bulk_revocation_walk_slice(struct apply *apply, struct bulk_revocation_entry *entry,
                                 struct bulk_revocation_walk *walk, uint32_t count)
@@ -312,10 +314,11 @@ bool bulk_revocation_walk_slice(struct apply *apply, struct bulk_revocation_entr
     bool done = false;
     CHECK(entry->way != BULK_REVOCATION_WAITS);
     if (entry->way == BULK_REVOCATION_COLLECTS) {
-        /* The number of slices was fixed at the beginning: the last one takes the grants that have come since, too. */
+        /* The number of slices was fixed at the start, so the last slice also examines the grants that were added
+         * since. */
         bool last = --entry->left == 0;
         if (walk->next != 0)
-            collect(apply->store, entry, walk, last ? UINT32_MAX : LIMIT_BULK_REVOCATION_SCAN);
+            collect_matches(apply->store, entry, walk, last ? UINT32_MAX : LIMIT_BULK_REVOCATION_SCAN);
         if (last)
             entry->way = BULK_REVOCATION_ENDS;
     }
@@ -358,7 +361,7 @@ void bulk_revocation_walk_resume(const struct store *store, struct bulk_revocati
 {
     if (entry->way < BULK_REVOCATION_CHILDREN) {
         walk->next = 1;
-        collect(store, entry, walk, UINT32_MAX);
+        collect_matches(store, entry, walk, UINT32_MAX);
         return;
     }
     walk->next = first_along(store, entry);

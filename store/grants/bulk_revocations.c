@@ -44,7 +44,7 @@ static struct person_names read_names(const struct store *store, const struct bu
     return person;
 }
 
-/* The last of the entries, its slices copied. */
+/* Appends an entry, and interns its strings. */
 static struct bulk_revocation_entry *add_entry(struct store *store, const struct bulk_revocation *bulk_revocation)
 {
     struct bulk_revocations *bulk_revocations = &store->bulk_revocations;
@@ -109,8 +109,8 @@ void bulk_revocation_encode(struct wire_writer *writer, const struct store *stor
                                        });
 }
 
-/* Puts a changed entry back into the digest, which covers the bytes of its record. */
-static void seal(struct store *store, struct bulk_revocation_entry *entry)
+/* Updates the digest after the entry has changed. The digest covers the entry's encoded record. */
+static void update_digest(struct store *store, struct bulk_revocation_entry *entry)
 {
     struct wire_writer writer = wire_writer(&store->scratch);
     buf_clear(&store->scratch);
@@ -121,45 +121,45 @@ static void seal(struct store *store, struct bulk_revocation_entry *entry)
     digest_add(&store->sum, entry->sum);
 }
 
-static void tell(struct apply *apply, enum store_event_type type, const struct bulk_revocation_entry *entry)
+static void emit_bulk_event(struct apply *apply, enum store_event_type type, const struct bulk_revocation_entry *entry)
 {
     struct bulk_revocation bulk_revocation;
     bulk_revocation_show(apply->store, entry, &bulk_revocation);
     events_emit(apply, &(struct store_event){.type = type, .bulk_revocation = &bulk_revocation});
 }
 
-/* Beginning, work, end */
+/* Start, progress and completion */
 
-static void finish(struct apply *apply, struct bulk_revocation_entry *entry)
+static void complete_revocation(struct apply *apply, struct bulk_revocation_entry *entry)
 {
     struct barrier barrier;
     CHECK(store_barrier_get(apply->store, entry->id, &barrier));
     barrier_announce(apply, entry->id, barrier.scope);
-    tell(apply, STORE_EVENT_BULK_REVOCATION_COMPLETED, entry);
+    emit_bulk_event(apply, STORE_EVENT_BULK_REVOCATION_COMPLETED, entry);
     barrier_finish(apply, entry->id, entry->grants);
     remove_entry(apply->store, entry);
 }
 
-/* The oldest one works, and goes on where it has stopped. */
-static void work(struct apply *apply, uint32_t count)
+/* Continues the oldest bulk revocation for one slice. */
+static void process_slice(struct apply *apply, uint32_t count)
 {
     struct bulk_revocations *bulk_revocations = &apply->store->bulk_revocations;
     struct bulk_revocation_entry *entry = &bulk_revocations->entries[0];
     if (entry->way == BULK_REVOCATION_WAITS)
         bulk_revocation_walk_begin(apply->store, entry, &bulk_revocations->walk);
     if (!bulk_revocation_walk_slice(apply, entry, &bulk_revocations->walk, count) || !tasks_end_stopped(apply, count)) {
-        seal(apply->store, entry);
+        update_digest(apply->store, entry);
         return;
     }
     bulk_revocation_walk_free(&bulk_revocations->walk);
-    finish(apply, entry);
+    complete_revocation(apply, entry);
 }
 
 lapse_result bulk_revocations_have_room(struct apply *apply, const struct store_filter *filter)
 {
     bool offboards = apply->command->type == COMMAND_OFFBOARD;
     bool shuts_out = offboards || apply->command->type == COMMAND_LOCK;
-    /* One place is for a restore. */
+    /* One slot is reserved for a restore. */
     uint32_t most = shuts_out ? LIMIT_BULK_REVOCATIONS - 1 : LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT;
     if (apply->store->bulk_revocations.n < most || bulk_revocation_is_short(apply->store, filter))
         return lapse_ok();
@@ -168,18 +168,19 @@ lapse_result bulk_revocations_have_room(struct apply *apply, const struct store_
                       offboards ? ", and lock the subject meanwhile" : "");
 }
 
-static void begin(struct apply *apply, const struct bulk_revocation *asked, const struct selector *selector)
+static void start_revocation(struct apply *apply, const struct bulk_revocation *requested,
+                             const struct selector *selector)
 {
     const bool disallowed = selector->disallowed;
     struct store *store = apply->store;
-    struct bulk_revocation bulk_revocation = *asked;
+    struct bulk_revocation bulk_revocation = *requested;
     bool at_once = bulk_revocation_is_short(store, &bulk_revocation.filter);
     CHECK(at_once || !disallowed);
     bulk_revocation.id = store->revision + 1;
     struct bulk_revocation_entry *entry = add_entry(store, &bulk_revocation);
     entry->disallowed = disallowed;
-    entry->person_names = intern_names(store, accounts_names(store, asked->filter.person));
-    entry->responsible_names = intern_names(store, accounts_names(store, asked->filter.responsible));
+    entry->person_names = intern_names(store, accounts_names(store, requested->filter.person));
+    entry->responsible_names = intern_names(store, accounts_names(store, requested->filter.responsible));
     struct stopped_tasks tasks = {0};
     if (grant_id_is_zero(entry->task_id))
         tasks = tasks_stop_covered(apply, entry);
@@ -187,32 +188,34 @@ static void begin(struct apply *apply, const struct bulk_revocation *asked, cons
     if (tasks.n + tasks.grants > LIMIT_BULK_REVOCATION_AT_ONCE && !disallowed &&
         store->bulk_revocations.n <= LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT)
         at_once = false;
-    tell(apply, STORE_EVENT_BULK_REVOCATION_STARTED, entry);
+    emit_bulk_event(apply, STORE_EVENT_BULK_REVOCATION_STARTED, entry);
     apply->outcome->revision = entry->id;
     barrier_begin(apply,
                   entry->resource == 0 || tasks.exceed_filter ? slice_str("*") : store_string(store, entry->resource),
                   selector);
     if (at_once) {
-        /* All of it in one slice, whatever else is at work. */
+        /* Complete it in one slice, regardless of other bulk revocations in progress. */
         bulk_revocation_walk_short(apply, entry);
         if (tasks.n > 0)
             (void)tasks_end_stopped(apply, UINT32_MAX);
-        finish(apply, entry);
+        complete_revocation(apply, entry);
     } else if (store->bulk_revocations.n == 1) {
-        work(apply, LIMIT_BULK_REVOCATION_AT_ONCE);
+        process_slice(apply, LIMIT_BULK_REVOCATION_AT_ONCE);
     } else {
-        seal(store, entry);
+        update_digest(store, entry);
     }
 }
 
-void bulk_revocations_begin(struct apply *apply, const struct bulk_revocation *asked, bool disallowed)
+void bulk_revocations_begin(struct apply *apply, const struct bulk_revocation *requested, bool disallowed)
 {
-    begin(apply, asked, &(struct selector){.kind = SELECT_FILTER, .filter = asked->filter, .disallowed = disallowed});
+    start_revocation(apply, requested,
+                     &(struct selector){.kind = SELECT_FILTER, .filter = requested->filter, .disallowed = disallowed});
 }
 
-void bulk_revocations_begin_as_lock(struct apply *apply, const struct bulk_revocation *asked)
+void bulk_revocations_begin_as_lock(struct apply *apply, const struct bulk_revocation *requested)
 {
-    begin(apply, asked, &(struct selector){.kind = SELECT_SUBJECT_LOCK, .filter.person = asked->filter.responsible});
+    start_revocation(apply, requested,
+                     &(struct selector){.kind = SELECT_SUBJECT_LOCK, .filter.person = requested->filter.responsible});
 }
 
 lapse_result bulk_revocations_apply(struct apply *apply)
@@ -231,7 +234,7 @@ lapse_result bulk_revocations_apply(struct apply *apply)
 void bulk_revocations_advance(struct apply *apply, uint32_t count)
 {
     if (apply->store->bulk_revocations.n > 0 && count > 0)
-        work(apply, count);
+        process_slice(apply, count);
 }
 
 bool bulk_revocations_end(struct apply *apply, uint32_t slot)
@@ -250,7 +253,7 @@ bool bulk_revocations_end(struct apply *apply, uint32_t slot)
         transition_end(apply, slot, transitions_find(COMMAND_REVOKE_MATCHING, store_record(store, slot)->state),
                        store_string(store, entry->by), store_string(store, entry->reason));
         entry->grants++;
-        seal(store, entry);
+        update_digest(store, entry);
     } else {
         transition_orphan(apply, slot, store_string(store, entry->by));
     }
@@ -274,8 +277,8 @@ size_t bulk_revocations_bytes(const struct store *store)
     return bulk_revocation_walk_bytes(&store->bulk_revocations.walk);
 }
 
-/* Whether a bulk revocation can have got to this place, and in this way with its filter. */
-static bool place_is_good(const struct disk_bulk_revocation *bulk_revocation, bool first)
+/* Returns true if a bulk revocation with this filter can have this scan method and position. */
+static bool position_is_valid(const struct disk_bulk_revocation *bulk_revocation, bool first)
 {
     if (bulk_revocation->after > bulk_revocation->id ||
         (bulk_revocation->way == BULK_REVOCATION_COLLECTS) != (bulk_revocation->left > 0) ||
@@ -300,20 +303,21 @@ const char *bulk_revocations_read(struct store *store, struct slice bytes)
 {
     struct bulk_revocations *bulk_revocations = &store->bulk_revocations;
     struct disk_bulk_revocation bulk_revocation = {0};
+    /* A task's bulk revocation completes in one command, so it is never in a snapshot. */
     if (!disk_bulk_revocation_read(bytes, &bulk_revocation) ||
         !lapse_is_ok(filter_validate(&bulk_revocation.filter, NULL)) ||
         !lapse_is_ok(principal_validate(bulk_revocation.by, "by", NULL)) ||
         !lapse_is_ok(text_validate(bulk_revocation.reason, LIMIT_REASON, "reason", NULL)) ||
         !names_are_valid(&bulk_revocation.person_names, bulk_revocation.filter.person) ||
         !names_are_valid(&bulk_revocation.responsible_names, bulk_revocation.filter.responsible) ||
-        !grant_id_is_zero(bulk_revocation.filter.task_id)) /* that is done in one command */
+        !grant_id_is_zero(bulk_revocation.filter.task_id))
         return "bad sweep";
     if (bulk_revocations->n == LIMIT_BULK_REVOCATIONS)
         return "too many sweeps";
     if (bulk_revocation.id == 0 || bulk_revocation.id > store->revision ||
         (bulk_revocations->n > 0 && bulk_revocations->entries[bulk_revocations->n - 1].id >= bulk_revocation.id))
         return "sweeps out of order";
-    if (!place_is_good(&bulk_revocation, bulk_revocations->n == 0))
+    if (!position_is_valid(&bulk_revocation, bulk_revocations->n == 0))
         return "a sweep that is in no place";
     struct bulk_revocation_entry *entry = add_entry(store, &(struct bulk_revocation){
                                                                .id = bulk_revocation.id,
@@ -327,7 +331,7 @@ const char *bulk_revocations_read(struct store *store, struct slice bytes)
     entry->way = bulk_revocation.way;
     entry->left = bulk_revocation.left;
     entry->after = bulk_revocation.after;
-    seal(store, entry);
+    update_digest(store, entry);
     return NULL;
 }
 

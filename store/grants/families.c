@@ -9,9 +9,9 @@
 /* A grant that a command ends together with its descendants. */
 struct family {
     uint32_t slot;
-    const struct transition *transition; /* NULL: the grant is an undecided extension, and is withdrawn */
-    uint64_t barrier;                    /* set if the barrier is still to be finished */
-    uint32_t grants;                     /* how many grants have ended */
+    const struct transition *transition; /* NULL if the grant is an undecided extension, which is cancelled. */
+    uint64_t barrier;                    /* Set if the barrier has yet to be finished. */
+    uint32_t grants;                     /* Number of grants that have ended. */
 };
 
 /* Ends the family and opens its barrier. With a `task_scope`, the caller must finish the barrier. */

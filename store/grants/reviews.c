@@ -1,10 +1,10 @@
-/* Break-glass reviews: every break-glass grant has one, until somebody else has looked at what was done with it.
+/* Break-glass reviews. Each break-glass grant has an open review until another person has checked how it was used.
  *
- *   ACTIVATED --> open --+-- CLOSE_REVIEW --> gone (its verdict is in the event)
- *                        '-- due --> overdue: its requester and subject are barred --> CLOSE_REVIEW --> gone
+ *   ACTIVATED --> open --+-- CLOSE_REVIEW --> removed (the event has the verdict)
+ *                        '-- due --> overdue: blocks its requester and subject --> CLOSE_REVIEW --> removed
  *
- * A review has all that is needed to close it, since the grant may have left memory by then. Each request asks who is
- * barred: so the overdue reviews stand in an index, in the order of their names. There are few, and at most
+ * A review contains all data needed to close it, because the grant may have been removed by then. Each request checks
+ * whether its principals are blocked, so overdue reviews are indexed, in name order. There are usually few, and at most
  * LIMIT_REVIEWS (0.2 ms). */
 #include "store/grants/reviews.h"
 
@@ -18,7 +18,7 @@ bool reviews_have_room(const struct store *store)
     return store->objects.kinds[OBJECT_REVIEW].n < LIMIT_REVIEWS;
 }
 
-/* Looks at all reviews (1 ms): only break-glass requests ask. */
+/* Scans all reviews (1 ms). Only break-glass requests call it. */
 uint32_t reviews_of_requester(const struct store *store, struct slice principal)
 {
     uint32_t n = 0;
@@ -31,11 +31,11 @@ uint32_t reviews_of_requester(const struct store *store, struct slice principal)
     return n;
 }
 
-/* --- from open to overdue ----------------------------------------------------------------------------------------- */
+/* --- From open to overdue ----------------------------------------------------------------------------------------- */
 
 static struct object object_of(struct apply *apply, struct review *review)
 {
-    review->revision = apply->store->revision + 1; /* of the event that tells it */
+    review->revision = apply->store->revision + 1; /* The revision of the event that follows. */
     review_encode(review, &apply->store->scratch);
     return (struct object){.kind = OBJECT_REVIEW,
                            .name = review->name,
@@ -43,7 +43,7 @@ static struct object object_of(struct apply *apply, struct review *review)
                            .due_ms = review->overdue || review->verdict != 0 ? 0 : review->due_ms};
 }
 
-static const char *check(const struct store *store, const struct object *object)
+static const char *check_review(const struct store *store, const struct object *object)
 {
     struct review review;
     const char *why = review_decode(object->value, &review);
@@ -55,7 +55,7 @@ static const char *check(const struct store *store, const struct object *object)
     return good ? NULL : "a review that contradicts itself";
 }
 
-/* `text` has room for all of them. */
+/* Joins the approvers' names with spaces. `text` must have capacity for all of them. */
 static struct slice join_approvers(const struct grant *grant, char *text)
 {
     size_t len = 0;
@@ -92,7 +92,7 @@ void reviews_open(struct apply *apply, uint32_t slot)
     objects_publish(apply, STORE_EVENT_REVIEW_OPENED, &object);
 }
 
-static void due(struct apply *apply, const struct object *object)
+static void mark_overdue(struct apply *apply, const struct object *object)
 {
     struct review review;
     reviews_read(object, &review);
@@ -101,7 +101,7 @@ static void due(struct apply *apply, const struct object *object)
     objects_publish(apply, STORE_EVENT_REVIEW_OVERDUE, &overdue);
 }
 
-const struct object_module review_module = {.check = check, .due = due};
+const struct object_module review_module = {.check = check_review, .due = mark_overdue};
 
 /* --- CLOSE_REVIEW ------------------------------------------------------------------------------------------------- */
 
@@ -114,8 +114,8 @@ lapse_result reviews_validate(const struct command *command, struct lapse_error 
     return lapse_ok();
 }
 
-/* Whether `who` is the grant's requester, its subject, its responsible person or one of its approvers. */
-static bool concerns(const struct store *store, const struct review *review, struct slice who)
+/* Returns true if `who` is the grant's requester, its subject, its responsible person or one of its approvers. */
+static bool is_involved(const struct store *store, const struct review *review, struct slice who)
 {
     struct slice rest = review->approvers, one;
     bool concerned = accounts_same(store, review->requester, who) || accounts_same(store, review->subject, who) ||
@@ -130,7 +130,7 @@ static lapse_result check_reviewer(struct apply *apply, const struct review *rev
     struct slice who = apply->command->principal;
     struct login login;
     struct principal reviewer = groups_of_caller(apply->store, who, apply->command->login, &login);
-    if (concerns(apply->store, review, who))
+    if (is_involved(apply->store, review, who))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "whoever requested, had or approved a grant doesn't review it; ask another approver%s%.*s",
                           review->reviewers.len > 0 ? ", one of " : "", SHOWN(review->reviewers));

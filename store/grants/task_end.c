@@ -8,8 +8,8 @@
 #include "store/lookup/rules.h"
 #include "store/tasks/tasks.h"
 
-/* Tells the end of a task that has its last state, and revokes its grants if `revokes`. */
-static void end(struct apply *apply, struct task *task, bool revokes)
+/* Emits the final event of a task that is already in its final state. With `revokes`, also revokes its grants. */
+static void finish_task(struct apply *apply, struct task *task, bool revokes)
 {
     task->ended_ms = min_i64(apply->now_ms, task->deadline_ms);
     task->barrier_id = revokes ? apply->store->revision + 2 : 0;
@@ -23,7 +23,8 @@ static void end(struct apply *apply, struct task *task, bool revokes)
                                false);
 }
 
-/* Its agent and its requester may; and who answers for it, or may revoke its root, may revoke it. */
+/* The task's AI agent and its requester may complete or revoke it. Its responsible person, and any caller that may
+ * revoke its root grant, may revoke it. */
 static lapse_result permit_end(struct apply *apply, const struct task *task, uint32_t root)
 {
     const struct store *store = apply->store;
@@ -59,7 +60,7 @@ lapse_result tasks_apply_end(struct apply *apply, struct task *task)
     if (task->state == TASK_COMPLETED && root != 0 && state_at(apply->store, root, apply->now_ms) == GRANT_ACTIVE)
         transition_end(apply, root, transitions_find(COMMAND_COMPLETE, GRANT_ACTIVE), command->principal,
                        command_get_reason(command));
-    end(apply, task, true);
+    finish_task(apply, task, true);
     return lapse_ok();
 }
 
@@ -79,13 +80,14 @@ bool tasks_end_stopped(struct apply *apply, uint32_t count)
             continue;
         if (apply->outcome->n_events - events_before >= count)
             return false;
-        end(apply, &task, true);
+        finish_task(apply, &task, true);
         apply->outcome->revision = revision;
     }
     return true;
 }
 
-/* What has been decided ends by its own deadline, which is the task's at the latest. Open requests are withdrawn. */
+/* Ends a task that has expired or was stopped. The approved grants of an expired task expire at their own deadlines,
+ * which are not later than the task's. Its open requests are cancelled. */
 static void end_by_clock(struct apply *apply, struct task *task)
 {
     struct store *store = apply->store;
@@ -94,14 +96,14 @@ static void end_by_clock(struct apply *apply, struct task *task)
     if (expires)
         task->state = TASK_EXPIRED;
     /* A stopped task needs a revocation even without live grants, because a call can outlive the grant that allowed it. */
-    end(apply, task, !expires);
+    finish_task(apply, task, !expires);
     for (uint32_t i = 0; i < n && expires; i++)
         if (state_at(store, slots[i], apply->now_ms) == GRANT_PENDING)
             transition_end(apply, slots[i], transitions_find(TRANSITION_PARENT_ENDED, GRANT_PENDING), (struct slice){0},
                            slice_str("its task has had its time"));
 }
 
-static void due(struct apply *apply, const struct object *object)
+static void handle_due_task(struct apply *apply, const struct object *object)
 {
     struct task task = tasks_read(object);
     if (task.ended_ms == 0)
@@ -110,4 +112,4 @@ static void due(struct apply *apply, const struct object *object)
         tasks_clean_up(apply, object);
 }
 
-const struct object_module task_module = {.check = tasks_check_object, .due = due};
+const struct object_module task_module = {.check = tasks_check_object, .due = handle_due_task};

@@ -6,7 +6,7 @@
 #include "proto/grant/token.h"
 
 struct entry {
-    uint32_t next; /* in the hash chain */
+    uint32_t next; /* Link in the hash chain. */
     uint32_t slot;
 };
 
@@ -21,7 +21,7 @@ static struct entry *entry_at(const struct token_index *index, uint32_t item)
     return item_pool_at(&index->entries, item);
 }
 
-/* The seed is this process's secret: nobody chooses hashes that collide here. */
+/* The seed is a secret of this process, so that an attacker cannot choose hashes that collide in this table. */
 static uint64_t hash_token(const struct store *store, struct slice sha256)
 {
     return hash_chain(store->seed, sha256.data, sha256.len);
@@ -67,7 +67,7 @@ size_t tokens_bytes(const struct store *store)
     return index == NULL ? 0 : sizeof *index + item_pool_bytes(&index->entries) + table_bytes(&index->table);
 }
 
-/* The index entry with this hash; 0: none. */
+/* Returns the index entry with this hash, or 0. */
 static uint32_t find_entry(const struct store *store, struct slice sha256)
 {
     const struct token_index *index = store->tokens;
@@ -110,7 +110,7 @@ const char *tokens_link(struct store *store)
         struct slice token = extra_approvals_token(store, slot);
         if (token.len == 0)
             continue;
-        /* snapshot_grant.c lets none in that was never active. */
+        /* snapshot_grant.c rejects a token on a grant that was never active. */
         CHECK(store_record(store, slot)->state == GRANT_ACTIVE);
         if (tokens_find(store, token) != 0)
             return "two live grants with one token";

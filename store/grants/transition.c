@@ -30,7 +30,7 @@ static void write_step(struct record *record, enum grant_state next, uint64_t re
     record->state = (uint8_t)next;
 }
 
-static void move(struct apply *apply, uint32_t slot, const struct transition *transition, bool stays)
+static void move_grant(struct apply *apply, uint32_t slot, const struct transition *transition, bool stays)
 {
     struct store *store = apply->store;
     struct record *record = record_edit(&store->records, slot);
@@ -62,12 +62,12 @@ static void move(struct apply *apply, uint32_t slot, const struct transition *tr
 
 void transition_move(struct apply *apply, uint32_t slot, const struct transition *transition)
 {
-    move(apply, slot, transition, true);
+    move_grant(apply, slot, transition, true);
 }
 
 void transition_pass(struct apply *apply, uint32_t slot, const struct transition *transition)
 {
-    move(apply, slot, transition, false);
+    move_grant(apply, slot, transition, false);
 }
 
 void transition_activate(struct apply *apply, uint32_t slot)
@@ -110,7 +110,7 @@ void transition_end_below(struct apply *apply, uint32_t ancestor, uint32_t slot)
     struct store *store = apply->store;
     int state = store_record(store, slot)->state;
     struct slice by, reason;
-    /* An APPROVED grant past its deadline can't expire, since only an ACTIVE one can: it is revoked. */
+    /* Only an ACTIVE grant can expire, so an APPROVED grant past its deadline is revoked. */
     if (state != GRANT_APPROVED && grant_state_is_ended(own_state_at(store, slot, apply->now_ms))) {
         transition_end(apply, slot, transitions_find(COMMAND_ADVANCE, state), (struct slice){0}, (struct slice){0});
         return;

@@ -1,11 +1,12 @@
-/* Accounts: which person an account at an issuer belongs to (docs/design/identity.md#accounts).
+/* Maps each account at an issuer to a person (docs/design/identity.md#accounts).
  *
- *   LOG_IN, its name is nobody's ----------------.
- *   ADD_ACCOUNT by an operator ------------------+--> bound --LOG_IN, RENEW_LOGIN--> bound: name and groups of today
- *   ADD_ACCOUNT with a certificate: a key        |      '--REMOVE_ACCOUNT, RELEASE_NAME--> nobody's
+ *   LOG_IN with an unused name ------------------.
+ *   ADD_ACCOUNT by an operator ------------------+--> bound --LOG_IN, RENEW_LOGIN--> bound, current name and groups
+ *   ADD_ACCOUNT with a certificate: a key        |      '--REMOVE_ACCOUNT, RELEASE_NAME--> removed
  *      '--LOG_IN with that key in time ----------'
  *
- * The name that a provider gives a person counts once, for a new account, and only if nothing here is for that name. */
+ * The name that an identity provider reports is used only once, for a new account, and only if nothing in the store
+ * refers to that name. */
 #include "store/identity/accounts.h"
 
 #include "base/text.h"
@@ -31,15 +32,15 @@ static const struct object *find_expected(const struct store *store, struct slic
     return object_find(&store->objects, OBJECT_ACCOUNT, account_expected_name(key, name));
 }
 
-/* --- whose a name is ---------------------------------------------------------------------------------------------- */
+/* --- Whether a name is in use ------------------------------------------------------------------------------------- */
 
 struct search {
     struct slice name;
     bool found;
 };
 
-/* "user:*" and "*" are for everybody, whatever their names. */
-static void look(void *arg, struct slice pattern)
+/* Ignores "user:*" and "*", which match all people regardless of their names. */
+static void match_pattern(void *arg, struct slice pattern)
 {
     struct search *search = arg;
     bool everybody = pattern.data[pattern.len - 1] == '*' &&
@@ -47,37 +48,37 @@ static void look(void *arg, struct slice pattern)
     search->found = search->found || (!everybody && principal_matches(pattern, search->name));
 }
 
-static void look_at_eligibility(void *arg, const struct object *object, const struct eligibility *eligibility)
+static void match_eligibility(void *arg, const struct object *object, const struct eligibility *eligibility)
 {
     (void)object;
-    look(arg, eligibility->member);
+    match_pattern(arg, eligibility->member);
 }
 
-/* The role requester by a prefix is harmless: others still have to approve. */
+/* Having the role requester through a prefix is harmless, because others must still approve the requests. */
 static bool has_roles(const struct store *store, struct slice name)
 {
     return roles_bound(&store->roles, name) != 0 ||
            (roles_by_choice(&store->roles, name, strlen("user:")) & ~(uint32_t)ROLE_REQUESTER) != 0;
 }
 
-/* Whether something here is for the person with this name. Then a new account doesn't get the name just by claiming
- * it. */
-static bool is_somebodys(const struct store *store, struct slice name)
+/* Returns true if anything in the store refers to the person with this name. A new account then cannot get the name
+ * merely by claiming it. */
+static bool is_name_in_use(const struct store *store, struct slice name)
 {
     struct search search = {.name = name};
     if (accounts_index_next(store, name, NULL) != NULL || !slice_equal(accounts_person(store, name), name) ||
         has_roles(store, name) || index_find(store, INDEX_SUBJECT, name) != NULL ||
         index_find(store, INDEX_APPROVER, name) != NULL || requesters_find(store, name) != NULL)
         return true;
-    eligibility_each_of(store, name, look_at_eligibility, &search);
+    eligibility_each_of(store, name, match_eligibility, &search);
     if (!search.found)
-        policies_each_person(store, look, &search);
+        policies_each_person(store, match_pattern, &search);
     return search.found;
 }
 
-/* --- what the issuer says ----------------------------------------------------------------------------------------- */
+/* --- The issuer's claims ------------------------------------------------------------------------------------------ */
 
-static lapse_result check_room(struct apply *apply, struct slice person)
+static lapse_result check_capacity(struct apply *apply, struct slice person)
 {
     if (accounts_remove_all(apply, person, false) >= LIMIT_ACCOUNTS_PER_PERSON)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
@@ -91,10 +92,10 @@ static lapse_result check_room(struct apply *apply, struct slice person)
                       LIMIT_ACCOUNTS);
 }
 
-/* One issuer may have as many accounts as places are left free for the others, and no more. */
+/* One issuer may add an account only while it has fewer accounts than there are free slots. */
 static lapse_result check_share(struct apply *apply, struct slice issuer)
 {
-    /* An account's name begins with its issuer's, so the accounts of one issuer lie together. */
+    /* An account's name begins with its issuer's name, so the accounts of one issuer are adjacent. */
     char name[ACCOUNT_NAME_SIZE];
     uint32_t n = store_objects_count(apply->store, OBJECT_ACCOUNT, account_name(issuer, (struct slice){0}, name));
     if (n + apply->store->objects.kinds[OBJECT_ACCOUNT].n < LIMIT_ACCOUNTS)
@@ -108,9 +109,9 @@ static lapse_result check_share(struct apply *apply, struct slice issuer)
 
 static lapse_result identify_new(struct apply *apply, const struct login *login, struct account *account)
 {
-    const char *why = is_somebodys(apply->store, login->subject) ? "is somebody here already"
-                      : text_imitates(login->subject)            ? "can be taken for another name"
-                                                                 : NULL;
+    const char *why = is_name_in_use(apply->store, login->subject) ? "is somebody here already"
+                      : text_imitates(login->subject)              ? "can be taken for another name"
+                                                                   : NULL;
     if (why != NULL)
         return lapse_fail(
             apply_error(apply), LAPSE_PERMISSION_DENIED,
@@ -147,7 +148,7 @@ lapse_result accounts_identify(struct apply *apply, const struct login *login, s
     return lapse_ok();
 }
 
-static struct object encode(struct store *store, const struct account *account)
+static struct object encode_account(struct store *store, const struct account *account)
 {
     buf_clear(&store->scratch);
     lapse_result encoded = account_encode(account, &store->scratch);
@@ -155,8 +156,9 @@ static struct object encode(struct store *store, const struct account *account)
     return (struct object){OBJECT_ACCOUNT, account->name, buf_slice(&store->scratch), account->until_ms};
 }
 
-/* An account has its person's groups. Another name decides, too, whose eligibility is their own doing. */
-static void tell_movers(struct apply *apply, const struct account *account)
+/* Queues the affected principals for re-evaluation. An account provides its person's groups. An additional name also
+ * determines which eligibilities count as set by the person themselves. */
+static void queue_movers(struct apply *apply, const struct account *account)
 {
     movers_lost(apply, account->person);
     if (account_is_certificate(account))
@@ -171,34 +173,34 @@ static bool has_groups_of(const struct account *account, const struct login *log
     return account->confirmed_ms > 0 && i == account->n_groups && i == login->n_groups;
 }
 
-/* With an event: the account belongs to somebody else now, or is new. */
-static void bind(struct apply *apply, struct account *account)
+/* Stores an account that is new or has a new person, and emits an event. */
+static void bind_account(struct apply *apply, struct account *account)
 {
-    tell_movers(apply, account);
+    queue_movers(apply, account);
     account->since_ms = account->since_ms != 0 ? account->since_ms : apply->now_ms;
     account->revision = apply->store->revision + 1;
-    const struct object object = encode(apply->store, account);
+    const struct object object = encode_account(apply->store, account);
     objects_publish(apply, STORE_EVENT_ACCOUNT_BOUND, &object);
     if (account_is_certificate(account))
         locks_update_names(apply, account->person);
 }
 
-static struct slice copy(struct slice text, char room[LIMIT_PRINCIPAL])
+static struct slice copy_name(struct slice text, char out[LIMIT_PRINCIPAL])
 {
-    return slice_of(text.len == 0 ? room : memcpy(room, text.data, text.len), text.len);
+    return slice_of(text.len == 0 ? out : memcpy(out, text.data, text.len), text.len);
 }
 
-static void forget(struct apply *apply, const struct object *object)
+static void delete_account(struct apply *apply, const struct object *object)
 {
     if (object == NULL)
         return;
     const struct account account = accounts_read(object);
     char person_buf[LIMIT_PRINCIPAL], id_buf[LIMIT_PRINCIPAL];
-    const struct slice person = copy(account.person, person_buf), id = copy(account.id, id_buf);
+    const struct slice person = copy_name(account.person, person_buf), id = copy_name(account.id, id_buf);
     const bool is_name = account_is_certificate(&account);
-    tell_movers(apply, &account);
+    queue_movers(apply, &account);
     objects_delete(apply, STORE_EVENT_ACCOUNT_REMOVED, OBJECT_ACCOUNT, object->name, NULL);
-    locks_update_leaver(apply, person); /* The name of a retired person is free without accounts. */
+    locks_update_leaver(apply, person); /* The name of a retired person becomes free without accounts. */
     if (is_name) {
         locks_update_names(apply, person);
         locks_update_names(apply, id);
@@ -224,13 +226,13 @@ void accounts_confirm(struct apply *apply, const struct login *login, struct acc
     account->n_left_groups = 0;
     account->confirmed_ms = apply->now_ms;
     if (was != NULL && slice_equal(was->name, account->name)) {
-        const struct object object = encode(store, account);
+        const struct object object = encode_account(store, account);
         objects_write(store, &object);
     } else {
-        bind(apply, account);
-        forget(apply, was);
+        bind_account(apply, account);
+        delete_account(apply, was);
     }
-    forget(apply, find_expected(store, login->key));
+    delete_account(apply, find_expected(store, login->key));
 }
 
 struct slice accounts_leave_group(struct apply *apply, struct slice name, struct slice group)
@@ -239,14 +241,14 @@ struct slice accounts_leave_group(struct apply *apply, struct slice name, struct
     if (object == NULL)
         return (struct slice){0};
     struct account account = accounts_read(object);
-    /* A login has the groups of its own last renewal, which may be older than the account's. */
+    /* A login has the groups of its own last renewal, which may be older than the account's groups. */
     bool had_login = logins_leave_group(apply, &account, group);
     if (!groups_take(account.groups, &account.n_groups, group) && !had_login)
         return (struct slice){0};
     (void)groups_take(account.left_groups, &account.n_left_groups, group);
     if (account.n_groups + account.n_left_groups < LIMIT_LOGIN_GROUPS)
         account.left_groups[account.n_left_groups++] = group;
-    const struct object changed = encode(apply->store, &account);
+    const struct object changed = encode_account(apply->store, &account);
     objects_publish(apply, STORE_EVENT_GROUP_LEFT, &changed);
     return accounts_read(object_find(&apply->store->objects, OBJECT_ACCOUNT, name)).person;
 }
@@ -263,7 +265,8 @@ lapse_result accounts_validate(const struct command *command, struct lapse_error
     return printable_validate(command->remove_account.name, LIMIT_OBJECT_NAME, "name", error);
 }
 
-/* A name leads to its person in one step: who has accounts can't be another name of somebody. */
+/* A name must resolve to its person in one step, so a name that has accounts cannot be an additional name of another
+ * person. */
 static lapse_result check_names(struct apply *apply, const struct account *account)
 {
     struct slice person = accounts_person(apply->store, account->person);
@@ -292,7 +295,7 @@ static lapse_result check_added(struct apply *apply, const struct account *accou
                           SHOWN(account->issuer));
     if (object == NULL) {
         result = leavers_permit_account(apply, account->issuer, account->id);
-        return lapse_is_ok(result) ? check_room(apply, account->person) : result;
+        return lapse_is_ok(result) ? check_capacity(apply, account->person) : result;
     }
     struct slice person = accounts_read(object).person;
     if (slice_equal(person, account->person))
@@ -301,7 +304,7 @@ static lapse_result check_added(struct apply *apply, const struct account *accou
                       "this account is %.*s; if that was wrong, remove it first (lapse account remove)", SHOWN(person));
 }
 
-static lapse_result add(struct apply *apply, struct account *account)
+static lapse_result add_by_operator(struct apply *apply, struct account *account)
 {
     char name[ACCOUNT_NAME_SIZE];
     lapse_result result = apply_permit(apply);
@@ -314,11 +317,12 @@ static lapse_result add(struct apply *apply, struct account *account)
     account->name = account_name(account->issuer, account->id, name);
     account->origin = ACCOUNT_ADDED;
     account->bound_by = apply->command->principal;
-    bind(apply, account);
+    bind_account(apply, account);
     return lapse_ok();
 }
 
-/* A certificate that isn't a login's comes from the cluster's authority, not from a provider. */
+/* Requires a certificate that does not belong to a login. Such a certificate comes from the cluster's CA, not from an
+ * identity provider. */
 static lapse_result check_expected(struct apply *apply, const struct account *account)
 {
     const struct command *command = apply->command;
@@ -338,21 +342,21 @@ static lapse_result check_expected(struct apply *apply, const struct account *ac
     lapse_result result = locks_permit(apply, command->principal, (struct slice){0});
     if (lapse_is_ok(result))
         result = check_names(apply, account);
-    return lapse_is_ok(result) ? check_room(apply, account->person) : result;
+    return lapse_is_ok(result) ? check_capacity(apply, account->person) : result;
 }
 
-/* A person can expect one account at a time: a new request replaces the one before. */
+/* A person can have only one expected account. A new request replaces the previous one. */
 static void forget_expected_of(struct apply *apply, struct slice person)
 {
     const struct object *object = NULL;
     while ((object = accounts_index_next(apply->store, person, object)) != NULL)
         if (accounts_read(object).key.len > 0) {
-            forget(apply, object);
+            delete_account(apply, object);
             return;
         }
 }
 
-static lapse_result expect(struct apply *apply, struct account *account)
+static lapse_result expect_login(struct apply *apply, struct account *account)
 {
     char name[ACCOUNT_NAME_SIZE];
     account->until_ms = cluster_time_of_caller(apply, account->until_ms);
@@ -363,26 +367,26 @@ static lapse_result expect(struct apply *apply, struct account *account)
     account->name = account_expected_name(account->key, name);
     account->origin = ACCOUNT_BY_CERTIFICATE;
     account->bound_by = account->person;
-    bind(apply, account);
+    bind_account(apply, account);
     return lapse_ok();
 }
 
-/* The logins last: callers are told of the barrier that the command's last event opens. */
+/* The logins are terminated last, because the caller receives the barrier that the command's last event opens. */
 static void remove_with_logins(struct apply *apply, const struct object *object)
 {
     struct account account = accounts_read(object);
     struct slice name = apply->command->remove_account.name;
     char person[LIMIT_PRINCIPAL], sub[LIMIT_PRINCIPAL];
-    account.person = copy(account.person, person);
-    account.sub = copy(account.sub, sub);
+    account.person = copy_name(account.person, person);
+    account.sub = copy_name(account.sub, sub);
     account.issuer = slice_of(name.data, account.issuer.len);
     account.id = slice_of(name.data + name.len - account.id.len, account.id.len);
-    forget(apply, object);
+    delete_account(apply, object);
     logins_end_account(apply, &account);
 }
 
-/* An operator with two names that count as two people could approve for themselves. And a leaver's other name is
- * shut out only as long as it is theirs. */
+/* An operator whose two names count as two people could approve their own requests. Also, a leaver's additional name is
+ * denied access only while it belongs to the leaver. */
 lapse_result accounts_permit_apart(struct apply *apply, struct slice person)
 {
     const struct object *at = NULL;
@@ -403,8 +407,8 @@ lapse_result accounts_permit_apart(struct apply *apply, struct slice person)
                       SHOWN(name));
 }
 
-/* Nobody removes the account they are logged in by: they could not come back, and after the last operator nobody
- * could. */
+/* Callers cannot remove the account that they are logged in with. They could not log in again, and if they are the last
+ * operator, the cluster would have none. */
 static lapse_result check_removed(struct apply *apply, const struct account *account)
 {
     const struct command *command = apply->command;
@@ -441,7 +445,7 @@ lapse_result accounts_apply(struct apply *apply)
     lapse_result result = account_decode(apply->command->add_account.account, false, &account, apply_error(apply));
     if (!lapse_is_ok(result))
         return result;
-    return account.key.len > 0 ? expect(apply, &account) : add(apply, &account);
+    return account.key.len > 0 ? expect_login(apply, &account) : add_by_operator(apply, &account);
 }
 
 uint32_t accounts_remove_all(struct apply *apply, struct slice person, bool may)
@@ -451,14 +455,14 @@ uint32_t accounts_remove_all(struct apply *apply, struct slice person, bool may)
     for (next = accounts_index_next(apply->store, person, NULL); (object = next) != NULL; n++) {
         next = accounts_index_next(apply->store, person, object);
         if (may)
-            forget(apply, object);
+            delete_account(apply, object);
     }
     return n;
 }
 
-/* --- the module --------------------------------------------------------------------------------------------------- */
+/* --- The object module -------------------------------------------------------------------------------------------- */
 
-static const char *check(const struct store *store, const struct object *object)
+static const char *check_account(const struct store *store, const struct object *object)
 {
     struct account account;
     if (!lapse_is_ok(account_decode(object->value, true, &account, NULL)) || !slice_equal(account.name, object->name))
@@ -469,4 +473,4 @@ static const char *check(const struct store *store, const struct object *object)
                : "an account that can't be";
 }
 
-const struct object_module account_module = {.check = check, .due = forget};
+const struct object_module account_module = {.check = check_account, .due = delete_account};

@@ -1,4 +1,4 @@
-/* Issuers in the store: their documents as bytes. Nodes verify the issuers' tokens. */
+/* Stores the documents of issuers in encoded form. The nodes, not the store, verify the issuers' tokens. */
 #include "store/identity/issuers.h"
 
 #include "proto/grant/identifiers.h"
@@ -24,7 +24,7 @@ lapse_result issuers_validate(const struct command *command, struct lapse_error 
     return result;
 }
 
-static const struct object *find(const struct store *store, struct slice name)
+static const struct object *find_issuer(const struct store *store, struct slice name)
 {
     return object_find(&store->objects, OBJECT_ISSUER, name);
 }
@@ -41,9 +41,9 @@ uint64_t issuers_version(const struct object *object)
     return version;
 }
 
-/* People's accounts are identified by what this provider says. The same ids at another provider would be other people.
- * After a change of the claim that has the id, only a token can tell which account it belongs to, by its `sub`
- * (store_account_by()). */
+/* Rejects changes that would break existing accounts. Accounts are identified by this provider's IDs, and the same IDs
+ * at another provider would be other people. After a change of the claim that holds the ID, only a token can identify
+ * its account, by its `sub` (store_account_by()). */
 static lapse_result check_accounts(struct apply *apply, const struct object *was, const struct issuer *issuer)
 {
     struct issuer *before;
@@ -67,7 +67,7 @@ static lapse_result check_accounts(struct apply *apply, const struct object *was
 
 static lapse_result check_put(struct apply *apply, const struct issuer *issuer)
 {
-    const struct object *was = find(apply->store, issuer->name);
+    const struct object *was = find_issuer(apply->store, issuer->name);
     uint64_t expected = apply->command->put_issuer.expected_version, version = expected == 0 ? 0 : issuers_version(was);
     if (expected != version)
         return lapse_fail(
@@ -81,7 +81,7 @@ static lapse_result check_put(struct apply *apply, const struct issuer *issuer)
     return check_accounts(apply, was, issuer);
 }
 
-/* The object's value lies in store->scratch. INVALID_ARGUMENT: the issuer is too long. */
+/* Encodes the issuer's object into store->scratch. Returns INVALID_ARGUMENT if it is too large. */
 static lapse_result object_of(struct apply *apply, const struct issuer *issuer, struct object *object)
 {
     struct buf *scratch = &apply->store->scratch;
@@ -93,7 +93,7 @@ static lapse_result object_of(struct apply *apply, const struct issuer *issuer, 
     return lapse_ok();
 }
 
-static lapse_result put(struct apply *apply)
+static lapse_result put_one(struct apply *apply)
 {
     struct issuer *issuer;
     struct object object;
@@ -115,7 +115,7 @@ static lapse_result put(struct apply *apply)
 static lapse_result remove_one(struct apply *apply)
 {
     const struct command *command = apply->command;
-    const struct object *was = find(apply->store, command->remove_issuer.name);
+    const struct object *was = find_issuer(apply->store, command->remove_issuer.name);
     struct issuer *issuer;
     struct object last;
     if (was == NULL)
@@ -150,10 +150,10 @@ static lapse_result remove_one(struct apply *apply)
 
 lapse_result issuers_apply(struct apply *apply)
 {
-    return apply->command->type == COMMAND_PUT_ISSUER ? put(apply) : remove_one(apply);
+    return apply->command->type == COMMAND_PUT_ISSUER ? put_one(apply) : remove_one(apply);
 }
 
-static const char *check(const struct store *store, const struct object *object)
+static const char *check_issuer(const struct store *store, const struct object *object)
 {
     struct issuer *issuer;
     if (!lapse_is_ok(issuer_decode(object->value, &issuer, NULL)))
@@ -165,4 +165,4 @@ static const char *check(const struct store *store, const struct object *object)
     return good ? NULL : "an issuer that was never put";
 }
 
-const struct object_module issuer_module = {.check = check};
+const struct object_module issuer_module = {.check = check_issuer};

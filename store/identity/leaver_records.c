@@ -8,9 +8,9 @@
 #include "store/lookup/leaver_lookup.h"
 #include "store/lookup/lock_lookup.h"
 
-/* How soon the store looks again for another operator, and for room among the bulk revocations. */
-#define OPERATOR_AGAIN_MS 10000
-#define ROOM_AGAIN_MS 10
+/* Intervals at which the store checks again for another operator, and for capacity to start a bulk revocation. */
+#define OPERATOR_RETRY_MS 10000
+#define CAPACITY_RETRY_MS 10
 
 const struct object *leavers_find(const struct store *store, struct slice issuer, struct slice id)
 {
@@ -23,18 +23,18 @@ bool leavers_is_shut_out(const struct leaver *leaver)
     return leaver->state >= LEAVER_DISABLED;
 }
 
-/* Empty: it needs none. */
-static struct slice key_of(const struct leaver *leaver, char room[LIMIT_OBJECT_NAME])
+/* Returns the name of the leaver's key, or an empty slice if it needs none. */
+static struct slice key_of(const struct leaver *leaver, char key_buf[LIMIT_OBJECT_NAME])
 {
     uint8_t hash[SHA256_BYTES];
     char hex[SHA256_BYTES + 1];
     if (leaver->person.len == 0)
         return (struct slice){0};
     if (leaver->state == LEAVER_HELD)
-        return leavers_key_at_revision('?', leaver->scim_client, leaver->revision, room);
+        return leavers_key_at_revision('?', leaver->scim_client, leaver->revision, key_buf);
     sha256_of(&leaver->name, 1, hash);
     slice_to_hex(slice_of(hash, sizeof hash / 2), hex);
-    return leavers_key_name(leavers_is_shut_out(leaver) ? '=' : '!', leaver->person, hex, room);
+    return leavers_key_name(leavers_is_shut_out(leaver) ? '=' : '!', leaver->person, hex, key_buf);
 }
 
 lapse_result leavers_permit_account(struct apply *apply, struct slice issuer, struct slice id)
@@ -51,7 +51,7 @@ lapse_result leavers_permit_login(struct apply *apply, const struct login *login
 {
     const struct store *store = apply->store;
     const struct object *own = leavers_find(store, login->issuer, login->issuer_subject);
-    if (own == NULL) /* it was disabled when the issuer's document told people apart by `sub` */
+    if (own == NULL) /* The account may have been disabled while the issuer identified people by `sub`. */
         own = leavers_find(store, login->issuer, login->sub);
     if (own != NULL && principal_is_person(login->subject)) {
         const struct leaver leaver = leavers_read(own);
@@ -66,15 +66,15 @@ lapse_result leavers_permit_login(struct apply *apply, const struct login *login
     return locks_permit(apply, login->subject, (struct slice){0});
 }
 
-static struct object encode(struct apply *apply, const struct leaver *leaver)
+static struct object encode_leaver(struct apply *apply, const struct leaver *leaver)
 {
     struct buf *scratch = &apply->store->scratch;
     struct wire_writer writer = wire_writer(scratch);
     buf_clear(scratch);
     leaver_write(&writer, leaver);
     CHECK(!writer.failed);
-    int64_t due_ms = leaver->ending                          ? apply->now_ms + ROOM_AGAIN_MS
-                     : leaver->state == LEAVER_LAST_OPERATOR ? apply->now_ms + OPERATOR_AGAIN_MS
+    int64_t due_ms = leaver->ending                          ? apply->now_ms + CAPACITY_RETRY_MS
+                     : leaver->state == LEAVER_LAST_OPERATOR ? apply->now_ms + OPERATOR_RETRY_MS
                                                              : leaver->retires_ms;
     return (struct object){OBJECT_LEAVER, leaver->name, buf_slice(scratch), due_ms};
 }
@@ -82,11 +82,11 @@ static struct object encode(struct apply *apply, const struct leaver *leaver)
 static void forget_key(struct store *store, struct slice name)
 {
     const struct object *object = store_object(store, OBJECT_LEAVER, name);
-    char room[LIMIT_OBJECT_NAME];
+    char key_buf[LIMIT_OBJECT_NAME];
     if (object == NULL)
         return;
     const struct leaver leaver = leavers_read(object);
-    objects_discard(store, OBJECT_SCIM_KEY, key_of(&leaver, room));
+    objects_discard(store, OBJECT_SCIM_KEY, key_of(&leaver, key_buf));
 }
 
 /* Returns a copy of the stored leaver's person, or an empty slice. */
@@ -100,14 +100,14 @@ static struct slice copy_person(const struct store *store, struct slice name, ch
 void leavers_put(struct apply *apply, enum store_event_type type, struct leaver *leaver)
 {
     struct store *store = apply->store;
-    char room[LIMIT_OBJECT_NAME], person[LIMIT_PRINCIPAL + 1];
+    char key_buf[LIMIT_OBJECT_NAME], person[LIMIT_PRINCIPAL + 1];
     const struct slice previous_person = copy_person(store, leaver->name, person);
     forget_key(store, leaver->name);
     if (type != 0)
         leaver->revision = store->revision + 1;
-    const struct object object = encode(apply, leaver), *now = object_put(&store->objects, &store->sum, &object);
+    const struct object object = encode_leaver(apply, leaver), *now = object_put(&store->objects, &store->sum, &object);
     *leaver = leavers_read(now);
-    const struct slice key = key_of(leaver, room);
+    const struct slice key = key_of(leaver, key_buf);
     if (key.len > 0)
         objects_write(store, &(struct object){OBJECT_SCIM_KEY, key, leaver->name});
     if (type != 0)
@@ -123,7 +123,7 @@ void leavers_remove(struct apply *apply, const struct object *object, struct sli
     const struct slice person = copy_person(apply->store, object->name, buf);
     forget_key(apply->store, object->name);
     leaver.reason = why;
-    const struct object last = encode(apply, &leaver);
+    const struct object last = encode_leaver(apply, &leaver);
     objects_delete(apply, STORE_EVENT_ENABLED, OBJECT_LEAVER, object->name, &last);
     locks_update_leaver(apply, person);
 }

@@ -1,8 +1,9 @@
-/* Own domains: the domains whose people are the cluster's own (proto/grant/principal.h).
+/* Local domains: the domains whose people belong to this cluster (proto/grant/principal.h).
  *
- * A node gives names their one form before it writes a command, by the list that it knows. The command says which list
- * that was (`names`); one made by an older list is refused, and made again. A domain becomes an own one only while
- * nothing here names anybody under it: so no name that is kept ever changes its meaning. */
+ * A node converts names to their canonical form before it writes a command, using its current list of domains. The
+ * command identifies that list in `domains_revision`. A command that was built with an older list is rejected, and the
+ * node builds it again. A domain can become local only while the store names no principal in it, so a stored name never
+ * changes its meaning. */
 #include "store/identity/local_domains.h"
 
 #include <stdlib.h>
@@ -16,13 +17,12 @@ lapse_result domains_validate(const struct command *command, struct lapse_error 
     return domain_validate(command->set_local_domain.domain, error);
 }
 
-/* --- who is named under a domain
- * ------------------------------------------------------------------------------------ */
+/* --- Searching for names in a domain ------------------------------------------------------------------------------ */
 
 struct search {
     const struct store *store;
     struct slice domain;
-    uint8_t *seen; /* a bit for each string that was looked at */
+    uint8_t *seen; /* A bit for each string that has been examined. */
     char found[LIMIT_PRINCIPAL + 1];
 };
 
@@ -31,7 +31,7 @@ static bool is_found(const struct search *search)
     return search->found[0] != '\0';
 }
 
-static lapse_result look(void *arg, struct slice *name, const char *field, struct lapse_error *error)
+static lapse_result match_name(void *arg, struct slice *name, const char *field, struct lapse_error *error)
 {
     struct search *search = arg;
     (void)field;
@@ -41,18 +41,18 @@ static lapse_result look(void *arg, struct slice *name, const char *field, struc
     return lapse_ok();
 }
 
-/* Names repeat: each is looked at once. */
-static void look_at_string(struct search *search, string_id id)
+/* Names repeat, so each is examined only once. */
+static void match_string(struct search *search, string_id id)
 {
     struct slice name = store_string(search->store, id);
     uint8_t bit = (uint8_t)(1u << id % 8);
     if (id == 0 || (search->seen[id / 8] & bit) != 0)
         return;
     search->seen[id / 8] |= bit;
-    (void)look(search, &name, NULL, NULL);
+    (void)match_name(search, &name, NULL, NULL);
 }
 
-static void look_at_grants(struct search *search)
+static void search_grants(struct search *search)
 {
     const struct store *store = search->store;
     search->seen = mem_calloc((size_t)store->strings.n_chunks * STRING_CHUNK_UNITS / 8 + 1, 1);
@@ -60,41 +60,41 @@ static void look_at_grants(struct search *search)
         const struct record *record = store_record(store, slot);
         if (record->state == GRANT_NONE)
             continue;
-        look_at_string(search, record->subject);
-        look_at_string(search, record->requester);
+        match_string(search, record->subject);
+        match_string(search, record->requester);
         struct slice responsible = slot_responsible(store, slot);
         if (responsible.len > 0)
-            (void)look(search, &responsible, NULL, NULL);
+            (void)match_name(search, &responsible, NULL, NULL);
         for (uint32_t i = 0; i < record->n_approvals; i++)
-            look_at_string(search, approval_at(store, slot, i).approver);
+            match_string(search, approval_at(store, slot, i).approver);
     }
     free(search->seen);
 }
 
-static void look_at_objects(struct search *search)
+static void search_objects(struct search *search)
 {
     const struct object *object;
     for (int kind = OBJECT_POLICY; kind < OBJECT_KINDS; kind++)
         for (uint32_t i = 0; (object = object_at(&search->store->objects, (enum object_kind)kind, i)) != NULL; i++) {
-            lapse_result result = object_each_name(object->kind, object->value, true, look, search, NULL, NULL);
+            lapse_result result = object_each_name(object->kind, object->value, true, match_name, search, NULL, NULL);
             CHECK(lapse_is_ok(result));
         }
 }
 
-static void look_at_roles(struct search *search)
+static void search_roles(struct search *search)
 {
     struct role_binding binding;
     for (uint32_t i = 0; store_role_at(search->store, i, &binding); i++)
-        (void)look(search, &binding.member, NULL, NULL);
+        (void)match_name(search, &binding.member, NULL, NULL);
 }
 
 static lapse_result check_unnamed(struct apply *apply, struct slice domain)
 {
     struct search search = {.store = apply->store, .domain = domain};
-    look_at_roles(&search);
-    look_at_objects(&search);
+    search_roles(&search);
+    search_objects(&search);
     if (!is_found(&search))
-        look_at_grants(&search);
+        search_grants(&search);
     if (!is_found(&search))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
@@ -103,10 +103,10 @@ static lapse_result check_unnamed(struct apply *apply, struct slice domain)
                       search.found);
 }
 
-/* --- the list ----------------------------------------------------------------------------------------------------- */
+/* --- The list of domains ------------------------------------------------------------------------------------------ */
 
-/* Where `domain` stands in the list, or would stand; true when it is there. */
-static bool find(const struct own_domains *own, struct slice domain, size_t *at)
+/* Sets `*at` to the position that `domain` has or would have in the list. Returns true if it is present. */
+static bool find_domain(const struct own_domains *own, struct slice domain, size_t *at)
 {
     struct slice rest = own_domains_list(own), one;
     *at = 0;
@@ -120,7 +120,7 @@ static bool find(const struct own_domains *own, struct slice domain, size_t *at)
     return false;
 }
 
-static uint32_t count(const struct own_domains *own)
+static uint32_t count_domains(const struct own_domains *own)
 {
     struct slice rest = own_domains_list(own), one;
     uint32_t n = 0;
@@ -129,8 +129,8 @@ static uint32_t count(const struct own_domains *own)
     return n;
 }
 
-/* Followed by a space, or at the end of the list with a space before it. */
-static void insert(struct own_domains *own, size_t at, struct slice domain)
+/* Inserts the domain followed by a space or, at the end of the list, preceded by a space. */
+static void insert_domain(struct own_domains *own, size_t at, struct slice domain)
 {
     size_t space = own->len > 0;
     bool last = at == own->len;
@@ -141,7 +141,7 @@ static void insert(struct own_domains *own, size_t at, struct slice domain)
     own->len += domain.len + space;
 }
 
-static void take_out(struct own_domains *own, size_t at, size_t len)
+static void remove_domain(struct own_domains *own, size_t at, size_t len)
 {
     size_t end = at + len;
     if (end < own->len)
@@ -156,11 +156,11 @@ void domains_begin(struct store *store, struct slice domain)
 {
     if (domain.len == 0)
         return;
-    insert(&store->own_domains, 0, domain);
+    insert_domain(&store->own_domains, 0, domain);
     store->own_domains.revision = store->revision + 1;
 }
 
-static lapse_result check(struct apply *apply, bool is_there)
+static lapse_result check_change(struct apply *apply, bool is_there)
 {
     const struct command *command = apply->command;
     if (!command->set_local_domain.add)
@@ -169,7 +169,7 @@ static lapse_result check(struct apply *apply, bool is_there)
                                      "this is no own domain of the cluster; `lapse cluster domains list` shows them");
     if (is_there)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this is an own domain of the cluster already");
-    if (count(&apply->store->own_domains) == LIMIT_LOCAL_DOMAINS)
+    if (count_domains(&apply->store->own_domains) == LIMIT_LOCAL_DOMAINS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "there are %d own domains, which is the limit; remove one", LIMIT_LOCAL_DOMAINS);
     return check_unnamed(apply, command->set_local_domain.domain);
@@ -180,14 +180,14 @@ lapse_result domains_apply(struct apply *apply)
     const struct command *command = apply->command;
     struct own_domains *own = &apply->store->own_domains;
     size_t at;
-    bool is_there = find(own, command->set_local_domain.domain, &at);
-    lapse_result result = check(apply, is_there);
+    bool is_there = find_domain(own, command->set_local_domain.domain, &at);
+    lapse_result result = check_change(apply, is_there);
     if (!apply_acts(apply, result))
         return result;
     if (is_there)
-        take_out(own, at, command->set_local_domain.domain.len);
+        remove_domain(own, at, command->set_local_domain.domain.len);
     else
-        insert(own, at, command->set_local_domain.domain);
+        insert_domain(own, at, command->set_local_domain.domain);
     own->revision = apply->store->revision + 1;
     events_emit(apply, &(struct store_event){.type = STORE_EVENT_DOMAINS_CHANGED});
     return lapse_ok();

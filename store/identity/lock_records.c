@@ -5,7 +5,8 @@
 #include "store/lookup/leaver_lookup.h"
 #include "store/lookup/lock_lookup.h"
 
-/* Who is said to have ended a login when its issuer no longer knows the person; the reason names the issuer. */
+/* The actor that is recorded when a login is terminated because its issuer no longer recognizes the person. The reason
+ * names the issuer. */
 #define ISSUER_PRINCIPAL "lapse:issuer"
 
 static struct slice leaver_lock_name(struct slice person, char name[LOCK_NAME_SIZE])
@@ -45,9 +46,9 @@ static void publish_lock(struct apply *apply, struct lock lock)
             .kind = OBJECT_LOCK, .name = lock.name, .value = buf_slice(&store->scratch), .due_ms = lock.until_ms});
 }
 
-void locks_put(struct apply *apply, const struct lock *asked)
+void locks_put(struct apply *apply, const struct lock *requested)
 {
-    struct lock lock = *asked;
+    struct lock lock = *requested;
     lock.locked_by = apply->command->principal.len > 0 ? apply->command->principal : slice_str(ISSUER_PRINCIPAL);
     lock.locked_ms = apply->now_ms;
     publish_lock(apply, lock);

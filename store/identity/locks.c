@@ -1,13 +1,14 @@
-/* Locks: what is denied at once, until lifted or for a time, and offboarding.
+/* Locks and offboarding. A lock denies access immediately, until it is lifted or expires.
  *
- *   LOCK ----> LOCKED, its barrier ----> UNLOCK, or until_ms ----> UNLOCKED
- *              (a point: fenced)
+ *   LOCK ----> LOCKED, with a barrier ----> UNLOCK, or until_ms ----> UNLOCKED
+ *              (an enforcement point is fenced instead)
  *
- * A lock changes no grant, but for those that the locked person is responsible for: it is asked. Locks are found in the table of objects by their names, which begin with the
- * kind.
+ * A lock is evaluated with each check. It changes no grants, except that it revokes those that the locked person is
+ * responsible for. Locks are found in the object table by their names, which begin with the kind.
  *
  *   query "db/prod/orders":  resource:db/prod/orders, resource:db/prod/..., resource:db/..., resource:*
- *   query for a subtree:     likewise, and all that begin with it */
+ *   query for a subtree:     the same, and all locks inside the subtree
+ */
 #include "store/identity/locks.h"
 
 #include "proto/grant/identifiers.h"
@@ -25,7 +26,7 @@
 #include "store/policy/eligibility.h"
 #include "store/policy/role_expiry.h"
 
-/* --- how many ----------------------------------------------------------------------------------------------------- */
+/* --- Counting ----------------------------------------------------------------------------------------------------- */
 
 static uint32_t count_leaver_locks(const struct store *store)
 {
@@ -35,7 +36,7 @@ static uint32_t count_leaver_locks(const struct store *store)
            store_object_from(store, OBJECT_LOCK, slice_str(LEAVER_LOCK_PREFIX));
 }
 
-/* --- form --------------------------------------------------------------------------------------------------------- */
+/* --- Validation --------------------------------------------------------------------------------------------------- */
 
 static lapse_result reason_validate(struct slice reason, struct lapse_error *error)
 {
@@ -44,7 +45,7 @@ static lapse_result reason_validate(struct slice reason, struct lapse_error *err
     return text_validate(reason, LIMIT_REASON, "reason", error);
 }
 
-/* The caller sends the target, the reason and the end; the store fills the rest. */
+/* The caller sets the target, the reason and the expiry. The store sets the other fields. */
 static lapse_result validate_lock(const struct command *command, struct lapse_error *error)
 {
     struct lock lock;
@@ -77,7 +78,7 @@ lapse_result locks_validate(const struct command *command, struct lapse_error *e
 /* --- LOCK, UNLOCK ------------------------------------------------------------------------------------------------- */
 
 /* Locks on logins and leavers are not counted, because the limits on logins and leavers bound them. */
-static lapse_result check_room(struct apply *apply, uint32_t most)
+static lapse_result check_capacity(struct apply *apply, uint32_t most)
 {
     const struct store *store = apply->store;
     if (store->objects.kinds[OBJECT_LOCK].n - store->locked_logins - count_leaver_locks(store) < most)
@@ -88,7 +89,8 @@ static lapse_result check_room(struct apply *apply, uint32_t most)
                       most);
 }
 
-/* Nobody locks themselves, by any of their names; nor the last way in, since the caller may be operator by a group. */
+/* Callers cannot lock themselves, under any of their names. They also cannot lock the last dependable operator, because
+ * the caller may be an operator only through a group. */
 static lapse_result check_target(struct apply *apply, const struct lock *lock)
 {
     const struct store *store = apply->store;
@@ -106,7 +108,7 @@ static lapse_result check_target(struct apply *apply, const struct lock *lock)
                               : lapse_ok();
     return was != NULL || !lapse_is_ok(result)
                ? result
-               : check_room(apply, lock->offboarded ? LIMIT_LOCKS : LIMIT_LOCKS - LIMIT_LOCKS_KEPT);
+               : check_capacity(apply, lock->offboarded ? LIMIT_LOCKS : LIMIT_LOCKS - LIMIT_LOCKS_KEPT);
 }
 
 static lapse_result check_until(struct apply *apply, const struct lock *lock)
@@ -130,7 +132,7 @@ static lapse_result apply_lock(struct apply *apply)
     result = check_target(apply, &lock);
     if (lapse_is_ok(result))
         result = check_until(apply, &lock);
-    /* No agent works on while nobody answers for it. */
+    /* An AI agent must not continue to work without a responsible person. */
     const struct bulk_revocation agents = {
         .filter = {.responsible = lock.target}, .by = apply->command->principal, .reason = lock.reason};
     bool ends_agents = lock.kind == LOCK_SUBJECT && responsible_for_any(apply->store, lock.target);
@@ -140,7 +142,7 @@ static lapse_result apply_lock(struct apply *apply)
         return result;
     if (ends_agents) {
         locks_put(apply, &lock);
-        bulk_revocations_begin_as_lock(apply, &agents); /* its barrier waits for the lock, too */
+        bulk_revocations_begin_as_lock(apply, &agents); /* Its barrier also covers the lock. */
         return lapse_ok();
     }
     struct slice scope = lock.kind == LOCK_RESOURCE ? lock.target : slice_str("*");
@@ -183,7 +185,7 @@ static lapse_result apply_unlock(struct apply *apply)
     return lapse_ok();
 }
 
-static void due(struct apply *apply, const struct object *object)
+static void expire_lock(struct apply *apply, const struct object *object)
 {
     locks_lift(apply, object, (struct slice){0});
 }
@@ -225,11 +227,12 @@ static lapse_result apply_offboard(struct apply *apply)
     if (!apply_acts(apply, result))
         return result;
     offboard(apply, command->offboard.subject);
-    /* Each name by itself: neither the next owner of one of them nor the person who left gets any access back. */
+    /* Offboard each name separately, so that neither the next owner of a name nor the offboarded person regains any
+     * access. */
     for (uint32_t i = 0; i < person.n; i++)
         if (!slice_equal(person.names[i], command->offboard.subject))
             offboard(apply, person.names[i]);
-    /* Last, so that its barrier waits for all of the above. */
+    /* This comes last, so that its barrier covers all of the changes above. */
     bulk_revocations_begin(apply, &bulk_revocation, false);
     return lapse_ok();
 }
@@ -241,7 +244,7 @@ lapse_result locks_apply(struct apply *apply)
     return apply->command->type == COMMAND_UNLOCK ? apply_unlock(apply) : apply_offboard(apply);
 }
 
-/* --- the module --------------------------------------------------------------------------------------------------- */
+/* --- The object module -------------------------------------------------------------------------------------------- */
 
 static bool is_canonical(const struct lock *lock, struct slice value)
 {
@@ -253,8 +256,8 @@ static bool is_canonical(const struct lock *lock, struct slice value)
     return same;
 }
 
-/* Whether put_lock() can have put this object. */
-static const char *check(const struct store *store, const struct object *object)
+/* Checks that publish_lock() can have stored this object. */
+static const char *check_lock(const struct store *store, const struct object *object)
 {
     struct lock lock;
     char name[LOCK_NAME_SIZE];
@@ -273,4 +276,4 @@ static const char *check(const struct store *store, const struct object *object)
     return good ? NULL : "a lock that can't be";
 }
 
-const struct object_module lock_module = {.check = check, .due = due};
+const struct object_module lock_module = {.check = check_lock, .due = expire_lock};

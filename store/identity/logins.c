@@ -1,12 +1,12 @@
-/* Logins: which keys are somebody's, until when, and which groups go with them (docs/design/identity.md#logins).
+/* Logins record which keys belong to a principal, until when, and with which groups (docs/design/identity.md#logins).
  *
- *   LOG_IN --> live --RENEW_LOGIN--> live, with the groups of today --until_ms--> LOGIN_ENDED
+ *   LOG_IN --> live --RENEW_LOGIN--> live, with the current groups --until_ms--> LOGIN_ENDED
  *                |
  *                '--LOG_OUT, OFFBOARD--> its key is locked (lock_records.c) until until_ms
  *
- * A login is live until its time is over, unless its key is locked. It stays in the table beside the lock. A workload's
- * login also stays after its end: a token belongs to one key for as long as it is valid. The logins of one subject lie
- * together, since their names begin with it. */
+ * A login is live until it expires, unless its key is locked. A locked login stays in the table. A workload's login
+ * also stays after it has expired, because a token is bound to one key for as long as the token is valid. The logins of
+ * one subject are adjacent, because their names begin with the subject. */
 #include "store/identity/logins.h"
 
 #include "store/identity/accounts.h"
@@ -20,7 +20,7 @@
 #include "store/lookup/login_shares.h"
 #include "store/lookup/permissions.h"
 
-/* --- form --------------------------------------------------------------------------------------------------------- */
+/* --- Validation --------------------------------------------------------------------------------------------------- */
 
 lapse_result logins_validate(const struct command *command, struct lapse_error *error)
 {
@@ -39,7 +39,7 @@ lapse_result logins_validate(const struct command *command, struct lapse_error *
     }
 }
 
-/* --- RELEASE_NAME ---------------------------------------------------------------------------------------------------- */
+/* --- RELEASE_NAME ------------------------------------------------------------------------------------------------- */
 
 static lapse_result free_name(struct apply *apply)
 {
@@ -59,7 +59,7 @@ static lapse_result free_name(struct apply *apply)
 
 /* --- LOG_IN, RENEW_LOGIN ------------------------------------------------------------------------------------------ */
 
-/* A token's workload follows from the token: so only the workload's own logins can have it. */
+/* A token determines its workload, so only that workload's logins can have used it. */
 static lapse_result check_token(struct apply *apply, const struct login *login)
 {
     struct login other;
@@ -104,24 +104,25 @@ static lapse_result check_login(struct apply *apply, const struct login *login)
     return lapse_is_ok(result) ? check_others(apply, login) : result;
 }
 
-/* A workload whose login is over shows the same token again, with the key that it belongs to. */
+/* Returns true if a workload whose login has expired presents the same token again, with the key that the token is
+ * bound to. */
 static bool begins_again(const struct apply *apply, const struct object *object, const struct login *login)
 {
     const struct login before = logins_read(object);
     return before.token_until_ms > 0 && before.until_ms <= apply->now_ms && slice_equal(before.token, login->token);
 }
 
-static lapse_result log_in(struct apply *apply, const struct login *told)
+static lapse_result log_in(struct apply *apply, const struct login *claimed)
 {
     char name[LOGIN_NAME_SIZE];
-    struct login now = *told, *login = &now;
+    struct login now = *claimed, *login = &now;
     struct account account;
     login->until_ms = cluster_time_of_caller(apply, login->until_ms);
     if (login->token_until_ms != 0)
         login->token_until_ms = cluster_time_of_caller(apply, login->token_until_ms);
     login->started_ms = login->confirmed_ms = apply->now_ms;
-    if (principal_is_person(told->subject)) {
-        lapse_result identified = accounts_identify(apply, told, &account);
+    if (principal_is_person(claimed->subject)) {
+        lapse_result identified = accounts_identify(apply, claimed, &account);
         if (!lapse_is_ok(identified))
             return identified;
         login->subject = account.person;
@@ -138,15 +139,15 @@ static lapse_result log_in(struct apply *apply, const struct login *told)
     const struct login_filter by_token = {.subject = login->subject, .token = login->token};
     if (login->new_key)
         logins_end_with_barrier(apply, &by_token);
-    apply->outcome->revision = 0; /* that of the login, below */
+    apply->outcome->revision = 0; /* The outcome's revision is that of the login event below. */
     login->new_key = false;
     logins_put(apply, STORE_EVENT_LOGGED_IN, login, login->until_ms);
-    if (principal_is_person(told->subject))
-        accounts_confirm(apply, told, &account);
+    if (principal_is_person(claimed->subject))
+        accounts_confirm(apply, claimed, &account);
     return lapse_ok();
 }
 
-/* Finds the login that is renewed, if it is theirs: by the account that they logged in with. */
+/* Finds the login to renew. It must have been created with the same account. */
 static bool find_renewed(const struct store *store, const struct login *now, struct login *login,
                          struct account *account)
 {
@@ -159,8 +160,8 @@ static bool find_renewed(const struct store *store, const struct login *now, str
                   : slice_equal(login->issuer, now->issuer) && slice_equal(login->issuer_subject, now->issuer_subject);
 }
 
-/* The login's end stays as it was, and so does how they proved who they are. */
-static lapse_result renew(struct apply *apply, const struct login *now)
+/* Renews a login. Its expiry and its authentication method do not change. */
+static lapse_result renew_one(struct apply *apply, const struct login *now)
 {
     struct login login;
     struct account account;
@@ -212,10 +213,10 @@ lapse_result logins_apply(struct apply *apply)
         return result;
     if (command->domains_revision != apply->store->own_domains.revision)
         return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE, OWN_DOMAINS_CHANGED);
-    return command->type == COMMAND_LOG_IN ? log_in(apply, &login) : renew(apply, &login);
+    return command->type == COMMAND_LOG_IN ? log_in(apply, &login) : renew_one(apply, &login);
 }
 
-/* --- the modules -------------------------------------------------------------------------------------------------- */
+/* --- The object module -------------------------------------------------------------------------------------------- */
 
 static const char *check_login_object(const struct store *store, const struct object *object)
 {
@@ -228,7 +229,7 @@ static const char *check_login_object(const struct store *store, const struct ob
                : "a login that can't be";
 }
 
-static void due(struct apply *apply, const struct object *object)
+static void expire_login(struct apply *apply, const struct object *object)
 {
     struct login login = logins_read(object);
     int64_t kept_until_ms = login_kept_until(&login);
@@ -236,10 +237,10 @@ static void due(struct apply *apply, const struct object *object)
         objects_delete(apply, STORE_EVENT_LOGIN_ENDED, OBJECT_LOGIN, object->name, NULL);
     else if (object->due_ms == login.until_ms)
         logins_put(apply, STORE_EVENT_LOGIN_ENDED, &login, kept_until_ms);
-    else { /* its end has been told */
+    else { /* Its LOGIN_ENDED event has already been emitted. */
         login_shares_remove(apply->store, object);
         object_remove(&apply->store->objects, &apply->store->sum, OBJECT_LOGIN, object->name);
     }
 }
 
-const struct object_module login_module = {.check = check_login_object, .due = due};
+const struct object_module login_module = {.check = check_login_object, .due = expire_login};

@@ -1,5 +1,5 @@
-/* The certificates that operators keep offline, for the day when nobody can log in. The cluster knows neither them nor
- * their keys, only who has one and when it ends: that is kept with the operator's own role binding. */
+/* Certificates that operators keep offline, for when no login is possible. The cluster stores neither the certificates
+ * nor their keys. It stores only the holder and the expiry, with the operator's own role binding. */
 #include "store/identity/offline_certificates.h"
 
 #include "store/changes/events.h"
@@ -16,7 +16,8 @@ lapse_result certificates_validate(const struct command *command, struct lapse_e
     return lapse_ok();
 }
 
-/* Groups come from logins, and on that day there are none; a prefix has no binding of this name. */
+/* The role must be bound to the caller's exact name. Groups come from logins, which are unavailable in that emergency,
+ * and a prefix has no binding with this name. */
 static lapse_result check_bound(struct apply *apply)
 {
     struct slice name = apply->command->principal;

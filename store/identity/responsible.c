@@ -1,12 +1,12 @@
-/* The first of these that names somebody decides who is responsible:
+/* The first of these sources that names a person determines who is responsible:
  *
- *   its task, its parent, what it extends, its token    the cluster's own record
- *   the requester's login                               an operator's document, and the issuer's token
- *   the request                                         the requester's choice, so the rule must list them
- *   the requester, if that is a person
- *   the rule                                            policy_fill_responsible()
+ *   task, parent, extended grant or token    the cluster's own record
+ *   the requester's login                    the issuer's document, which an operator wrote, and the issuer's token
+ *   the request                              the requester's choice, so the rule must list the person
+ *   the requester, if it is a person
+ *   the rule                                 policy_fill_responsible()
  *
- * So a workload can't get rid of the person who answers for it by naming another. */
+ * A workload therefore cannot replace its responsible person by naming another. */
 #include "store/identity/responsible.h"
 
 #include "store/lookup/account_lookup.h"
@@ -14,14 +14,15 @@
 #include "store/lookup/lock_lookup.h"
 #include "store/tasks/tasks.h"
 
-/* Who answers for what comes from a grant or task of `holder`. A person answers for what a workload gets from theirs. */
+/* Returns the person responsible for a grant that derives from a grant or task of `holder`. A person is responsible for
+ * the access that a workload derives from theirs. */
 static struct slice passed_on(struct slice responsible, struct slice holder, const struct grant *terms)
 {
     return responsible.len == 0 && principal_is_person(holder) && !principal_is_person(terms->subject) ? holder
                                                                                                        : responsible;
 }
 
-static struct slice inherited(const struct apply *apply, const struct grant *terms, uint32_t parent)
+static struct slice find_inherited(const struct apply *apply, const struct grant *terms, uint32_t parent)
 {
     const struct store *store = apply->store;
     const uint32_t sources[] = {parent, grant_id_is_zero(terms->extends) ? 0 : slot_find(store, terms->extends),
@@ -48,46 +49,46 @@ static lapse_result check_present(struct apply *apply, struct slice person)
 lapse_result responsible_propose(struct apply *apply, struct grant *terms, uint32_t parent)
 {
     const struct store *store = apply->store;
-    const struct slice requester = apply->command->principal, asked = terms->responsible;
+    const struct slice requester = apply->command->principal, requested = terms->responsible;
     struct slice by_login = {0};
     struct login login;
     if (!principal_is_person(requester) && store_login_of_caller(store, requester, apply->command->login, &login)) {
         memcpy(terms->claims, login.claims, sizeof terms->claims);
         terms->n_claims = login.n_claims;
         by_login = login.responsible;
-    } else if (apply->token_slot != 0) { /* the claims of who requested that grant, and so holds its token */
+    } else if (apply->token_slot != 0) { /* Use the claims of that grant's requester, which holds its token. */
         struct grant shown;
         slot_read_shared(store, apply->token_slot, &shown);
         memcpy(terms->claims, shown.claims, shown.n_claims * sizeof shown.claims[0]);
         terms->n_claims = shown.n_claims;
     }
 
-    policy_propose_responsible(terms, requester, inherited(apply, terms, parent), by_login);
+    policy_propose_responsible(terms, requester, find_inherited(apply, terms, parent), by_login);
     if (terms->responsible.len > 0)
         terms->responsible = accounts_person(store, terms->responsible);
 
-    if (asked.len > 0 && principal_is_person(requester) && principal_is_person(terms->subject))
+    if (requested.len > 0 && principal_is_person(requester) && principal_is_person(terms->subject))
         return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
                           "only a workload's grant has a responsible person; leave responsible out");
-    if (asked.len > 0 && !accounts_same(store, asked, terms->responsible))
+    if (requested.len > 0 && !accounts_same(store, requested, terms->responsible))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "%.*s is responsible for this, and a request can't name somebody else; leave responsible out",
                           SHOWN(terms->responsible));
-    /* The login's person counts also where another one is inherited. */
+    /* The login's responsible person must not be locked, even if another person is inherited. */
     return check_present(apply, by_login);
 }
 
-/* Whether this is somebody's name, who could look at the grant and end it. A prefix with a role takes in made-up
- * names, too. */
-static bool can_answer(const struct store *store, struct slice person)
+/* Returns true if the name belongs to a known person who could inspect and revoke the grant. A prefix with a role is
+ * not sufficient, because it also matches invented names. */
+static bool can_be_responsible(const struct store *store, struct slice person)
 {
     struct account account;
-    struct login room;
+    struct login login_buf;
     if (roles_bound(&store->roles, person) != 0)
         return true;
     if (!store_account_of(store, person, &account))
         return false;
-    const struct groups groups = groups_not_left(store, person, &room);
+    const struct groups groups = groups_not_left(store, person, &login_buf);
     uint32_t roles = store_roles_bound(store, person);
     for (uint32_t i = 0; i < groups.n && roles == 0; i++)
         roles = store_roles_bound(store, groups.names[i]);
@@ -103,7 +104,7 @@ lapse_result responsible_check(struct apply *apply, const struct grant *terms)
                           "only a policy's rule lets a request name a responsible person; leave responsible out");
     bool named = terms->responsible_by == RESPONSIBLE_BY_LOGIN || terms->responsible_by == RESPONSIBLE_BY_REQUEST;
     lapse_result result = check_present(apply, terms->responsible);
-    if (lapse_is_ok(result) && named && !can_answer(apply->store, terms->responsible))
+    if (lapse_is_ok(result) && named && !can_be_responsible(apply->store, terms->responsible))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "%.*s would be responsible for this, but is not known here or has no role; have them log in, "
                           "or ask an operator for a role for them",

@@ -3,7 +3,7 @@
 #include "proto/model.h"
 #include "store/lookup/hold_lookup.h"
 
-/* --- people ------------------------------------------------------------------------------------------------------- */
+/* --- People ------------------------------------------------------------------------------------------------------- */
 
 bool holds_have_room(const struct store *store, struct slice hold)
 {
@@ -33,7 +33,7 @@ void holds_remove_person(struct apply *apply, struct slice hold, struct slice pe
         object_remove(&apply->store->objects, &apply->store->sum, OBJECT_HELD, object->name);
 }
 
-/* --- holds -------------------------------------------------------------------------------------------------------- */
+/* --- Holds -------------------------------------------------------------------------------------------------------- */
 
 static struct object object_of(struct store *store, struct slice name, const struct hold *hold)
 {
@@ -74,7 +74,7 @@ void holds_update(struct apply *apply, enum hold_kind kind, struct slice name, s
         objects_publish(apply, STORE_EVENT_HOLD_OPENED, &object);
 }
 
-/* --- the modules -------------------------------------------------------------------------------------------------- */
+/* --- The object module -------------------------------------------------------------------------------------------- */
 
 static const char *check_person(const struct store *store, const struct object *object)
 {
@@ -90,10 +90,10 @@ static const char *check_person(const struct store *store, const struct object *
 
 static void person_due(struct apply *apply, const struct object *object)
 {
-    char room[LIMIT_HOLD_NAME];
+    char name_buf[LIMIT_HOLD_NAME];
     struct hold hold;
     struct slice name = holds_first_word(object->name);
-    name = slice_of(memcpy(room, name.data, name.len), name.len);
+    name = slice_of(memcpy(name_buf, name.data, name.len), name.len);
     object_remove(&apply->store->objects, &apply->store->sum, OBJECT_HELD, object->name);
     if (holds_find(apply->store, name, &hold))
         holds_update(apply, hold.kind, name, hold.reason);

@@ -1,22 +1,24 @@
-/* Leavers: accounts that a SCIM sender has disabled, and with them their people, under all their names.
+/* Leavers are accounts that a SCIM client has disabled. The person is disabled with the account, under all names.
  *
- *   the sender disables --+-- too many within an hour --> HELD --an operator confirms--.
+ *   the client disables --+-- too many within an hour --> HELD --an operator confirms--.
  *                         |<-----------------------------------------------------------'
  *                         +-- the last operator --> LAST_OPERATOR --there is another one--.
  *                         |<--------------------------------------------------------------'
- *                         '--> DISABLED: logins and grants end --retires_ms--> RETIRED: roles and eligibility go
- *                                 '--------- the sender enables ------------------'--> RETURNING --LOG_IN--> gone
+ *                         '--> DISABLED: logins, grants end --retires_ms--> RETIRED: roles, eligibility removed
+ *                                 '--------- the client enables ------------------'--> RETURNING --LOG_IN--> removed
  *
- * ENABLE, by an operator, ends each state. A leaver names its person itself, so that removing or moving the account
- * enables nobody. Keys (OBJECT_SCIM_KEY) find what is asked for often; no sender's name begins as they do:
+ * An operator's ENABLE_ACCOUNT removes a leaver in any state. A leaver stores its person's name, so that removing or
+ * moving the account does not enable the person. Keys (OBJECT_SCIM_KEY) index the frequent lookups. No SCIM client's
+ * name begins with their first characters:
  *
- *   = PERSON HASH       a leaver by which the person is disabled
- *   ? SENDER REVISION   a leaver that is held
+ *   = PERSON HASH       a leaver that disables the person
+ *   ? CLIENT REVISION   a leaver that is held
  *   ! PERSON HASH       a leaver that is the last operator
- *   # SENDER REVISION   somebody was disabled within the last hour
- *   > SENDER REVISION   a hold has ended, and its leavers are being dealt with; the value is who confirmed it, or empty
+ *   # CLIENT REVISION   a person was disabled within the last hour
+ *   > CLIENT REVISION   the leavers of a closed hold are being processed; the value is the confirming operator, if any
  *   @ NAME BARRIER      the confirmed hold with that barrier has disabled the person with this name
- *   @ * BARRIER         all such names of that hold are recorded */
+ *   @ * BARRIER         all such names of that hold are recorded
+ */
 #include "store/lifecycle/leavers.h"
 
 #include <stdio.h>
@@ -41,10 +43,10 @@
 _Static_assert(sizeof HOLD_PREFIX - 1 + LIMIT_SCIM_CLIENT_NAME <= LIMIT_HOLD_NAME, "each sender can have a hold");
 
 #define HOUR_MS (3600LL * 1000)
-/* Leavers of a hold that are dealt with in one millisecond. */
+/* Number of a closed hold's leavers that are processed per millisecond. */
 #define RELEASED_AT_ONCE 8u
 
-/* Empty: the account has never logged in, and no operator has added it. */
+/* Returns the account's person, or an empty slice if the account has never logged in and no operator has added it. */
 static struct slice person_of(const struct store *store, struct slice account_name)
 {
     const struct object *object = store_object(store, OBJECT_ACCOUNT, account_name);
@@ -55,7 +57,7 @@ static struct slice person_of(const struct store *store, struct slice account_na
     return account.person;
 }
 
-/* --- keys --------------------------------------------------------------------------------------------------------- */
+/* --- Keys --------------------------------------------------------------------------------------------------------- */
 
 static uint64_t revision_of(const struct object *key)
 {
@@ -67,17 +69,17 @@ static uint64_t revision_of(const struct object *key)
 
 static uint32_t count_keys(const struct store *store, char mark, struct slice owner)
 {
-    char room[LIMIT_OBJECT_NAME];
-    return store_objects_count(store, OBJECT_SCIM_KEY, leavers_key_name(mark, owner, "", room));
+    char name_buf[LIMIT_OBJECT_NAME];
+    return store_objects_count(store, OBJECT_SCIM_KEY, leavers_key_name(mark, owner, "", name_buf));
 }
 
 static const struct object *first_key(const struct store *store, char mark, struct slice owner)
 {
-    char room[LIMIT_OBJECT_NAME];
-    return scim_first(store, OBJECT_SCIM_KEY, leavers_key_name(mark, owner, "", room));
+    char name_buf[LIMIT_OBJECT_NAME];
+    return scim_first(store, OBJECT_SCIM_KEY, leavers_key_name(mark, owner, "", name_buf));
 }
 
-/* --- asking ------------------------------------------------------------------------------------------------------- */
+/* --- Queries ------------------------------------------------------------------------------------------------------ */
 
 uint32_t store_operators_spared(const struct store *store)
 {
@@ -89,27 +91,27 @@ bool leavers_are_held(const struct store *store, struct slice sender)
     return first_key(store, '?', sender) != NULL;
 }
 
-/* --- writing ------------------------------------------------------------------------------------------------------ */
+/* --- Changes ------------------------------------------------------------------------------------------------------ */
 
-static struct slice hold_of(struct slice sender, char room[LIMIT_HOLD_NAME + 1])
+static struct slice hold_of(struct slice sender, char name_buf[LIMIT_HOLD_NAME + 1])
 {
-    (void)snprintf(room, LIMIT_HOLD_NAME + 1, HOLD_PREFIX "%.*s", (int)sender.len, (const char *)sender.data);
-    return slice_str(room);
+    (void)snprintf(name_buf, LIMIT_HOLD_NAME + 1, HOLD_PREFIX "%.*s", (int)sender.len, (const char *)sender.data);
+    return slice_str(name_buf);
 }
 
-/* A hold lists people, and one of them may have several accounts in it. */
+/* Removes the leaver's person from its hold, unless another of the person's accounts is still held. */
 static void leave_hold(struct apply *apply, const struct leaver *leaver)
 {
     const struct object *account = NULL;
-    char room[LIMIT_HOLD_NAME + 1];
+    char name_buf[LIMIT_HOLD_NAME + 1];
     while ((account = accounts_index_next(apply->store, leaver->person, account)) != NULL) {
         const struct object *other = store_object(apply->store, OBJECT_LEAVER, account->name);
         if (other != NULL && !slice_equal(other->name, leaver->name) && leavers_read(other).state == LEAVER_HELD &&
             slice_equal(leavers_read(other).scim_client, leaver->scim_client))
             return;
     }
-    holds_remove_person(apply, hold_of(leaver->scim_client, room), leaver->person);
-    holds_update(apply, HOLD_LEAVERS, slice_str(room), (struct slice){0});
+    holds_remove_person(apply, hold_of(leaver->scim_client, name_buf), leaver->person);
+    holds_update(apply, HOLD_LEAVERS, slice_str(name_buf), (struct slice){0});
 }
 
 static void remove_one(struct apply *apply, const struct object *object, struct slice why)
@@ -120,7 +122,7 @@ static void remove_one(struct apply *apply, const struct object *object, struct 
     leavers_remove(apply, object, why);
 }
 
-/* --- disabling ---------------------------------------------------------------------------------------------------- */
+/* --- Disabling ---------------------------------------------------------------------------------------------------- */
 
 /* Calls `end` for each of the person's names. It reads the principal and the reason from the current command, which
  * may be an ADVANCE, so a command with a reason replaces it meanwhile. */
@@ -138,7 +140,7 @@ static void end_each(struct apply *apply, const struct leaver *leaver, void (*en
     apply->command = command;
 }
 
-static bool has_room_to_revoke(const struct store *store)
+static bool can_start_revocation(const struct store *store)
 {
     return store->bulk_revocations.n < LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT;
 }
@@ -152,7 +154,7 @@ static void revoke_grants(struct apply *apply, struct leaver *leaver)
     const struct bulk_revocation revocation = {.filter = {.person = leaver->person},
                                                .by = slice_str(SCIM_PRINCIPAL),
                                                .reason = leavers_reason(leaver, reason)};
-    leaver->ending = !has_room_to_revoke(apply->store);
+    leaver->ending = !can_start_revocation(apply->store);
     if (!leaver->ending) {
         leaver->barrier = apply->store->revision + 1;
         bulk_revocations_begin(apply, &revocation, false);
@@ -167,7 +169,7 @@ static bool is_last_operator(const struct apply *apply, struct slice person)
            role_expiries_leave_way_in(apply->store, (struct slice){0}, apply->now_ms);
 }
 
-static void disable(struct apply *apply, struct leaver *leaver)
+static void disable_leaver(struct apply *apply, struct leaver *leaver)
 {
     struct store *store = apply->store;
     const struct slice person = person_of(store, leaver->name);
@@ -189,7 +191,7 @@ static void disable(struct apply *apply, struct leaver *leaver)
     revoke_grants(apply, leaver);
 }
 
-static bool has_had_enough(const struct store *store, struct slice sender)
+static bool has_reached_limit(const struct store *store, struct slice sender)
 {
     return count_keys(store, '#', sender) >= store_lifecycle(store).leavers_max;
 }
@@ -200,12 +202,12 @@ lapse_result leavers_have_room(struct apply *apply, const struct scim_client *se
     char name[ACCOUNT_NAME_SIZE], hold[LIMIT_HOLD_NAME + 1];
     if (id.len == 0 || leavers_find(store, sender->issuer, id) != NULL)
         return lapse_ok();
-    /* One command makes two leavers at most. */
+    /* One command creates at most two leavers. */
     uint32_t n = store->objects.kinds[OBJECT_LEAVER].n + 2;
     bool fits =
         person_of(store, account_name(sender->issuer, id, name)).len > 0
             ? n <= LIMIT_LEAVERS &&
-                  (!has_had_enough(store, sender->name) || holds_have_room(store, hold_of(sender->name, hold)))
+                  (!has_reached_limit(store, sender->name) || holds_have_room(store, hold_of(sender->name, hold)))
             : n + store_objects_count(store, OBJECT_LEAVER, account_name(sender->issuer, (struct slice){0}, name)) <=
                   LIMIT_LEAVERS / 2;
     return fits ? lapse_ok()
@@ -230,12 +232,12 @@ static void hold(struct apply *apply, struct leaver *leaver)
     holds_update(apply, HOLD_LEAVERS, slice_str(name), slice_str(reason));
 }
 
-/* Only people who have an account count towards the sender's number: the others lose nothing. */
+/* Only people who have an account count towards the SCIM client's limit, because the others lose no access. */
 void leavers_disable(struct apply *apply, const struct scim_client *sender, struct slice id, struct slice called)
 {
     struct store *store = apply->store;
     const struct object *was = leavers_find(store, sender->issuer, id);
-    char name[ACCOUNT_NAME_SIZE], room[LIMIT_OBJECT_NAME];
+    char name[ACCOUNT_NAME_SIZE], name_buf[LIMIT_OBJECT_NAME];
     if (id.len == 0 || (was != NULL && leavers_read(was).state != LEAVER_RETURNING))
         return;
     struct leaver leaver = {.name = account_name(sender->issuer, id, name),
@@ -246,20 +248,21 @@ void leavers_disable(struct apply *apply, const struct scim_client *sender, stru
                             .since_ms = apply->now_ms};
     leaver.person = was != NULL ? leavers_read(was).person : person_of(store, leaver.name);
     bool counts = was == NULL && leaver.person.len > 0;
-    if (counts && has_had_enough(store, sender->name)) {
+    if (counts && has_reached_limit(store, sender->name)) {
         hold(apply, &leaver);
         return;
     }
     if (counts)
         objects_write(store, &(struct object){OBJECT_SCIM_KEY,
-                                              leavers_key_at_revision('#', sender->name, store->revision, room),
+                                              leavers_key_at_revision('#', sender->name, store->revision, name_buf),
                                               .due_ms = cluster_time_after(store, apply->now_ms, HOUR_MS)});
-    disable(apply, &leaver);
+    disable_leaver(apply, &leaver);
 }
 
-/* --- enabling ----------------------------------------------------------------------------------------------------- */
+/* --- Enabling ----------------------------------------------------------------------------------------------------- */
 
-/* A sender's word alone gives nobody anything, not even who has a certificate: the issuer has to agree, by a login. */
+/* A SCIM client alone cannot restore access, not even for a person with a certificate. The issuer must confirm the
+ * person with a login. */
 void leavers_enable(struct apply *apply, const struct scim_client *sender, struct slice id)
 {
     const struct object *object = leavers_find(apply->store, sender->issuer, id);
@@ -296,7 +299,7 @@ lapse_result leavers_apply(struct apply *apply)
     return lapse_ok();
 }
 
-/* --- holds -------------------------------------------------------------------------------------------------------- */
+/* --- Holds -------------------------------------------------------------------------------------------------------- */
 
 /* Records that the hold's barrier covers this name. At the limit, the barrier covers all names instead (E6). */
 static void record_covered(struct apply *apply, struct slice name, uint64_t barrier)
@@ -313,7 +316,7 @@ static void record_covered(struct apply *apply, struct slice name, uint64_t barr
 /* Disables a leaver of the confirmed hold with this barrier. */
 static void disable_held(struct apply *apply, struct leaver *leaver, uint64_t barrier)
 {
-    disable(apply, leaver);
+    disable_leaver(apply, leaver);
     const struct person_names person = accounts_names(apply->store, leaver->person);
     for (uint32_t i = 0; i < person.n && leavers_is_shut_out(leaver); i++)
         record_covered(apply, person.names[i], barrier);
@@ -322,10 +325,10 @@ static void disable_held(struct apply *apply, struct leaver *leaver, uint64_t ba
 static void begin_release(struct apply *apply, struct slice hold, struct slice by)
 {
     const struct slice sender = slice_of(hold.data + strlen(HOLD_PREFIX), hold.len - strlen(HOLD_PREFIX));
-    char room[LIMIT_OBJECT_NAME];
-    objects_write(apply->store,
-                  &(struct object){OBJECT_SCIM_KEY, leavers_key_at_revision('>', sender, apply->store->revision, room),
-                                   by, apply->now_ms});
+    char name_buf[LIMIT_OBJECT_NAME];
+    objects_write(apply->store, &(struct object){OBJECT_SCIM_KEY,
+                                                 leavers_key_at_revision('>', sender, apply->store->revision, name_buf),
+                                                 by, apply->now_ms});
 }
 
 static lapse_result check_hold(struct apply *apply, const struct hold *hold)
@@ -339,8 +342,8 @@ static lapse_result check_hold(struct apply *apply, const struct hold *hold)
                : lapse_fail(apply_error(apply), LAPSE_INTERNAL, "this hold names no sender");
 }
 
-/* Each leaver gets a revocation of their own. This one's barrier is behind all of them. */
-static void confirm(struct apply *apply, struct slice hold)
+/* Each leaver gets its own bulk revocation. The barrier of the confirmation completes after all of them. */
+static void confirm_leavers(struct apply *apply, struct slice hold)
 {
     const struct bulk_revocation all = {.id = apply->store->revision + 1,
                                         .by = apply->command->principal,
@@ -353,12 +356,13 @@ static void confirm(struct apply *apply, struct slice hold)
     begin_release(apply, hold, all.by);
 }
 
-static void dismiss(struct apply *apply, struct slice hold)
+static void dismiss_leavers(struct apply *apply, struct slice hold)
 {
     begin_release(apply, hold, (struct slice){0});
 }
 
-const struct hold_module leavers_hold_module = {.check = check_hold, .confirm = confirm, .dismiss = dismiss};
+const struct hold_module leavers_hold_module = {
+    .check = check_hold, .confirm = confirm_leavers, .dismiss = dismiss_leavers};
 
 uint32_t leavers_confirmed(const struct store *store, uint64_t barrier)
 {
@@ -370,14 +374,14 @@ uint32_t leavers_confirmed(const struct store *store, uint64_t barrier)
     return found;
 }
 
-/* Deals with a few of the leavers that were held before the hold ended. Returns true when none is left. */
+/* Processes a few of the leavers that were held before the hold was closed. Returns true if none is left. */
 static bool release_some(struct apply *apply, const struct object *work, struct slice sender)
 {
     struct store *store = apply->store;
     bool confirmed = work->value.len > 0;
-    if (first_key(store, '>', sender) != work) /* an earlier hold comes first */
+    if (first_key(store, '>', sender) != work) /* An earlier hold is processed first. */
         return false;
-    for (uint32_t i = 0; i < RELEASED_AT_ONCE && (!confirmed || has_room_to_revoke(store)); i++) {
+    for (uint32_t i = 0; i < RELEASED_AT_ONCE && (!confirmed || can_start_revocation(store)); i++) {
         const struct object *key = first_key(store, '?', sender);
         if (key == NULL || revision_of(key) > revision_of(work))
             return true;
@@ -392,7 +396,7 @@ static bool release_some(struct apply *apply, const struct object *work, struct 
     return false;
 }
 
-static void release(struct apply *apply, const struct object *work)
+static void process_closed_hold(struct apply *apply, const struct object *work)
 {
     struct store *store = apply->store;
     const struct slice sender = slice_of(work->name.data + 2, work->name.len - 3 - LEAVER_REVISION_DIGITS);
@@ -412,7 +416,7 @@ static void release(struct apply *apply, const struct object *work)
     objects_discard(store, OBJECT_SCIM_KEY, work->name);
 }
 
-/* --- the modules -------------------------------------------------------------------------------------------------- */
+/* --- The object modules ------------------------------------------------------------------------------------------- */
 
 static const char *check_key(const struct store *store, const struct object *key)
 {
@@ -434,7 +438,7 @@ static void key_due(struct apply *apply, const struct object *key)
 {
     struct store *store = apply->store;
     if (key->name.data[0] == '>')
-        release(apply, key);
+        process_closed_hold(apply, key);
     else if (key->name.data[0] == '@' && barriers_find(&store->barriers, revision_of(key)) != 0)
         objects_write(
             store, &(struct object){key->kind, key->name, .due_ms = cluster_time_after(store, apply->now_ms, HOUR_MS)});
@@ -467,7 +471,7 @@ static void leaver_due(struct apply *apply, const struct object *object)
     if (leaver.ending) {
         revoke_grants(apply, &leaver);
     } else if (leaver.state == LEAVER_LAST_OPERATOR) {
-        disable(apply, &leaver);
+        disable_leaver(apply, &leaver);
     } else {
         leaver.state = LEAVER_RETIRED;
         leaver.retires_ms = 0;

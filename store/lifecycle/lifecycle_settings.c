@@ -1,11 +1,12 @@
-/* The cluster's lifecycle settings: one object of the cluster, which is there once an operator has set something. */
+/* The cluster's lifecycle settings. They are one cluster object, which exists once an operator has changed a
+ * setting. */
 #include "store/lifecycle/lifecycle_settings.h"
 
 #include "proto/model.h"
 #include "store/changes/objects.h"
 #include "store/lifecycle/limits.h"
 
-static lapse_result decode(struct slice bytes, struct lifecycle_settings *settings, struct lapse_error *error)
+static lapse_result decode_settings(struct slice bytes, struct lifecycle_settings *settings, struct lapse_error *error)
 {
     *settings = (struct lifecycle_settings){0};
     if (!lifecycle_settings_read(bytes, settings))
@@ -22,7 +23,7 @@ static lapse_result decode(struct slice bytes, struct lifecycle_settings *settin
 lapse_result lifecycle_validate(const struct command *command, struct lapse_error *error)
 {
     struct lifecycle_settings settings;
-    lapse_result result = decode(command->set_lifecycle.settings, &settings, error);
+    lapse_result result = decode_settings(command->set_lifecycle.settings, &settings, error);
     if (lapse_is_ok(result) &&
         (command->set_lifecycle.settings.len == 0 || settings.set_by.len > 0 || settings.revision != 0))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
@@ -33,13 +34,13 @@ lapse_result lifecycle_validate(const struct command *command, struct lapse_erro
 lapse_result lifecycle_apply(struct apply *apply)
 {
     struct store *store = apply->store;
-    struct lifecycle_settings asked, settings = store_lifecycle(store);
-    lapse_result result = decode(apply->command->set_lifecycle.settings, &asked, apply_error(apply));
+    struct lifecycle_settings requested, settings = store_lifecycle(store);
+    lapse_result result = decode_settings(apply->command->set_lifecycle.settings, &requested, apply_error(apply));
     if (!apply_acts(apply, result))
         return result;
-    settings.movers_max = asked.movers_max > 0 ? asked.movers_max : settings.movers_max;
-    settings.leavers_max = asked.leavers_max > 0 ? asked.leavers_max : settings.leavers_max;
-    settings.leavers_kept_ms = asked.leavers_kept_ms > 0 ? asked.leavers_kept_ms : settings.leavers_kept_ms;
+    settings.movers_max = requested.movers_max > 0 ? requested.movers_max : settings.movers_max;
+    settings.leavers_max = requested.leavers_max > 0 ? requested.leavers_max : settings.leavers_max;
+    settings.leavers_kept_ms = requested.leavers_kept_ms > 0 ? requested.leavers_kept_ms : settings.leavers_kept_ms;
     settings.set_by = apply->command->principal;
     settings.revision = store->revision + 1;
     buf_clear(&store->scratch);
@@ -54,7 +55,7 @@ lapse_result lifecycle_apply(struct apply *apply)
 const char *lifecycle_check(const struct store *store, struct slice value)
 {
     struct lifecycle_settings settings;
-    bool good = lapse_is_ok(decode(value, &settings, NULL)) && settings.movers_max > 0 && settings.leavers_max > 0 &&
-                settings.leavers_kept_ms > 0 && settings.revision <= store->revision;
+    bool good = lapse_is_ok(decode_settings(value, &settings, NULL)) && settings.movers_max > 0 &&
+                settings.leavers_max > 0 && settings.leavers_kept_ms > 0 && settings.revision <= store->revision;
     return good ? NULL : "bad lifecycle settings";
 }

@@ -1,26 +1,28 @@
-/* Movers: grants that have lost their basis (basis.h) end, unless one cause hits too many people
+/* Revokes grants that have lost their basis (basis.h), unless one cause affects too many people
  * (docs/design/identity.md#movers).
  *
- *   movers_lost() --> a round, with ADVANCE: over one person's grants at once, or over all grants in slices
+ * After movers_lost(), ADVANCE runs a round. A round examines one person's grants in one step, or all grants in slices.
+ * A person is "admitted" once their grants may be revoked without confirmation.
  *
- *   in a round, a grant without a basis:   its hold was confirmed -----> ends, under the confirmation's barrier
- *                                          its person was admitted ----> ends, with a barrier of its own
- *                                          its hold was dismissed -----> stays
- *                                          otherwise ------------------> its person is listed under its cause
- *   at the end of a round, each cause:     who was not found again ----> leaves the list
- *                                          few, with those of the hour -> are admitted, and another round follows
- *                                          too many -------------------> a hold opens
+ *   a grant without a basis:    its hold was confirmed ---------> revoked, under the confirmation's barrier
+ *                               its person was admitted --------> revoked, with its own barrier
+ *                               its hold was dismissed ---------> kept
+ *                               otherwise ----------------------> its person is listed under its cause
+ *   each cause, after a round:  a person was not found again ---> removed from the list
+ *                               few people, with the last hour's > they are admitted, and another round follows
+ *                               too many people ----------------> a hold opens
  *
- * So one change that hits many ends nothing, and of a change that hits one after the other only the first few end. A
- * grant is judged when it ends, never before: what has been put right stays. What an admitted person has requested for
- * others goes through all this once more: its cause is "by:PERSON", and its person the subject.
+ * One change that affects many people therefore revokes nothing. If a change affects people one after another, only the
+ * first few lose access. A grant is evaluated at the moment of its revocation, so it is kept if the cause has been
+ * fixed meanwhile. The grants that an admitted person has requested for others pass through this process again, with
+ * the cause "by:PERSON" and with their subject as the person.
  *
- * All state is objects, whose values are lapse.disk.v1.MoversWork:
+ * All state is in objects, whose values are lapse.disk.v1.MoversWork:
  *
  *   "work"  "again"  "queued PERSON"  "admit CAUSE PERSON"  "moved PERSON"  "spared PERSON CAUSE"  "confirmed CAUSE"
  *
- * A round over all grants goes along the lists of the policies, by name, and in each by revision. That order is the same
- * on every node, which the order of slots isn't. */
+ * A round over all grants follows the lists of the policies in name order, and each list in revision order. Unlike the
+ * order of slots, this order is the same on every node. */
 #include "store/lifecycle/movers.h"
 
 #include "store/changes/events.h"
@@ -37,12 +39,12 @@
 #include "store/policy/basis.h"
 
 #define ADMITTED slice_str("admit")
-#define MOVED slice_str("moved") /* admitted, for whichever causes */
+#define MOVED slice_str("moved") /* Admitted for any cause. */
 #define SPARED slice_str("spared")
 #define CONFIRMED slice_str("confirmed")
 
 #define ADMITTED_MAX (2 * LIMIT_MOVERS_CAUSES * LIMIT_MOVERS_MAX)
-/* Asking so many rules, or looking at so many eligibilities, takes as long as judging one plain grant. */
+/* Evaluating this many rules or eligibilities takes as long as evaluating one simple grant. */
 #define RULES_PER_GRANT LIMIT_RULES_PER_POLICY
 #define ELIGIBILITIES_PER_GRANT 4u
 
@@ -53,16 +55,16 @@ struct run {
     struct apply *apply;
     struct movers_work work;
     uint64_t round;
-    struct slice person; /* whose round it is; empty: everybody's */
-    uint32_t events_max; /* of the command */
-    uint32_t barriers;   /* opened so far */
-    uint32_t judged;     /* grants, so far */
+    struct slice person; /* The person whose round this is; empty in a round over all grants. */
+    uint32_t events_max; /* Limit on the command's number of events. */
+    uint32_t barriers;   /* Number of barriers opened so far. */
+    uint32_t judged;     /* Number of grants evaluated so far. */
     struct basis_cost cost;
 };
 
-/* --- state -------------------------------------------------------------------------------------------------------- */
+/* --- State -------------------------------------------------------------------------------------------------------- */
 
-static struct slice behind(struct slice name, struct slice word)
+static struct slice name_after(struct slice name, struct slice word)
 {
     return slice_of(name.data + word.len + 1, name.len - word.len - 1);
 }
@@ -73,21 +75,21 @@ static void note_work(struct store *store, const struct movers_work *work)
         work->wanted || work->walk != 0 || holds_range(store, OBJECT_MOVER, MOVERS_QUEUED, NULL) > 0;
 }
 
-static bool has(const struct store *store, struct slice word, struct slice first, struct slice second)
+static bool has_object(const struct store *store, struct slice word, struct slice first, struct slice second)
 {
     struct mover_name room;
     return object_find(&store->objects, OBJECT_MOVER, movers_name(&room, word, first, second)) != NULL;
 }
 
-static uint64_t requested(const struct store *store, uint32_t slot)
+static uint64_t requested_revision_of(const struct store *store, uint32_t slot)
 {
     return u48_get(store_record(store, slot)->requested_revision);
 }
 
-/* --- one grant ---------------------------------------------------------------------------------------------------- */
+/* --- One grant ---------------------------------------------------------------------------------------------------- */
 
-static void end_confirmed(struct apply *apply, uint32_t slot, const struct grant *grant, struct slice reason,
-                          struct movers_work *confirmed)
+static void revoke_confirmed(struct apply *apply, uint32_t slot, const struct grant *grant, struct slice reason,
+                             struct movers_work *confirmed)
 {
     uint32_t below[LIMIT_CASCADE], n = parent_index_live_below(apply->store, slot, below);
     confirmed->grants += 1 + n;
@@ -97,7 +99,7 @@ static void end_confirmed(struct apply *apply, uint32_t slot, const struct grant
     apply->barrier.id = 0;
 }
 
-/* Lists the grant's person under its cause, until the last of these grants has ended by itself. */
+/* Lists the grant's person under its cause, until the last of the person's affected grants has expired. */
 static void list(struct run *run, const struct grant *grant, const struct basis_loss *loss)
 {
     struct store *store = run->apply->store;
@@ -110,7 +112,7 @@ static void list(struct run *run, const struct grant *grant, const struct basis_
     else if (store->objects.kinds[OBJECT_HELD].n >= LIMIT_HELD ||
              holds_people(store, cause, NULL) >= LIMIT_MOVERS_LISTED)
         return;
-    if (person.round > run->round) /* a round of their own has counted them meanwhile */
+    if (person.round > run->round) /* A later round for this person has already counted them. */
         return;
     if (was == NULL || person.round < run->round)
         person = (struct held_person){.person = loss->person,
@@ -125,7 +127,7 @@ static void list(struct run *run, const struct grant *grant, const struct basis_
     holds_put_person(run->apply, cause, &person, due_ms);
 }
 
-/* Whether a dismissed hold has left the grant alone. Notes that this is still needed. */
+/* Returns true if a dismissed hold exempts the grant, and records that the exemption is still needed. */
 static bool is_spared(struct run *run, const struct grant *grant, const struct basis_loss *loss)
 {
     struct store *store = run->apply->store;
@@ -141,8 +143,9 @@ static bool is_spared(struct run *run, const struct grant *grant, const struct b
     return true;
 }
 
-/* Ends the grant if this loss's hold was confirmed, or its person admitted. Returns whether it did. */
-static bool end_for(struct run *run, uint32_t slot, const struct grant *grant, const struct basis_loss *loss)
+/* Revokes the grant if the hold for this loss was confirmed or its person was admitted. Returns true if it has revoked
+ * the grant. */
+static bool revoke_if_allowed(struct run *run, uint32_t slot, const struct grant *grant, const struct basis_loss *loss)
 {
     struct apply *apply = run->apply;
     struct movers_work value;
@@ -150,19 +153,20 @@ static bool end_for(struct run *run, uint32_t slot, const struct grant *grant, c
     const struct slice cause = slice_str(loss->cause), reason = slice_str(loss->reason);
     const struct slice confirmed = movers_name(&room, CONFIRMED, cause, (struct slice){0});
     if (movers_get(apply->store, confirmed, &value)) {
-        end_confirmed(apply, slot, grant, reason, &value);
+        revoke_confirmed(apply, slot, grant, reason, &value);
         movers_put(apply->store, confirmed, &value, 0);
         return true;
     }
-    if (!has(apply->store, ADMITTED, cause, loss->person))
+    if (!has_object(apply->store, ADMITTED, cause, loss->person))
         return false;
     transition_end_family(apply, slot, transitions_find(COMMAND_REVOKE_MATCHING, (int)grant->state), reason);
     run->barriers++;
     return true;
 }
 
-/* A broker is one person, and the access of many. Those count under a cause of their own, so that nobody keeps a grant
- * for themselves, or holds those of others, by requesting for puppets. That cause outlasts the hour of the admission. */
+/* A broker is one person, but requests access for many subjects. Those subjects are counted under a separate cause.
+ * Otherwise a requester could keep their own grant, or put the grants of others on hold, by requesting grants for fake
+ * subjects. That cause outlasts the one-hour admission. */
 static void pass_to_subject(const struct store *store, const struct grant *grant, struct basis_loss *loss)
 {
     struct basis_loss passed;
@@ -172,13 +176,13 @@ static void pass_to_subject(const struct store *store, const struct grant *grant
     passed.person = grant->subject;
     basis_name_cause(&passed, "by:", loss->person);
     const struct slice cause = slice_str(passed.cause);
-    if (has(store, ADMITTED, slice_str(loss->cause), loss->person) || holds_people(store, cause, NULL) > 0 ||
-        has(store, CONFIRMED, cause, (struct slice){0}) || has(store, SPARED, passed.person, cause))
+    if (has_object(store, ADMITTED, slice_str(loss->cause), loss->person) || holds_people(store, cause, NULL) > 0 ||
+        has_object(store, CONFIRMED, cause, (struct slice){0}) || has_object(store, SPARED, passed.person, cause))
         *loss = passed;
 }
 
-/* Each loss counts by itself: one that is held or dismissed hides no other. */
-static void look_at(struct run *run, uint32_t slot)
+/* Evaluates one grant. Each loss counts separately, so a held or dismissed loss does not hide another. */
+static void evaluate_grant(struct run *run, uint32_t slot)
 {
     const struct store *store = run->apply->store;
     struct grant grant;
@@ -198,26 +202,26 @@ static void look_at(struct run *run, uint32_t slot)
         n += is_ours && is_new && !is_spared(run, &grant, loss);
     }
     for (uint32_t i = 0; i < n; i++)
-        if (end_for(run, slot, &grant, &losses[i]))
+        if (revoke_if_allowed(run, slot, &grant, &losses[i]))
             return;
     for (uint32_t i = 0; i < n; i++)
         list(run, &grant, &losses[i]);
 }
 
-/* The slice's work so far, in plain grants. */
-static uint32_t spent(const struct run *run)
+/* Returns the slice's work so far, in units of simple grants. */
+static uint32_t work_done(const struct run *run)
 {
     return run->judged + run->cost.rules / RULES_PER_GRANT + run->cost.eligibilities / ELIGIBILITIES_PER_GRANT;
 }
 
-static bool has_ended_enough(const struct run *run)
+static bool is_slice_full(const struct run *run)
 {
     return run->apply->outcome->n_events >= run->events_max || run->barriers >= LIMIT_MOVERS_BARRIERS;
 }
 
-/* --- the end of a round ------------------------------------------------------------------------------------------- */
+/* --- The end of a round ------------------------------------------------------------------------------------------- */
 
-static const char *cause_in_words(struct slice cause)
+static const char *describe_cause(struct slice cause)
 {
     if (slice_starts_with(cause, slice_str("policy:")))
         return "a newer version of this policy doesn't allow their grants";
@@ -232,7 +236,7 @@ static const char *cause_in_words(struct slice cause)
     return "they have no groups at all any more: look at the issuer's claim for groups, and at their accounts";
 }
 
-/* Decides about those who are listed under one cause. Returns whether somebody was admitted. */
+/* Admits or holds the people who are listed under one cause. Returns true if any person was admitted. */
 static bool settle_cause(struct run *run, struct slice cause)
 {
     struct apply *apply = run->apply;
@@ -257,7 +261,7 @@ static bool settle_cause(struct run *run, struct slice cause)
     if (holds_find(store, cause, &hold) || people + holds_range(store, OBJECT_MOVER, admitted, NULL) > most ||
         people + holds_range(store, OBJECT_MOVER, MOVED, NULL) > most * LIMIT_MOVERS_CAUSES ||
         people + holds_range(store, OBJECT_MOVER, ADMITTED, NULL) > ADMITTED_MAX) {
-        holds_update(apply, HOLD_MOVERS, cause, slice_str(cause_in_words(cause)));
+        holds_update(apply, HOLD_MOVERS, cause, slice_str(describe_cause(cause)));
         return false;
     }
     for (uint32_t i = n; i-- > 0;) {
@@ -271,14 +275,14 @@ static bool settle_cause(struct run *run, struct slice cause)
     return n > 0;
 }
 
-/* Returns whether somebody was admitted: then their grants end in another round. */
-static bool settle(struct run *run)
+/* Returns true if any person was admitted. Their grants are then revoked in another round. */
+static bool settle_round(struct run *run)
 {
     struct store *store = run->apply->store;
     struct mover_name room;
     struct movers_work spared;
     bool admitted = false;
-    /* Who has got back what they had lost is spared no longer: the next loss counts. */
+    /* A person who has regained their basis is no longer exempt, so the next loss counts. */
     const struct slice word =
         run->person.len == 0 ? SPARED : movers_name(&room, SPARED, run->person, (struct slice){0});
     uint32_t first, n = holds_range(store, OBJECT_MOVER, word, &first);
@@ -296,18 +300,18 @@ static bool settle(struct run *run)
     return admitted;
 }
 
-static void tell_confirmed(struct apply *apply, enum store_event_type type, struct slice hold,
-                           const struct movers_work *confirmed)
+static void emit_confirmation(struct apply *apply, enum store_event_type type, struct slice hold,
+                              const struct movers_work *confirmed)
 {
-    const struct bulk_revocation told = {.id = confirmed->revision,
-                                         .hold = hold,
-                                         .by = confirmed->by,
-                                         .reason = confirmed->reason,
-                                         .grants = confirmed->grants};
-    events_emit(apply, &(struct store_event){.type = type, .bulk_revocation = &told});
+    const struct bulk_revocation revocation = {.id = confirmed->revision,
+                                               .hold = hold,
+                                               .by = confirmed->by,
+                                               .reason = confirmed->reason,
+                                               .grants = confirmed->grants};
+    events_emit(apply, &(struct store_event){.type = type, .bulk_revocation = &revocation});
 }
 
-/* A confirmation is carried out by the first whole round that began after it. */
+/* A confirmation is completed by the first full round that started after it. */
 static void finish_confirmed(struct run *run)
 {
     struct apply *apply = run->apply;
@@ -319,17 +323,17 @@ static void finish_confirmed(struct run *run)
         if (!movers_get(store, name, &confirmed) || confirmed.round > run->round)
             continue;
         barrier_announce(apply, confirmed.revision, slice_str("*"));
-        tell_confirmed(apply, STORE_EVENT_BULK_REVOCATION_COMPLETED, behind(name, CONFIRMED), &confirmed);
+        emit_confirmation(apply, STORE_EVENT_BULK_REVOCATION_COMPLETED, name_after(name, CONFIRMED), &confirmed);
         barrier_finish(apply, confirmed.revision, confirmed.grants);
         movers_remove_at(store, OBJECT_MOVER, first + n);
     }
 }
 
-/* --- rounds ------------------------------------------------------------------------------------------------------- */
+/* --- Rounds ------------------------------------------------------------------------------------------------------- */
 
-/* Returns false when the slice has ended enough: then the round begins anew with the next one. What is too much for one
- * slice is left to a round over all grants. */
-static bool look_at_person(struct run *run)
+/* Runs the round of one person. Returns false if the slice has reached its limit of revocations, and the round then
+ * restarts with the next slice. Work that is too large for one slice is left to a round over all grants. */
+static bool run_person_round(struct run *run)
 {
     const struct store *store = run->apply->store;
     const struct index_list *own = index_find(store, INDEX_SUBJECT, run->person);
@@ -341,35 +345,35 @@ static bool look_at_person(struct run *run)
         run->round = ++run->work.round;
         for (uint32_t slot = own == NULL ? 0 : own->head; slot != 0;
              slot = index_next(store, INDEX_SUBJECT, own->string, slot)) {
-            if (has_ended_enough(run))
+            if (is_slice_full(run))
                 return false;
-            if (spent(run) >= LIMIT_BULK_REVOCATION_JUDGED) {
+            if (work_done(run) >= LIMIT_BULK_REVOCATION_JUDGED) {
                 run->work.wanted = true;
                 return true;
             }
-            look_at(run, slot);
+            evaluate_grant(run, slot);
         }
-    } while (settle(run));
+    } while (settle_round(run));
     return true;
 }
 
-/* The first grant of the list that the round has not looked at; 0: there is none. */
+/* Returns the first grant of the list that the round has not examined, or 0. */
 static uint32_t first_left(const struct store *store, const struct index_list *policy, uint64_t after)
 {
-    if (requested(store, policy->tail) <= after)
+    if (requested_revision_of(store, policy->tail) <= after)
         return 0;
     uint32_t slot = store->movers.next != 0 ? store->movers.next : policy->head;
-    while (requested(store, slot) <= after)
+    while (requested_revision_of(store, slot) <= after)
         slot = index_next(store, INDEX_POLICY, policy->string, slot);
     return slot;
 }
 
-/* Returns true when all grants that were there at the round's beginning have been looked at. */
-static bool look_at_all(struct run *run, uint32_t count)
+/* Continues the round over all grants. Returns true when it has examined all grants that existed at its start. */
+static bool run_full_round(struct run *run, uint32_t count)
 {
     struct store *store = run->apply->store;
     struct movers_work *work = &run->work;
-    uint32_t looks = 0, spent_max = spent(run) + (uint32_t)min_i64(2 * count, LIMIT_BULK_REVOCATION_JUDGED);
+    uint32_t n_examined = 0, spent_max = work_done(run) + (uint32_t)min_i64(2 * count, LIMIT_BULK_REVOCATION_JUDGED);
     for (const struct index_list *policy = index_policy_from(store, work->policy, false); policy != NULL;
          policy = index_policy_from(store, work->policy, true)) {
         if (!slice_equal(store_string(store, policy->string), work->policy)) {
@@ -377,12 +381,12 @@ static bool look_at_all(struct run *run, uint32_t count)
             work->after = store->movers.next = 0;
         }
         for (uint32_t slot = first_left(store, policy, work->after);
-             slot != 0 && requested(store, slot) <= work->revision; slot = store->movers.next) {
-            if (looks++ == LIMIT_BULK_REVOCATION_LOOKS || spent(run) >= spent_max || has_ended_enough(run))
+             slot != 0 && requested_revision_of(store, slot) <= work->revision; slot = store->movers.next) {
+            if (n_examined++ == LIMIT_BULK_REVOCATION_LOOKS || work_done(run) >= spent_max || is_slice_full(run))
                 return false;
-            work->after = requested(store, slot);
+            work->after = requested_revision_of(store, slot);
             store->movers.next = index_next(store, INDEX_POLICY, policy->string, slot);
-            look_at(run, slot);
+            evaluate_grant(run, slot);
         }
     }
     return true;
@@ -397,11 +401,11 @@ void movers_advance(struct apply *apply, uint32_t count)
     if (!store->movers.at_work)
         return;
     (void)movers_get(store, MOVERS_WORK, work);
-    /* One person doesn't wait until a round over a million grants is done. */
+    /* Process a queued person first, who must not wait for a round over a million grants. */
     if (holds_range(store, OBJECT_MOVER, MOVERS_QUEUED, &first) > 0) {
         const struct slice name = object_at(&store->objects, OBJECT_MOVER, first)->name;
-        run.person = behind(name, MOVERS_QUEUED);
-        if (look_at_person(&run))
+        run.person = name_after(name, MOVERS_QUEUED);
+        if (run_person_round(&run))
             object_remove(&store->objects, &store->sum, OBJECT_MOVER, name);
     }
     if (work->walk == 0 && work->wanted) {
@@ -411,14 +415,14 @@ void movers_advance(struct apply *apply, uint32_t count)
     run.person = (struct slice){0};
     run.round = work->walk;
     /* The barrier of a confirmation also waits for the tasks that have lost their roots. */
-    if (work->walk != 0 && look_at_all(&run, count) &&
+    if (work->walk != 0 && run_full_round(&run, count) &&
         (movers_confirmed(store, 0) == 0 || tasks_end_stopped(apply, count))) {
         finish_confirmed(&run);
-        *work = (struct movers_work){.round = work->round, .wanted = settle(&run) || work->wanted};
+        *work = (struct movers_work){.round = work->round, .wanted = settle_round(&run) || work->wanted};
     }
     note_work(store, work);
     movers_put(store, MOVERS_WORK, work, 0);
-    apply->outcome->revision = 0; /* that of the last event */
+    apply->outcome->revision = 0; /* Use the revision of the last event. */
 }
 
 void movers_link(struct store *store)
@@ -442,7 +446,7 @@ uint32_t movers_confirmed(const struct store *store, uint64_t barrier)
     return found;
 }
 
-/* --- their holds -------------------------------------------------------------------------------------------------- */
+/* --- Holds of movers ---------------------------------------------------------------------------------------------- */
 
 static lapse_result check_hold(struct apply *apply, const struct hold *hold)
 {
@@ -459,8 +463,8 @@ static lapse_result check_hold(struct apply *apply, const struct hold *hold)
     return lapse_ok();
 }
 
-/* The operator has seen all who were hit so far: the count of this cause begins anew. */
-static void confirm(struct apply *apply, struct slice hold)
+/* The operator has seen all people affected so far, so the count for this cause restarts. */
+static void confirm_movers(struct apply *apply, struct slice hold)
 {
     struct store *store = apply->store;
     struct movers_work work;
@@ -472,14 +476,14 @@ static void confirm(struct apply *apply, struct slice hold)
                                           .reason = apply->command->confirm_hold.reason};
     movers_put(store, movers_name(&room, CONFIRMED, hold, (struct slice){0}), &confirmed, 0);
     movers_remove_all(store, movers_name(&room, ADMITTED, hold, (struct slice){0}));
-    tell_confirmed(apply, STORE_EVENT_BULK_REVOCATION_STARTED, hold, &confirmed);
+    emit_confirmation(apply, STORE_EVENT_BULK_REVOCATION_STARTED, hold, &confirmed);
     apply->outcome->revision = confirmed.revision;
     barrier_begin(apply, slice_str("*"), &(struct selector){.kind = SELECT_HOLD, .by = confirmed.by});
     movers_request_round(store);
 }
 
-/* Only those who are listed are spared, and only the grants that they have now. */
-static void dismiss(struct apply *apply, struct slice hold)
+/* Only the listed people are exempted, and only their current grants. */
+static void dismiss_movers(struct apply *apply, struct slice hold)
 {
     struct store *store = apply->store;
     struct movers_work work;
@@ -496,15 +500,16 @@ static void dismiss(struct apply *apply, struct slice hold)
     movers_request_round(store);
 }
 
-const struct hold_module movers_hold_module = {.check = check_hold, .confirm = confirm, .dismiss = dismiss};
+const struct hold_module movers_hold_module = {
+    .check = check_hold, .confirm = confirm_movers, .dismiss = dismiss_movers};
 
-/* --- the module --------------------------------------------------------------------------------------------------- */
+/* --- The object module -------------------------------------------------------------------------------------------- */
 
-static const char *check(const struct store *store, const struct object *object)
+static const char *check_mover_object(const struct store *store, const struct object *object)
 {
     struct movers_work value = {0};
     const struct slice word = holds_first_word(object->name);
-    const struct slice rest = word.len < object->name.len ? behind(object->name, word) : (struct slice){0};
+    const struct slice rest = word.len < object->name.len ? name_after(object->name, word) : (struct slice){0};
     bool good = movers_work_read(object->value, &value) && value.revision <= store->revision;
     if (slice_equal(word, ADMITTED) || slice_equal(word, MOVED) || slice_equal(word, SPARED) ||
         slice_equal(object->name, MOVERS_AGAIN))
@@ -518,11 +523,11 @@ static const char *check(const struct store *store, const struct object *object)
     return good ? NULL : "bad work of movers";
 }
 
-static void due(struct apply *apply, const struct object *object)
+static void expire_mover_object(struct apply *apply, const struct object *object)
 {
     if (slice_equal(object->name, MOVERS_AGAIN))
         movers_request_round(apply->store);
     object_remove(&apply->store->objects, &apply->store->sum, OBJECT_MOVER, object->name);
 }
 
-const struct object_module mover_module = {.check = check, .due = due};
+const struct object_module mover_module = {.check = check_mover_object, .due = expire_mover_object};

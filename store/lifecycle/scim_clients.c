@@ -1,7 +1,8 @@
-/* SCIM senders: who may say that people of one issuer have left.
+/* SCIM clients, which may report that the people of one issuer have left.
  *
- *   PUT_SCIM_SENDER --> it has a token --PUT_SCIM_SENDER--> a new one, and for a while the old one
- *                            '--REMOVE_SCIM_SENDER--> removed: no token --all its users and groups are forgotten--> gone */
+ *   PUT_SCIM_CLIENT --> has a token --PUT_SCIM_CLIENT--> has a new token; the old one is valid during the overlap
+ *                           '--REMOVE_SCIM_CLIENT--> removed: no token --its users and groups are deleted--> deleted
+ */
 #include "store/lifecycle/scim_clients.h"
 
 #include "proto/grant/identifiers.h"
@@ -10,39 +11,39 @@
 #include "store/lookup/cluster_lookup.h"
 #include "store/lookup/scim_lookup.h"
 
-/* How many objects of a removed sender are forgotten in one millisecond. */
-#define FORGOTTEN_AT_ONCE 256u
+/* Number of a removed client's objects that are deleted per millisecond. */
+#define DELETE_BATCH 256u
 
 lapse_result scim_clients_validate(const struct command *command, struct lapse_error *error)
 {
-    struct scim_client sender;
+    struct scim_client scim_client;
     if (command->type == COMMAND_REMOVE_SCIM_CLIENT)
         return object_name_validate(command_get_name(command), "name", error);
     const struct command_put_scim_client *change = &command->put_scim_client;
-    lapse_result result = scim_client_decode(change->client, false, &sender, error);
-    if (lapse_is_ok(result) && (change->rotate != (sender.issuer.len == 0) || change->overlap_ms < 0 ||
+    lapse_result result = scim_client_decode(change->client, false, &scim_client, error);
+    if (lapse_is_ok(result) && (change->rotate != (scim_client.issuer.len == 0) || change->overlap_ms < 0 ||
                                 change->overlap_ms > (change->rotate ? LIMIT_SCIM_OVERLAP_MS_MAX : 0)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "a new sender has an issuer and no overlap; one that rotates its token has no issuer");
     return result;
 }
 
-static void put(struct apply *apply, struct scim_client *sender)
+static void store_client(struct apply *apply, struct scim_client *scim_client)
 {
     struct buf *scratch = &apply->store->scratch;
     struct wire_writer writer = wire_writer(scratch);
-    sender->put_by = apply->command->principal;
-    sender->put_ms = apply->now_ms;
-    sender->revision = apply->store->revision + 1;
+    scim_client->put_by = apply->command->principal;
+    scim_client->put_ms = apply->now_ms;
+    scim_client->revision = apply->store->revision + 1;
     buf_clear(scratch);
-    scim_client_write(&writer, sender);
+    scim_client_write(&writer, scim_client);
     CHECK(!writer.failed);
-    objects_publish(
-        apply, STORE_EVENT_SCIM_CLIENT_CHANGED,
-        &(struct object){OBJECT_SCIM_CLIENT, sender->name, buf_slice(scratch), sender->removed ? apply->now_ms : 0});
+    objects_publish(apply, STORE_EVENT_SCIM_CLIENT_CHANGED,
+                    &(struct object){OBJECT_SCIM_CLIENT, scim_client->name, buf_slice(scratch),
+                                     scim_client->removed ? apply->now_ms : 0});
 }
 
-/* A token says who sends, so it can't be two senders'. */
+/* A token identifies its client, so two clients cannot share one. */
 static lapse_result check_token(struct apply *apply, struct slice sha256)
 {
     const struct object *object;
@@ -54,25 +55,25 @@ static lapse_result check_token(struct apply *apply, struct slice sha256)
     return lapse_ok();
 }
 
-static lapse_result add(struct apply *apply, struct scim_client *sender)
+static lapse_result add_client(struct apply *apply, struct scim_client *scim_client)
 {
     const struct object_table *objects = &apply->store->objects;
-    const struct object *was = object_find(objects, OBJECT_SCIM_CLIENT, sender->name);
+    const struct object *was = object_find(objects, OBJECT_SCIM_CLIENT, scim_client->name);
     if (was != NULL)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
                           scim_clients_read(was).removed
                               ? "sender %.*s is still being removed; try again in a moment"
                               : "sender %.*s exists; `lapse scim rotate` gives it a new token",
-                          SHOWN(sender->name));
-    if (object_find(objects, OBJECT_ISSUER, sender->issuer) == NULL)
+                          SHOWN(scim_client->name));
+    if (object_find(objects, OBJECT_ISSUER, scim_client->issuer) == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no issuer %.*s; look at `lapse issuer list`",
-                          SHOWN(sender->issuer));
+                          SHOWN(scim_client->issuer));
     if (objects->kinds[OBJECT_SCIM_CLIENT].n >= LIMIT_SCIM_CLIENTS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "there are %u senders, which is the limit; remove one", LIMIT_SCIM_CLIENTS);
-    lapse_result result = check_token(apply, sender->token_sha256);
+    lapse_result result = check_token(apply, scim_client->token_sha256);
     if (apply_acts(apply, result))
-        put(apply, sender);
+        store_client(apply, scim_client);
     return result;
 }
 
@@ -80,57 +81,58 @@ lapse_result scim_clients_apply(struct apply *apply)
 {
     const struct command *command = apply->command;
     bool removes = command->type == COMMAND_REMOVE_SCIM_CLIENT;
-    struct scim_client asked = {.name = command_get_name(command), .removed = true}, was;
+    struct scim_client requested = {.name = command_get_name(command), .removed = true}, was;
     lapse_result result =
-        removes ? lapse_ok() : scim_client_decode(command->put_scim_client.client, false, &asked, apply_error(apply));
+        removes ? lapse_ok()
+                : scim_client_decode(command->put_scim_client.client, false, &requested, apply_error(apply));
     CHECK(lapse_is_ok(result));
     if (!removes && !command->put_scim_client.rotate)
-        return add(apply, &asked);
-    if (!scim_clients_find(apply->store, asked.name, &was))
+        return add_client(apply, &requested);
+    if (!scim_clients_find(apply->store, requested.name, &was))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no sender %.*s; look at `lapse scim list`",
-                          SHOWN(asked.name));
-    if (removes && leavers_are_held(apply->store, asked.name))
+                          SHOWN(requested.name));
+    if (removes && leavers_are_held(apply->store, requested.name))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "leavers of %.*s are held: confirm or dismiss that first (lapse lifecycle show). To shut "
                           "the sender out now, rotate its token with --now",
-                          SHOWN(asked.name));
+                          SHOWN(requested.name));
     if (!removes)
-        result = check_token(apply, asked.token_sha256);
+        result = check_token(apply, requested.token_sha256);
     if (!apply_acts(apply, result))
         return result;
-    asked.issuer = was.issuer;
+    requested.issuer = was.issuer;
     if (!removes && command->put_scim_client.overlap_ms != 0) {
-        asked.old_token_sha256 = was.token_sha256;
-        asked.old_until_ms = cluster_time_of_caller(apply, -command->put_scim_client.overlap_ms);
+        requested.old_token_sha256 = was.token_sha256;
+        requested.old_until_ms = cluster_time_of_caller(apply, -command->put_scim_client.overlap_ms);
     }
-    put(apply, &asked);
+    store_client(apply, &requested);
     return result;
 }
 
-/* --- the module --------------------------------------------------------------------------------------------------- */
+/* --- The object module -------------------------------------------------------------------------------------------- */
 
-static const char *check(const struct store *store, const struct object *object)
+static const char *check_client(const struct store *store, const struct object *object)
 {
-    struct scim_client sender;
-    return lapse_is_ok(scim_client_decode(object->value, true, &sender, NULL)) &&
-                   slice_equal(sender.name, object->name) && sender.revision <= store->revision &&
-                   sender.removed == (object->due_ms != 0)
+    struct scim_client scim_client;
+    return lapse_is_ok(scim_client_decode(object->value, true, &scim_client, NULL)) &&
+                   slice_equal(scim_client.name, object->name) && scim_client.revision <= store->revision &&
+                   scim_client.removed == (object->due_ms != 0)
                ? NULL
                : "bad SCIM sender";
 }
 
-/* Nobody is disabled, or leaves a group, because their sender is removed. */
-static void due(struct apply *apply, const struct object *object)
+/* Deletes the data of a removed client. This disables no person and removes no person from a group. */
+static void delete_client_data(struct apply *apply, const struct object *object)
 {
     static const enum object_kind kinds[] = {OBJECT_SCIM_MEMBER, OBJECT_SCIM_KEY, OBJECT_SCIM_RESOURCE};
-    char room[LIMIT_POLICY + 1];
-    memcpy(room, object->name.data, object->name.len);
-    room[object->name.len] = ' ';
-    const struct slice start = slice_of(room, object->name.len + 1);
-    uint32_t left = FORGOTTEN_AT_ONCE;
+    char prefix_buf[LIMIT_POLICY + 1];
+    memcpy(prefix_buf, object->name.data, object->name.len);
+    prefix_buf[object->name.len] = ' ';
+    const struct slice start = slice_of(prefix_buf, object->name.len + 1);
+    uint32_t left = DELETE_BATCH;
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
         uint32_t first = store_object_from(apply->store, kinds[i], start);
-        /* From the last one on: that moves the fewest in the table. */
+        /* Delete from the last object backwards, which moves the fewest elements of the table. */
         for (uint32_t n = store_objects_count(apply->store, kinds[i], start); n > 0 && left > 0; n--, left--)
             objects_discard(apply->store, kinds[i], store_object_at(apply->store, kinds[i], first + n - 1)->name);
     }
@@ -140,4 +142,4 @@ static void due(struct apply *apply, const struct object *object)
         objects_write(apply->store, &(struct object){object->kind, object->name, object->value, apply->now_ms + 1});
 }
 
-const struct object_module scim_client_module = {.check = check, .due = due};
+const struct object_module scim_client_module = {.check = check_client, .due = delete_client_data};

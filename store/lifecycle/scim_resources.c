@@ -1,13 +1,14 @@
-/* The users and groups of SCIM senders, and what follows when they change. They are kept so that any node can answer a
- * sender; nothing here allows anybody anything. Only changes act, so a sender may repeat itself:
+/* The users and groups of SCIM clients, and the effects of their changes. They are stored so that any node can respond
+ * to a client. They never grant access. Only changes have an effect, so a client may repeat a request:
  *
- *   a user becomes inactive, or is deleted    the account whose id is its externalId is disabled
- *   an inactive user gets another externalId  that account is disabled, too
- *   an inactive user becomes active           the account is enabled, if the externalId is the same as before
- *   a user is created, active                 nothing, also when the account is disabled
+ *   a user becomes inactive, or is deleted    the account whose ID is its externalId is disabled
+ *   an inactive user gets another externalId  that account is disabled too
+ *   an inactive user becomes active           the account is enabled, if the externalId is unchanged
+ *   an active user is created                 no effect, even if the account is disabled
  *   a member leaves a group                   the account and its logins lose the group
- *   a group is renamed                        nothing; who leaves it later loses it under its former names, too
- *   a member joins                            nothing: groups come with a login */
+ *   a group is renamed                        no effect; a member that leaves later also loses its former names
+ *   a member joins a group                    no effect; groups are added only by a login
+ */
 #include "store/lifecycle/scim_resources.h"
 
 #include "store/changes/events.h"
@@ -17,10 +18,10 @@
 #include "store/lifecycle/limits.h"
 #include "store/lookup/scim_lookup.h"
 
-/* How many former names of a group are remembered: the latest. */
+/* Number of a group's most recent former names that are remembered. */
 #define FORMER_NAMES 8u
 
-static bool find(const struct store *store, const struct scim_place *place, struct scim_resource *resource)
+static bool find_resource(const struct store *store, const struct scim_place *place, struct scim_resource *resource)
 {
     char name[SCIM_NAME_SIZE];
     const struct object *object = store_object(store, OBJECT_SCIM_RESOURCE, scim_resource_name(place, name));
@@ -29,19 +30,19 @@ static bool find(const struct store *store, const struct scim_place *place, stru
     return object != NULL;
 }
 
-/* --- keys --------------------------------------------------------------------------------------------------------- */
+/* --- Keys --------------------------------------------------------------------------------------------------------- */
 
 static struct slice value_of(const struct scim_resource *resource, enum scim_key by)
 {
     return by == SCIM_BY_NAME ? resource->external_name : resource->external_id;
 }
 
-/* How many other resources than that at `place` have this name, or this externalId. */
+/* Returns the number of resources, other than the one at `place`, that have this name or externalId. */
 static uint32_t count_others(const struct store *store, const struct scim_place *place, enum scim_key by,
                              struct slice value)
 {
-    char room[SCIM_NAME_SIZE];
-    const struct slice own = scim_key_name(place, by, value, room);
+    char name_buf[SCIM_NAME_SIZE];
+    const struct slice own = scim_key_name(place, by, value, name_buf);
     return store_objects_count(store, OBJECT_SCIM_KEY, slice_of(own.data, own.len - SCIM_ID_LEN)) -
            (store_object(store, OBJECT_SCIM_KEY, own) != NULL);
 }
@@ -49,26 +50,27 @@ static uint32_t count_others(const struct store *store, const struct scim_place 
 static void change_keys(struct store *store, const struct scim_place *place, const struct scim_resource *was,
                         const struct scim_resource *now)
 {
-    char room[SCIM_NAME_SIZE];
+    char name_buf[SCIM_NAME_SIZE];
     for (enum scim_key by = SCIM_BY_NAME; by <= SCIM_BY_EXTERNAL_ID; by++) {
         if (slice_equal(value_of(was, by), value_of(now, by)))
             continue;
-        objects_discard(store, OBJECT_SCIM_KEY, scim_key_name(place, by, value_of(was, by), room));
+        objects_discard(store, OBJECT_SCIM_KEY, scim_key_name(place, by, value_of(was, by), name_buf));
         if (value_of(now, by).len > 0)
-            objects_write(store, &(struct object){OBJECT_SCIM_KEY, scim_key_name(place, by, value_of(now, by), room)});
+            objects_write(store,
+                          &(struct object){OBJECT_SCIM_KEY, scim_key_name(place, by, value_of(now, by), name_buf)});
     }
 }
 
-/* The value of this key has a group's former names, the latest first, with a newline behind each. */
-static struct slice former_key(const struct scim_place *group, char room[SCIM_NAME_SIZE])
+/* Returns the name of the key whose value lists a group's former names, latest first, each followed by a newline. */
+static struct slice former_key(const struct scim_place *group, char name_buf[SCIM_NAME_SIZE])
 {
-    return scim_member_name(group->scim_client, slice_str("was"), group->id, room);
+    return scim_member_name(group->scim_client, slice_str("was"), group->id, name_buf);
 }
 
 static struct slice former_names(const struct store *store, const struct scim_place *group)
 {
-    char room[SCIM_NAME_SIZE];
-    const struct object *key = store_object(store, OBJECT_SCIM_KEY, former_key(group, room));
+    char name_buf[SCIM_NAME_SIZE];
+    const struct object *key = store_object(store, OBJECT_SCIM_KEY, former_key(group, name_buf));
     return key == NULL ? (struct slice){0} : key->value;
 }
 
@@ -84,7 +86,7 @@ static bool take_name(struct slice *names, struct slice *name)
 
 static void remember_name(struct store *store, const struct scim_place *group, struct slice was, struct slice now)
 {
-    char room[SCIM_NAME_SIZE], names[FORMER_NAMES * (LIMIT_SCIM_NAME + 1)];
+    char name_buf[SCIM_NAME_SIZE], names[FORMER_NAMES * (LIMIT_SCIM_NAME + 1)];
     struct slice earlier = former_names(store, group), name = was;
     size_t len = 0;
     uint32_t n = 0;
@@ -96,43 +98,43 @@ static void remember_name(struct store *store, const struct scim_place *group, s
         names[len++] = '\n';
         n++;
     } while (n < FORMER_NAMES && take_name(&earlier, &name));
-    objects_write(store, &(struct object){OBJECT_SCIM_KEY, former_key(group, room), slice_of(names, len)});
+    objects_write(store, &(struct object){OBJECT_SCIM_KEY, former_key(group, name_buf), slice_of(names, len)});
 }
 
-/* Whether any sender of the issuer has an inactive user with this externalId. */
+/* Returns true if any SCIM client of the issuer has an inactive user with this externalId. */
 static bool is_inactive_anywhere(const struct store *store, struct slice issuer, struct slice external_id)
 {
     struct scim_client sender;
     struct scim_resource user;
-    char room[SCIM_NAME_SIZE];
+    char name_buf[SCIM_NAME_SIZE];
     for (uint32_t at = 0; scim_clients_next(store, issuer, &at, &sender);) {
         struct scim_place place = {.scim_client = sender.name, .type = SCIM_USERS};
-        const struct slice start = scim_key_name(&place, SCIM_BY_EXTERNAL_ID, external_id, room);
+        const struct slice start = scim_key_name(&place, SCIM_BY_EXTERNAL_ID, external_id, name_buf);
         uint32_t first = store_object_from(store, OBJECT_SCIM_KEY, start);
         for (uint32_t n = store_objects_count(store, OBJECT_SCIM_KEY, start); n > 0; n--) {
             place.id = scim_id_of(store_object_at(store, OBJECT_SCIM_KEY, first + n - 1)->name);
-            if (find(store, &place, &user) && user.inactive)
+            if (find_resource(store, &place, &user) && user.inactive)
                 return true;
         }
     }
     return false;
 }
 
-/* --- putting ------------------------------------------------------------------------------------------------------ */
+/* --- Storing ------------------------------------------------------------------------------------------------------ */
 
-/* One command's resource, as it is before. */
+/* The resource that a command refers to, before the change. */
 struct change {
     struct scim_client sender;
     struct scim_place place;
-    struct scim_resource was; /* revision 0: it is new */
+    struct scim_resource was; /* Its revision is 0 if the resource is new. */
 };
 
-/* A sender gets no more places than it leaves free for the others. */
+/* A SCIM client may use no more slots than it leaves free for the other clients. */
 static lapse_result check_share(struct apply *apply, const struct change *change, enum object_kind kind, uint32_t more)
 {
     const struct store *store = apply->store;
-    char room[SCIM_NAME_SIZE];
-    const struct slice name = scim_resource_name(&change->place, room);
+    char name_buf[SCIM_NAME_SIZE];
+    const struct slice name = scim_resource_name(&change->place, name_buf);
     uint32_t own = store_objects_count(store, kind, slice_of(name.data, change->place.scim_client.len + 1));
     if (own + store->objects.kinds[kind].n + 2 * more <= object_kind_max(kind))
         return lapse_ok();
@@ -141,17 +143,17 @@ static lapse_result check_share(struct apply *apply, const struct change *change
                       kind == OBJECT_SCIM_MEMBER ? "memberships" : "users and groups");
 }
 
-static struct slice start_of_groups(const struct change *change, char room[SCIM_NAME_SIZE])
+static struct slice start_of_groups(const struct change *change, char name_buf[SCIM_NAME_SIZE])
 {
     return scim_resource_name(&(struct scim_place){.scim_client = change->place.scim_client, .type = SCIM_GROUPS},
-                              room);
+                              name_buf);
 }
 
 static lapse_result check_put(struct apply *apply, const struct change *change, const struct scim_resource *now)
 {
     const struct store *store = apply->store;
     const struct scim_place *place = &change->place;
-    char room[SCIM_NAME_SIZE];
+    char name_buf[SCIM_NAME_SIZE];
     if (change->was.revision != apply->command->put_scim_resource.expected_revision)
         return lapse_fail(apply_error(apply), LAPSE_ABORTED, "it has changed meanwhile: send the request again");
     if (count_others(store, place, SCIM_BY_NAME, now->external_name) > 0)
@@ -163,14 +165,14 @@ static lapse_result check_put(struct apply *apply, const struct change *change, 
     if (change->was.revision != 0)
         return lapse_ok();
     if (place->type == SCIM_GROUPS &&
-        store_objects_count(store, OBJECT_SCIM_RESOURCE, start_of_groups(change, room)) >= LIMIT_SCIM_GROUPS)
+        store_objects_count(store, OBJECT_SCIM_RESOURCE, start_of_groups(change, name_buf)) >= LIMIT_SCIM_GROUPS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "this sender has %u groups, which is the limit: send only those that matter here",
                           LIMIT_SCIM_GROUPS);
     return check_share(apply, change, OBJECT_SCIM_RESOURCE, 1);
 }
 
-static struct object encode(struct store *store, const struct scim_resource *resource)
+static struct object encode_resource(struct store *store, const struct scim_resource *resource)
 {
     struct wire_writer writer = wire_writer(&store->scratch);
     buf_clear(&store->scratch);
@@ -179,15 +181,15 @@ static struct object encode(struct store *store, const struct scim_resource *res
     return (struct object){OBJECT_SCIM_RESOURCE, resource->name, buf_slice(&store->scratch), 0};
 }
 
-/* Nothing can be taken out of the audit log again, so people's attributes don't get into it. */
-static void tell(struct apply *apply, struct scim_resource resource)
+/* Emits the event without the user's attributes, because personal data could never be removed from the audit log. */
+static void emit_change(struct apply *apply, struct scim_resource resource)
 {
     resource.attributes = (struct slice){0};
-    const struct object object = encode(apply->store, &resource);
+    const struct object object = encode_resource(apply->store, &resource);
     events_emit(apply, &(struct store_event){.type = STORE_EVENT_SCIM_CHANGED, .object = &object});
 }
 
-static lapse_result put(struct apply *apply, const struct change *change, struct scim_resource *now)
+static lapse_result put_resource(struct apply *apply, const struct change *change, struct scim_resource *now)
 {
     struct store *store = apply->store;
     const struct scim_resource *was = &change->was;
@@ -205,14 +207,14 @@ static lapse_result put(struct apply *apply, const struct change *change, struct
     now->created_ms = was->revision != 0 ? was->created_ms : apply->now_ms;
     now->modified_ms = apply->now_ms;
     now->revision = store->revision + 1;
-    tell(apply, *now);
+    emit_change(apply, *now);
     change_keys(store, &change->place, was, now);
     if (change->place.type == SCIM_GROUPS && was->revision != 0 && !slice_equal(was->external_name, now->external_name))
         remember_name(store, &change->place, was->external_name, now->external_name);
     if (disables_former)
         leavers_disable(apply, &change->sender, was->external_id, was->external_name);
-    const struct object object = encode(store, now);
-    objects_write(store, &object); /* `was` is gone from here on */
+    const struct object object = encode_resource(store, now);
+    objects_write(store, &object); /* This invalidates `was`. */
     if (disables)
         leavers_disable(apply, &change->sender, now->external_id, now->external_name);
     if (enables && !is_inactive_anywhere(store, change->sender.issuer, now->external_id))
@@ -220,7 +222,7 @@ static lapse_result put(struct apply *apply, const struct change *change, struct
     return result;
 }
 
-/* --- members ------------------------------------------------------------------------------------------------------ */
+/* --- Members ------------------------------------------------------------------------------------------------------ */
 
 static void lose_group(struct apply *apply, struct slice account, struct slice claim)
 {
@@ -233,25 +235,26 @@ static void lose_group(struct apply *apply, struct slice account, struct slice c
         movers_lost(apply, person);
 }
 
-/* Whether the user is a member of the group that has this name now. */
+/* Returns true if the user is a member of the group that currently has this name. */
 static bool is_in_group_called(const struct store *store, struct slice sender, struct slice user, struct slice name)
 {
-    char room[SCIM_NAME_SIZE];
+    char name_buf[SCIM_NAME_SIZE];
     const struct scim_place groups = {.scim_client = sender, .type = SCIM_GROUPS};
-    const struct object *key = scim_first(store, OBJECT_SCIM_KEY, scim_key_name(&groups, SCIM_BY_NAME, name, room));
-    return key != NULL &&
-           store_object(store, OBJECT_SCIM_MEMBER, scim_member_name(sender, scim_id_of(key->name), user, room)) != NULL;
+    const struct object *key = scim_first(store, OBJECT_SCIM_KEY, scim_key_name(&groups, SCIM_BY_NAME, name, name_buf));
+    return key != NULL && store_object(store, OBJECT_SCIM_MEMBER,
+                                       scim_member_name(sender, scim_id_of(key->name), user, name_buf)) != NULL;
 }
 
-/* Tokens name a group by its externalId (Entra) or by its name (Okta, authentik). Whoever owns a group may choose its
- * name, so a name that is another group's externalId counts for nothing. An account has the name of its last login. */
-static void leave(struct apply *apply, const struct change *change, const struct scim_resource *user)
+/* Removes the group from the user's account. Tokens identify a group by its externalId (Entra) or by its name (Okta,
+ * authentik). A group's owner can choose its name, so a name that equals another group's externalId is ignored. An
+ * account has the group name that was current at its last login. */
+static void leave_group(struct apply *apply, const struct change *change, const struct scim_resource *user)
 {
     const struct scim_resource *group = &change->was;
-    char room[ACCOUNT_NAME_SIZE];
+    char name_buf[ACCOUNT_NAME_SIZE];
     if (user->external_id.len == 0)
         return;
-    const struct slice account = account_name(change->sender.issuer, user->external_id, room);
+    const struct slice account = account_name(change->sender.issuer, user->external_id, name_buf);
     lose_group(apply, account, group->external_id);
     struct slice former = former_names(apply->store, &change->place), name = group->external_name;
     do {
@@ -261,71 +264,72 @@ static void leave(struct apply *apply, const struct change *change, const struct
     } while (take_name(&former, &name));
 }
 
-/* A member whom the sender has never described is passed over: refusing it would lose the others. */
+/* A member that the client has never created is skipped, because rejecting it would also lose the other members. */
 static lapse_result change_members(struct apply *apply, const struct change *change)
 {
     struct store *store = apply->store;
     const struct slice ids = apply->command->update_scim_members.user_ids;
-    struct scim_resource told = change->was, user;
+    struct scim_resource reported = change->was, user;
     bool join = apply->command->update_scim_members.add;
     uint32_t n = (uint32_t)(ids.len / SCIM_ID_LEN);
-    char room[SCIM_NAME_SIZE];
+    char name_buf[SCIM_NAME_SIZE];
     lapse_result result = join ? check_share(apply, change, OBJECT_SCIM_MEMBER, n) : lapse_ok();
     if (!apply_acts(apply, result))
         return result;
-    *(join ? &told.joined : &told.left) = n;
-    tell(apply, told);
+    *(join ? &reported.joined : &reported.left) = n;
+    emit_change(apply, reported);
     for (uint32_t i = 0; i < n; i++) {
         const struct scim_place place = {change->place.scim_client, SCIM_USERS,
                                          slice_of(ids.data + i * SCIM_ID_LEN, SCIM_ID_LEN)};
-        const struct slice name = scim_member_name(place.scim_client, change->place.id, place.id, room);
-        if (!find(store, &place, &user))
+        const struct slice name = scim_member_name(place.scim_client, change->place.id, place.id, name_buf);
+        if (!find_resource(store, &place, &user))
             continue;
         if (join) {
             objects_write(store, &(struct object){OBJECT_SCIM_MEMBER, name});
         } else {
             objects_discard(store, OBJECT_SCIM_MEMBER, name);
-            leave(apply, change, &user);
+            leave_group(apply, change, &user);
         }
     }
     return result;
 }
 
-/* --- deleting ----------------------------------------------------------------------------------------------------- */
+/* --- Deleting ----------------------------------------------------------------------------------------------------- */
 
-/* A group's members leave it before, in commands of their own. */
+/* A group's members must be removed first, in separate commands. */
 static lapse_result delete_one(struct apply *apply, const struct change *change)
 {
     struct store *store = apply->store;
     const struct scim_place *place = &change->place;
     struct scim_resource last = change->was;
-    char start[SCIM_NAME_SIZE], room[SCIM_NAME_SIZE];
+    char start[SCIM_NAME_SIZE], name_buf[SCIM_NAME_SIZE];
     bool is_user = place->type == SCIM_USERS;
-    if (!is_user &&
-        scim_first(store, OBJECT_SCIM_MEMBER, scim_member_name(place->scim_client, place->id, (struct slice){0}, room)))
+    if (!is_user && scim_first(store, OBJECT_SCIM_MEMBER,
+                               scim_member_name(place->scim_client, place->id, (struct slice){0}, name_buf)))
         return lapse_fail(apply_error(apply), LAPSE_ABORTED, "members have joined meanwhile: send the request again");
     lapse_result result = is_user ? leavers_have_room(apply, &change->sender, last.external_id) : lapse_ok();
     if (!apply_acts(apply, result))
         return result;
     last.deleted = true;
-    tell(apply, last);
+    emit_change(apply, last);
     if (is_user) {
         const struct slice groups = start_of_groups(change, start);
         uint32_t first = store_object_from(store, OBJECT_SCIM_RESOURCE, groups);
         for (uint32_t n = store_objects_count(store, OBJECT_SCIM_RESOURCE, groups); n > 0; n--) {
             struct slice group = scim_id_of(store_object_at(store, OBJECT_SCIM_RESOURCE, first + n - 1)->name);
-            objects_discard(store, OBJECT_SCIM_MEMBER, scim_member_name(place->scim_client, group, place->id, room));
+            objects_discard(store, OBJECT_SCIM_MEMBER,
+                            scim_member_name(place->scim_client, group, place->id, name_buf));
         }
         leavers_disable(apply, &change->sender, last.external_id, last.external_name);
     }
     change_keys(store, place, &last, &(struct scim_resource){0});
     if (!is_user)
-        objects_discard(store, OBJECT_SCIM_KEY, former_key(place, room));
+        objects_discard(store, OBJECT_SCIM_KEY, former_key(place, name_buf));
     objects_discard(store, OBJECT_SCIM_RESOURCE, apply->command->delete_scim_resource.name);
     return result;
 }
 
-/* --- commands ----------------------------------------------------------------------------------------------------- */
+/* --- Commands ----------------------------------------------------------------------------------------------------- */
 
 lapse_result scim_resources_validate(const struct command *command, struct lapse_error *error)
 {
@@ -357,14 +361,15 @@ lapse_result scim_resources_apply(struct apply *apply)
           scim_place_parse(now.name, &change.place));
     if (!scim_clients_find(apply->store, change.place.scim_client, &change.sender))
         return lapse_fail(apply_error(apply), LAPSE_UNAUTHENTICATED, "this sender was removed");
-    if (!find(apply->store, &change.place, &change.was) && (!puts || command->put_scim_resource.expected_revision != 0))
+    if (!find_resource(apply->store, &change.place, &change.was) &&
+        (!puts || command->put_scim_resource.expected_revision != 0))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "there is no such user or group");
     if (puts)
-        return put(apply, &change, &now);
+        return put_resource(apply, &change, &now);
     return command->type == COMMAND_DELETE_SCIM_RESOURCE ? delete_one(apply, &change) : change_members(apply, &change);
 }
 
-/* --- the modules -------------------------------------------------------------------------------------------------- */
+/* --- The object modules ------------------------------------------------------------------------------------------- */
 
 static const char *check_resource(const struct store *store, const struct object *object)
 {

@@ -76,14 +76,14 @@ struct person_names accounts_names(const struct store *store, struct slice princ
     return person;
 }
 
-/* Whether the issuer's document told people apart by `sub` when this account was last confirmed. */
+/* Returns true if the issuer identified people by `sub` when this account was last confirmed. */
 static bool is_known_by_sub(const struct account *account)
 {
     return account->sub.len == 0 && account->confirmed_ms != 0;
 }
 
-/* The issuer's document may name another claim by now: then the token's `sub` leads from the old id to the new one. An
- * id that merely equals somebody's `sub` doesn't. */
+/* The issuer's document may now name another claim. The token's `sub` then links the old ID to the new one. An ID that
+ * merely equals another account's `sub` does not match. */
 bool store_account_by(const struct store *store, const struct login *login, struct account *account)
 {
     const struct object *object = accounts_find(store, login->issuer, login->issuer_subject);

@@ -5,9 +5,9 @@
 #include "proto/grant/hash.h"
 
 struct entry {
-    uint32_t next; /* in the hash chain */
+    uint32_t next; /* Link in the hash chain. */
     const struct object *object;
-    struct slice person; /* of the object's value */
+    struct slice person; /* Points into the object's value. */
     uint64_t hash;
 };
 

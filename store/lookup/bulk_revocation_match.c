@@ -1,6 +1,6 @@
-/* Which grants a bulk revocation takes. The answer for a live grant must be the same at any time after the bulk
- * revocation's own revision: so only the request, which never changes, and what has a revision is looked at. The
- * cheapest questions come first: a collecting slice asks about 25,000 grants. */
+/* Determines which grants a bulk revocation covers. The result for a live grant must be the same at any time after the
+ * bulk revocation's revision. It therefore depends only on the request, which is immutable, and on data that has a
+ * revision. The cheapest comparisons come first, because a collecting slice examines 25,000 grants. */
 #include "store/lookup/bulk_revocation_match.h"
 
 #include "store/lookup/grant_filter.h"
@@ -11,7 +11,7 @@ static bool string_matches(string_id wanted, string_id string)
     return wanted == 0 || wanted == string;
 }
 
-/* The state that the grant had at `revision`. It is live now, so it was live then. */
+/* Returns the state that the grant had at `revision`. It is live now, so it was live then. */
 static enum grant_state state_then(const struct record *record, uint64_t revision)
 {
     uint64_t approved = u48_get(record->approved_revision), activated = u48_get(record->activated_revision);
@@ -40,7 +40,7 @@ static bool is_of_task(const struct store *store, uint32_t slot, struct grant_id
     return grant_id_compare(terms.task_id, task) == 0;
 }
 
-static bool covers(const struct store *store, string_id pattern, string_id resource)
+static bool pattern_covers(const struct store *store, string_id pattern, string_id resource)
 {
     return pattern == 0 || pattern == resource ||
            resource_covers(store_string(store, pattern), store_string(store, resource));
@@ -71,7 +71,7 @@ static bool has_label(const struct grant *terms, struct slice text)
     return false;
 }
 
-/* Labels, binding and the policy's version are among the terms that grants share, and have to be decoded. */
+/* The labels, the binding and the policy version are among the shared parameters, and must be decoded. */
 static bool terms_match(const struct store *store, const struct bulk_revocation_entry *bulk_revocation, uint32_t slot)
 {
     struct grant terms;
@@ -101,7 +101,7 @@ bool bulk_revocation_takes(const struct store *store, const struct bulk_revocati
         !string_matches(bulk_revocation->ticket, record->ticket) ||
         !string_matches(bulk_revocation->policy, record->policy) || !approved_by_then(store, slot, bulk_revocation))
         return false;
-    if (!covers(store, bulk_revocation->resource, record->resource) ||
+    if (!pattern_covers(store, bulk_revocation->resource, record->resource) ||
         !is_of_person(store, &bulk_revocation->person_names, slot) ||
         !is_responsible(store, &bulk_revocation->responsible_names, slot))
         return false;

@@ -5,10 +5,10 @@
 #include "proto/grant/hash.h"
 #include "proto/policy/policy.h"
 
-/* By what an eligibility is found. */
+/* The kind of key under which an eligibility is indexed. */
 enum key_kind {
-    KEY_MEMBER, /* the whole */
-    KEY_PREFIX  /* a prefix without its asterisk */
+    KEY_MEMBER, /* The whole member. */
+    KEY_PREFIX  /* A prefix without its asterisk. */
 };
 
 struct key {
@@ -17,7 +17,7 @@ struct key {
 };
 
 struct entry {
-    uint32_t next; /* in the hash chain */
+    uint32_t next; /* Link in the hash chain. */
     const struct object *object;
     uint64_t hash;
 };
@@ -25,13 +25,13 @@ struct entry {
 struct eligibility_index {
     struct item_pool entries;
     struct table table;
-    /* How many prefixes there are of each length. */
+    /* Number of prefixes of each length. */
     uint32_t lengths[LIMIT_PRINCIPAL + 1];
     struct campaign_progress progress;
     uint64_t seed;
 };
 
-/* --- keys --------------------------------------------------------------------------------------------------------- */
+/* --- Keys --------------------------------------------------------------------------------------------------------- */
 
 static struct key key_of_member(struct slice member)
 {
@@ -44,7 +44,7 @@ static uint64_t hash_key(const struct eligibility_index *index, struct key key)
     return hash_chain_text(index->seed + (uint64_t)key.kind, key.text);
 }
 
-/* --- the table ---------------------------------------------------------------------------------------------------- */
+/* --- The table ---------------------------------------------------------------------------------------------------- */
 
 static uint64_t hash_entry(const void *owner, uint32_t item)
 {
@@ -88,7 +88,7 @@ size_t eligibility_bytes(const struct store *store)
     return index == NULL ? 0 : sizeof *index + item_pool_bytes(&index->entries) + table_bytes(&index->table);
 }
 
-/* An object in the table was checked before it was put. */
+/* Decoding cannot fail, because objects are validated before they are stored. */
 struct eligibility eligibility_of(const struct object *object)
 {
     struct eligibility eligibility;
@@ -132,7 +132,7 @@ struct campaign_progress *eligibility_index_progress(struct store *store)
     return &index_of(store)->progress;
 }
 
-/* --- looking up --------------------------------------------------------------------------------------------------- */
+/* --- Lookups ------------------------------------------------------------------------------------------------------ */
 
 struct search {
     const struct eligibility_index *index;
@@ -141,8 +141,8 @@ struct search {
     void *arg;
 };
 
-/* Each eligibility has one key: as long as no key is asked for twice, none is shown twice. */
-static void show_key(const struct search *search, struct key key)
+/* Each eligibility has one key, so none is visited twice unless a key is looked up twice. */
+static void visit_key(const struct search *search, struct key key)
 {
     uint64_t hash = hash_key(search->index, key);
     for (uint32_t item = table_first(&search->index->table, hash); item != 0; item = *next_entry(search->index, item)) {
@@ -162,8 +162,8 @@ void eligibility_each_of(const struct store *store, struct slice principal, elig
     struct search search = {store->eligibility, principal, visit, arg};
     if (search.index == NULL || principal.len == 0 || principal.len > LIMIT_PRINCIPAL)
         return;
-    show_key(&search, (struct key){KEY_MEMBER, principal});
+    visit_key(&search, (struct key){KEY_MEMBER, principal});
     for (size_t len = 0; len <= principal.len; len++)
         if (search.index->lengths[len] > 0)
-            show_key(&search, (struct key){KEY_PREFIX, slice_of(principal.data, len)});
+            visit_key(&search, (struct key){KEY_PREFIX, slice_of(principal.data, len)});
 }

@@ -4,7 +4,7 @@
 #include "store/lookup/grant_state.h"
 #include "store/lookup/rules.h"
 
-/* --- the grants of one access ------------------------------------------------------------------------------------- */
+/* --- The grants of one access ------------------------------------------------------------------------------------- */
 
 static struct grant_id extended_by(const struct store *store, uint32_t slot)
 {
@@ -26,7 +26,7 @@ void extension_link(struct store *store, struct grant_id extends, uint32_t slot)
         parent_index_set_extension(store, previous, slot);
 }
 
-/* The slot may hold another grant by now. */
+/* The recorded slot may hold another grant by now. */
 uint32_t extension_next(const struct store *store, uint32_t slot)
 {
     uint32_t next = parent_index_extension(store, slot);
@@ -50,9 +50,9 @@ uint32_t extension_others(const struct apply *apply, uint32_t slot, uint32_t oth
     return n;
 }
 
-/* --- the request -------------------------------------------------------------------------------------------------- */
+/* --- The request -------------------------------------------------------------------------------------------------- */
 
-/* Why this grant can't be extended at all; NULL: it can. */
+/* Returns the reason why this grant can never be extended, or NULL. */
 static const char *find_obstacle(const struct grant *old)
 {
     if (!grant_id_is_zero(old->parent))
@@ -94,7 +94,7 @@ static lapse_result check_old(struct apply *apply, uint32_t slot, const struct g
     return lapse_ok();
 }
 
-/* Until when: longer by the time that was asked for, or by the old grant's duration. */
+/* Sets the new deadline. The access is extended by the requested duration, or by the old grant's duration. */
 static lapse_result fill_times(struct apply *apply, const struct grant *old, struct grant *terms)
 {
     terms->access_started_ms = old->access_started_ms > 0 ? old->access_started_ms : old->activated_ms;

@@ -3,7 +3,7 @@
 #include "store/lookup/bulk_revocation_match.h"
 #include "store/lookup/rules.h"
 
-static const char *advice(int command, enum grant_state state)
+static const char *next_step_advice(int command, enum grant_state state)
 {
     if (command == COMMAND_REVOKE && grant_state_is_ended(state))
         return "`lapse exposures --grant ID` lists its sessions that may still be open";
@@ -29,13 +29,13 @@ lapse_result transitions_wrong_state(const struct store *store, int command, uin
     if (seen == (enum grant_state)record->state)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "can't %s: grant %s is %s since revision %llu; %s",
                           command_type_name(command), id, grant_state_name(seen),
-                          (unsigned long long)u48_get(record->revision), advice(command, seen));
+                          (unsigned long long)u48_get(record->revision), next_step_advice(command, seen));
     const char *why = seen == GRANT_EXPIRED                ? "is past its deadline"
                       : seen == GRANT_TIMED_OUT            ? "was not decided in time"
                       : bulk_revocations_take(store, slot) ? "was revoked with others"
                                                            : "has lost its parent";
     return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "can't %s: grant %s %s (%s); %s", command_type_name(command),
-                      id, why, grant_state_name(seen), advice(command, seen));
+                      id, why, grant_state_name(seen), next_step_advice(command, seen));
 }
 
 enum grant_state own_state_at(const struct store *store, uint32_t slot, int64_t now_ms)

@@ -1,14 +1,14 @@
-/* Groups: which groups somebody is in, as far as that is known, and which groups matter here
+/* Determines a principal's groups as far as they are known, and which groups the store refers to
  * (docs/design/identity.md#groups).
  *
- *   the caller     by a login           the groups of that login
- *                  by a certificate     none
- *   a person whom  has logged in        those that an issuer told last, whether they are logged in now or not
- *   a command is   a workload, or a certificate's name that is known here: none
- *   about          has never logged in  unknown, where people can log in; else none, since nobody has any
+ *   the caller, with a login                      the groups of that login
+ *   the caller, with another certificate          none
+ *   another person who has logged in              the groups that an issuer last reported, even after a logout
+ *   a workload, or a known certificate's name     none
+ *   a person who has never logged in              unknown if people log in to this cluster; otherwise none
  *
- * Earlier groups, of any of a person's accounts, may still deny something: people could otherwise choose their groups
- * by the account they log in with. */
+ * Earlier groups from any of a person's accounts still count for deny rules. Otherwise people could choose their groups
+ * by choosing the account that they log in with. */
 #include "store/lookup/groups.h"
 
 #include "proto/policy/issuer.h"
@@ -18,9 +18,9 @@
 #include "store/lookup/login_lookup.h"
 #include "store/lookup/policy_index.h"
 
-/* --- what is known ------------------------------------------------------------------------------------------------ */
+/* --- Known groups ------------------------------------------------------------------------------------------------- */
 
-/* The groups that an issuer told last; false: none ever did. */
+/* Reads the groups that an issuer last reported. Returns false if no issuer ever has. */
 static bool last_groups(const struct store *store, struct slice name, struct login *room, struct groups *groups)
 {
     struct account account;
@@ -49,8 +49,8 @@ bool groups_take(struct slice *groups, uint32_t *n, struct slice group)
     return false;
 }
 
-/* Adds the groups of all accounts that aren't there yet; `with_left`: also those that only a SCIM sender says they have left. If there is no room for them, the person may be in any
- * group. */
+/* Adds the missing groups of all of the person's accounts. With `with_left`, also adds the groups that the person has
+ * left only according to a SCIM client. If they do not fit, the person is treated as possibly in any group. */
 static void add_past(const struct store *store, struct slice name, bool with_left, struct login *room,
                      struct groups *groups)
 {
@@ -137,8 +137,8 @@ struct groups groups_not_left(const struct store *store, struct slice name, stru
     return known_groups(store, name, false, room);
 }
 
-/* With more logins than these a workload may be in any group. */
-#define LOGINS_LOOKED_AT 256u
+/* A workload with more logins than this is treated as possibly in any group. */
+#define LOGINS_EXAMINED_MAX 256u
 
 struct groups groups_of_token_holder(const struct store *store, struct slice name, struct login *room)
 {
@@ -146,12 +146,12 @@ struct groups groups_of_token_holder(const struct store *store, struct slice nam
         principal_is_person(name) ? groups_of(store, name, room) : (struct groups){.names = room->groups};
     char start[LOGIN_NAME_SIZE];
     const uint8_t no_key[LOGIN_KEY_BYTES] = {0};
-    /* A workload's groups are those of all its logins that are remembered, ended ones too. */
+    /* A workload's groups are those of all of its stored logins, including ended ones. */
     const uint32_t first =
         store_object_from(store, OBJECT_LOGIN, login_name(name, slice_of(no_key, sizeof no_key), start));
     const uint32_t n =
         principal_is_person(name) ? 0 : store_objects_count(store, OBJECT_LOGIN, slice_of(start, name.len + 1));
-    groups.unknown = groups.unknown || n > LOGINS_LOOKED_AT;
+    groups.unknown = groups.unknown || n > LOGINS_EXAMINED_MAX;
     for (uint32_t i = 0; i < n && !groups.unknown; i++) {
         const struct login login = logins_read(store_object_at(store, OBJECT_LOGIN, first + i));
         for (uint32_t g = 0; g < login.n_groups; g++)
@@ -166,7 +166,7 @@ struct groups groups_of_token_holder(const struct store *store, struct slice nam
     return groups;
 }
 
-/* --- which matter ------------------------------------------------------------------------------------------------- */
+/* --- Groups that the store refers to ------------------------------------------------------------------------------ */
 
 struct naming {
     const struct slice *groups;
@@ -174,7 +174,7 @@ struct naming {
     bool *named;
 };
 
-/* For a prefix, one group that it matches is enough. */
+/* For a prefix, marking one matching group is sufficient. */
 static void name_groups(void *arg, struct slice pattern)
 {
     struct naming *naming = arg;

@@ -47,7 +47,7 @@ bool leavers_name_is_free(const struct store *store, const struct leaver *leaver
     return true;
 }
 
-/* One that isn't returning comes first. */
+/* A leaver that is not returning takes precedence. */
 const struct object *leavers_of(const struct store *store, struct slice person)
 {
     const struct object *found = NULL, *key;

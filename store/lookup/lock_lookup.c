@@ -15,7 +15,7 @@ struct lock locks_read(const struct object *object)
 const struct object *locks_find(const struct store *store, enum lock_kind kind, struct slice target, int64_t now_ms)
 {
     char name[LOCK_NAME_SIZE];
-    if (target.len > LIMIT_RESOURCE) /* a path may be longer than what a lock can name */
+    if (target.len > LIMIT_RESOURCE) /* A path may be longer than any target of a lock. */
         return NULL;
     const struct object *object = object_find(&store->objects, OBJECT_LOCK, lock_name(kind, target, name));
     if (object == NULL)
@@ -44,7 +44,7 @@ const struct object *locks_of_principal(const struct store *store, struct slice 
     return leavers_of(store, person.names[0]);
 }
 
-/* A lock on something within the subtree. */
+/* Returns a lock on any resource inside the subtree, or NULL. */
 static const struct object *find_below(const struct store *store, struct slice subtree, int64_t now_ms)
 {
     char name[LOCK_NAME_SIZE];
@@ -105,7 +105,7 @@ lapse_result locks_refuse(const struct object *object, enum lapse_code code, str
     if (object->kind == OBJECT_LEAVER)
         return leavers_refuse(object, code, error);
     struct lock lock = locks_read(object);
-    /* Cut so that the advice behind it always fits; the whole reason stands in the list of locks. */
+    /* Truncate the strings so that the advice after them always fits. The list of locks shows the whole reason. */
     int target = lock.target.len > 100 ? 100 : (int)lock.target.len;
     int reason = lock.reason.len > 100 ? 100 : (int)lock.reason.len;
     return lapse_fail(error, code, "%.*s is %s (%.*s): ask an operator to lift that", target,

@@ -10,7 +10,7 @@ struct login logins_read(const struct object *object)
     return login;
 }
 
-/* A login from before a restore doesn't count: nobody knows who has been logged out since. */
+/* A login from before a restore is invalid, because logouts after the backup are unknown. */
 static bool is_of_this_epoch(const struct store *store, const struct login *login)
 {
     struct epoch_start start;
@@ -103,7 +103,8 @@ bool logins_by(const struct store *store, struct slice issuer)
     return false;
 }
 
-/* The principals that the command is about, where only a person or a workload makes sense: patterns may name groups. */
+/* Collects the principals in the command that must be a person or a workload, unlike patterns, which may name
+ * groups. */
 static uint32_t persons_of(const struct command *command, struct slice names[5])
 {
     const struct store_filter *filter;
@@ -135,7 +136,7 @@ static uint32_t persons_of(const struct command *command, struct slice names[5])
     }
 }
 
-/* A command about a group would reach nobody, and look like success. */
+/* Rejects a command about a group, which would affect no principal but appear to succeed. */
 static lapse_result permit_persons(struct apply *apply)
 {
     struct slice names[5];
@@ -157,8 +158,8 @@ lapse_result logins_permit(struct apply *apply)
                : lapse_fail(apply_error(apply), LAPSE_UNAUTHENTICATED, LOGIN_HAS_ENDED);
 }
 
-/* After the issuer's document has named another claim, a login that hasn't been renewed has the account's `sub` as its
- * id. */
+/* After the issuer's document has switched to another claim, a login that has not been renewed has the account's `sub`
+ * as its ID. */
 bool login_is_by(const struct login *login, const struct account *account)
 {
     return slice_equal(login->issuer, account->issuer) &&

@@ -8,11 +8,11 @@
 #include "store/lookup/login_lookup.h"
 
 struct share {
-    uint32_t next; /* in the hash chain */
+    uint32_t next; /* Link in the hash chain. */
     uint32_t living, kept;
     uint32_t len;
     uint64_t hash;
-    char *name; /* the issuer's; with a space and the group behind it: that group's */
+    char *name; /* The issuer's name, followed by a space and the group for a group's quota. */
 };
 
 struct login_shares {
@@ -38,11 +38,12 @@ static uint32_t *next_share(const void *owner, uint32_t item)
 
 static const struct table_ops ops = {hash_share, next_share, NULL};
 
-/* --- names -------------------------------------------------------------------------------------------------------- */
+/* --- Names -------------------------------------------------------------------------------------------------------- */
 
 #define SHARE_NAME_MAX (LIMIT_POLICY + 1 + LIMIT_PRINCIPAL)
 
-/* A workload's name up to its last part; empty for a person: people are in no group here. */
+/* Returns a workload's name without its last segment. Returns an empty slice for a person, who belongs to no quota
+ * group. */
 static struct slice group_of(struct slice subject)
 {
     size_t len = principal_is_person(subject) ? 0 : subject.len;
@@ -60,9 +61,9 @@ static struct slice share_name(const struct login *login, struct slice group, ch
     return slice_of(name, login->issuer.len + (group.len > 0) + group.len);
 }
 
-/* --- counting ----------------------------------------------------------------------------------------------------- */
+/* --- Counting ----------------------------------------------------------------------------------------------------- */
 
-static struct share *find(const struct store *store, struct slice name, uint32_t *item)
+static struct share *find_share(const struct store *store, struct slice name, uint32_t *item)
 {
     const struct login_shares *shares = store->login_shares;
     *item = shares == NULL ? 0 : table_first(&shares->table, hash_chain_text(store->seed, name));
@@ -72,7 +73,7 @@ static struct share *find(const struct store *store, struct slice name, uint32_t
     return NULL;
 }
 
-static struct share *make(struct store *store, struct slice name)
+static struct share *create_share(struct store *store, struct slice name)
 {
     if (store->login_shares == NULL) {
         store->login_shares = mem_calloc(1, sizeof *store->login_shares);
@@ -88,36 +89,36 @@ static struct share *make(struct store *store, struct slice name)
     return share;
 }
 
-static void change(struct store *store, struct slice name, int living, int kept)
+static void adjust_share(struct store *store, struct slice name, int living, int kept)
 {
     uint32_t item;
-    struct share *share = find(store, name, &item);
+    struct share *share = find_share(store, name, &item);
     if (share == NULL)
-        share = make(store, name);
+        share = create_share(store, name);
     share->living += (uint32_t)living;
     share->kept += (uint32_t)kept;
     if (share->kept > 0)
         return;
     CHECK(share->living == 0);
-    find(store, name, &item);
+    find_share(store, name, &item);
     table_remove(&store->login_shares->table, item, share->hash);
     free(share->name);
     share->name = NULL;
     item_pool_give(&store->login_shares->pool, item);
 }
 
-static void change_both(struct store *store, const struct login *login, int living, int kept)
+static void adjust_shares(struct store *store, const struct login *login, int living, int kept)
 {
     char name[SHARE_NAME_MAX];
     struct slice group = group_of(login->subject);
-    change(store, share_name(login, (struct slice){0}, name), living, kept);
+    adjust_share(store, share_name(login, (struct slice){0}, name), living, kept);
     if (group.len > 0)
-        change(store, share_name(login, group, name), living, kept);
+        adjust_share(store, share_name(login, group, name), living, kept);
     store->login_shares->living += (uint32_t)living;
 }
 
-/* Some logins are kept after their end, since their tokens last longer. A lock on a key ends one login only, although
- * others may have the same key. */
+/* Returns true if the login counts as live. Some expired logins are kept, because their tokens are valid for longer. A
+ * lock on a key terminates only one login, although other logins may have the same key. */
 static bool is_living(const struct store *store, const struct object *object, const struct login *login)
 {
     char hex[2 * LOGIN_KEY_BYTES + 1], name[LOCK_NAME_SIZE];
@@ -132,13 +133,13 @@ static bool is_living(const struct store *store, const struct object *object, co
 void login_shares_add(struct store *store, const struct object *object)
 {
     const struct login login = logins_read(object);
-    change_both(store, &login, is_living(store, object, &login), 1);
+    adjust_shares(store, &login, is_living(store, object, &login), 1);
 }
 
 void login_shares_remove(struct store *store, const struct object *object)
 {
     const struct login login = logins_read(object);
-    change_both(store, &login, -is_living(store, object, &login), -1);
+    adjust_shares(store, &login, -is_living(store, object, &login), -1);
 }
 
 void login_shares_lock(struct store *store, const struct lock *lock, bool locked)
@@ -150,14 +151,16 @@ void login_shares_lock(struct store *store, const struct lock *lock, bool locked
     if (object == NULL)
         return;
     const struct login login = logins_read(object);
-    /* In a restored store locks come before logins, which aren't counted yet. */
-    if (object->due_ms == login.until_ms && find(store, share_name(&login, (struct slice){0}, share), &item) != NULL)
-        change_both(store, &login, locked ? -1 : 1, 0);
+    /* A restore indexes locks before logins, which are not counted yet. */
+    if (object->due_ms == login.until_ms &&
+        find_share(store, share_name(&login, (struct slice){0}, share), &item) != NULL)
+        adjust_shares(store, &login, locked ? -1 : 1, 0);
 }
 
-/* --- whether there is a place ------------------------------------------------------------------------------------- */
+/* --- Checking the quotas ------------------------------------------------------------------------------------------ */
 
-static lapse_result refuse(const struct login *login, struct slice group, uint32_t n, struct lapse_error *error)
+static lapse_result fail_quota_exhausted(const struct login *login, struct slice group, uint32_t n,
+                                         struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
                       "issuer %.*s has %u logins%s%.*s, which is the limit beside the others; wait until some end, or "
@@ -165,8 +168,8 @@ static lapse_result refuse(const struct login *login, struct slice group, uint32
                       SHOWN(login->issuer), n, group.len > 0 ? " of " : "", SHOWN(group));
 }
 
-/* One issuer may have as many logins as places are left free for the others; and one group as many as its issuer has
- * left for its other groups. */
+/* An issuer may add a login only while it has fewer logins than there are free slots. Likewise, a group must have fewer
+ * logins than its issuer may still add. */
 lapse_result login_shares_check(const struct store *store, const struct login *login, struct lapse_error *error)
 {
     static const struct share none;
@@ -175,16 +178,16 @@ lapse_result login_shares_check(const struct store *store, const struct login *l
     uint32_t living = store->login_shares == NULL ? 0 : store->login_shares->living;
     uint32_t free_living = LIMIT_LOGINS_LIVING - living, free_kept = LIMIT_LOGINS - kept;
     struct slice group = group_of(login->subject);
-    const struct share *share = find(store, share_name(login, (struct slice){0}, name), &item);
+    const struct share *share = find_share(store, share_name(login, (struct slice){0}, name), &item);
     if (share == NULL)
         share = &none;
     if (share->living >= free_living || share->kept >= free_kept)
-        return refuse(login, (struct slice){0}, share->kept, error);
+        return fail_quota_exhausted(login, (struct slice){0}, share->kept, error);
     free_living -= share->living;
     free_kept -= share->kept;
-    share = group.len == 0 ? NULL : find(store, share_name(login, group, name), &item);
+    share = group.len == 0 ? NULL : find_share(store, share_name(login, group, name), &item);
     return share != NULL && (share->living >= free_living || share->kept >= free_kept)
-               ? refuse(login, group, share->kept, error)
+               ? fail_quota_exhausted(login, group, share->kept, error)
                : lapse_ok();
 }
 

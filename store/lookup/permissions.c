@@ -13,8 +13,8 @@ static bool approved_by(const struct store *store, uint32_t slot, struct slice p
     return false;
 }
 
-/* What the principal has to do with this grant. */
-static uint32_t relation(const struct store *store, uint32_t slot, struct slice principal)
+/* Returns the principal's relations to this grant, as bits of enum authority. */
+static uint32_t relations_of(const struct store *store, uint32_t slot, struct slice principal)
 {
     const struct record *record = store_record(store, slot);
     uint32_t held = 0;
@@ -29,8 +29,8 @@ static uint32_t relation(const struct store *store, uint32_t slot, struct slice 
     return held;
 }
 
-/* Whether somebody with this relation to the grant would decide for themselves, although its rule doesn't let them.
- * What an agent asks for, its responsible person asks for. */
+/* Returns true if a principal with these relations would decide their own request, although the grant's rule forbids
+ * that. An AI agent's request counts as a request of its responsible person. */
 static bool is_for_themselves(const struct store *store, uint32_t slot, uint32_t held)
 {
     struct grant terms;
@@ -40,14 +40,14 @@ static bool is_for_themselves(const struct store *store, uint32_t slot, uint32_t
     return !terms.self_approval || (held & (BY_THE_REQUESTER | BY_THE_SUBJECT)) == BY_THE_SUBJECT;
 }
 
-/* Whether an enforcer guards the grant's resource. Without a grant there is nothing to guard. */
-static bool guards(const struct store *store, struct slice principal, uint32_t slot)
+/* Returns true if the enforcer may guard the grant's resource, or if the command has no grant. */
+static bool guards_grant(const struct store *store, struct slice principal, uint32_t slot)
 {
     return slot == 0 ||
            roles_guard_some(&store->roles, principal, store_string(store, store_record(store, slot)->resource));
 }
 
-/* Only the bits of `asked` are worked out. `temporary`: roles beside the caller's standing ones. */
+/* Computes only the bits in `asked`. `temporary` contains roles in addition to the caller's standing roles. */
 static uint32_t authority_of(const struct store *store, uint32_t asked, const struct command *command, uint32_t slot,
                              uint32_t temporary)
 {
@@ -60,14 +60,14 @@ static uint32_t authority_of(const struct store *store, uint32_t asked, const st
         return BY_CLUSTER;
     uint32_t held = 0;
     if (slot != 0 && (asked & by_relation) != 0)
-        held |= relation(store, slot, principal);
+        held |= relations_of(store, slot, principal);
     uint32_t roles = temporary;
     if ((asked & by_role) != 0)
         roles |= store_standing_roles(store, principal, command->login, store->time_ms);
     held |= (roles & ROLE_REQUESTER) != 0 ? BY_ROLE_REQUESTER : 0;
     held |= (roles & ROLE_OPERATOR) != 0 ? BY_OPERATOR : 0;
     held |= (roles & ROLE_PROBER) != 0 ? BY_PROBER : 0;
-    if ((roles & ROLE_ENFORCER) != 0 && guards(store, principal, slot))
+    if ((roles & ROLE_ENFORCER) != 0 && guards_grant(store, principal, slot))
         held |= BY_ENFORCER;
     held |= (roles & ROLE_APPROVER) != 0 ? BY_ROLE_APPROVER : 0;
     if ((roles & ROLE_APPROVER) != 0 && !is_for_themselves(store, slot, held))
@@ -75,8 +75,8 @@ static uint32_t authority_of(const struct store *store, uint32_t asked, const st
     return held;
 }
 
-static lapse_result permit(const struct store *store, const struct transition *transition, uint32_t who,
-                           const struct command *command, uint32_t slot, struct lapse_error *error)
+static lapse_result check_permission(const struct store *store, const struct transition *transition, uint32_t who,
+                                     const struct command *command, uint32_t slot, struct lapse_error *error)
 {
     struct slice principal = command->principal;
     if ((authority_of(store, who, command, slot, 0) & who) != 0)
@@ -87,7 +87,7 @@ static lapse_result permit(const struct store *store, const struct transition *t
     const struct object *lock = locks_of_principal(store, principal, store->time_ms);
     if (lock != NULL)
         return locks_refuse(lock, LAPSE_PERMISSION_DENIED, error);
-    /* The name is cut so that the advice behind it always fits. */
+    /* Truncate the name so that the advice after it always fits. */
     int len = principal.len > 100 ? 100 : (int)principal.len;
     return lapse_fail(error, LAPSE_PERMISSION_DENIED, "%.*s may not %s: %s", len,
                       len == 0 ? "" : (const char *)principal.data, command_type_name(transition->command),
@@ -97,17 +97,17 @@ static lapse_result permit(const struct store *store, const struct transition *t
 lapse_result transitions_permit(const struct store *store, const struct transition *transition,
                                 const struct command *command, uint32_t slot, struct lapse_error *error)
 {
-    return permit(store, transition, transition->who, command, slot, error);
+    return check_permission(store, transition, transition->who, command, slot, error);
 }
 
 lapse_result transitions_permit_to_know(const struct store *store, const struct transition *transition,
                                         const struct command *command, uint32_t slot, struct lapse_error *error)
 {
     uint32_t who = transition->who | ((transition->who & BY_OTHER_APPROVER) != 0 ? BY_ROLE_APPROVER : 0);
-    return permit(store, transition, who, command, slot, error);
+    return check_permission(store, transition, who, command, slot, error);
 }
 
-/* Permission is checked before the state, so that nobody learns from a refusal what they may not ask. */
+/* The permission is checked before the state, so that an error reveals nothing to an unauthorized caller. */
 static lapse_result refuse_state(struct apply *apply, uint32_t slot)
 {
     const struct command *command = apply->command;

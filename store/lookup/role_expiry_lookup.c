@@ -8,9 +8,9 @@
 
 struct role_expiry role_expiries_read(const struct object *object)
 {
-    struct role_expiry term = {0};
-    CHECK(role_expiry_read(object->value, &term));
-    return term;
+    struct role_expiry expiry = {0};
+    CHECK(role_expiry_read(object->value, &expiry));
+    return expiry;
 }
 
 const struct object *role_expiries_find(const struct store *store, struct slice member)
@@ -20,11 +20,11 @@ const struct object *role_expiries_find(const struct store *store, struct slice 
 
 struct eligibility role_expiry_as_eligibility(const struct object *object)
 {
-    const struct role_expiry term = role_expiries_read(object);
-    struct eligibility seen = {.member = term.member, .revision = term.revision};
+    const struct role_expiry expiry = role_expiries_read(object);
+    struct eligibility seen = {.member = expiry.member, .revision = expiry.revision};
     for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1)
-        for (uint32_t i = 0; i < term.n_roles; i++)
-            if (slice_equal(term.roles[i], slice_str(role_name(role))))
+        for (uint32_t i = 0; i < expiry.n_roles; i++)
+            if (slice_equal(expiry.roles[i], slice_str(role_name(role))))
                 seen.resources[seen.n_resources++] = power_resource_of(role);
     return seen;
 }
@@ -42,26 +42,28 @@ bool role_expiries_is_lasting_operator(const struct store *store, struct slice m
            (object == NULL || !role_expiries_read(object).short_lived);
 }
 
-static bool is_way_in(const struct store *store, struct slice member, int64_t now_ms)
+static bool is_dependable_operator(const struct store *store, struct slice member, int64_t now_ms)
 {
     return role_expiries_is_lasting_operator(store, member) && member.data[member.len - 1] != '*' &&
            !principal_is_group(member) && locks_of_principal(store, member, now_ms) == NULL;
 }
 
-/* Whether the way in `name` is reason enough to let `member` lapse, which no operator decides. */
+/* Returns true if the dependable operator `name` can replace `member`, whose binding would expire without any
+ * operator's decision. */
 static bool can_take_over(const struct store *store, struct slice name, struct slice member, int64_t now_ms)
 {
-    const struct object *account = NULL, *term = role_expiries_find(store, name);
-    if (term != NULL && (role_expiries_read(term).kept_until_ms != 0 || role_expiries_is_due(store, term, now_ms)))
+    const struct object *account = NULL, *expiry = role_expiries_find(store, name);
+    if (expiry != NULL &&
+        (role_expiries_read(expiry).kept_until_ms != 0 || role_expiries_is_due(store, expiry, now_ms)))
         return false;
-    /* An offline certificate is for the day when nobody can log in: only another one can take its place. */
+    /* An offline certificate is for when no login is possible, so only another offline certificate can replace it. */
     if (roles_certificate_expires_ms(&store->roles, member) > now_ms &&
         roles_certificate_expires_ms(&store->roles, name) <= now_ms)
         return false;
-    /* A workload, such as the one that makes backups, certifies nobody. */
+    /* A workload, such as a backup job, does not certify people's roles. */
     if (principal_is_person(member) && !principal_is_person(name))
         return false;
-    /* A SCIM sender says that they have left, although they aren't disabled yet. */
+    /* A SCIM client has reported that the person has left, although the person is not disabled yet. */
     while ((account = accounts_index_next(store, accounts_person(store, name), account)) != NULL)
         if (object_find(&store->objects, OBJECT_LEAVER, account->name) != NULL)
             return false;
@@ -75,7 +77,7 @@ bool role_expiries_has_operator(const struct store *store, struct slice member, 
         const struct slice name = role_member(&store->roles.entries[i]);
         if ((store->roles.entries[i].roles & ROLE_OPERATOR) == 0 || slice_equal(name, member) ||
             (other == OTHER_PERSON && slice_equal(accounts_person(store, name), member)) ||
-            !is_way_in(store, name, now_ms))
+            !is_dependable_operator(store, name, now_ms))
             continue;
         if (other != OTHER_NOT_OVER || can_take_over(store, name, member, now_ms))
             return true;
@@ -86,8 +88,8 @@ bool role_expiries_has_operator(const struct store *store, struct slice member, 
 bool role_expiries_is_kept(const struct store *store, struct slice member, int64_t now_ms)
 {
     return role_expiries_is_lasting_operator(store, member) &&
-           !role_expiries_has_operator(store, member, is_way_in(store, member, now_ms) ? OTHER_NOT_OVER : OTHER_BINDING,
-                                       now_ms);
+           !role_expiries_has_operator(
+               store, member, is_dependable_operator(store, member, now_ms) ? OTHER_NOT_OVER : OTHER_BINDING, now_ms);
 }
 
 bool role_expiries_leave_way_in(const struct store *store, struct slice person, int64_t now_ms)

@@ -1,11 +1,11 @@
-/* Role grants: approver, operator or auditor for a few hours, by a grant on lapse/roles/NAME.
+/* Role grants give the role approver, operator or auditor for a few hours, through a grant on lapse/roles/NAME.
  *
- * Which requests become such grants, the policy engine decides (proto/policy/policy_decide.c). The live ones are listed
- * here by subject, so that asking for somebody's roles costs one comparison while there are none, and a binary search
- * otherwise. The role itself is kept nowhere: it holds exactly while the grant allows.
+ * The policy engine decides which requests become such grants (proto/policy/policy_decide.c). The live ones are listed
+ * here by subject. Looking up a principal's roles therefore costs one comparison if there are none, and a binary search
+ * otherwise. The role itself is not stored: it applies exactly while the grant allows access.
  *
- * Who has a role this way may do the day's work, but nothing that decides who has power tomorrow. role_grants_permit()
- * lists what they may do: a new command is closed to them until it is named there. */
+ * The holder of a role grant may do routine work, but nothing that determines who has admin roles later.
+ * role_grants_permit() lists the allowed commands, so a new command is denied until it is added there. */
 #include "store/lookup/role_grants.h"
 
 #include "proto/model.h"
@@ -17,7 +17,7 @@
 #include "store/lookup/lock_lookup.h"
 #include "store/lookup/login_lookup.h"
 
-/* --- the list ----------------------------------------------------------------------------------------------------- */
+/* --- The list ----------------------------------------------------------------------------------------------------- */
 
 static uint32_t role_of(const struct store *store, uint32_t slot)
 {
@@ -29,7 +29,7 @@ static struct slice subject_at(const struct store *store, uint32_t i)
     return store_string(store, store_record(store, store->role_grants.slots[i])->subject);
 }
 
-/* The place of the first grant whose subject is not less than this one. */
+/* Returns the position of the first grant whose subject is not less than this one. */
 static uint32_t first_of(const struct store *store, struct slice subject)
 {
     uint32_t low = 0, high = store->role_grants.n;
@@ -111,9 +111,9 @@ uint32_t role_grants_roles(const struct store *store, struct slice principal, in
     return roles;
 }
 
-/* --- what their holders may not do -------------------------------------------------------------------------------- */
+/* --- Restrictions on holders of role grants ----------------------------------------------------------------------- */
 
-/* Bound to exactly one of the person's names: what an offboarding takes. */
+/* Returns the roles that are bound to exactly one of the person's names. An offboarding removes these. */
 static uint32_t own_roles_of(const struct store *store, struct slice name)
 {
     const struct slice person = accounts_person(store, name);
@@ -124,7 +124,7 @@ static uint32_t own_roles_of(const struct store *store, struct slice name)
     return roles;
 }
 
-/* Whether one of the person's names has a role grant, or has asked for one. */
+/* Returns true if one of the person's names has a role grant or has requested one. */
 static bool has_role_grant(const struct store *store, struct slice name)
 {
     const struct slice person = accounts_person(store, name);
@@ -135,8 +135,8 @@ static bool has_role_grant(const struct store *store, struct slice name)
     return has;
 }
 
-/* By any of the person's names, and by the groups in which they were seen last. Whether they are locked or not. */
-static uint32_t standing_power_of(const struct store *store, struct slice name)
+/* Returns the standing admin roles of all of the person's names and last known groups, even if the person is locked. */
+static uint32_t standing_admin_roles_of(const struct store *store, struct slice name)
 {
     const struct slice person = accounts_person(store, name);
     const struct object *at = NULL;
@@ -150,20 +150,21 @@ static uint32_t standing_power_of(const struct store *store, struct slice name)
     return roles & POWER_ROLES;
 }
 
-/* Whether lifting the lock of this name, or giving it an earlier end, could give power back. */
-static bool lock_holds_power(const struct store *store, struct slice name)
+/* Returns true if lifting or shortening the lock with this name could restore an admin role. */
+static bool lock_blocks_admin_role(const struct store *store, struct slice name)
 {
     const struct object *object = object_find(&store->objects, OBJECT_LOCK, name);
     struct lock lock;
     if (object == NULL || !lapse_is_ok(lock_decode(object->value, &lock, NULL)))
         return false;
     if (lock.kind == LOCK_SUBJECT)
-        return standing_power_of(store, lock.target) != 0 || has_role_grant(store, lock.target);
+        return standing_admin_roles_of(store, lock.target) != 0 || has_role_grant(store, lock.target);
     return lock.kind == LOCK_RESOURCE && power_overlaps(lock.target);
 }
 
-/* A deny rule for more than the roles may be what keeps somebody from them. */
-static bool decides_power(const struct policy *policy)
+/* Returns true if the policy affects admin roles. A deny rule for a wider pattern may be what denies a person those
+ * roles. */
+static bool affects_admin_roles(const struct policy *policy)
 {
     bool decides = false;
     for (uint32_t r = 0; policy != NULL && r < policy->n_rules; r++)
@@ -174,7 +175,7 @@ static bool decides_power(const struct policy *policy)
     return decides;
 }
 
-/* Whether the policy, which may be NULL, has exactly this rule. */
+/* Returns true if the policy, which may be NULL, has exactly this rule. */
 static bool has_rule(const struct policy *policy, const struct policy_rule *rule)
 {
     for (uint32_t i = 0; policy != NULL && i < policy->n_rules; i++) {
@@ -193,8 +194,8 @@ static bool has_rule(const struct policy *policy, const struct policy_rule *rule
     return false;
 }
 
-/* A policy stays when its author's role has ended. Nobody knows whether a pattern in it is the author, so whatever it
- * newly allows must take a second person. */
+/* A policy outlasts its author's role grant. It is unknown whether one of its patterns matches the author, so any
+ * access that it newly allows must require a second person. */
 static const char *find_obstacle_in_policy(const struct store *store, const struct command *command)
 {
     struct policy *policy = NULL, *was = NULL;
@@ -205,7 +206,7 @@ static const char *find_obstacle_in_policy(const struct store *store, const stru
         object_find(&store->objects, OBJECT_POLICY, policy != NULL ? policy->name : command->remove_policy.name);
     if (object != NULL)
         CHECK(lapse_is_ok(policy_decode(object->value, &was, NULL)));
-    if (decides_power(was) || decides_power(policy))
+    if (affects_admin_roles(was) || affects_admin_roles(policy))
         obstacle = "change a policy that allows or denies a role";
     for (uint32_t i = 0; obstacle == NULL && policy != NULL && i < policy->n_rules; i++)
         if ((policy->rules[i].automatic || policy->rules[i].self_approval) && !has_rule(was, &policy->rules[i]))
@@ -232,7 +233,7 @@ static bool names_role(const struct eligibility *eligibility)
     return false;
 }
 
-static bool changes_eligibility_for_power(const struct store *store, const struct command *command)
+static bool changes_admin_eligibility(const struct store *store, const struct command *command)
 {
     struct eligibility put = {.name = command_get_name(command)}, was = {0};
     if (command->type == COMMAND_PUT_ELIGIBILITY)
@@ -246,7 +247,7 @@ static bool changes_eligibility_for_power(const struct store *store, const struc
 #define LIFTS_LOCK "lift or change a lock that keeps somebody from a role"
 #define SHUTS_OUT "shut a standing operator out"
 
-/* What the command would do that takes a standing role; NULL: nothing. Its form has been checked. */
+/* Describes the part of the command that requires a standing role, or returns NULL. The command has been validated. */
 static const char *find_obstacle(const struct store *store, const struct command *command, uint32_t slot)
 {
     struct lock lock;
@@ -260,11 +261,11 @@ static const char *find_obstacle(const struct store *store, const struct command
     case COMMAND_TERMINATE_SESSION:
     case COMMAND_PREFER_LEADER:
     case COMMAND_RESOLVE_EXPOSURE:
-    case COMMAND_APPLY_CHANGES: /* each of its items is asked about */
+    case COMMAND_APPLY_CHANGES: /* Each item is checked separately. */
         return NULL;
     case COMMAND_CLOSE_REVIEW:
         return reviews_role(store, command->close_review.grant) ? "review how somebody took a role" : NULL;
-    case COMMAND_APPROVE: /* neither their own next term, nor that of who approves theirs */
+    case COMMAND_APPROVE: /* They may approve neither their own next role grant, nor that of their approver. */
         return role_of(store, slot) != 0 ? "approve a request for a role" : NULL;
     case COMMAND_SET_ROLES:
         return ((command->set_roles.roles | roles_bound(&store->roles, command->set_roles.member)) &
@@ -277,12 +278,12 @@ static const char *find_obstacle(const struct store *store, const struct command
     case COMMAND_PUT_ELIGIBILITY:
     case COMMAND_REMOVE_ELIGIBILITY:
     case COMMAND_CERTIFY_ELIGIBILITY:
-        return changes_eligibility_for_power(store, command) ? "change who is eligible for a role" : NULL;
+        return changes_admin_eligibility(store, command) ? "change who is eligible for a role" : NULL;
     case COMMAND_UNLOCK:
-        return lock_holds_power(store, command->unlock.name) ? LIFTS_LOCK : NULL;
+        return lock_blocks_admin_role(store, command->unlock.name) ? LIFTS_LOCK : NULL;
     case COMMAND_LOCK:
         CHECK(lapse_is_ok(lock_decode(command->lock.lock, &lock, NULL)));
-        if (lock_holds_power(store, lock_name(lock.kind, lock.target, name)))
+        if (lock_blocks_admin_role(store, lock_name(lock.kind, lock.target, name)))
             return LIFTS_LOCK;
         if (lock.kind != LOCK_SUBJECT)
             return NULL;
@@ -290,7 +291,7 @@ static const char *find_obstacle(const struct store *store, const struct command
         break;
     case COMMAND_OFFBOARD:
         subject = command->offboard.subject;
-        if ((standing_power_of(store, subject) & ROLE_OPERATOR) == 0 &&
+        if ((standing_admin_roles_of(store, subject) & ROLE_OPERATOR) == 0 &&
             (own_roles_of(store, subject) & ~(uint32_t)ROLE_REQUESTER) != 0)
             return "offboard somebody with another role than requester (lock them now)";
         break;
@@ -300,8 +301,8 @@ static const char *find_obstacle(const struct store *store, const struct command
     default:
         return "do this";
     }
-    return subject.len <= LIMIT_PRINCIPAL && (standing_power_of(store, subject) & ROLE_OPERATOR) != 0 ? SHUTS_OUT
-                                                                                                      : NULL;
+    return subject.len <= LIMIT_PRINCIPAL && (standing_admin_roles_of(store, subject) & ROLE_OPERATOR) != 0 ? SHUTS_OUT
+                                                                                                            : NULL;
 }
 
 lapse_result role_grants_permit(const struct store *store, const struct command *command, uint32_t slot,

@@ -5,7 +5,7 @@
 #include "store/lookup/role_expiry_lookup.h"
 #include "store/lookup/role_grants.h"
 
-/* Enforcement points and probers are bound by name: nobody gets these roles by a group. */
+/* The roles enforcer and prober are bound by name only, and are never obtained through a group. */
 static uint32_t roles_of_groups(const struct store *store, const struct login *login)
 {
     uint32_t roles = 0;
@@ -14,8 +14,8 @@ static uint32_t roles_of_groups(const struct store *store, const struct login *l
     return roles & ~(uint32_t)(ROLE_ENFORCER | ROLE_PROBER);
 }
 
-/* Binding by binding, for the moment between the end of a term and its ADVANCE. */
-static uint32_t power_in_force(const struct store *store, const struct principal *principal, int64_t now_ms)
+/* Evaluates each binding separately, for the interval between a binding's expiry and the ADVANCE that removes it. */
+static uint32_t admin_roles_in_force(const struct store *store, const struct principal *principal, int64_t now_ms)
 {
     uint32_t roles = 0;
     for (const struct role_entry *entry = store->roles.entries; entry < ARRAY_END(store->roles.entries, store->roles.n);
@@ -37,7 +37,7 @@ uint32_t store_standing_roles(const struct store *store, struct slice principal,
     if (due == NULL || due->due_ms > now_ms)
         return roles;
     const struct principal caller = {principal, found ? login_groups(&login) : (struct groups){0}};
-    return roles & (~POWER_ROLES | power_in_force(store, &caller, now_ms));
+    return roles & (~POWER_ROLES | admin_roles_in_force(store, &caller, now_ms));
 }
 
 uint32_t store_roles_at(const struct store *store, struct slice principal, struct slice key, int64_t now_ms,

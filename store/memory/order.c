@@ -44,7 +44,7 @@ uint32_t order_place(const struct order *order, bool (*is_before)(uint64_t value
     return chunk->first + low;
 }
 
-/* The last chunk that begins at `place` or before. */
+/* Returns the last chunk that begins at or before `place`. */
 static uint32_t chunk_of(const struct order *order, uint32_t place)
 {
     uint32_t low = 0, high = order->n_chunks;
@@ -104,7 +104,7 @@ void order_remove(struct order *order, uint32_t place)
     for (uint32_t later = i + 1; later < order->n_chunks; later++)
         order->chunks[later].first--;
     order->n--;
-    /* Neighbours that are nearly empty become one, so that the memory follows the number of values. */
+    /* Merge adjacent chunks that are nearly empty, so that memory usage stays proportional to the number of values. */
     if (i + 1 < order->n_chunks && chunk[0].n + chunk[1].n <= CHUNK_VALUES / 2)
         i++;
     else if (chunk->n > 0 && (i == 0 || chunk[-1].n + chunk[0].n > CHUNK_VALUES / 2))

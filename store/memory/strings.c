@@ -31,7 +31,7 @@ void strings_init(struct strings *strings, uint64_t seed)
 {
     memset(strings, 0, sizeof *strings);
     strings->seed = seed;
-    strings->n_chunks = 1; /* chunk 0 stays empty: no string has the id 0 */
+    strings->n_chunks = 1; /* Chunk 0 stays empty, so that no string has the ID 0. */
     strings->chunks_capacity = 16;
     strings->chunks = mem_calloc(strings->chunks_capacity, sizeof strings->chunks[0]);
     strings->about = mem_calloc(strings->chunks_capacity, sizeof strings->about[0]);
@@ -41,8 +41,8 @@ void strings_init(struct strings *strings, uint64_t seed)
         strings->classes[strings->n_classes++].cell_bytes = size;
         if (size >= STRING_BYTES_MAX + HEADER)
             break;
-        /* The sizes of cells: every four bytes up to 128, then in steps of about an eighth, so that little is lost at
-         * the end of each cell. */
+        /* Cell sizes grow by four bytes up to 128, and then by about one eighth, so that little space is wasted at the
+         * end of a cell. */
         uint32_t step = size < 128 ? STRING_UNIT : size / 8;
         size += (step + STRING_UNIT - 1) / STRING_UNIT * STRING_UNIT;
     }
@@ -144,7 +144,7 @@ static void drop_chunk(struct strings *strings, uint32_t chunk)
     strings->n_unused++;
 }
 
-/* The only open chunk of a class stays: the next string would need a new one at once. */
+/* Frees a cell. The only chunk of a class with free cells is kept, because the next string would need a new one. */
 static void give_cell(struct strings *strings, string_id id)
 {
     uint32_t chunk = id / STRING_CHUNK_UNITS;
@@ -204,7 +204,7 @@ string_id strings_intern(struct strings *strings, struct slice text)
     return id;
 }
 
-static void release(struct strings *strings, string_id id)
+static void free_string(struct strings *strings, string_id id)
 {
     table_remove(&strings->table, id, hash_item(strings, id));
     give_cell(strings, id);
@@ -223,7 +223,7 @@ void strings_unref(struct strings *strings, string_id id)
         strings->queue[strings->queue_len++] = id;
         string_cell(strings->chunks, id)->queued = 1;
     } else {
-        release(strings, id);
+        free_string(strings, id);
     }
 }
 
@@ -246,7 +246,7 @@ void strings_drain(struct strings *strings, uint32_t max)
         struct string_cell *cell = string_cell(strings->chunks, id);
         cell->queued = 0;
         if (cell->refs == 0)
-            release(strings, id);
+            free_string(strings, id);
     }
     if (strings->queue_len == 0 && strings->queue_capacity > 0) {
         free(strings->queue);

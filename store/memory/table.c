@@ -12,7 +12,7 @@ static uint32_t *bucket_at(const struct table *table, uint32_t bucket)
     return &table->segments[bucket / TABLE_SEGMENT][bucket % TABLE_SEGMENT];
 }
 
-/* Buckets behind the split point still use one bit less of the hash. */
+/* Buckets after the split point still use one bit less of the hash. */
 static uint32_t bucket_of(const struct table *table, uint64_t hash)
 {
     uint32_t bucket = (uint32_t)hash & (table->low * 2 - 1);
@@ -77,8 +77,8 @@ void table_path_step(struct table_path *path)
     prefetch_item(path->table, path->item);
 }
 
-/* Distributes the items of one bucket over it and the new one. */
-static void split(struct table *table)
+/* Redistributes the items of one bucket between it and a new bucket. */
+static void split_bucket(struct table *table)
 {
     uint32_t new_bucket = table->n_buckets, old_bucket = new_bucket - table->low;
     uint32_t item = *bucket_at(table, old_bucket);
@@ -91,7 +91,7 @@ static void split(struct table *table)
         *head = item;
         item = rest;
     }
-    /* The next one to be split, a few inserts from now. */
+    /* Prefetch the bucket that will be split next, a few inserts from now. */
     prefetch_item(table, *bucket_at(table, table->n_buckets - table->low));
 }
 
@@ -102,7 +102,7 @@ void table_insert(struct table *table, uint32_t item, uint64_t hash)
     *head = item;
     table->n_items++;
     if (table->n_items / ITEMS_PER_BUCKET > table->n_buckets)
-        split(table);
+        split_bucket(table);
 }
 
 void table_remove(struct table *table, uint32_t item, uint64_t hash)

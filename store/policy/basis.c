@@ -1,12 +1,12 @@
-/* Whether a grant still has a basis.
+/* Determines whether a grant still has a basis.
  *
- *   the requester has the role? ----------------------------------------------- no --> lost
- *   the groups that it remembers are there, and an eligibility if it needed one?
- *       no --> a rule allows it today, by other groups or another eligibility? -- no --> lost
- *   a newer version of its policy says revoke_disallowed, and doesn't allow it? --- yes -> lost
+ *   Does the requester have the role? ------------------------------------------------ no --> lost
+ *   Do the recorded groups still apply, and an eligibility if one was required?
+ *       no --> Does a rule allow it now, through other groups or another eligibility? - no --> lost
+ *   Does a newer policy version set revoke_disallowed, and disallow the grant? ------- yes --> lost
  *
- * So a policy's change by itself ends nothing unless it says so. Locks don't count here: they are lifted, and grants
- * stay. */
+ * A policy change alone therefore revokes nothing unless it sets revoke_disallowed. Locks are ignored here, because
+ * grants remain when a lock is lifted. */
 #include "store/policy/basis.h"
 
 #include <stdio.h>
@@ -21,7 +21,8 @@
 
 #define WHOLE(text) (int)(text).len, (const char *)(text).data
 
-/* Whether the person has an account that no issuer has confirmed yet, as after `lapse account move`. */
+/* Returns true if the person has an account that no issuer has confirmed yet, for example after `lapse account
+ * move`. */
 static bool awaits_login(const struct store *store, struct slice name)
 {
     const struct object *object = NULL;
@@ -33,12 +34,13 @@ static bool awaits_login(const struct store *store, struct slice name)
     return false;
 }
 
-/* Somebody is in a group while any of their accounts says so. Unknown groups are not left
- * (docs/design/identity.md#groups); but who has no account any more has left those that it told, and groups for which
- * several accounts together have no room uphold nothing. */
-static struct principal as_known(const struct store *store, struct slice name, struct login *room)
+/* Returns the principal with the groups that can support its grants. A person is in a group while any of their accounts
+ * lists it. Unknown groups do not count as left (docs/design/identity.md#groups), with two exceptions. A person without
+ * any account has left the groups that the account reported. Groups that exceed the capacity when several accounts are
+ * combined support no grant. */
+static struct principal as_known(const struct store *store, struct slice name, struct login *login_buf)
 {
-    struct principal principal = {name, groups_not_left(store, name, room)};
+    struct principal principal = {name, groups_not_left(store, name, login_buf)};
     principal.groups.past = 0;
     principal.groups.unknown = principal.groups.unknown && principal.groups.n == 0 && awaits_login(store, name);
     return principal;
@@ -59,7 +61,7 @@ static bool may_request(const struct store *store, struct slice member)
     return (store_roles_bound(store, member) & ROLE_REQUESTER) != 0;
 }
 
-/* The first of the groups that has the role requester; empty: none has. */
+/* Returns the first group that has the role requester, or an empty slice. */
 static struct slice group_with_role(const struct store *store, const struct groups *groups)
 {
     for (uint32_t i = 0; i < groups->n; i++)
@@ -68,9 +70,9 @@ static struct slice group_with_role(const struct store *store, const struct grou
     return (struct slice){0};
 }
 
-/* --- at the request ----------------------------------------------------------------------------------------------- */
+/* --- At the time of the request ----------------------------------------------------------------------------------- */
 
-/* The first group by which the patterns take somebody in; empty when their name is enough. */
+/* Returns the first group through which the patterns match the principal, or an empty slice if its name matches. */
 static struct slice group_in(const struct policy_patterns *patterns, struct slice name, const struct groups *groups)
 {
     struct slice found = {0};
@@ -84,7 +86,7 @@ static struct slice group_in(const struct policy_patterns *patterns, struct slic
     return found;
 }
 
-static bool takes_in(const struct policy_patterns *patterns, const struct principal *principal)
+static bool patterns_match(const struct policy_patterns *patterns, const struct principal *principal)
 {
     for (uint32_t i = 0; i < patterns->n; i++)
         if (principal_is_in(patterns->items[i], principal))
@@ -92,8 +94,8 @@ static bool takes_in(const struct policy_patterns *patterns, const struct princi
     return false;
 }
 
-/* Whether one of the person's accounts has exactly these sure groups, as it does after each login and renewal. Requests
- * ask this, so the accounts aren't validated again. */
+/* Returns true if one of the person's accounts has exactly these current groups, as it does after each login and
+ * renewal. This runs for requests, so the accounts are not validated again. */
 static bool are_current(const struct store *store, struct slice name, const struct groups *groups)
 {
     const struct object *object = NULL;
@@ -108,7 +110,8 @@ static bool are_current(const struct store *store, struct slice name, const stru
     return false;
 }
 
-/* An older login keeps its groups until it is renewed: it must not get back what a newer one has ended. */
+/* An older login keeps its groups until it is renewed. It must not regain access that was revoked because of a newer
+ * login. */
 static lapse_result check_login(struct apply *apply, const struct grant *terms, const struct groups *groups)
 {
     struct basis_loss loss;
@@ -141,7 +144,7 @@ lapse_result basis_fill(struct apply *apply, const struct policy_rule *rule, con
     }
     if (rule != NULL) {
         const struct principal subject = {terms->subject, request->subject_groups};
-        bool delegated = request->passes_on && takes_in(&rule->delegates, &subject);
+        bool delegated = request->passes_on && patterns_match(&rule->delegates, &subject);
         basis->group = group_in(&rule->requesters, request->requester, &request->groups);
         basis->subject_group = group_in(delegated ? &rule->delegates : &rule->subjects, subject.name, &subject.groups);
         basis->eligibility = apply->eligibility;
@@ -152,7 +155,7 @@ lapse_result basis_fill(struct apply *apply, const struct policy_rule *rule, con
     return may_need_group && groups.n > groups.past ? check_login(apply, terms, &groups) : lapse_ok();
 }
 
-/* --- later -------------------------------------------------------------------------------------------------------- */
+/* --- Re-evaluation ------------------------------------------------------------------------------------------------ */
 
 void basis_name_cause(struct basis_loss *loss, const char *kind, struct slice name)
 {
@@ -163,7 +166,7 @@ void basis_name_cause(struct basis_loss *loss, const char *kind, struct slice na
                        (unsigned long long)hash_chain_text(0, name));
 }
 
-/* A mistyped claim takes all groups from everybody: that is one cause, whichever groups they were. */
+/* A mistyped claim removes all groups from all people. That counts as one cause, regardless of the groups. */
 static void lose_group(struct basis_loss *loss, const struct principal *principal, struct slice group)
 {
     const size_t prefix = strlen(GROUP_PREFIX) < group.len ? strlen(GROUP_PREFIX) : 0;
@@ -246,10 +249,10 @@ bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t
     if (replaced == NULL && (exempt || (by_name && may_request(store, grant->requester))))
         return false;
 
-    struct login rooms[2];
-    const struct principal requester = as_known(store, grant->requester, &rooms[0]);
+    struct login login_bufs[2];
+    const struct principal requester = as_known(store, grant->requester, &login_bufs[0]);
     const struct principal subject =
-        slice_equal(grant->subject, grant->requester) ? requester : as_known(store, grant->subject, &rooms[1]);
+        slice_equal(grant->subject, grant->requester) ? requester : as_known(store, grant->subject, &login_bufs[1]);
     const struct policy_request request = {.requester = grant->requester,
                                            .terms = grant,
                                            .now_ms = grant->requested_ms,
@@ -271,7 +274,8 @@ bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t
     if (from <= BASIS_RULE && !exempt && !intact && !policies_keep(store, &request, cost))
         return true;
 
-    /* Groups count here only if the grant still stands on its own: a policy that mistypes one takes it away. */
+    /* Groups are evaluated here only if the grant's basis is otherwise intact. A policy that mistypes a group then
+     * revokes the grant. */
     if (replaced == NULL ||
         (exempt || !intact ? policy_still_allows(replaced, grant) : policy_keeps(&replaced, 1, &request, NULL, false)))
         return false;

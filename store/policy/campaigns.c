@@ -1,13 +1,15 @@
-/* Campaigns: until a certain day, those who answer for access are asked which eligibilities, and which
- * standing roles with power (role_expiry.c), are still needed.
+/* Campaigns. Before a deadline, the people responsible for access must certify which eligibilities and standing admin
+ * roles (role_expiry.c) are still needed.
  *
- *   START: counts what lies in its scope       CERTIFY (eligibility.c): keeps one       CLOSE: keeps the rest
+ *   START_CAMPAIGN        counts the items in its scope
+ *   CERTIFY_ELIGIBILITY   keeps one item (eligibility.c)
+ *   CLOSE_CAMPAIGN        keeps all remaining items
+ *   deadline              each step of ADVANCE removes one item that is in the scope and has a lower revision than
+ *                         the campaign; then the campaign ends
  *
- *   due: with each ADVANCE one eligibility lapses that lies in the scope and is older than the campaign (its revision is
- *        lower); then the campaign ends
- *
- * A certification, like a new PUT, gives an eligibility a later revision than the campaign's. So no eligibility can
- * become one that lapses while the steps go by, and the state needn't say how far they have come. */
+ * A certification, like a new PUT_ELIGIBILITY, gives an eligibility a higher revision than the campaign's. No
+ * eligibility can therefore become due for removal between the steps, and the replicated state need not record their
+ * progress. */
 #include "store/policy/campaigns.h"
 
 #include "store/lookup/campaign_lookup.h"
@@ -17,7 +19,7 @@
 #include "store/policy/limits.h"
 #include "store/policy/role_expiry.h"
 
-/* The object that the campaign is kept as; its bytes lie in store->scratch. */
+/* Returns the campaign's object, encoded into store->scratch. */
 static struct object object_of(struct store *store, const struct campaign *campaign)
 {
     buf_clear(&store->scratch);
@@ -29,7 +31,7 @@ static struct object object_of(struct store *store, const struct campaign *campa
                            .due_ms = campaign->due_ms};
 }
 
-/* --- commands ----------------------------------------------------------------------------------------------------- */
+/* --- Commands ----------------------------------------------------------------------------------------------------- */
 
 static lapse_result check_start(struct apply *apply, const struct campaign *campaign)
 {
@@ -58,8 +60,8 @@ static uint32_t count_items(const struct store *store, const struct campaign *ca
         items += campaign_takes(campaign, &eligibility);
     }
     for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_ROLE_EXPIRY, i)) != NULL; i++) {
-        const struct eligibility term = role_expiry_as_eligibility(object);
-        items += campaign_takes(campaign, &term);
+        const struct eligibility expiry = role_expiry_as_eligibility(object);
+        items += campaign_takes(campaign, &expiry);
     }
     return items;
 }
@@ -106,11 +108,11 @@ lapse_result campaign_close(struct apply *apply)
     return lapse_ok();
 }
 
-/* --- its end ------------------------------------------------------------------------------------------------------ */
+/* --- The deadline ------------------------------------------------------------------------------------------------- */
 
-/* The next eligibility that lapses, from where the last step has stopped; NULL: none is left. From the last name to the
- * first, since removing at the end of the table moves little. */
-static const struct object *next_to_lapse(struct store *store, const struct campaign *campaign)
+/* Returns the next uncertified eligibility after the previous step's position, or NULL. The scan runs in descending
+ * name order, because removing from the end of the table moves few elements. */
+static const struct object *next_uncertified(struct store *store, const struct campaign *campaign)
 {
     const struct object_table *objects = &store->objects;
     struct campaign_progress *progress = eligibility_index_progress(store);
@@ -131,32 +133,33 @@ static const struct object *next_to_lapse(struct store *store, const struct camp
     return NULL;
 }
 
-/* The next term that lapses, or is kept as the last way in; NULL: none is left. */
-static const struct object *next_term(const struct store *store, const struct campaign *campaign)
+/* Returns the next uncertified role binding, or NULL. It will expire, unless it is kept as the last operator. */
+static const struct object *next_uncertified_binding(const struct store *store, const struct campaign *campaign)
 {
     for (uint32_t i = store->objects.kinds[OBJECT_ROLE_EXPIRY].n; i > 0; i--) {
         const struct object *object = object_at(&store->objects, OBJECT_ROLE_EXPIRY, i - 1);
-        const struct eligibility term = role_expiry_as_eligibility(object);
-        if (campaigns_covers(campaign, &term))
+        const struct eligibility expiry = role_expiry_as_eligibility(object);
+        if (campaigns_covers(campaign, &expiry))
             return object;
     }
     return NULL;
 }
 
-/* One step. The campaign's due_ms stays, so it is due first until no eligibility and no term is left. */
-static void due(struct apply *apply, const struct object *object)
+/* Performs one step. The campaign's due_ms does not change, so it stays due first until no eligibility or role binding
+ * is left. */
+static void advance_campaign(struct apply *apply, const struct object *object)
 {
     struct store *store = apply->store;
     struct campaign campaign = campaigns_read(object);
-    const struct object *eligibility = next_to_lapse(store, &campaign);
-    const struct object *term = eligibility == NULL ? next_term(store, &campaign) : NULL;
-    if (eligibility == NULL && term == NULL) {
+    const struct object *eligibility = next_uncertified(store, &campaign);
+    const struct object *expiry = eligibility == NULL ? next_uncertified_binding(store, &campaign) : NULL;
+    if (eligibility == NULL && expiry == NULL) {
         end_campaign(apply, object, (struct slice){0});
         return;
     }
     if (eligibility != NULL)
         eligibility_end(apply, eligibility, "NOT_CERTIFIED", (struct slice){0});
-    campaign.uncertified += eligibility != NULL || role_expiry_end(apply, term, "NOT_CERTIFIED");
+    campaign.uncertified += eligibility != NULL || role_expiry_end(apply, expiry, "NOT_CERTIFIED");
     if (campaign.items <
         campaign.uncertified) /* A binding can gain a role in the campaign's scope after it has started. */
         campaign.items = campaign.uncertified;
@@ -164,7 +167,7 @@ static void due(struct apply *apply, const struct object *object)
     objects_write(store, &counted);
 }
 
-static const char *check(const struct store *store, const struct object *object)
+static const char *check_campaign(const struct store *store, const struct object *object)
 {
     struct campaign campaign;
     if (!lapse_is_ok(campaign_decode(object->value, true, &campaign, NULL)) ||
@@ -173,4 +176,4 @@ static const char *check(const struct store *store, const struct object *object)
     return campaign.revision > store->revision ? "a campaign from the future" : NULL;
 }
 
-const struct object_module campaign_module = {.check = check, .due = due};
+const struct object_module campaign_module = {.check = check_campaign, .due = advance_campaign};

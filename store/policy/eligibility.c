@@ -1,11 +1,12 @@
-/* Eligibility: a standing permission to *request*, with an end of its own. A rule that says `eligibility` asks for
- * one.
+/* An eligibility is a standing permission to request access, with its own expiry. A rule that sets `eligibility`
+ * requires one.
  *
- *   PUT --> there --> CERTIFY: another end      it ends: REMOVED, EXPIRED, NOT_CERTIFIED (campaigns.c), OFFBOARDED
+ *   PUT_ELIGIBILITY --> stored --CERTIFY_ELIGIBILITY--> new expiry
+ *                         '--> REMOVED, EXPIRED, NOT_CERTIFIED (campaigns.c) or OFFBOARDED
  *
- * Nobody prolongs their own eligibility, neither by CERTIFY nor by putting another in its place. Nobody makes
- * themselves eligible: a prefix may match the operator who put it, but they can't use it until somebody else has
- * certified it. It ends at its time, also while its ADVANCE is still to come. */
+ * Operators cannot extend their own eligibility, either by certifying it or by replacing it. They also cannot make
+ * themselves eligible. A prefix may match the operator who stored it, but that operator cannot use it until another
+ * operator has certified it. An eligibility expires on time, even if ADVANCE has not removed it yet. */
 #include "store/policy/eligibility.h"
 
 #include <stdlib.h>
@@ -18,7 +19,7 @@
 #include "store/lookup/groups.h"
 #include "store/policy/limits.h"
 
-/* The object for an eligibility; its bytes lie in store->scratch. */
+/* Returns the eligibility's object, encoded into store->scratch. */
 static struct object object_of(struct store *store, const struct eligibility *eligibility)
 {
     buf_clear(&store->scratch);
@@ -30,12 +31,12 @@ static struct object object_of(struct store *store, const struct eligibility *el
                            .due_ms = eligibility->expires_ms};
 }
 
-static bool is_over(const struct store *store, const struct eligibility *eligibility, int64_t now_ms)
+static bool is_expired(const struct store *store, const struct eligibility *eligibility, int64_t now_ms)
 {
     return now_ms >= eligibility->expires_ms || campaigns_have_ended(store, eligibility, now_ms);
 }
 
-/* --- form --------------------------------------------------------------------------------------------------------- */
+/* --- Validation --------------------------------------------------------------------------------------------------- */
 
 lapse_result eligibility_validate(const struct command *command, struct lapse_error *error)
 {
@@ -55,9 +56,9 @@ lapse_result eligibility_validate(const struct command *command, struct lapse_er
     }
 }
 
-/* --- commands ----------------------------------------------------------------------------------------------------- */
+/* --- Commands ----------------------------------------------------------------------------------------------------- */
 
-static lapse_result check_end(struct apply *apply, int64_t expires_ms)
+static lapse_result check_expiry(struct apply *apply, int64_t expires_ms)
 {
     if (expires_ms <= apply->now_ms)
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "expires_ms has passed already; name a later end");
@@ -84,7 +85,7 @@ static bool is_prefix(struct slice member)
     return member.data[member.len - 1] == '*';
 }
 
-static lapse_result check_room(struct apply *apply, const struct eligibility *eligibility, bool replaces)
+static lapse_result check_capacity(struct apply *apply, const struct eligibility *eligibility, bool replaces)
 {
     const struct store *store = apply->store;
     struct usage_count count = {eligibility->member, eligibility->name, 0};
@@ -118,7 +119,7 @@ bool eligibility_is_own(const struct apply *apply, struct slice member)
     return own;
 }
 
-/* `was`: the eligibility that this one replaces; NULL: none. */
+/* `was` is the eligibility that this one replaces, or NULL. */
 static lapse_result check_own(struct apply *apply, const struct eligibility *eligibility, const struct eligibility *was)
 {
     if (!is_prefix(eligibility->member) && accounts_same(apply->store, eligibility->member, apply->command->principal))
@@ -138,15 +139,15 @@ static lapse_result check_put(struct apply *apply, const struct eligibility *eli
     struct eligibility was;
     if (object != NULL)
         was = eligibility_of(object);
-    lapse_result result = check_end(apply, eligibility->expires_ms);
+    lapse_result result = check_expiry(apply, eligibility->expires_ms);
     if (lapse_is_ok(result))
         result = check_own(apply, eligibility, object != NULL ? &was : NULL);
     if (lapse_is_ok(result))
-        result = check_room(apply, eligibility, object != NULL);
+        result = check_capacity(apply, eligibility, object != NULL);
     return result;
 }
 
-static lapse_result put(struct apply *apply)
+static lapse_result put_one(struct apply *apply)
 {
     struct store *store = apply->store;
     struct eligibility eligibility;
@@ -170,8 +171,8 @@ static lapse_result put(struct apply *apply)
     return lapse_ok();
 }
 
-/* The eligibility that the command names, if it hasn't ended. */
-static lapse_result find(struct apply *apply, const struct object **out)
+/* Finds the eligibility that the command names. Fails if it has expired. */
+static lapse_result find_eligibility(struct apply *apply, const struct object **out)
 {
     const struct object *object =
         object_find(&apply->store->objects, OBJECT_ELIGIBILITY, command_get_name(apply->command));
@@ -179,21 +180,21 @@ static lapse_result find(struct apply *apply, const struct object **out)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
                           "no eligibility of this name; look at the list of eligibilities");
     const struct eligibility eligibility = eligibility_of(object);
-    if (is_over(apply->store, &eligibility, apply->now_ms))
+    if (is_expired(apply->store, &eligibility, apply->now_ms))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "this eligibility has ended; put a new one");
     *out = object;
     return lapse_ok();
 }
 
-static lapse_result certify(struct apply *apply)
+static lapse_result certify_one(struct apply *apply)
 {
     struct store *store = apply->store;
     const struct command *command = apply->command;
     const struct object *object;
     int64_t expires_ms = time_of_caller(command->certify_eligibility.expires_ms, apply->now_ms);
-    lapse_result result = find(apply, &object);
+    lapse_result result = find_eligibility(apply, &object);
     if (lapse_is_ok(result))
-        result = check_end(apply, expires_ms);
+        result = check_expiry(apply, expires_ms);
     if (!lapse_is_ok(result))
         return result;
     struct eligibility eligibility = eligibility_of(object);
@@ -228,7 +229,7 @@ void eligibility_end(struct apply *apply, const struct object *object, const cha
 static lapse_result remove_one(struct apply *apply)
 {
     const struct object *object;
-    lapse_result result = find(apply, &object);
+    lapse_result result = find_eligibility(apply, &object);
     if (apply_acts(apply, result))
         eligibility_end(apply, object, "REMOVED", apply->command->remove_eligibility.reason);
     return result;
@@ -238,16 +239,16 @@ lapse_result eligibility_apply(struct apply *apply)
 {
     switch (apply->command->type) {
     case COMMAND_PUT_ELIGIBILITY:
-        return put(apply);
+        return put_one(apply);
     case COMMAND_REMOVE_ELIGIBILITY:
         return remove_one(apply);
     default:
         CHECK(apply->command->type == COMMAND_CERTIFY_ELIGIBILITY);
-        return certify(apply);
+        return certify_one(apply);
     }
 }
 
-/* --- what others ask ---------------------------------------------------------------------------------------------- */
+/* --- Queries from other modules ----------------------------------------------------------------------------------- */
 
 struct wanted {
     const struct store *store;
@@ -258,14 +259,14 @@ struct wanted {
     uint32_t looked;
 };
 
-/* Whether this principal was the last to put or certify it. */
+/* Returns true if this principal was the last to store or certify the eligibility. */
 static bool is_by(const struct store *store, const struct eligibility *eligibility, struct slice principal)
 {
     return accounts_same(store, eligibility->certified_ms > 0 ? eligibility->certified_by : eligibility->put_by,
                          principal);
 }
 
-/* As in a policy's rule, a pattern never stands for a role. */
+/* As in a policy rule, a pattern never matches an admin role. The eligibility must name the role exactly. */
 static bool names_resource(const struct eligibility *eligibility, struct slice resource)
 {
     bool named = power_role_of(resource) == 0;
@@ -274,8 +275,8 @@ static bool names_resource(const struct eligibility *eligibility, struct slice r
     return named;
 }
 
-/* Of several, the first by name: all nodes must count the use of the same one. */
-static void consider(void *arg, const struct object *object, const struct eligibility *eligibility)
+/* Selects the first match in name order, because all nodes must record the use of the same eligibility. */
+static void consider_eligibility(void *arg, const struct object *object, const struct eligibility *eligibility)
 {
     struct wanted *wanted = arg;
     const struct grant *terms = wanted->terms;
@@ -284,7 +285,7 @@ static void consider(void *arg, const struct object *object, const struct eligib
         return;
     if (eligibility_covers(eligibility, terms->resource, terms->actions, terms->n_actions) &&
         names_resource(eligibility, terms->resource) && !is_by(wanted->store, eligibility, wanted->requester) &&
-        !is_over(wanted->store, eligibility, wanted->now_ms))
+        !is_expired(wanted->store, eligibility, wanted->now_ms))
         wanted->best = object;
 }
 
@@ -292,9 +293,9 @@ struct slice eligibility_find(const struct store *store, const struct principal 
                               int64_t now_ms, uint32_t *looked)
 {
     struct wanted wanted = {store, requester->name, terms, now_ms, NULL, 0};
-    eligibility_each_of(store, requester->name, consider, &wanted);
+    eligibility_each_of(store, requester->name, consider_eligibility, &wanted);
     for (uint32_t i = 0; i < requester->groups.n - requester->groups.past; i++)
-        eligibility_each_of(store, requester->groups.names[i], consider, &wanted);
+        eligibility_each_of(store, requester->groups.names[i], consider_eligibility, &wanted);
     if (looked != NULL)
         *looked += wanted.looked;
     return wanted.best == NULL ? (struct slice){0} : wanted.best->name;
@@ -318,8 +319,8 @@ struct collection {
     uint32_t n, capacity;
 };
 
-/* A prefix may match others, too: it stays. */
-static void collect(void *arg, const struct object *object, const struct eligibility *eligibility)
+/* Collects exact matches only. A prefix may match other principals too, so it is kept. */
+static void collect_eligibility(void *arg, const struct object *object, const struct eligibility *eligibility)
 {
     struct collection *collection = arg;
     if (!slice_equal(eligibility->member, collection->principal))
@@ -337,7 +338,7 @@ static int compare_names(const void *a, const void *b)
 uint32_t eligibility_remove_all(struct apply *apply, struct slice principal)
 {
     struct collection collection = {.principal = principal};
-    eligibility_each_of(apply->store, principal, collect, &collection);
+    eligibility_each_of(apply->store, principal, collect_eligibility, &collection);
     if (collection.n > 0)
         qsort(collection.objects, collection.n, sizeof collection.objects[0], compare_names);
     for (uint32_t i = 0; i < collection.n; i++)
@@ -346,9 +347,9 @@ uint32_t eligibility_remove_all(struct apply *apply, struct slice principal)
     return collection.n;
 }
 
-/* --- its module --------------------------------------------------------------------------------------------------- */
+/* --- The object module -------------------------------------------------------------------------------------------- */
 
-static const char *check(const struct store *store, const struct object *object)
+static const char *check_eligibility(const struct store *store, const struct object *object)
 {
     struct eligibility eligibility;
     if (!lapse_is_ok(eligibility_decode(object->value, true, &eligibility, NULL)) ||
@@ -357,9 +358,9 @@ static const char *check(const struct store *store, const struct object *object)
     return eligibility.revision > store->revision ? "an eligibility from the future" : NULL;
 }
 
-static void due(struct apply *apply, const struct object *object)
+static void expire_eligibility(struct apply *apply, const struct object *object)
 {
     eligibility_end(apply, object, "EXPIRED", (struct slice){0});
 }
 
-const struct object_module eligibility_module = {.check = check, .due = due};
+const struct object_module eligibility_module = {.check = check_eligibility, .due = expire_eligibility};

@@ -1,10 +1,10 @@
-/* Policies in the store: as objects they are bytes; the index has them decoded, in the order in which they decide.
+/* Stores policies. Their objects contain the encoded form, and the index has them decoded, in evaluation order.
  *
  *   APPLY_POLICY --> object (version = its event's revision) --> store/lookup/policy_index.h
- *   REQUEST      --> policies_decide(): policy_decide() over the index, with what this store knows of the subject
+ *   REQUEST      --> policies_decide(): policy_decide() over the index, with the store's data about the subject
  *
- * A version is the revision of the event that made it. So no version of a name ever comes back, whatever was removed in
- * between, and a grant's version leads to its event in the audit log. */
+ * A version is the revision of the event that created it. A version is therefore never reused, even if the policy was
+ * removed in between, and a grant's policy version identifies that event in the audit log. */
 #include "store/policy/policies.h"
 
 #include "proto/grant/identifiers.h"
@@ -19,7 +19,7 @@ static uint32_t rules_in_all(const struct store *store)
     return store->policies == NULL ? 0 : store->policies->n_rules;
 }
 
-/* --- objects of a snapshot ---------------------------------------------------------------------------------------- */
+/* --- Validating objects in a snapshot ----------------------------------------------------------------------------- */
 
 static const char *check_decoded(const struct store *store, const struct object *object, const struct policy *policy)
 {
@@ -31,7 +31,7 @@ static const char *check_decoded(const struct store *store, const struct object 
     return policy->n_rules > LIMIT_POLICY_RULES - rules_in_all(store) ? "too many rules" : NULL;
 }
 
-static const char *check(const struct store *store, const struct object *object)
+static const char *check_policy(const struct store *store, const struct object *object)
 {
     struct policy *policy;
     if (!lapse_is_ok(policy_decode(object->value, &policy, NULL)))
@@ -41,7 +41,7 @@ static const char *check(const struct store *store, const struct object *object)
     return why;
 }
 
-const struct object_module policy_module = {.check = check};
+const struct object_module policy_module = {.check = check_policy};
 
 /* --- APPLY_POLICY, REMOVE_POLICY ---------------------------------------------------------------------------------- */
 
@@ -76,7 +76,7 @@ static lapse_result check_version(struct apply *apply, const struct policy *was)
                       (unsigned long long)was->version, (unsigned long long)expected);
 }
 
-static lapse_result check_room(struct apply *apply, const struct policy *was, const struct policy *policy)
+static lapse_result check_capacity(struct apply *apply, const struct policy *was, const struct policy *policy)
 {
     const struct store *store = apply->store;
     uint32_t others = rules_in_all(store) - (was == NULL ? 0 : was->n_rules);
@@ -90,8 +90,8 @@ static lapse_result check_room(struct apply *apply, const struct policy *was, co
     return lapse_ok();
 }
 
-/* The policy's bytes as they would be kept. */
-static lapse_result encode(struct apply *apply, const struct policy *policy, struct buf *bytes)
+/* Encodes the policy as it would be stored. */
+static lapse_result encode_policy(struct apply *apply, const struct policy *policy, struct buf *bytes)
 {
     buf_init(bytes, LIMIT_OBJECT_BYTES);
     if (lapse_is_ok(policy_encode(policy, bytes)))
@@ -100,7 +100,8 @@ static lapse_result encode(struct apply *apply, const struct policy *policy, str
                       LIMIT_OBJECT_BYTES);
 }
 
-/* Applying the same policy again changes nothing: so it can be applied with each run from a repository. */
+/* Sets `*same` if the stored policy is identical. Applying it again changes nothing, so a repository can apply it in
+ * every run. */
 static lapse_result is_applied(struct apply *apply, const struct policy *was, const struct policy *policy, bool *same)
 {
     struct policy as_was = *policy;
@@ -109,14 +110,14 @@ static lapse_result is_applied(struct apply *apply, const struct policy *was, co
     as_was.revision = was->revision;
     as_was.applied_by = was->applied_by;
     as_was.applied_ms = was->applied_ms;
-    lapse_result result = encode(apply, &as_was, &bytes);
+    lapse_result result = encode_policy(apply, &as_was, &bytes);
     const struct object *object = object_find(&apply->store->objects, OBJECT_POLICY, policy->name);
     *same = lapse_is_ok(result) && slice_equal(buf_slice(&bytes), object->value);
     buf_free(&bytes);
     return result;
 }
 
-static lapse_result tell_unchanged(struct apply *apply, const struct policy *was)
+static lapse_result report_unchanged(struct apply *apply, const struct policy *was)
 {
     apply->outcome->repeated = true;
     apply->outcome->revision = was->revision;
@@ -129,8 +130,9 @@ static struct store_filter filter_of(const struct policy *policy)
     return (struct store_filter){.policy = policy->name};
 }
 
-/* Whether one command can tell that the policy's new version hits no more people than may lose access at once. */
-static bool hits_few(const struct apply *apply, const struct index_list *list)
+/* Returns true if one command can determine that the policy's new version affects no more people than may lose access
+ * without confirmation. */
+static bool affects_few(const struct apply *apply, const struct index_list *list)
 {
     const struct store *store = apply->store;
     string_id subjects[LIMIT_BULK_REVOCATION_JUDGED];
@@ -147,12 +149,12 @@ static bool hits_few(const struct apply *apply, const struct index_list *list)
     return n <= store_lifecycle(store).movers_max;
 }
 
-/* Revokes the grants under earlier versions that this one no longer allows. If those of many people may be among them,
- * that is left to movers.c, which counts first. */
+/* Revokes the grants under earlier versions that this version no longer allows. If many people may be affected,
+ * movers.c does this instead, and counts them first. */
 static void revoke_disallowed(struct apply *apply, const struct policy *policy)
 {
     const struct index_list *list = index_find(apply->store, INDEX_POLICY, policy->name);
-    if (!policy->revoke_disallowed || list == NULL || !hits_few(apply, list))
+    if (!policy->revoke_disallowed || list == NULL || !affects_few(apply, list))
         return;
     const struct bulk_revocation bulk_revocation = {.filter = filter_of(policy),
                                                     .by = apply->command->principal,
@@ -176,16 +178,16 @@ uint64_t policies_revoke_disallowed(struct apply *apply, struct slice name, uint
 static lapse_result check_apply(struct apply *apply, const struct policy *was, const struct policy *policy)
 {
     lapse_result result = check_version(apply, was);
-    return lapse_is_ok(result) ? check_room(apply, was, policy) : result;
+    return lapse_is_ok(result) ? check_capacity(apply, was, policy) : result;
 }
 
-static lapse_result put(struct apply *apply, struct policy *policy)
+static lapse_result store_policy(struct apply *apply, struct policy *policy)
 {
     struct buf bytes;
     policy->version = policy->revision = apply->store->revision + 1;
     policy->applied_by = apply->command->principal;
     policy->applied_ms = apply->now_ms;
-    lapse_result result = encode(apply, policy, &bytes);
+    lapse_result result = encode_policy(apply, policy, &bytes);
     if (apply_acts(apply, result)) {
         objects_publish(apply, STORE_EVENT_POLICY_APPLIED,
                         &(struct object){.kind = OBJECT_POLICY, .name = policy->name, .value = buf_slice(&bytes)});
@@ -209,12 +211,12 @@ static lapse_result apply_policy(struct apply *apply)
     if (lapse_is_ok(result) && was != NULL)
         result = is_applied(apply, was, policy, &same);
     if (lapse_is_ok(result))
-        result = same ? tell_unchanged(apply, was) : put(apply, policy);
+        result = same ? report_unchanged(apply, was) : store_policy(apply, policy);
     policy_free(policy);
     return result;
 }
 
-/* Grants under the policy go on. After the last policy the built-in rule holds again. */
+/* Grants under the policy remain valid. After the last policy is removed, the built-in rule applies again. */
 static lapse_result remove_policy(struct apply *apply)
 {
     const struct command *command = apply->command;
@@ -228,7 +230,7 @@ static lapse_result remove_policy(struct apply *apply)
         return lapse_ok();
     struct policy last = *was;
     last.removed = command->remove_policy.reason;
-    /* The reason comes on top of what was kept. */
+    /* The reason is added to the stored size. */
     buf_init(&bytes, LIMIT_OBJECT_BYTES + LIMIT_REASON + 8);
     lapse_result result = policy_encode(&last, &bytes);
     CHECK(lapse_is_ok(result));

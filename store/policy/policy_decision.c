@@ -11,10 +11,10 @@
 
 struct lookup_context {
     struct apply *apply;
-    struct slice eligibility; /* the name of the one that was found */
+    struct slice eligibility; /* Name of the eligibility that was found. */
 };
 
-static bool eligible(void *arg, const struct policy_request *request)
+static bool is_eligible(void *arg, const struct policy_request *request)
 {
     struct lookup_context *context = arg;
     const struct principal requester = {request->requester, request->groups};
@@ -31,8 +31,8 @@ static void usage(void *arg, const struct policy_request *request, const struct 
     policy_usage_count(context->apply->store, request, policy, rule, usage);
 }
 
-/* The patterns with a space between them, in a buffer that has room for all of a rule. */
-static struct slice join(struct buf *joined, const struct policy_patterns *patterns)
+/* Appends the patterns, separated by spaces, to a buffer that has capacity for all patterns of a rule. */
+static struct slice join_patterns(struct buf *joined, const struct policy_patterns *patterns)
 {
     size_t start = joined->len;
     for (uint32_t i = 0; i < patterns->n; i++) {
@@ -52,14 +52,14 @@ static void fill_patterns(struct buf *joined, const struct policy_rule *rule, st
     terms->n_steps = rule->n_steps;
     for (uint32_t i = 0; i < rule->n_steps; i++) {
         terms->steps[i].count = rule->steps[i].count == 0 ? 1 : rule->steps[i].count;
-        terms->steps[i].approvers = join(joined, &rule->steps[i].approvers);
+        terms->steps[i].approvers = join_patterns(joined, &rule->steps[i].approvers);
     }
-    terms->reviewers = join(joined, &rule->reviewers);
-    terms->login_by = join(joined, &rule->login_by);
+    terms->reviewers = join_patterns(joined, &rule->reviewers);
+    terms->login_by = join_patterns(joined, &rule->login_by);
 }
 
-/* When neither the rule nor the request says anything, it is 0, for the default: so many grants can share their
- * terms. */
+/* Returns the request's timeout. If neither the rule nor the request sets one, the result is 0 for the default, so that
+ * many grants can share their parameters. */
 static int64_t pending_until(const struct policy_rule *rule, const struct grant *terms, int64_t now_ms)
 {
     int64_t within_ms = rule->decide_within_ms > 0 ? rule->decide_within_ms : LIMIT_PENDING_MS_DEFAULT;
@@ -69,8 +69,8 @@ static int64_t pending_until(const struct policy_rule *rule, const struct grant 
                                                                                         : terms->pending_until_ms;
 }
 
-static void fill(struct apply *apply, const struct policy_decision *decision, const struct policy_request *request,
-                 struct grant *terms)
+static void fill_from_rule(struct apply *apply, const struct policy_decision *decision,
+                           const struct policy_request *request, struct grant *terms)
 {
     const struct policy_rule *rule = decision->rule;
     if (rule->bind_spiffe_id && terms->binding.spiffe_id.len == 0)
@@ -94,9 +94,9 @@ static void fill(struct apply *apply, const struct policy_decision *decision, co
     fill_patterns(&apply->store->policies->joined, rule, terms);
 }
 
-/* The built-in rule. A request that names a policy is refused: a grant never bears the name of a policy that didn't
- * decide it. */
-static lapse_result decide_without(struct apply *apply, struct grant *terms)
+/* Applies the built-in rule. A request that names a policy is rejected, because a grant must never name a policy that
+ * did not decide it. */
+static lapse_result decide_by_builtin_rule(struct apply *apply, struct grant *terms)
 {
     if (terms->policy.len > 0)
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
@@ -118,40 +118,42 @@ static bool passes_on(const struct apply *apply, const struct grant *terms)
                                       apply->command->principal);
 }
 
-/* The groups of somebody who has shown a token and no login lie in `room`. */
-static struct principal requester_of(const struct apply *apply, struct login *login, struct login *room)
+/* Returns the requester with its groups. `login_buf` holds the groups of a requester that presented a token without a
+ * login. */
+static struct principal requester_of(const struct apply *apply, struct login *login, struct login *login_buf)
 {
     const struct command *command = apply->command;
     struct principal caller = groups_of_caller(apply->store, command->principal, command->login, login);
     if (apply->token_slot != 0 && command->login.len == 0)
-        caller.groups = groups_of_token_holder(apply->store, command->principal, room);
+        caller.groups = groups_of_token_holder(apply->store, command->principal, login_buf);
     return caller;
 }
 
 bool policies_allow_part(const struct apply *apply, const struct grant *terms)
 {
     const struct policy_index *index = apply->store->policies;
-    struct login login, room;
-    const struct principal caller = requester_of(apply, &login, &room);
+    struct login login, login_buf;
+    const struct principal caller = requester_of(apply, &login, &login_buf);
     const struct policy_request request = {
         .requester = caller.name, .terms = terms, .groups = caller.groups, .subject_groups = caller.groups};
     return index != NULL && policy_allows_part((const struct policy *const *)index->policies, index->n, &request);
 }
 
-static struct groups groups_of_responsible(const struct store *store, const struct grant *terms, struct login *room)
+static struct groups groups_of_responsible(const struct store *store, const struct grant *terms,
+                                           struct login *login_buf)
 {
-    return terms->responsible.len == 0 ? (struct groups){0} : groups_of(store, terms->responsible, room);
+    return terms->responsible.len == 0 ? (struct groups){0} : groups_of(store, terms->responsible, login_buf);
 }
 
 lapse_result policies_decide(struct apply *apply, struct grant *terms)
 {
     struct policy_index *index = apply->store->policies;
     struct lookup_context context = {.apply = apply};
-    const struct policy_lookups asked = {&context, eligible, usage};
+    const struct policy_lookups asked = {&context, is_eligible, usage};
     struct login requester, subject, responsible;
     struct policy_decision decision;
     if (index == NULL || index->n == 0)
-        return decide_without(apply, terms);
+        return decide_by_builtin_rule(apply, terms);
     const struct principal caller = requester_of(apply, &requester, &subject);
     bool own = slice_equal(terms->subject, caller.name);
     const struct policy_request request = {
@@ -172,13 +174,13 @@ lapse_result policies_decide(struct apply *apply, struct grant *terms)
         return result;
     apply->rule = decision.rule;
     apply->eligibility = decision.rule->eligibility ? context.eligibility : (struct slice){0};
-    fill(apply, &decision, &request, terms);
+    fill_from_rule(apply, &decision, &request, terms);
     if (terms->responsible_by == RESPONSIBLE_BY_POLICY)
         terms->responsible = accounts_person(apply->store, terms->responsible);
     return basis_fill(apply, decision.rule, &request, terms);
 }
 
-/* As the grant was requested then, but with the requester's groups of today. */
+/* Evaluates the request as it was submitted, but with the requester's current groups. */
 lapse_result policies_confirm(struct apply *apply, const struct grant *grant)
 {
     const struct policy_index *index = apply->store->policies;

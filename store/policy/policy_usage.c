@@ -1,10 +1,10 @@
-/* Counts what a policy's limits are about.
+/* Counts the usage to which a policy's limits apply.
  *
- * The index of subjects leads to all grants of a subject that are in memory. Ended grants leave it after an hour, and
- * so that is the longest window. There are no counters of their own, which could go wrong.
+ * The subject index lists all stored grants of a subject. Ended grants are removed after an hour, which is therefore
+ * the longest window. There are no separate counters that could become inconsistent.
  *
- * Grants that extend one another are one access: at any time they count once, by the last of them that is under this
- * policy. And what a request extends doesn't count against it. */
+ * Grants that extend one another form one access. They count once at any time, through the last of them that is under
+ * this policy. The grants that a request extends do not count against it. */
 #include "store/policy/policy_usage.h"
 
 #include <stdlib.h>
@@ -18,13 +18,14 @@ struct usage_count {
     const struct policy_limits *limits;
     string_id policy;
     struct policy_usage usage;
-    string_id *resources; /* asked for in the window */
+    string_id *resources; /* The resources that were requested within the window. */
     uint32_t n_resources;
-    uint32_t *extended; /* what the request extends, the newest first; the subject's list has the oldest first */
+    /* The grants that the request extends, newest first. The subject's list has the oldest first. */
+    uint32_t *extended;
     uint32_t n_extended;
 };
 
-/* --- counting ----------------------------------------------------------------------------------------------------- */
+/* --- Counting ----------------------------------------------------------------------------------------------------- */
 
 static void count_end(struct usage_count *count, uint32_t slot)
 {
@@ -32,7 +33,7 @@ static void count_end(struct usage_count *count, uint32_t slot)
     slot_read(count->store, slot, &grant);
     if (!resource_overlaps(grant.resource, count->request->terms->resource))
         return;
-    /* A grant that counts as ended, but whose event is still to come, has ended just now. */
+    /* A grant that counts as ended before its final event is treated as having ended just now. */
     int64_t since_ms = grant.ended_ms == 0 ? 0 : count->request->now_ms - grant.ended_ms;
     if (count->usage.since_end_ms < 0 || since_ms < count->usage.since_end_ms)
         count->usage.since_end_ms = since_ms;
@@ -43,8 +44,8 @@ static bool is_live(const struct usage_count *count, uint32_t slot)
     return !grant_state_is_ended(state_at(count->store, slot, count->request->now_ms));
 }
 
-/* Its extension counts in its place. */
-static bool goes_on(const struct usage_count *count, uint32_t slot)
+/* Returns true if a live extension is counted instead of this grant. */
+static bool is_continued(const struct usage_count *count, uint32_t slot)
 {
     uint32_t next = extension_next(count->store, slot);
     return next != 0 && store_record(count->store, next)->policy == count->policy && is_live(count, next);
@@ -59,12 +60,12 @@ static void count_grant(struct usage_count *count, uint32_t slot)
     if (record->policy != count->policy)
         return;
     if (!extended && is_live(count, slot))
-        count->usage.concurrent += !goes_on(count, slot);
+        count->usage.concurrent += !is_continued(count, slot);
     else if (!extended)
         count_end(count, slot);
     if ((int64_t)u48_get(record->requested_ms) > now_ms - count->limits->window_ms) {
         count->usage.requests++;
-        /* Most subjects ask for the same resource again: repeated ones are noted once. */
+        /* Most subjects request the same resource repeatedly, so consecutive duplicates are recorded once. */
         if (count->limits->resources > 0 &&
             (count->n_resources == 0 || count->resources[count->n_resources - 1] != record->resource))
             count->resources[count->n_resources++] = record->resource;
@@ -77,7 +78,7 @@ static int compare_strings(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-/* The order of string ids differs between processes; their number doesn't. */
+/* Counts the distinct resources. The order of string IDs differs between processes, but their number does not. */
 static uint32_t count_different(struct usage_count *count)
 {
     uint32_t different = 0;
@@ -88,14 +89,14 @@ static uint32_t count_different(struct usage_count *count)
     return different;
 }
 
-/* At most `looks` of them: they have the same subject. */
-static void collect_extended(struct usage_count *count, uint32_t looks)
+/* Collects the extended grants. There are at most `n_grants`, because they have the same subject. */
+static void collect_extended(struct usage_count *count, uint32_t n_grants)
 {
     struct grant_id extends = count->request->terms->extends;
     if (grant_id_is_zero(extends))
         return;
-    count->extended = mem_alloc(looks * sizeof count->extended[0]);
-    for (uint32_t slot = slot_find(count->store, extends); slot != 0 && count->n_extended < looks;
+    count->extended = mem_alloc(n_grants * sizeof count->extended[0]);
+    for (uint32_t slot = slot_find(count->store, extends); slot != 0 && count->n_extended < n_grants;
          slot = extension_previous(count->store, slot))
         count->extended[count->n_extended++] = slot;
 }
@@ -104,14 +105,14 @@ void policy_usage_count(const struct store *store, const struct policy_request *
                         const struct policy_rule *rule, struct policy_usage *usage)
 {
     const struct index_list *list = index_find(store, INDEX_SUBJECT, request->terms->subject);
-    uint32_t looks = list == NULL ? 0 : list->count;
+    uint32_t n_grants = list == NULL ? 0 : list->count;
     struct usage_count count = {.store = store, .request = request, .limits = &rule->limits};
     count.usage.since_end_ms = -1;
-    count.usage.overflow = looks > LIMIT_POLICY_LOOKS;
+    count.usage.overflow = n_grants > LIMIT_POLICY_LOOKS;
     count.policy = strings_find(&store->strings, policy->name);
     if (!count.usage.overflow && count.policy != 0) {
-        count.resources = mem_alloc((looks + 1) * sizeof count.resources[0]);
-        collect_extended(&count, looks);
+        count.resources = mem_alloc((n_grants + 1) * sizeof count.resources[0]);
+        collect_extended(&count, n_grants);
         for (uint32_t slot = list == NULL ? 0 : list->head; slot != 0;
              slot = index_next(store, INDEX_SUBJECT, list->string, slot))
             count_grant(&count, slot);

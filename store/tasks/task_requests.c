@@ -1,11 +1,11 @@
-/* What a task means for the requests, approvals and uses in it.
+/* Applies the rules of tasks to requests, approvals and uses. A request's task is determined in this order:
+ * - The task of its parent, of the grant that it extends or of its token, or the task that it names.
+ * - An active task that the requester carries.
+ * - During a pause, the request is rejected, or starts a new task that needs manual approval.
+ * - Under a rule with a budget, the request starts a new task.
  *
- *   its parent, what it extends, its token, what it names ---+--> within that task: budget? refused before? --> held
- *   else an active task that the requester carries ----------'
- *   else, during a pause: refused, or a new task that is held
- *   else, under a rule with a budget: a new task
- *
- * Names carry tasks, not keys: an agent can have a new key whenever it likes. */
+ * A request within a task is checked against the budget, and needs manual approval after a related refusal. Tasks are
+ * carried by names rather than by keys, because an AI agent can get a new key at any time. */
 #include "store/tasks/task_requests.h"
 
 #include <stdio.h>
@@ -16,9 +16,10 @@
 #include "store/lookup/policy_index.h"
 #include "store/tasks/tasks.h"
 
-/* --- which task --------------------------------------------------------------------------------------------------- */
+/* --- Finding the task --------------------------------------------------------------------------------------------- */
 
-/* That of the grant that the request derives from or extends, or whose token was shown to a door; zero: none. */
+/* Returns the task of the grant that the request derives from or extends, or whose token was presented to an
+ * enforcement point. Returns zero if there is none. */
 static struct grant_id task_above(const struct apply *apply, struct grant *terms)
 {
     const struct store *store = apply->store;
@@ -35,14 +36,16 @@ static struct grant_id task_above(const struct apply *apply, struct grant *terms
     return above.task_id;
 }
 
-/* A workload always does. A person does at a door for agents, and has other business elsewhere. */
+/* Returns true if the caller acts as an AI agent. A workload always does. A person does so only in a request through an
+ * enforcement point, and may make unrelated requests directly. */
 static bool acts_as_agent(const struct apply *apply)
 {
     return !principal_is_person(apply->command->principal) || apply->command->request.terms.requested_via.len > 0;
 }
 
-/* An active task comes before a pause, and the caller's own before one that it helps in: others choose those. Among
- * equals the oldest active one counts, or the last pause. */
+/* Selects among the tasks that the caller carries. An active task takes precedence over a paused one. The caller's own
+ * task takes precedence over a task in which it is a helper, because other principals choose those. Ties go to the
+ * oldest active task, or to the last paused one. */
 static void find_carried(struct apply *apply, struct task_request *request)
 {
     const struct slice caller = apply->command->principal;
@@ -94,7 +97,8 @@ void task_request_refused(struct apply *apply, const struct grant *terms, struct
                                          .resource = terms->resource,
                                          .reason = task_text(slice_str(apply_error(apply)->message)),
                                          .time_ms = apply->now_ms};
-    /* Anybody can name a grant of the task as a parent. */
+    /* Record the refusal only if the task involves the caller, because any caller can name one of its grants as a
+     * parent. */
     apply->records_refusal = request->relation == TASK_WITHIN &&
                              tasks_involve(apply->store, &request->task, apply->command->principal) &&
                              tasks_would_record(&request->task, &refusal);
@@ -102,22 +106,23 @@ void task_request_refused(struct apply *apply, const struct grant *terms, struct
         tasks_record(apply, &request->task, &refusal);
 }
 
-/* --- what it may have there --------------------------------------------------------------------------------------- */
+/* --- Checks within a task ----------------------------------------------------------------------------------------- */
 
-static void hold(struct grant *terms, struct task_request *request)
+static void require_manual_approval(struct grant *terms, struct task_request *request)
 {
     terms->needs_manual_approval = true;
     terms->automatic = terms->self_approval = false;
     terms->manual_approval_reason = slice_str(request->manual_approval_reason);
 }
 
-static void hold_after_refusals(const struct store *store, struct grant *terms, struct task_request *request)
+static void require_approval_after_refusals(const struct store *store, struct grant *terms,
+                                            struct task_request *request)
 {
     const struct task *task = &request->task;
     if (task->manual_approval_reason.len > 0) {
         CHECK(slice_to_cstr(task->manual_approval_reason, request->manual_approval_reason,
                             sizeof request->manual_approval_reason));
-        hold(terms, request);
+        require_manual_approval(terms, request);
         return;
     }
     for (uint32_t i = task->n_refusals; i-- > 0;) {
@@ -129,13 +134,14 @@ static void hold_after_refusals(const struct store *store, struct grant *terms, 
                        "%.*s was refused in its task%s%.*s, and %s", SHOWN(refusal->resource),
                        refusal->by.len > 0 ? " by " : "", SHOWN(refusal->by),
                        again ? "this asks for it again" : "this may serve the same purpose");
-        hold(terms, request);
+        require_manual_approval(terms, request);
         if (again)
             return;
     }
 }
 
-/* Its first decision starts a task, with the budget of its rule. So no other rule makes that decision by itself. */
+/* A task's first approval starts it with the budget of its rule. No other rule may therefore make that decision
+ * automatically. */
 static lapse_result check_started(struct apply *apply, struct grant *terms, struct task_request *request,
                                   bool has_budget)
 {
@@ -150,12 +156,12 @@ static lapse_result check_started(struct apply *apply, struct grant *terms, stru
     (void)snprintf(request->manual_approval_reason, sizeof request->manual_approval_reason,
                    "its task %s is not approved, and this would start it with the budget of rule %.*s", id,
                    SHOWN(task->rule));
-    hold(terms, request);
+    require_manual_approval(terms, request);
     return lapse_ok();
 }
 
-static lapse_result spent(struct apply *apply, const struct task *task, uint32_t budget, const char *what,
-                          enum lapse_code code)
+static lapse_result fail_budget_exhausted(struct apply *apply, const struct task *task, uint32_t budget,
+                                          const char *what, enum lapse_code code)
 {
     char id[GRANT_ID_TEXT_SIZE];
     grant_id_format(task->id, id);
@@ -171,11 +177,11 @@ static lapse_result check_budget(struct apply *apply, const struct grant *terms,
     request->new_helper =
         !slice_equal(terms->subject, task->agent) && !tasks_have_member(apply->store, task->id, terms->subject);
     if (budget->uses > 0 && task->uses == budget->uses)
-        return spent(apply, task, budget->uses, "uses", LAPSE_RESOURCE_EXHAUSTED);
+        return fail_budget_exhausted(apply, task, budget->uses, "uses", LAPSE_RESOURCE_EXHAUSTED);
     if (budget->requests > 0 && task->requests >= budget->requests)
-        return spent(apply, task, budget->requests, "requests", LAPSE_RESOURCE_EXHAUSTED);
+        return fail_budget_exhausted(apply, task, budget->requests, "requests", LAPSE_RESOURCE_EXHAUSTED);
     if (request->new_helper && task->helpers >= budget->helpers)
-        return spent(apply, task, budget->helpers, "helpers", LAPSE_RESOURCE_EXHAUSTED);
+        return fail_budget_exhausted(apply, task, budget->helpers, "helpers", LAPSE_RESOURCE_EXHAUSTED);
     if (task_grants_live(apply->store, task->id, NULL) == LIMIT_TASK_GRANTS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%u grants of this task are live, which is the limit; end some that aren't needed",
@@ -183,8 +189,9 @@ static lapse_result check_budget(struct apply *apply, const struct grant *terms,
     return request->new_helper ? tasks_check_room(apply, task, terms->subject, false) : lapse_ok();
 }
 
-/* An agent gets nothing outside of a task. It may ask an approver for a new one, but not as a helper, and not by a login
- * that was there before the end. People always may. */
+/* Checks a request during a task's pause. An AI agent gets no access outside a task. It may request a new task with
+ * manual approval, but not as a helper, and not with a login from before the task ended. A person may always request a
+ * new task. */
 static lapse_result check_pause(struct apply *apply, bool begins, struct task_request *request)
 {
     const struct command *command = apply->command;
@@ -206,21 +213,22 @@ static lapse_result check_pause(struct apply *apply, bool begins, struct task_re
     return lapse_ok();
 }
 
-static lapse_result begin(struct apply *apply, struct grant *terms, struct task_request *request)
+static lapse_result start_task(struct apply *apply, struct grant *terms, struct task_request *request)
 {
     const struct command *command = apply->command;
     struct task before;
     if (tasks_find(apply->store, command->request.grant, &before))
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "a task has that id; request with a new one");
-    if (!grant_id_is_zero(terms->extends)) /* the task's end would leave the earlier grant */
+    if (!grant_id_is_zero(terms->extends)) /* The end of the task would not revoke the earlier grant. */
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "that grant has no task, and rule %.*s begins one; request a new one", SHOWN(terms->rule));
     if (request->manual_approval_reason[0] != '\0')
-        hold(terms, request);
+        require_manual_approval(terms, request);
     request->relation = TASK_BEGINS;
     terms->task_id = command->request.grant;
     terms->task_root = true;
-    /* Who passes on a grant of their own is the agent: otherwise each helper would get a budget. */
+    /* A principal that delegates its own grant is the task's AI agent. Otherwise each helper would get its own
+     * budget. */
     request->task = (struct task){.id = command->request.grant,
                                   .state = TASK_ACTIVE,
                                   .agent = grant_id_is_zero(terms->parent) ? terms->subject : command->principal,
@@ -248,9 +256,9 @@ lapse_result task_request_decide(struct apply *apply, struct grant *terms, struc
         request->relation = TASK_WITHIN;
         terms->task_id = request->task.id;
         result = check_started(apply, terms, request, has_budget);
-        hold_after_refusals(apply->store, terms, request);
+        require_approval_after_refusals(apply->store, terms, request);
     } else if (has_budget) {
-        result = begin(apply, terms, request);
+        result = start_task(apply, terms, request);
     } else {
         request->relation = TASK_NONE;
         if (!needs_task)
@@ -259,15 +267,15 @@ lapse_result task_request_decide(struct apply *apply, struct grant *terms, struc
                           "policy %.*s, rule %.*s: only within a task; begin one under a rule that has a budget",
                           SHOWN(terms->policy), SHOWN(terms->rule));
     }
-    /* Doors report the uses of those grants only that have a maximum. No door uses a role. */
+    /* Enforcement points report uses only for grants that have a maximum. No enforcement point uses a role grant. */
     const uint32_t uses = request->task.budget.uses;
     if (uses > 0 && (terms->max_uses == 0 || terms->max_uses > uses) && power_role_of(terms->resource) == 0)
         terms->max_uses = uses;
     return lapse_is_ok(result) ? check_budget(apply, terms, request) : result;
 }
 
-/* The narrowest path or subtree that covers both. */
-static struct slice widen(struct slice scope, struct slice resource, char room[LIMIT_RESOURCE])
+/* Returns the narrowest path or subtree that covers both arguments. */
+static struct slice widen_scope(struct slice scope, struct slice resource, char out[LIMIT_RESOURCE])
 {
     size_t common = 0;
     if (resource_covers(scope, resource))
@@ -275,9 +283,9 @@ static struct slice widen(struct slice scope, struct slice resource, char room[L
     for (size_t i = 0; i < scope.len && i < resource.len && scope.data[i] == resource.data[i]; i++)
         if (scope.data[i] == '/')
             common = i + 1;
-    memcpy(room, scope.data, common);
-    room[common] = '*';
-    return slice_of(room, common + 1);
+    memcpy(out, scope.data, common);
+    out[common] = '*';
+    return slice_of(out, common + 1);
 }
 
 void task_request_carry_out(struct apply *apply, const struct grant *terms, struct task_request *request)
@@ -291,14 +299,14 @@ void task_request_carry_out(struct apply *apply, const struct grant *terms, stru
         tasks_begin(apply, task);
     } else {
         task->requests += task->requests < UINT32_MAX;
-        task->scope = widen(task->scope, terms->resource, scope);
+        task->scope = widen_scope(task->scope, terms->resource, scope);
         tasks_update(apply->store, task);
     }
     if (request->new_helper)
         tasks_put_member(apply->store, task->id, terms->subject, false);
 }
 
-/* --- decisions ---------------------------------------------------------------------------------------------------- */
+/* --- Decisions ---------------------------------------------------------------------------------------------------- */
 
 lapse_result tasks_cut_deadline(struct apply *apply, const struct grant *terms, int64_t start_ms, int64_t *deadline_ms)
 {
@@ -309,7 +317,7 @@ lapse_result tasks_cut_deadline(struct apply *apply, const struct grant *terms, 
     if (apply->command->type == COMMAND_REQUEST &&
         grant_id_compare(terms->task_id, apply->command->request.grant) == 0 &&
         !tasks_find(apply->store, terms->task_id, &task)) {
-        task.budget = apply->rule->budget; /* this command begins it */
+        task.budget = apply->rule->budget; /* This command starts the task. */
     } else {
         lapse_result result = tasks_find_active(apply, terms->task_id, &task);
         if (!lapse_is_ok(result))
@@ -341,7 +349,8 @@ void tasks_start(struct apply *apply, uint32_t slot)
         return;
     task.approved_ms = apply->now_ms;
     task.deadline_ms = cluster_time_after(apply->store, apply->now_ms, task.budget.time_ms);
-    if (task.refused <= LIMIT_TASK_REFUSALS) /* it was held for the pause, if at all, and an approver has agreed */
+    /* Manual approval was required only because of the pause, if at all, and an approver has agreed. */
+    if (task.refused <= LIMIT_TASK_REFUSALS)
         task.manual_approval_reason = (struct slice){0};
     tasks_update(apply->store, &task);
 }
@@ -352,7 +361,7 @@ lapse_result tasks_permit_approval(struct apply *apply, const struct grant *gran
     struct task task;
     if (!tasks_find(apply->store, grant->task_id, &task) || !tasks_involve(apply->store, &task, approver))
         return lapse_ok();
-    /* Who began the task may hold its agent's token, and so may have asked. */
+    /* The principal that started the task may hold its AI agent's token, and may therefore be the actual requester. */
     if (grant->self_approval &&
         (slice_equal(grant->requester, approver) || accounts_same(apply->store, task.requester, approver)))
         return lapse_ok();
@@ -361,7 +370,7 @@ lapse_result tasks_permit_approval(struct apply *apply, const struct grant *gran
                       SHOWN(approver));
 }
 
-/* --- uses --------------------------------------------------------------------------------------------------------- */
+/* --- Uses --------------------------------------------------------------------------------------------------------- */
 
 bool tasks_used_up(const struct store *store, const struct grant *terms)
 {
@@ -378,7 +387,7 @@ lapse_result tasks_spend(struct apply *apply, const struct grant *terms, uint32_
     if (!lapse_is_ok(result) || task.budget.uses == 0)
         return result;
     if (count > task.budget.uses - task.uses)
-        return spent(apply, &task, task.budget.uses, "uses", LAPSE_FAILED_PRECONDITION);
+        return fail_budget_exhausted(apply, &task, task.budget.uses, "uses", LAPSE_FAILED_PRECONDITION);
     task.uses += count;
     if (apply_acts(apply, result))
         tasks_update(apply->store, &task);

@@ -1,9 +1,10 @@
-/* Tasks as objects: who carries them, what was refused in them, and how they end.
+/* Stores tasks as objects, with their members and refusals, and stops them.
  *
- * A task whose root was revoked by another command than its own end is *stopped*: it has its last state and no
- * `ended_ms`, and is due at once. That command may be in the middle of a barrier's events, so the end is emitted and the
- * other grants are revoked afterwards. A command with a barrier does that before it finishes the barrier
- * (tasks_end_stopped), which therefore waits for those grants too. Otherwise the next ADVANCE does it. */
+ * A task is stopped if its root grant was revoked by a command other than the one that ends the task. It then has its
+ * final state but no `ended_ms`, and is due immediately. That command may be in the middle of a barrier's events, so
+ * the task's final event and the revocation of its other grants follow later. A command with a barrier performs them
+ * before it finishes the barrier (tasks_end_stopped), which therefore also waits for those grants. Otherwise the next
+ * ADVANCE performs them. */
 #include "store/tasks/tasks.h"
 
 #include "proto/command/filter.h"
@@ -20,8 +21,8 @@
 #define NAME_SIZE (1 + LIMIT_PRINCIPAL + 1 + GRANT_ID_TEXT_SIZE)
 _Static_assert(NAME_SIZE <= LIMIT_OBJECT_NAME, "each name fits");
 
-/* The value of an OBJECT_TASK_CARRIED whose member has been given nothing yet. */
-#define ONLY_ASKED "?"
+/* The value of an OBJECT_TASK_CARRIED whose member has no approved grant in the task yet. */
+#define ONLY_REQUESTED "?"
 
 const char *tasks_state_name(enum task_state state)
 {
@@ -32,7 +33,7 @@ const char *tasks_state_name(enum task_state state)
     return names[state];
 }
 
-/* --- the object --------------------------------------------------------------------------------------------------- */
+/* --- The task object ---------------------------------------------------------------------------------------------- */
 
 static struct slice id_text(struct grant_id id, char text[GRANT_ID_TEXT_SIZE])
 {
@@ -65,7 +66,7 @@ enum task_state tasks_state_at(const struct store *store, const struct task *tas
         return task->state;
     if (now_ms >= task->deadline_ms)
         return TASK_EXPIRED;
-    /* A revocation of many may have taken the root, and not have reached it yet. */
+    /* A bulk revocation may cover the root grant without having reached it yet. */
     uint32_t root = slot_find(store, task->id);
     return root != 0 && state_at(store, root, now_ms) == GRANT_REVOKED ? TASK_REVOKED : TASK_ACTIVE;
 }
@@ -94,7 +95,7 @@ static int64_t kept_until(const struct task *task)
     return max_i64(tasks_paused_until(task), task->ended_ms + LIMIT_TASK_KEPT_MS);
 }
 
-/* When it is looked at next, unless its pause is over. */
+/* Returns the time at which the task is next due, unless its pause is over. */
 static int64_t due_of(const struct task *task)
 {
     if (task->state == TASK_ACTIVE)
@@ -123,10 +124,10 @@ void tasks_update(struct store *store, const struct task *task)
     tasks_put(store, NULL, 0, task);
 }
 
-/* --- members ------------------------------------------------------------------------------------------------------ */
+/* --- Members ------------------------------------------------------------------------------------------------------ */
 
-/* "FIRST SECOND". With an empty second part it is what all names of the first one begin with. */
-static struct slice join(struct slice first, struct slice second, char *name)
+/* Returns "FIRST SECOND". With an empty second part, the result is the prefix of all names with that first part. */
+static struct slice join_names(struct slice first, struct slice second, char *name)
 {
     memcpy(name, first.data, first.len);
     name[first.len] = ' ';
@@ -135,19 +136,20 @@ static struct slice join(struct slice first, struct slice second, char *name)
     return slice_of(name, first.len + 1 + second.len);
 }
 
-/* " REQUESTER TASK": these are only counted. */
+/* Returns " REQUESTER TASK". Objects with these names serve only to count a requester's tasks. */
 static struct slice requested_name(struct slice requester, struct slice id, char name[NAME_SIZE])
 {
     name[0] = ' ';
-    return slice_of(name, 1 + join(requester, id, name + 1).len);
+    return slice_of(name, 1 + join_names(requester, id, name + 1).len);
 }
 
-/* Object `i` of those whose names begin with `first` and a blank, or NULL. `*second` is the rest of its name. */
+/* Returns object `i` among those whose names begin with `first` and a space, or NULL. Sets `*second` to the rest of its
+ * name. */
 static const struct object *second_at(const struct store *store, enum object_kind kind, struct slice first, uint32_t i,
                                       struct slice *second)
 {
     char name[NAME_SIZE];
-    const struct slice start = join(first, (struct slice){0}, name);
+    const struct slice start = join_names(first, (struct slice){0}, name);
     const struct object *object =
         object_at(&store->objects, kind, object_lower_bound(&store->objects, kind, start) + i);
     if (object == NULL || !slice_starts_with(object->name, start))
@@ -159,7 +161,7 @@ static const struct object *second_at(const struct store *store, enum object_kin
 bool tasks_have_member(const struct store *store, struct grant_id id, struct slice principal)
 {
     char text[GRANT_ID_TEXT_SIZE], name[NAME_SIZE];
-    return object_find(&store->objects, OBJECT_TASK_MEMBER, join(id_text(id, text), principal, name)) != NULL;
+    return object_find(&store->objects, OBJECT_TASK_MEMBER, join_names(id_text(id, text), principal, name)) != NULL;
 }
 
 bool tasks_involve(const struct store *store, const struct task *task, struct slice principal)
@@ -194,14 +196,14 @@ lapse_result tasks_check_room(struct apply *apply, const struct task *task, stru
     const struct slice none = {0};
     const uint32_t tasks = store->objects.kinds[OBJECT_TASK].n, members = store->objects.kinds[OBJECT_TASK_MEMBER].n;
     char name[NAME_SIZE];
-    if (store_objects_count(store, OBJECT_TASK_CARRIED, join(member, none, name)) >= LIMIT_TASKS_CARRIED)
+    if (store_objects_count(store, OBJECT_TASK_CARRIED, join_names(member, none, name)) >= LIMIT_TASKS_CARRIED)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%.*s is in %u tasks, those in their pause included, which is the limit; give each agent a "
                           "name of its own, or set a shorter pause",
                           SHOWN(member), LIMIT_TASKS_CARRIED);
     const bool has_many =
         store_objects_count(store, OBJECT_TASK_CARRIED, requested_name(task->requester, none, name)) >= LIMIT_TASKS_FEW;
-    /* The agents' places are reserved. */
+    /* Capacity for the tasks' AI agents is reserved, and not available to helpers. */
     if (!begins && members >= (has_many ? LIMIT_TASK_MEMBERS / 2 : LIMIT_TASK_MEMBERS - LIMIT_TASKS))
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "all tasks together have %u agents and helpers, and there is no room for another helper in "
@@ -217,10 +219,11 @@ lapse_result tasks_check_room(struct apply *apply, const struct task *task, stru
 void tasks_put_member(struct store *store, struct grant_id id, struct slice member, bool carries)
 {
     char text[GRANT_ID_TEXT_SIZE], name[NAME_SIZE];
-    objects_write(store, &(struct object){.kind = OBJECT_TASK_MEMBER, .name = join(id_text(id, text), member, name)});
+    objects_write(store,
+                  &(struct object){.kind = OBJECT_TASK_MEMBER, .name = join_names(id_text(id, text), member, name)});
     objects_write(store, &(struct object){.kind = OBJECT_TASK_CARRIED,
-                                          .name = join(member, id_text(id, text), name),
-                                          .value = slice_str(carries ? "" : ONLY_ASKED)});
+                                          .name = join_names(member, id_text(id, text), name),
+                                          .value = slice_str(carries ? "" : ONLY_REQUESTED)});
 }
 
 void tasks_begin(struct apply *apply, const struct task *task)
@@ -233,7 +236,7 @@ void tasks_begin(struct apply *apply, const struct task *task)
                                    .name = requested_name(task->requester, id_text(task->id, text), name)});
 }
 
-/* --- refusals ----------------------------------------------------------------------------------------------------- */
+/* --- Refusals ----------------------------------------------------------------------------------------------------- */
 
 bool tasks_would_record(const struct task *task, const struct task_refusal *refusal)
 {
@@ -244,7 +247,8 @@ bool tasks_would_record(const struct task *task, const struct task_refusal *refu
     return task->refused < LIMIT_TASK_REFUSALS_RECORDED;
 }
 
-/* A task that forgets a refused resource, or will record no more, can't tell what serves another purpose. */
+/* A task that drops a refused resource, or will record no more refusals, can no longer determine whether a request
+ * serves a different purpose. All further requests then need manual approval. */
 void tasks_record(struct apply *apply, struct task *task, const struct task_refusal *refusal)
 {
     struct slice dropped = {0};
@@ -274,7 +278,7 @@ void tasks_note_denial(struct apply *apply, uint32_t slot)
                                          apply->now_ms,      grant.id};
     if (!tasks_find(apply->store, grant.task_id, &task) || task.state != TASK_ACTIVE)
         return;
-    /* To be a helper is not enough: the agent could make one of whoever watches it. */
+    /* Being a helper is not sufficient, because the AI agent could make its supervisor a helper. */
     const bool is_own =
         command->type == COMMAND_REVOKE &&
         (slice_equal(command->principal, task.agent) || (slice_equal(command->principal, grant.requester) &&
@@ -283,7 +287,7 @@ void tasks_note_denial(struct apply *apply, uint32_t slot)
         tasks_record(apply, &task, &refusal);
 }
 
-/* --- the end ------------------------------------------------------------------------------------------------------ */
+/* --- Termination -------------------------------------------------------------------------------------------------- */
 
 bool tasks_named(const struct apply *apply, struct task *task)
 {
@@ -299,7 +303,7 @@ bool tasks_named(const struct apply *apply, struct task *task)
     return terms.task_root && tasks_find(apply->store, terms.task_id, task);
 }
 
-static void stop(struct store *store, struct task *task, struct slice by, struct slice reason)
+static void stop_task(struct store *store, struct task *task, struct slice by, struct slice reason)
 {
     if (task->state != TASK_ACTIVE || store->time_ms >= task->deadline_ms)
         return;
@@ -325,7 +329,7 @@ void tasks_grant_ended(struct apply *apply, uint32_t slot)
         !tasks_find(store, terms.task_id, &task))
         return;
     pair_split(store_string(store, store_record(store, slot)->ending), &by, &reason);
-    stop(store, &task, by, reason);
+    stop_task(store, &task, by, reason);
 }
 
 void tasks_stop_all(struct apply *apply, struct slice by, struct slice reason)
@@ -333,7 +337,7 @@ void tasks_stop_all(struct apply *apply, struct slice by, struct slice reason)
     const struct object *object;
     for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_TASK, i)) != NULL; i++) {
         struct task task = tasks_read(object);
-        stop(apply->store, &task, by, reason);
+        stop_task(apply->store, &task, by, reason);
     }
 }
 
@@ -343,7 +347,7 @@ void tasks_stop_orphans(struct apply *apply, struct slice by, struct slice reaso
     for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_TASK, i)) != NULL; i++) {
         struct task task = tasks_read(object);
         if (tasks_state_at(apply->store, &task, apply->now_ms) == TASK_REVOKED)
-            stop(apply->store, &task, by, reason);
+            stop_task(apply->store, &task, by, reason);
     }
 }
 
@@ -373,7 +377,7 @@ static bool revokes_root(const struct apply *apply, const struct bulk_revocation
     const struct store *store = apply->store;
     uint32_t slots[LIMIT_TASK_GRANTS], n = 1;
     slots[0] = slot_find(store, task->id);
-    if (slots[0] == 0 || extension_next(store, slots[0]) != 0) /* an extension of a root is a root too */
+    if (slots[0] == 0 || extension_next(store, slots[0]) != 0) /* An extension of a root is also a root. */
         n = task_grants_live(store, task->id, slots);
     for (uint32_t i = 0; i < n; i++)
         for (uint32_t slot = is_decided_root(apply, slots[i]) ? slots[i] : 0; slot != 0;
@@ -451,12 +455,12 @@ struct stopped_tasks tasks_stop_covered(struct apply *apply, const struct bulk_r
         stopped.n++;
         stopped.grants += task_grants_live(store, task.id, NULL);
         stopped.exceed_filter |= filter->resource.len > 0 && !resource_covers(filter->resource, task.scope);
-        stop(store, &task, revocation.by, revocation.reason);
+        stop_task(store, &task, revocation.by, revocation.reason);
     }
     return stopped;
 }
 
-/* --- the modules -------------------------------------------------------------------------------------------------- */
+/* --- The object modules ------------------------------------------------------------------------------------------- */
 
 void tasks_clean_up(struct apply *apply, const struct object *object)
 {
@@ -465,8 +469,8 @@ void tasks_clean_up(struct apply *apply, const struct object *object)
     struct slice member;
     char name[NAME_SIZE];
     if (second_at(store, OBJECT_TASK_MEMBER, object->name, 0, &member)) {
-        object_remove(&store->objects, &store->sum, OBJECT_TASK_CARRIED, join(member, object->name, name));
-        object_remove(&store->objects, &store->sum, OBJECT_TASK_MEMBER, join(object->name, member, name));
+        object_remove(&store->objects, &store->sum, OBJECT_TASK_CARRIED, join_names(member, object->name, name));
+        object_remove(&store->objects, &store->sum, OBJECT_TASK_MEMBER, join_names(object->name, member, name));
     } else if (apply->now_ms < kept_until(&task)) {
         objects_write(store, &(struct object){OBJECT_TASK, object->name, object->value, kept_until(&task)});
     } else if (exposure_index_pins(&store->exposures, task.id)) {
@@ -507,13 +511,13 @@ const char *tasks_check_object(const struct store *store, const struct object *o
     return good && is_due ? NULL : "a task that can't be";
 }
 
-/* Each of a member's two names needs the other one, and the task. */
+/* A member has two objects. Each requires the other object and the task. */
 static const char *check_member(const struct store *store, const struct object *object)
 {
     const bool is_carried = object->kind == OBJECT_TASK_CARRIED;
     char name[NAME_SIZE];
     if (object->name.len < ID_LEN + 2 || object->name.len >= NAME_SIZE || object->due_ms != 0 ||
-        (object->value.len > 0 && !(is_carried && slice_equal(object->value, slice_str(ONLY_ASKED)))))
+        (object->value.len > 0 && !(is_carried && slice_equal(object->value, slice_str(ONLY_REQUESTED)))))
         return "bad member of a task";
     const size_t len = object->name.len - ID_LEN - 1;
     const struct slice id = slice_of(object->name.data + (is_carried ? len + 1 : 0), ID_LEN),
@@ -524,8 +528,8 @@ static const char *check_member(const struct store *store, const struct object *
         good = slice_equal(object->name, requested_name(tasks_read(task).requester, id, name));
     else if (good)
         good = is_principal(member) &&
-               (is_carried ? object_find(&store->objects, OBJECT_TASK_MEMBER, join(id, member, name))
-                           : object_find(&store->objects, OBJECT_TASK_CARRIED, join(member, id, name))) != NULL;
+               (is_carried ? object_find(&store->objects, OBJECT_TASK_MEMBER, join_names(id, member, name))
+                           : object_find(&store->objects, OBJECT_TASK_CARRIED, join_names(member, id, name))) != NULL;
     return good ? NULL : "a member without its task";
 }
 
