@@ -18,8 +18,8 @@ uint32_t store_exposures_open(const struct store *store);
  * exposure is valid only during the callback, and its `grants_dropped` is current. */
 void store_exposure_list(const struct store *store, const struct exposure_selector *selector, struct slice after,
                          store_exposure_cb visit, void *arg);
-/* Visits the exposures that match a barrier's selector now, including those of the kind EXPOSURE_CHECK_ONLY. Visits none
- * if the barrier is unknown or has succeeded. */
+/* Visits the exposures that match a barrier's selector now, including those of the kind EXPOSURE_CHECK_ONLY. Visits
+ * none if the barrier is unknown or has succeeded. */
 void store_barrier_exposures(const struct store *store, uint64_t id, store_exposure_cb visit, void *arg);
 /* Returns true if an enforcement point has reported that it could not verify the termination of this session, and the
  * exposure is open. */

@@ -60,7 +60,8 @@ static bool find_own(const struct store *store, const struct reporter *reporter,
     return false;
 }
 
-/* Returns the time by which work that the point starts within `delay_ms` has finished, or 0 if its work has no limit. */
+/* Returns the time by which work that the point starts within `delay_ms` has finished, or 0 if its work has no
+ * limit. */
 static int64_t attest_time(const struct apply *apply, const struct reporter *reporter, int64_t delay_ms)
 {
     const uint32_t max_work_ms = reporter->point.max_work_ms;
@@ -368,7 +369,8 @@ bool exposure_may_have_lost_grants(const struct store *store, const struct expos
 {
     if (exposure->kind != EXPOSURE_ABSENT || !exposure->widened)
         return false;
-    /* The instance's last confirmation preceded its end. Half of the retention is a generous bound for that interval. */
+    /* The instance's last confirmation preceded its end. Half of the retention is a generous bound for that
+     * interval. */
     const int64_t needed_from_ms = exposure->since_ms - store->retention_ms / 2;
     const uint32_t oldest = timers_oldest_ended(store);
     return exposure->grants_dropped || store->time_ms - store->retention_ms >= needed_from_ms ||

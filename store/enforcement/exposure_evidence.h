@@ -8,10 +8,11 @@
 lapse_result exposures_validate_report(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 /* Opens and resolves exposures according to an enforcement point's report. */
 lapse_result exposures_apply_report(struct apply *apply) LAPSE_MUST_USE;
-/* Records that the registered instance `point` has confirmed `revision`, or has failed to confirm it within its lease. */
+/* Records that the registered instance `point` has confirmed `revision`, or has failed to confirm it within its
+ * lease. */
 void exposures_note_receipt(struct apply *apply, uint32_t point, uint64_t revision, bool is_confirmed);
-/* Returns true if the exposure is ABSENT and widened, and the store may no longer have every grant that its instance used.
- * A widened exposure does not keep its grants in the store. */
+/* Returns true if the exposure is ABSENT and widened, and the store may no longer have every grant that its instance
+ * used. A widened exposure does not keep its grants in the store. */
 bool exposure_may_have_lost_grants(const struct store *store, const struct exposure *exposure);
 /* Applies E3. Call it right after the event POINT_ENDED. `confirmed`: the last revision that the instance confirmed, or
  * 0 if that is unknown. */

@@ -1,5 +1,5 @@
-/* Starts, queues and completes bulk revocations. store/lookup/bulk_revocation_match.c determines which grants they cover,
- * and bulk_revocation_walk.c finds those grants. */
+/* Starts, queues and completes bulk revocations. store/lookup/bulk_revocation_match.c determines which grants they
+ * cover, and bulk_revocation_walk.c finds those grants. */
 #include "store/grants/bulk_revocations.h"
 
 #include "proto/command/filter.h"

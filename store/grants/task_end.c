@@ -95,7 +95,8 @@ static void end_by_clock(struct apply *apply, struct task *task)
     bool expires = task->state == TASK_ACTIVE;
     if (expires)
         task->state = TASK_EXPIRED;
-    /* A stopped task needs a revocation even without live grants, because a call can outlive the grant that allowed it. */
+    /* A stopped task needs a revocation even without live grants, because a call can outlive the grant that allowed
+     * it. */
     finish_task(apply, task, !expires);
     for (uint32_t i = 0; i < n && expires; i++)
         if (state_at(store, slots[i], apply->now_ms) == GRANT_PENDING)

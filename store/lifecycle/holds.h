@@ -15,7 +15,8 @@
 struct hold_module {
     /* May reject the confirmation or dismissal, before any change. */
     lapse_result (*check)(struct apply *apply, const struct hold *hold);
-    /* Called after the hold's final event and before its people are removed. `confirm` sets the outcome's revision to the ID of its barrier. */
+    /* Called after the hold's final event and before its people are removed. `confirm` sets the outcome's revision to
+     * the ID of its barrier. */
     void (*confirm)(struct apply *apply, struct slice hold);
     void (*dismiss)(struct apply *apply, struct slice hold);
 };

@@ -145,8 +145,8 @@ static bool can_start_revocation(const struct store *store)
     return store->bulk_revocations.n < LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT;
 }
 
-/* Revokes the grants and tasks of all of the person's names. If too many bulk revocations are in progress, the leaver is
- * due again soon. */
+/* Revokes the grants and tasks of all of the person's names. If too many bulk revocations are in progress, the leaver
+ * is due again soon. */
 static void revoke_grants(struct apply *apply, struct leaver *leaver)
 {
     char reason[LIMIT_REASON];

@@ -9,7 +9,7 @@
  *                               its hold was dismissed ---------> kept
  *                               otherwise ----------------------> its person is listed under its cause
  *   each cause, after a round:  a person was not found again ---> removed from the list
- *                               few people, with the last hour's > they are admitted, and another round follows
+ *                               few, counting the last hour ----> they are admitted, and another round follows
  *                               too many people ----------------> a hold opens
  *
  * One change that affects many people therefore revokes nothing. If a change affects people one after another, only the

@@ -1,10 +1,9 @@
 /* An index of eligibilities by member, derived from the eligibility objects.
  *
- *   principal --> its names --> members equal to a name         one lookup for each name
- *                           --> prefixes that match a name      one lookup for each prefix length in use
+ *   principal --> members equal to its name        one lookup
+ *             --> prefixes that match its name     one lookup for each prefix length in use
  *
- * A user's names are "user:NAME" and "spiffe://DOMAIN/user/NAME" in any domain, so keys omit the domain. A lookup
- * therefore yields candidates, which principal_matches() confirms. */
+ * A lookup yields candidates, which principal_matches() confirms. */
 #ifndef LAPSE_STORE_LOOKUP_ELIGIBILITY_INDEX_H
 #define LAPSE_STORE_LOOKUP_ELIGIBILITY_INDEX_H
 

@@ -30,8 +30,8 @@ const struct object *leavers_of(const struct store *store, struct slice person);
 bool leavers_is_disabled(const struct store *store, struct slice name);
 /* Returns an error with this code that names the disabled person and the next step. */
 lapse_result leavers_refuse(const struct object *leaver, enum lapse_code code, struct lapse_error *error);
-/* Returns true if the confirmed hold with this barrier has disabled the person with this name, or may have. Later changes
- * of leavers and accounts do not affect the result. */
+/* Returns true if the confirmed hold with this barrier has disabled the person with this name, or may have. Later
+ * changes of leavers and accounts do not affect the result. */
 bool leavers_hold_covers(const struct store *store, uint64_t barrier, struct slice name);
 /* Writes the reason for the leaver's revocations and lock to `room`, and returns it. */
 struct slice leavers_reason(const struct leaver *leaver, char room[LIMIT_REASON]);

@@ -31,7 +31,7 @@ static const char *check_decoded(const struct store *store, const struct object 
     return policy->n_rules > LIMIT_POLICY_RULES - rules_in_all(store) ? "too many rules" : NULL;
 }
 
-static const char *check_policy(const struct store *store, const struct object *object)
+static const char *check_policy_object(const struct store *store, const struct object *object)
 {
     struct policy *policy;
     if (!lapse_is_ok(policy_decode(object->value, &policy, NULL)))
@@ -41,7 +41,7 @@ static const char *check_policy(const struct store *store, const struct object *
     return why;
 }
 
-const struct object_module policy_module = {.check = check_policy};
+const struct object_module policy_module = {.check = check_policy_object};
 
 /* --- APPLY_POLICY, REMOVE_POLICY ---------------------------------------------------------------------------------- */
 

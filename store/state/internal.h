@@ -232,8 +232,8 @@ const struct index_list *index_find(const struct store *store, enum index_kind k
  * it. Returns NULL if there is none. Grants without a policy also have a list, so these lists together contain all
  * grants. */
 const struct index_list *index_policy_from(const struct store *store, struct slice policy, bool behind);
-/* Visits the grants whose resource overlaps `scope`, in the same order on all nodes. It may visit a grant more than once.
- * Returns false if the visitor has returned false, or if there are more than `max` visits to make. */
+/* Visits the grants whose resource overlaps `scope`, in the same order on all nodes. It may visit a grant more than
+ * once. Returns false if the visitor has returned false, or if there are more than `max` visits to make. */
 bool index_visit_scope(const struct store *store, struct slice scope, uint32_t max,
                        bool (*visit)(void *arg, uint32_t slot), void *arg);
 /* Returns true if the grant in `slot`, which must be in use, is in the list of `string`. */

@@ -58,11 +58,11 @@ static uint32_t find_requester(const struct store *store, string_id name)
 static uint64_t charged_bytes(const struct store *store, uint32_t slot)
 {
     const struct record *record = store_record(store, slot);
-    const string_id texts[] = {record->subject, record->resource, record->ticket,
-                               record->policy,  record->shared,   record->story};
+    const string_id ids[] = {record->subject, record->resource, record->ticket,
+                             record->policy,  record->shared,   record->story};
     uint64_t bytes = GRANT_BYTES;
-    for (size_t i = 0; i < ARRAY_LEN(texts); i++)
-        bytes += store_string(store, texts[i]).len;
+    for (size_t i = 0; i < ARRAY_LEN(ids); i++)
+        bytes += store_string(store, ids[i]).len;
     return bytes;
 }
 

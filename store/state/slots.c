@@ -40,13 +40,13 @@ void slot_paths(const struct store *store, const struct command *command, struct
     paths->paths[paths->n++] = table_path(&store->ids, hash_id(store, command_get_grant(command)));
     if (command->type != COMMAND_REQUEST)
         return;
-    const struct slice texts[] = {command->request.terms.justification, command->request.terms.subject,
-                                  command->request.terms.resource, command->request.terms.ticket};
-    _Static_assert(2 + ARRAY_LEN(texts) <= COMMAND_PATHS, "a path for each");
+    const struct slice values[] = {command->request.terms.justification, command->request.terms.subject,
+                                   command->request.terms.resource, command->request.terms.ticket};
+    _Static_assert(2 + ARRAY_LEN(values) <= COMMAND_PATHS, "a path for each");
     /* The command has not been validated yet. Strings that are too long will be rejected later. */
-    for (size_t i = 0; i < ARRAY_LEN(texts); i++)
-        if (texts[i].len > 0 && texts[i].len <= STRING_BYTES_MAX)
-            paths->paths[paths->n++] = strings_path(&store->strings, texts[i]);
+    for (size_t i = 0; i < ARRAY_LEN(values); i++)
+        if (values[i].len > 0 && values[i].len <= STRING_BYTES_MAX)
+            paths->paths[paths->n++] = strings_path(&store->strings, values[i]);
 }
 
 void slot_paths_step(struct command_paths *paths)

@@ -80,9 +80,9 @@ void tasks_stop_all(struct apply *apply, struct slice by, struct slice reason);
 void tasks_stop_orphans(struct apply *apply, struct slice by, struct slice reason);
 /* Returns true if one of the names is responsible for an active task, or for a task whose end is still pending. */
 bool tasks_have_responsible(const struct store *store, const struct person_names *person);
-/* Widens `*scope` to cover the grant in `slot` and the tasks that its end would stop. These are the tasks whose roots are
- * derived from the grant and, if `is_revoked`, the task whose root it is. Without such tasks, `*scope` is unchanged. It
- * must be empty, "*" or the grant's resource. */
+/* Widens `*scope` to cover the grant in `slot` and the tasks that its end would stop. These are the tasks whose roots
+ * are derived from the grant and, if `is_revoked`, the task whose root it is. Without such tasks, `*scope` is
+ * unchanged. It must be empty, "*" or the grant's resource. */
 void tasks_widen_scope(const struct apply *apply, uint32_t slot, bool is_revoked, struct slice *scope);
 /* Stops the tasks that a new bulk revocation covers. It covers a task if it revokes
  * the root grant, or if the filter consists of the task's person. Emits no event. */
