@@ -22,7 +22,7 @@
 #include "proto/command/fields.h"
 #include "proto/commands.h"
 
-/* Roles as a bit set. A principal without a binding has none and is denied everything. */
+/* Roles as a bit set. A principal without a binding has no role, and its calls are denied. */
 enum role {
     ROLE_REQUESTER = 1 << 0,
     ROLE_APPROVER = 1 << 1,
@@ -38,50 +38,54 @@ bool random_id_equal(const struct random_id *a, const struct random_id *b);
 /* Compares two `struct random_id`, for qsort and bsearch. */
 int random_id_compare(const void *a, const void *b);
 
-/* What a point reported about a barrier, or what the cluster concluded without its report. */
+/* A point's report about a barrier, or the cluster's conclusion if the point did not report. */
 enum receipt_level {
-    RECEIPT_ENFORCED = 1, /* it denies, and its sessions are ended */
-    RECEIPT_FAILED = 2,   /* it denies, but a session may still run */
-    /* Never in a command. */
-    RECEIPT_LEASE_EXPIRED = 3, /* its lease expired, and the instance has ended */
-    RECEIPT_LEFT = 4,          /* it deregistered, and the instance has ended */
-    RECEIPT_RECEIVED = 5,      /* it denies, and ends nothing; in reports of progress: its sessions are being ended */
-    RECEIPT_WAITING = 6        /* only in reports of progress: nothing is known yet */
+    RECEIPT_ENFORCED = 1, /* The point denies access, and its sessions are terminated. */
+    RECEIPT_FAILED = 2,   /* The point denies access, but a session may still be open. */
+    /* The following levels never occur in a command. */
+    RECEIPT_LEASE_EXPIRED = 3, /* Its lease expired, and the instance has ended. */
+    RECEIPT_LEFT = 4,          /* It deregistered, and the instance has ended. */
+    /* It denies access but does not terminate sessions. In a progress report, the termination may be in progress. */
+    RECEIPT_RECEIVED = 5,
+    RECEIPT_WAITING = 6 /* It has not confirmed yet. Occurs only in progress reports. */
 };
 
 /* One receipt of COMMAND_RECORD_RECEIPTS. */
 struct receipt {
-    uint64_t barrier; /* the id */
+    uint64_t barrier; /* The barrier's ID. */
     struct random_id instance;
     enum receipt_level level;
-    int64_t time_ms; /* cluster time at which the leader knew */
-    /* Set only in answers. The reason of a matching exposure; the point's id; when WAITING, the latest time at which the
-     * level will be known. */
+    int64_t time_ms; /* Cluster time at which the leader determined the receipt. */
+    /* The next three members are set only in responses. They are the reason of a matching exposure, the point's ID and,
+     * for RECEIPT_WAITING, the maximum time until the level is known. */
     struct slice reason;
     struct slice point;
     uint32_t left_ms;
-    bool not_ended; /* what it had let in may go on */
-    /* Only in commands, with ENFORCED: more instances that have the same receipt, 16 bytes each. */
+    bool not_ended; /* Existing sessions at the point may still be open. */
+    /* The IDs of further instances with the same receipt, 16 bytes each. Set only in commands, with
+     * RECEIPT_ENFORCED. */
     struct slice others;
 };
 
-/* Appends the canonical bytes of a command. RESOURCE_EXHAUSTED at the buffer's bound. */
+/* Appends the canonical encoding of a command. Returns RESOURCE_EXHAUSTED if the buffer is full. */
 lapse_result command_encode(const struct command *command, struct buf *out) LAPSE_MUST_USE;
-/* DATA_LOSS when `bytes` is not exactly one well-formed command (an unknown field, too: a newer writer). */
+/* Decodes a command. Returns DATA_LOSS unless `bytes` is exactly one well-formed command. An unknown field is also an
+ * error, because it indicates a newer writer. */
 lapse_result command_decode(struct slice bytes, struct command *command) LAPSE_MUST_USE;
 
 /* Returns the arguments of SET_ROLE_EXPIRY, or those of SET_ROLES without owner, expiry time and reason. */
 struct command_set_role_expiry command_role_change(const struct command *command);
 
-/* Whether a command's bytes have a request key. Doesn't decode the rest. */
+/* Returns true if an encoded command has an idempotency key, without decoding the rest. */
 bool command_has_key(struct slice bytes);
 
-/* A command's receipts are appended one by one to a buffer that becomes its slice, at most LIMIT_RECEIPTS_PER_COMMAND;
- * RESOURCE_EXHAUSTED when a receipt belongs in the next command. `receipts_next` reads them one by one, after
- * command_validate or command_decode has accepted them; it leaves `others` to receipt_next_instance. */
+/* Appends a receipt to the buffer that becomes a command's `receipts`. A command holds at most
+ * LIMIT_RECEIPTS_PER_COMMAND receipts. Returns RESOURCE_EXHAUSTED if the receipt must go into the next command. */
 lapse_result receipts_add(struct buf *receipts, const struct receipt *receipt) LAPSE_MUST_USE;
+/* Removes the first receipt from a list that command_validate() or command_decode() has accepted. Returns false at the
+ * end. Use receipt_next_instance() to iterate over the receipt's `others`. */
 bool receipts_next(struct slice *receipts, struct receipt *receipt);
-/* Makes the first of the receipt's `others` its instance. False: there is none left. */
+/* Moves the first of the receipt's `others` to `instance`. Returns false if none is left. */
 bool receipt_next_instance(struct receipt *receipt);
 
 #endif

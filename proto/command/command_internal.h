@@ -1,4 +1,4 @@
-/* What only the store needs of commands. Internal to store/. */
+/* Functions on commands that only the store uses. Internal to store/. */
 #ifndef LAPSE_PROTO_COMMAND_COMMAND_INTERNAL_H
 #define LAPSE_PROTO_COMMAND_COMMAND_INTERNAL_H
 

@@ -44,7 +44,8 @@ void point_write_ended(struct wire_writer *out, uint32_t number, const struct po
     wire_put_bytes(out, number, slice_str(names[point->ended]));
 }
 
-/* The bytes of a policy, lock, ... are a message already. The kinds' fields have consecutive numbers. */
+/* Writes an object such as a policy or lock, whose value is already an encoded message. The fields of these kinds have
+ * consecutive numbers. */
 void event_write_object(struct wire_writer *out, uint32_t number, const struct event_message *event)
 {
     static const uint32_t fields[OBJECT_KINDS] = {

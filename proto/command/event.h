@@ -1,5 +1,5 @@
-/* Encodes an event (lapse.v1.Event) once, straight from plain data. Watchers, enforcement points and the audit get
- * these same bytes, and the audit chain (proto/grant/chain.h) hashes them. */
+/* Encodes an event (lapse.v1.Event) once, directly from the C structs. Watchers, enforcement points and the audit log
+ * receive the same bytes, and the audit chain (proto/grant/chain.h) hashes them. */
 #ifndef LAPSE_PROTO_COMMAND_EVENT_H
 #define LAPSE_PROTO_COMMAND_EVENT_H
 
@@ -8,16 +8,16 @@
 #include "proto/command/point.h"
 #include "proto/grant/use.h"
 
-/* What one member of the cluster may do. */
+/* The roles of a principal, group or prefix. */
 struct role_binding {
     struct slice member;
-    uint32_t roles;                 /* bits of enum role */
-    struct slice scope;             /* of an enforcer; empty: all */
-    int64_t certificate_expires_ms; /* when an operator's offline certificate ends; 0: none is registered */
+    uint32_t roles;                 /* Bit set of enum role. */
+    struct slice scope;             /* The resources that an enforcer may guard; empty means all. */
+    int64_t certificate_expires_ms; /* Expiry of an operator's offline certificate; 0 if none is registered. */
 };
 
-/* `type` is an enum store_event_type, which equals lapse.v1.EventType. Pointers are NULL when the event has nothing of
- * that kind. */
+/* An event to encode. `type` is an enum store_event_type, whose values equal those of lapse.v1.EventType. A pointer is
+ * NULL if the event has no such part. */
 struct event_message {
     uint64_t revision;
     int64_t time_ms;
@@ -31,23 +31,24 @@ struct event_message {
     const struct bulk_revocation *bulk_revocation;
     struct slice actor;
     const struct object *object;
-    struct slice receipts;  /* fields FIELD_EVENT_RECEIPTS, encoded */
-    struct slice exposures; /* fields FIELD_EVENT_EXPOSURES, encoded */
+    struct slice receipts;  /* Encoded FIELD_EVENT_RECEIPTS fields. */
+    struct slice exposures; /* Encoded FIELD_EVENT_EXPOSURES fields. */
     struct slice domains;
-    struct slice changes; /* a lapse.v1.ChangeSet, encoded */
-    uint64_t barrier_id;  /* the barrier that points confirm; 0: there is none */
+    struct slice changes; /* An encoded lapse.v1.ChangeSet. */
+    uint64_t barrier_id;  /* The barrier that points confirm, or 0. */
     bool has_barrier_points;
     uint32_t barrier_points;
     uint32_t level;
 };
 
-/* RESOURCE_EXHAUSTED at the buffer's bound; `out` then holds a fragment that must be dropped. */
+/* Appends an encoded event. Returns RESOURCE_EXHAUSTED if the buffer is full; `out` then holds a fragment that the
+ * caller must discard. */
 lapse_result event_encode(const struct event_message *event, struct buf *out) LAPSE_MUST_USE;
 
-/* The name of one bit of enum role: "requester", ... NULL for anything else. */
+/* Returns the name of one bit of enum role, such as "requester", or NULL for any other value. */
 const char *role_name(uint32_t role);
 
-/* Fields that the generated codecs leave to handwritten code (proto/model.ini). */
+/* Handwritten encoders for the fields that the generated codecs omit (proto/model.ini). */
 void role_binding_write_roles(struct wire_writer *out, uint32_t number, const struct role_binding *binding);
 void role_binding_write_scope(struct wire_writer *out, uint32_t number, const struct role_binding *binding);
 void point_write_scope(struct wire_writer *out, uint32_t number, const struct point *point);

@@ -1,11 +1,11 @@
-/* A set of types of events (lapse.v1.EventType), one bit for each. Zeroed, it is empty. */
+/* A bit set of event types (lapse.v1.EventType). A zero-initialized set is empty. */
 #ifndef LAPSE_PROTO_COMMAND_EVENT_TYPES_H
 #define LAPSE_PROTO_COMMAND_EVENT_TYPES_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* All types are below it. */
+/* Every event type is less than this value. */
 #define EVENT_TYPES_MAX 128
 
 struct event_types {

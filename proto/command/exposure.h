@@ -54,11 +54,11 @@ struct exposed_grant {
 
 struct unverified_session {
     struct random_id id;
-    struct slice grants; /* encoded; iterate with exposed_grant_next() */
+    struct slice grants; /* Encoded; iterate with exposed_grant_next(). */
     struct slice subject, resource, presenter, requester, login_key, description, reason;
     int64_t since_ms;
     bool abandoned;
-    uint32_t n_grants; /* set by the decoder */
+    uint32_t n_grants; /* Set by the decoder. */
 };
 
 struct exposure {
@@ -68,7 +68,7 @@ struct exposure {
     struct random_id instance;
     struct slice principal, scope, reason;
     int64_t since_ms, until_ms;
-    struct slice grants; /* encoded; iterate with exposed_grant_next() */
+    struct slice grants; /* Encoded; iterate with exposed_grant_next(). */
     bool widened;
     struct unverified_session session;
     struct slice locations;
@@ -78,14 +78,14 @@ struct exposure {
     enum resolution resolution;
     struct slice resolution_reason;
     bool grants_dropped;
-    uint32_t n_grants; /* set by the decoder */
+    uint32_t n_grants; /* Set by the decoder. */
 };
 
 struct exposure_report {
     uint64_t version, revision, scan_revision;
-    struct slice sessions; /* encoded; iterate with unverified_session_next() */
+    struct slice sessions; /* Encoded; iterate with unverified_session_next(). */
     bool truncated;
-    uint32_t n_sessions; /* set by the decoder */
+    uint32_t n_sessions; /* Set by the decoder. */
 };
 
 /* lapse.v1.ExposureSelector: selects exposures for an operator. */

@@ -4,31 +4,30 @@
 
 #include "proto/grant/grant.h"
 
-/* An idempotency key: SHA-256 of (principal, request_id), cut to 16 bytes; all zero: none. */
+/* An idempotency key, which is the first 16 bytes of the SHA-256 of (principal, request_id). All zero means no key. */
 struct request_key {
     uint8_t bytes[16];
 };
 
 /* Selects grants. A grant must match all members that are set; an empty filter selects all grants. */
 struct store_filter {
-    struct slice subject, resource /* covered by or equal */, requester, approver, ticket, policy;
+    struct slice subject, resource /* equal to it or below it */, requester, approver, ticket, policy;
     struct grant_id parent;
     struct grant_id task_id;
-    uint32_t states;         /* bit set of 1 << grant_state; 0: all */
-    uint64_t policy_version; /* with `policy`; 0: any */
-    struct slice binding;    /* the SPIFFE ID that it is bound to */
+    uint32_t states;         /* Bit set of 1 << grant_state; 0 means all states. */
+    uint64_t policy_version; /* Requires `policy`; 0 means any version. */
+    struct slice binding;    /* The SPIFFE ID of the grant's binding. */
     struct slice label;      /* "key=value" */
-    struct slice person;     /* its subject, requester or responsible person */
+    struct slice person;     /* The grant's subject, requester or responsible person. */
     struct slice responsible;
 };
 
-/* What a point ends when access ends, of the sessions that it had let in. The numbers are those of
- * lapse.v1.TerminationMode. */
+/* The existing sessions that a point terminates when access ends. The numbers are those of lapse.v1.TerminationMode. */
 enum termination_mode {
     TERMINATION_NONE = 0,
-    TERMINATION_WHILE_RUNNING = 1, /* while its process runs */
-    TERMINATION_ALWAYS = 2,        /* also when its lease runs out or its process dies */
-    TERMINATION_CANCEL_ONLY = 3    /* it can only ask a server to stop */
+    TERMINATION_WHILE_RUNNING = 1, /* All sessions, while its process runs. */
+    TERMINATION_ALWAYS = 2,        /* All sessions, even if its lease expires or its process dies. */
+    TERMINATION_CANCEL_ONLY = 3    /* It can only request that a server cancels the work. */
 };
 
 /* The numbers are those of lapse.v1.ToolCallOutcome. */
@@ -44,7 +43,7 @@ enum point_end {
     POINT_END_LEASE_EXPIRED = 1,
     POINT_END_LEFT = 2,
     POINT_END_FENCED = 3,
-    POINT_END_LEFT_OPEN = 4 /* as LEFT, but something that it had let in goes on */
+    POINT_END_LEFT_OPEN = 4 /* As POINT_END_LEFT, but a session that it admitted is still open. */
 };
 
 /* The numbers are those of lapse.v1.ReviewVerdict. */

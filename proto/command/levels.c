@@ -37,7 +37,7 @@ uint32_t level_of_command(struct slice command)
 
 lapse_result level_admits(uint32_t level, struct slice command, struct lapse_error *error)
 {
-    if (level >= level_newest()) /* the usual case */
+    if (level >= level_newest()) /* The common case. */
         return lapse_ok();
     uint32_t needed = level_of_command(command);
     if (needed <= level)

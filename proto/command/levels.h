@@ -1,8 +1,8 @@
-/* Feature levels: which commands the log may hold while a cluster is upgraded node by node.
+/* Feature levels determine which commands the log may contain during a rolling upgrade.
  *
- * Each node must be able to read what any other writes. So the store has a level, and commands that came with a later
- * one are refused until an operator raises it. That requires that all nodes and enforcement points know the new level
- * (docs/design/store.md#feature-levels).
+ * Every node must be able to read what any other node writes. The store therefore has a level, and refuses commands of
+ * a later level until an operator raises it. Raising it requires that all nodes and enforcement points support the new
+ * level (docs/design/store.md#feature-levels).
  *
  * levels_table.c assigns a level to each command and to each field that a command can contain. */
 #ifndef LAPSE_PROTO_COMMAND_LEVELS_H
@@ -15,7 +15,7 @@
  * protocols are checked before any level is read, so the two numberings never meet. */
 #define LEVEL_FIRST 1u
 
-/* The message of a node that is too old for the cluster, with the cluster's level and the node's newest. */
+/* The error message of a node that is too old. The arguments are the cluster's level and the node's highest level. */
 #define LEVEL_TOO_OLD "the cluster is at feature level %u and this program knows %u: upgrade this node first"
 
 struct message_layout;
@@ -34,9 +34,10 @@ uint32_t level_newest(void);
 /* Returns the level that introduced a field of the schema. */
 uint32_t level_of_field(const struct message_layout *message, uint32_t number);
 
-/* The lowest level that allows everything in a command's bytes. */
+/* Returns the lowest level that allows all fields of an encoded command. */
 uint32_t level_of_command(struct slice command);
-/* Checks that a cluster of this level accepts the command. FAILED_PRECONDITION says what to do. */
+/* Checks that a cluster at `level` accepts the command. Returns FAILED_PRECONDITION with upgrade instructions if it
+ * does not. */
 lapse_result level_admits(uint32_t level, struct slice command, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -1,4 +1,4 @@
-/* Enforcement points and their barriers, sessions and bulk revocations, as plain data. The rules: store/points.h. */
+/* Enforcement points, barriers, sessions and bulk revocations as plain data. store/points.h describes the rules. */
 #ifndef LAPSE_PROTO_COMMAND_POINT_H
 #define LAPSE_PROTO_COMMAND_POINT_H
 
@@ -8,28 +8,28 @@ struct point {
     struct random_id instance;
     struct slice id;
     struct slice principal;
-    struct slice scope; /* patterns, sorted, unique, one space between each */
+    struct slice scope; /* Resource patterns: sorted, unique and separated by spaces. */
     uint32_t lease_ms;
     enum termination_mode termination;
     uint32_t grace_ms;
-    struct slice address; /* where programs reach what it guards; empty: nowhere */
-    uint32_t level;       /* the highest feature level that it knows; 0: it didn't say */
+    struct slice address; /* The address at which clients reach the guarded resources, or empty. */
+    uint32_t level;       /* The highest feature level that it supports; 0 if it reported none. */
     bool fenced;
-    uint64_t revision; /* of its registration */
+    uint64_t revision; /* Revision of its registration. */
     int64_t registered_ms;
-    uint32_t sessions;       /* open ones */
-    int64_t absent_since_ms; /* as in lapse.v1.Point; the store never sets it */
-    enum point_end ended;    /* POINT_ENDED only; 0 otherwise */
-    /* What its batches of use cover, as in lapse.v1.Point. */
+    uint32_t sessions;       /* Number of open sessions. */
+    int64_t absent_since_ms; /* As in lapse.v1.Point. The store never sets it. */
+    enum point_end ended;    /* Set only in POINT_ENDED. */
+    /* The interval that its use batches cover, as in lapse.v1.Point. */
     int64_t use_through_ms, use_lost_ms;
     bool use_complete;
-    struct slice advisory;  /* POINT_REGISTERED only */
-    struct slice locations; /* these three as in lapse.v1.Registration */
+    struct slice advisory;  /* Set only in POINT_REGISTERED. */
+    struct slice locations; /* This and the next two members are as in lapse.v1.Registration. */
     uint32_t max_work_ms, max_stale_ms;
 };
 
-/* Whether a point's sessions may go on after its instance is over. A point that always ends them was waited out for
- * that. */
+/* Returns true if a point's sessions may still be open after its instance has ended. With TERMINATION_ALWAYS, the
+ * cluster has already waited for the expiry of its lease, which terminates them. */
 static inline bool point_leaves_open(enum termination_mode ends, enum point_end end)
 {
     if (ends == TERMINATION_ALWAYS)
@@ -38,21 +38,21 @@ static inline bool point_leaves_open(enum termination_mode ends, enum point_end 
 }
 
 struct barrier {
-    uint64_t id;           /* the revision in the revoking command's outcome */
-    uint64_t revision;     /* the revision that points must acknowledge; 0 while a bulk revocation is at work */
-    struct grant_id grant; /* zero: BulkRevoke */
-    struct slice scope;    /* the grant's resource, the filter's, or "*" */
+    uint64_t id;           /* The revision in the outcome of the revoking command. */
+    uint64_t revision;     /* The revision that points must acknowledge; 0 during a bulk revocation. */
+    struct grant_id grant; /* Zero for a bulk revocation. */
+    struct slice scope;    /* The grant's resource, the filter's resource, or "*". */
     int64_t time_ms, done_ms;
-    uint32_t points; /* in scope when it was opened */
+    uint32_t points; /* Number of points in scope when it was opened. */
     uint32_t enforced, received, failed, lease_expired, left;
-    uint32_t not_ended; /* receipts with `not_ended` */
+    uint32_t not_ended; /* Number of receipts with `not_ended`. */
     bool done, untracked;
-    uint64_t grants; /* ended by the command (those under ended grants included) or bulk revocation */
-    enum outcome outcome, first_outcome; /* now, and when it completed */
-    uint32_t exposures;                  /* that match now */
+    uint64_t grants; /* Number of grants that the command or bulk revocation terminated, including derived grants. */
+    enum outcome outcome, first_outcome; /* The current outcome, and the outcome at completion. */
+    uint32_t exposures;                  /* Number of exposures that currently match. */
 };
 
-/* How many of its points have a receipt. */
+/* Returns the number of points that have a receipt. */
 static inline uint32_t barrier_receipts(const struct barrier *barrier)
 {
     return barrier->enforced + barrier->received + barrier->failed + barrier->lease_expired + barrier->left;
@@ -61,28 +61,28 @@ static inline uint32_t barrier_receipts(const struct barrier *barrier)
 struct session {
     struct random_id id;
     struct random_id instance;
-    struct slice point; /* the id */
+    struct slice point; /* The point's ID. */
     struct grant_id grant;
     struct slice description;
     int64_t started_ms;
-    int64_t ended_ms;               /* SESSION_ENDED only; 0 otherwise */
-    struct grant_id other_grant;    /* SESSION_ENDED: it goes on under this one; SESSION_STARTED: it came from it */
-    struct slice record, failure;   /* SESSION_ENDED only */
-    struct slice subject, resource; /* of its grant; in lists only */
-    struct slice reason;            /* SESSION_ENDING only */
-    /* SESSION_ENDED of a call only. */
+    int64_t ended_ms;               /* Set only in SESSION_ENDED. */
+    struct grant_id other_grant;    /* The next grant in SESSION_ENDED, or the previous one in SESSION_STARTED. */
+    struct slice record, failure;   /* Set only in SESSION_ENDED. */
+    struct slice subject, resource; /* Copied from its grant; set only in lists. */
+    struct slice reason;            /* Set only in SESSION_ENDING. */
+    /* The remaining members are set only in the SESSION_ENDED of a tool call. */
     enum tool_call_outcome tool_call_outcome;
     uint64_t barrier;
     struct slice advisory;
 };
 
-/* One BulkRevoke at work. */
+/* A bulk revocation in progress. */
 struct bulk_revocation {
-    uint64_t id;       /* the revision of BULK_REVOCATION_STARTED, and of its barrier */
-    struct slice hold; /* instead of a filter: the hold that was confirmed */
+    uint64_t id;       /* The revision of BULK_REVOCATION_STARTED, which is also its barrier's ID. */
+    struct slice hold; /* The confirmed hold, which replaces the filter. */
     struct store_filter filter;
     struct slice by, reason;
-    uint64_t grants; /* ended so far */
+    uint64_t grants; /* Number of grants terminated so far. */
 };
 
 #endif

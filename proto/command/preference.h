@@ -1,5 +1,5 @@
-/* Where the leader should be: the structs of lapse.v1.LeaderPreference, where the members are explained. The rules:
- * docs/design/replication.md#preferred-leaders. */
+/* The preferred leaders. lapse.v1.LeaderPreference documents the members, and
+ * docs/design/replication.md#preferred-leaders describes the rules. */
 #ifndef LAPSE_PROTO_COMMAND_PREFERENCE_H
 #define LAPSE_PROTO_COMMAND_PREFERENCE_H
 
@@ -17,7 +17,7 @@ struct leader_preference {
     int64_t set_ms;
 };
 
-/* 0 for the best node. All nodes that aren't named share the last rank, `n_nodes`. */
+/* Returns a node's rank, where 0 is the most preferred. All unlisted nodes have the last rank, `n_nodes`. */
 static inline uint32_t preference_rank(const struct leader_preference *preference, uint64_t id)
 {
     uint32_t rank = 0;

@@ -1,4 +1,5 @@
-/* Receipts on their way from the leader to the stores. One command carries many, so one commit closes many barriers. */
+/* Encodes the receipts that the leader commits. One command carries many receipts, so one commit can complete many
+ * barriers. */
 #include "proto/command/receipts.h"
 
 #include "base/check.h"
@@ -7,14 +8,15 @@
 
 enum { RECEIPTS_RECEIPT = 1 };
 
-/* The size of the rest of a command of receipts, with room to spare. */
+/* Upper bound on the size of a COMMAND_RECORD_RECEIPTS without its receipts. */
 #define COMMAND_REST_BYTES 64u
 
-/* The smallest receipt: tag and length, barrier, instance, level. */
+/* Size of the smallest receipt, which has a tag, a length, a barrier, an instance and a level. */
 #define RECEIPT_BYTES_MIN 24u
 
-/* Whether a command is full. The receipts in the buffer are our own, so their lengths can be trusted and have at most
- * two bytes. This must be quick: the leader does it for each of thousands. */
+/* Returns true if the buffer holds the maximum number of receipts. The leader calls this for each of thousands of
+ * receipts, so it must be fast. receipts_add() wrote the buffer, so the lengths are trusted and have at most two
+ * bytes. */
 static bool is_full(const struct buf *receipts)
 {
     uint32_t n = 0;
@@ -40,8 +42,8 @@ lapse_result receipts_add(struct buf *receipts, const struct receipt *receipt)
     return lapse_failed(LAPSE_RESOURCE_EXHAUSTED);
 }
 
-/* 1: a receipt, 0: the end, -1: malformed. */
-static int next(struct slice *receipts, struct receipt *receipt)
+/* Reads the next receipt. Returns 1 on success, 0 at the end, or -1 if the list is malformed. */
+static int read_receipt(struct slice *receipts, struct receipt *receipt)
 {
     struct wire_reader reader = wire_reader(*receipts);
     struct wire_field field;
@@ -58,7 +60,7 @@ static int next(struct slice *receipts, struct receipt *receipt)
 
 bool receipts_next(struct slice *receipts, struct receipt *receipt)
 {
-    int found = next(receipts, receipt);
+    int found = read_receipt(receipts, receipt);
     CHECK(found >= 0);
     return found == 1;
 }
@@ -77,12 +79,12 @@ bool receipts_well_formed(struct slice receipts)
 {
     struct receipt receipt;
     int found;
-    while ((found = next(&receipts, &receipt)) == 1)
+    while ((found = read_receipt(&receipts, &receipt)) == 1)
         ;
     return found == 0;
 }
 
-static lapse_result validate_one(const struct receipt *receipt, struct lapse_error *error)
+static lapse_result validate_receipt(const struct receipt *receipt, struct lapse_error *error)
 {
     if (receipt->barrier == 0 || receipt->barrier > INT64_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "a receipt's barrier must be between 1 and 2^63-1");
@@ -105,8 +107,8 @@ lapse_result receipts_validate(struct slice receipts, struct lapse_error *error)
     struct receipt receipt;
     uint32_t n = 0;
     int found;
-    while ((found = next(&receipts, &receipt)) == 1) {
-        lapse_result result = validate_one(&receipt, error);
+    while ((found = read_receipt(&receipts, &receipt)) == 1) {
+        lapse_result result = validate_receipt(&receipt, error);
         if (!lapse_is_ok(result))
             return result;
         n++;

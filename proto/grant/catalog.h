@@ -1,11 +1,11 @@
-/* What an enforcement point serves (lapse.v1.Catalog), and which catalogs are accepted. Pure. */
+/* Decodes and validates the catalog of resources that an enforcement point serves (lapse.v1.Catalog). Has no state. */
 #ifndef LAPSE_PROTO_GRANT_CATALOG_H
 #define LAPSE_PROTO_GRANT_CATALOG_H
 
 #include "base/bytes.h"
 #include "base/limits.h"
 
-/* The members are explained in the schema; slices are borrowed. */
+/* The schema documents the members. Slices are borrowed. */
 struct catalog_entry {
     struct slice resource;
     struct slice actions[LIMIT_CATALOG_ACTIONS];
@@ -19,7 +19,8 @@ struct catalog {
     bool connectable;
 };
 
-/* Strict, as lock_decode. INVALID_ARGUMENT names the member. */
+/* Decodes and validates a catalog, as strictly as lock_decode(). Returns INVALID_ARGUMENT and names the invalid
+ * field. */
 lapse_result catalog_decode(struct slice bytes, struct catalog *catalog, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -1,10 +1,10 @@
-/* What a probe has found out at one door (lapse.v1.ProbeReport), and which reports are taken. Pure. */
+/* Decodes and validates a probe's results for one target (lapse.v1.ProbeReport). Has no state. */
 #ifndef LAPSE_PROTO_GRANT_DOOR_REPORT_H
 #define LAPSE_PROTO_GRANT_DOOR_REPORT_H
 
 #include "base/bytes.h"
 
-/* The members are explained in the schema; slices are borrowed. */
+/* The schema documents the members. Slices are borrowed. */
 struct probe_report {
     struct slice target, kind, resource;
     uint32_t rounds, unknown, violations, bypasses, leftovers;
@@ -12,7 +12,8 @@ struct probe_report {
     struct slice finding;
 };
 
-/* Strict, as lock_decode. INVALID_ARGUMENT names the member. */
+/* Decodes and validates a report, as strictly as lock_decode(). Returns INVALID_ARGUMENT and names the invalid
+ * field. */
 lapse_result probe_report_decode(struct slice bytes, struct probe_report *report,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 

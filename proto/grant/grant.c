@@ -1,7 +1,7 @@
-/* Grants as values: ids, states, what a pattern covers, and the one decision function.
+/* Grant IDs, grant states, resource patterns, and the function that decides access.
  *
- * Nothing here has state or allocates, and only parsing can fail, so everything runs the same in a node, in an
- * enforcement point and in a fuzzer. identifiers.c checks what enters from outside. */
+ * These functions have no state and do not allocate, and only parsing can fail. They therefore behave identically in a
+ * node, an enforcement point and a fuzzer. identifiers.c validates external input. */
 #include "proto/grant/grant.h"
 
 #include <endian.h>
@@ -9,7 +9,7 @@
 #include "base/check.h"
 #include "proto/grant/network.h"
 
-/* Crockford's base 32: no I, L, O or U. */
+/* Crockford's base 32, which omits I, L, O and U. */
 static const char ulid_alphabet[] = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 #define ULID_TEXT_LEN (GRANT_ID_TEXT_SIZE - 1)
 
@@ -37,7 +37,8 @@ static uint64_t load_big_endian(const uint8_t bytes[8])
     return be64toh(value);
 }
 
-/* Every check at an enforcement point answers with an id. So this takes five bits at a time from two words. */
+/* Every check at an enforcement point returns an ID, so this must be fast. It shifts five bits at a time out of two
+ * words. */
 void grant_id_format(struct grant_id id, char text[GRANT_ID_TEXT_SIZE])
 {
     uint64_t high = load_big_endian(id.bytes), low = load_big_endian(id.bytes + 8);
@@ -49,7 +50,7 @@ void grant_id_format(struct grant_id id, char text[GRANT_ID_TEXT_SIZE])
     text[ULID_TEXT_LEN] = '\0';
 }
 
-/* The value of each character plus one; 0: not a digit. Small letters count as capitals. */
+/* Maps each character to its digit value plus one, or to 0 if it is not a digit. Case is ignored. */
 #define LETTER(capital, value) [capital] = (value) + 1, [(capital) + 'a' - 'A'] = (value) + 1
 static const uint8_t ulid_values[256] = {
     ['0'] = 1,       ['1'] = 2,       ['2'] = 3,       ['3'] = 4,       ['4'] = 5,       ['5'] = 6,
@@ -68,7 +69,7 @@ static void store_big_endian(uint64_t value, uint8_t bytes[8])
 lapse_result grant_id_parse(struct slice text, struct grant_id *id)
 {
     uint64_t high = 0, low = 0;
-    /* 26 digits hold 130 bits: a first digit past 7 would overflow. */
+    /* 26 digits hold 130 bits, so a first digit above 7 would overflow. */
     if (text.len != ULID_TEXT_LEN || ulid_values[text.data[0]] > 8)
         return lapse_failed(LAPSE_INVALID_ARGUMENT);
     for (int i = 0; i < ULID_TEXT_LEN; i++) {
@@ -129,7 +130,7 @@ bool resource_covers(struct slice pattern, struct slice path)
         return false;
     if (pattern.len == 1)
         return path.len > 0;
-    size_t prefix = pattern.len - 1; /* with its slash */
+    size_t prefix = pattern.len - 1; /* Includes the slash. */
     return pattern.data[prefix - 1] == '/' && path.len > prefix && memcmp(pattern.data, path.data, prefix) == 0;
 }
 
@@ -167,7 +168,7 @@ bool scope_overlaps(struct slice scope, struct slice resource)
     return false;
 }
 
-static bool action_listed(const struct grant *grant, struct slice action)
+static bool is_action_listed(const struct grant *grant, struct slice action)
 {
     for (uint32_t i = 0; i < grant->n_actions; i++)
         if (slice_equal(grant->actions[i], action))
@@ -175,7 +176,7 @@ static bool action_listed(const struct grant *grant, struct slice action)
     return false;
 }
 
-static bool address_admitted(const struct grant_binding *binding, struct slice text)
+static bool is_address_admitted(const struct grant_binding *binding, struct slice text)
 {
     struct network address;
     if (binding->n_networks == 0)
@@ -190,13 +191,13 @@ static bool address_admitted(const struct grant_binding *binding, struct slice t
     return false;
 }
 
-static bool binding_shown(const struct grant_binding *binding, const struct grant_query *query)
+static bool is_binding_satisfied(const struct grant_binding *binding, const struct grant_query *query)
 {
     if (binding->spiffe_id.len > 0 && !slice_equal(binding->spiffe_id, query->spiffe_id))
         return false;
     if (binding->certificate_sha256.len > 0 && !slice_equal(binding->certificate_sha256, query->certificate_sha256))
         return false;
-    return address_admitted(binding, query->address);
+    return is_address_admitted(binding, query->address);
 }
 
 enum grant_verdict grant_allows(const struct grant *grant, const struct grant_query *query, int64_t now_ms)
@@ -205,15 +206,15 @@ enum grant_verdict grant_allows(const struct grant *grant, const struct grant_qu
         return GRANT_OTHER_SUBJECT;
     if (!resource_covers(grant->resource, query->resource))
         return GRANT_OTHER_RESOURCE;
-    if (!action_listed(grant, query->action))
+    if (!is_action_listed(grant, query->action))
         return GRANT_OTHER_ACTION;
-    if (!binding_shown(&grant->binding, query))
+    if (!is_binding_satisfied(&grant->binding, query))
         return GRANT_BINDING_MISSING;
     if (grant->state != GRANT_ACTIVE)
         return GRANT_NOT_ACTIVE;
     if (now_ms < grant->not_before_ms)
         return GRANT_NOT_YET;
-    /* A grant without a deadline can't exist; if it did, it would deny. */
+    /* Every active grant has a deadline. If it were missing (0), this test would deny. */
     if (now_ms >= grant->deadline_ms)
         return GRANT_PAST_DEADLINE;
     if (grant->max_uses > 0 && grant->uses >= grant->max_uses)

@@ -1,7 +1,7 @@
-/* Validates every kind of identifier that enters from outside, with one function for each, used by every caller.
+/* Validates identifiers from external input. Each kind of identifier has one function, which all callers use.
  *
- * A table of character classes decides about ASCII, since these checks run for each command. Only names with other
- * characters are decoded as UTF-8. */
+ * These checks run for every command, so ASCII is classified by a table. Only strings with other characters are decoded
+ * as UTF-8. */
 #include "proto/grant/grant.h"
 #include "proto/grant/identifiers.h"
 
@@ -49,7 +49,7 @@ static const uint8_t classes[256] = {
     ['~'] = PATH,
 };
 
-static bool ascii_of(struct slice text, uint8_t class)
+static bool is_all_in_class(struct slice text, uint8_t class)
 {
     uint8_t common = class;
     for (size_t i = 0; i < text.len; i++)
@@ -57,10 +57,10 @@ static bool ascii_of(struct slice text, uint8_t class)
     return common != 0;
 }
 
-/* People must be able to tell any two names apart. So hidden characters and every kind of space are refused. */
-static bool principal_characters(struct slice text)
+/* Rejects hidden characters and every kind of space, so that different names always look different. */
+static bool has_principal_characters(struct slice text)
 {
-    if (ascii_of(text, IN_PRINCIPAL))
+    if (is_all_in_class(text, IN_PRINCIPAL))
         return true;
     for (size_t i = 0; i < text.len; i++)
         if (text.data[i] < 128 && (classes[text.data[i]] & IN_PRINCIPAL) == 0)
@@ -76,7 +76,7 @@ lapse_result length_validate(struct slice text, size_t max, const char *field, s
     return lapse_ok();
 }
 
-static lapse_result present(struct slice text, size_t max, const char *field, struct lapse_error *error)
+static lapse_result validate_required(struct slice text, size_t max, const char *field, struct lapse_error *error)
 {
     if (text.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is missing", field);
@@ -85,8 +85,8 @@ static lapse_result present(struct slice text, size_t max, const char *field, st
 
 lapse_result principal_validate(struct slice principal, const char *field, struct lapse_error *error)
 {
-    lapse_result result = present(principal, LIMIT_PRINCIPAL, field, error);
-    if (lapse_is_ok(result) && !principal_characters(principal))
+    lapse_result result = validate_required(principal, LIMIT_PRINCIPAL, field, error);
+    if (lapse_is_ok(result) && !has_principal_characters(principal))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                             "%s has a space, quote, backslash, asterisk or unprintable character; use a SPIFFE ID or "
                             "kind:name",
@@ -101,8 +101,8 @@ lapse_result member_validate(struct slice member, struct lapse_error *error)
     return principal_validate(member, "member", error);
 }
 
-/* A reason of blanks alone would be no reason. */
-static lapse_result seen(struct slice text, const char *field, struct lapse_error *error)
+/* Rejects a string that consists only of whitespace, so that it cannot pass as a reason. */
+static lapse_result validate_not_blank(struct slice text, const char *field, struct lapse_error *error)
 {
     if (text.len > 0 && text_is_blank(text))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s has nothing but blanks; write something, or leave it out",
@@ -113,18 +113,19 @@ static lapse_result seen(struct slice text, const char *field, struct lapse_erro
 lapse_result text_validate(struct slice text, size_t max, const char *field, struct lapse_error *error)
 {
     lapse_result result = length_validate(text, max, field, error);
-    if (lapse_is_ok(result) && !ascii_of(text, IN_TEXT) && !slice_is_text(text, true))
+    if (lapse_is_ok(result) && !is_all_in_class(text, IN_TEXT) && !slice_is_text(text, true))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is not UTF-8 text without control characters", field);
-    return lapse_is_ok(result) ? seen(text, field, error) : result;
+    return lapse_is_ok(result) ? validate_not_blank(text, field, error) : result;
 }
 
 lapse_result printable_validate(struct slice text, size_t max, const char *field, struct lapse_error *error)
 {
     lapse_result result = length_validate(text, max, field, error);
-    if (lapse_is_ok(result) && !ascii_of(text, IN_TEXT) && (!slice_is_text(text, false) || text_has_hidden(text)))
+    if (lapse_is_ok(result) && !is_all_in_class(text, IN_TEXT) &&
+        (!slice_is_text(text, false) || text_has_hidden(text)))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                             "%s is not one line of UTF-8 text without invisible characters", field);
-    return lapse_is_ok(result) ? seen(text, field, error) : result;
+    return lapse_is_ok(result) ? validate_not_blank(text, field, error) : result;
 }
 
 bool resource_spell(struct slice text, char *out, size_t size, size_t *len)
@@ -147,9 +148,9 @@ bool resource_spell(struct slice text, char *out, size_t size, size_t *len)
     return true;
 }
 
-/* Checks a segment with escaped characters. Each name must have one spelling, and the unescaped text must be safe in
- * every system that reads it. */
-static bool escaped_segment_valid(struct slice segment)
+/* Validates a segment with percent-encoded characters. The encoding must be canonical, and the decoded string must be
+ * safe for every system that reads it. */
+static bool is_valid_escaped_segment(struct slice segment)
 {
     uint8_t bytes[LIMIT_PATH];
     char spelled[LIMIT_PATH + 1];
@@ -160,20 +161,21 @@ static bool escaped_segment_valid(struct slice segment)
            slice_is_text(text, false);
 }
 
-/* A segment must not be empty, "." or "..", which mean something else to the systems that a resource names. */
-static bool segment_valid(const uint8_t *start, size_t len)
+/* Validates a segment. It must not be empty, "." or "..", because these have a special meaning in the target
+ * systems. */
+static bool is_valid_segment(const uint8_t *start, size_t len)
 {
     struct slice segment = slice_of(start, len);
     return len > 0 && !(len == 1 && start[0] == '.') && !(len == 2 && start[0] == '.' && start[1] == '.') &&
-           (ascii_of(segment, IN_RESOURCE) || escaped_segment_valid(segment));
+           (is_all_in_class(segment, IN_RESOURCE) || is_valid_escaped_segment(segment));
 }
 
-static bool path_valid(struct slice path)
+static bool is_valid_path(struct slice path)
 {
     const uint8_t *at = path.data, *end = path.data + path.len;
     for (;;) {
         const uint8_t *slash = memchr(at, '/', (size_t)(end - at));
-        if (!segment_valid(at, (size_t)((slash == NULL ? end : slash) - at)))
+        if (!is_valid_segment(at, (size_t)((slash == NULL ? end : slash) - at)))
             return false;
         if (slash == NULL)
             return true;
@@ -181,7 +183,8 @@ static bool path_valid(struct slice path)
     }
 }
 
-/* Somebody who typed or pasted an unescaped name is shown the right spelling. */
+/* Returns the error for an invalid resource. If only its percent-encoding is wrong, the message shows the correct
+ * form. */
 static lapse_result refuse_resource(struct slice resource, bool pattern, struct lapse_error *error)
 {
     uint8_t bytes[LIMIT_PATH];
@@ -190,7 +193,8 @@ static lapse_result refuse_resource(struct slice resource, bool pattern, struct 
     bool subtree = pattern && resource.len > 2 && memcmp(resource.data + resource.len - 2, "/*", 2) == 0;
     struct slice path = slice_of(resource.data, resource.len - (subtree ? 2 : 0));
     if (path.len > 0 && memchr(path.data, '*', path.len) == NULL &&
-        resource_spell(text_unescape(path, bytes), spelled, sizeof spelled, &len) && path_valid(slice_of(spelled, len)))
+        resource_spell(text_unescape(path, bytes), spelled, sizeof spelled, &len) &&
+        is_valid_path(slice_of(spelled, len)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "resource has characters that are written as in a URL; write %s%s", spelled,
                           subtree ? "/*" : "");
@@ -202,7 +206,7 @@ static lapse_result refuse_resource(struct slice resource, bool pattern, struct 
 
 lapse_result resource_validate(struct slice resource, bool pattern, struct lapse_error *error)
 {
-    lapse_result result = present(resource, pattern ? LIMIT_RESOURCE : LIMIT_PATH, "resource", error);
+    lapse_result result = validate_required(resource, pattern ? LIMIT_RESOURCE : LIMIT_PATH, "resource", error);
     if (!lapse_is_ok(result))
         return result;
     struct slice path = resource;
@@ -212,7 +216,7 @@ lapse_result resource_validate(struct slice resource, bool pattern, struct lapse
         if (path.data[path.len - 2] == '/')
             path.len -= 2;
     }
-    return path.len > 0 && path_valid(path) ? lapse_ok() : refuse_resource(resource, pattern, error);
+    return path.len > 0 && is_valid_path(path) ? lapse_ok() : refuse_resource(resource, pattern, error);
 }
 
 lapse_result scope_validate(struct slice scope, struct lapse_error *error)
@@ -234,10 +238,10 @@ lapse_result scope_validate(struct slice scope, struct lapse_error *error)
     return result;
 }
 
-static lapse_result word_validate(struct slice word, size_t max, const char *field, struct lapse_error *error)
+static lapse_result validate_simple_name(struct slice word, size_t max, const char *field, struct lapse_error *error)
 {
-    lapse_result result = present(word, max, field, error);
-    bool good = lapse_is_ok(result) && ascii_of(word, IN_RESOURCE);
+    lapse_result result = validate_required(word, max, field, error);
+    bool good = lapse_is_ok(result) && is_all_in_class(word, IN_RESOURCE);
     for (size_t i = 0; good && i < word.len; i++)
         good = memchr(":@+=~", word.data[i], 5) == NULL;
     if (lapse_is_ok(result) && !good)
@@ -247,12 +251,12 @@ static lapse_result word_validate(struct slice word, size_t max, const char *fie
 
 lapse_result object_name_validate(struct slice name, const char *field, struct lapse_error *error)
 {
-    return word_validate(name, LIMIT_POLICY, field, error);
+    return validate_simple_name(name, LIMIT_POLICY, field, error);
 }
 
 lapse_result point_id_validate(struct slice id, struct lapse_error *error)
 {
-    return word_validate(id, LIMIT_POINT_ID, "point id", error);
+    return validate_simple_name(id, LIMIT_POINT_ID, "point id", error);
 }
 
 lapse_result point_address_validate(struct slice address, struct lapse_error *error)
@@ -267,8 +271,9 @@ lapse_result point_address_validate(struct slice address, struct lapse_error *er
 
 lapse_result action_validate(struct slice action, struct lapse_error *error)
 {
-    lapse_result result = present(action, LIMIT_ACTION, "action", error);
-    if (lapse_is_ok(result) && (!ascii_of(action, IN_ACTION) || !ascii_of(slice_of(action.data, 1), STARTS_ACTION)))
+    lapse_result result = validate_required(action, LIMIT_ACTION, "action", error);
+    if (lapse_is_ok(result) &&
+        (!is_all_in_class(action, IN_ACTION) || !is_all_in_class(slice_of(action.data, 1), STARTS_ACTION)))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                             "action must be a lower-case word: a-z first, then a-z 0-9 . _ -");
     return result;
@@ -278,7 +283,7 @@ lapse_result network_validate(struct slice cidr, struct lapse_error *error)
 {
     struct network network;
     const char *why = NULL;
-    lapse_result result = present(cidr, LIMIT_NETWORK, "network", error);
+    lapse_result result = validate_required(cidr, LIMIT_NETWORK, "network", error);
     if (lapse_is_ok(result) && !network_parse_strict(cidr, &network, &why))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "network is not in CIDR form: %s", why);
     return result;

@@ -25,8 +25,8 @@ bool lock_is_about(const struct lock *lock, struct slice principal)
     return slice_equal(lock->target, principal);
 }
 
-/* A login's lock names the key in hexadecimal. */
-static bool is_of_key(const struct lock *lock, struct slice key)
+/* Returns true if a login lock's target is `key` in hexadecimal. */
+static bool is_lock_for_key(const struct lock *lock, struct slice key)
 {
     char hex[2 * LOGIN_KEY_BYTES + 1];
     if (key.len != LOGIN_KEY_BYTES)
@@ -40,7 +40,7 @@ bool lock_denies(const struct lock *lock, const struct grant_query *query, int64
     if (!lock_holds(lock, now_ms))
         return false;
     if (lock->kind == LOCK_LOGIN)
-        return is_of_key(lock, query->key);
+        return is_lock_for_key(lock, query->key);
     if (lock->kind == LOCK_RESOURCE)
         return resource_overlaps(lock->target, query->resource);
     return lock_is_about(lock, query->subject) || lock_is_about(lock, query->spiffe_id) ||

@@ -1,4 +1,4 @@
-/* Parses CIDR networks with inet_pton, so that addresses are read as everywhere else. */
+/* Parses an IP address with inet_pton(), so that addresses have the same meaning as in other programs. */
 #include "proto/grant/network.h"
 
 #include <arpa/inet.h>
@@ -40,7 +40,7 @@ bool address_parse(struct slice text, struct network *address)
     return true;
 }
 
-/* Reads one to three digits without a leading zero, at most `max`. */
+/* Parses a prefix length of one to three digits without a leading zero. It must be at most `max`. */
 static bool parse_prefix(const char *text, unsigned max, unsigned *prefix)
 {
     unsigned value = 0;

@@ -1,7 +1,8 @@
-/* The patterns that cover a resource, from itself to "*": for looking up by name what is kept by pattern. Internal to
- * store/.
+/* Iterates over the patterns that cover a resource, from the resource itself to "*". It serves to look up entries that
+ * are keyed by pattern. Internal to store/.
  *
- *   db/prod/orders --> "db/prod/orders", "db/prod/" and an asterisk, "db/" and an asterisk, "*" */
+ *    db/prod/orders --> "db/prod/orders", "db/prod/" and an asterisk, "db/" and an asterisk, "*"
+ */
 #ifndef LAPSE_PROTO_GRANT_PATTERNS_H
 #define LAPSE_PROTO_GRANT_PATTERNS_H
 
@@ -10,18 +11,19 @@
 
 struct patterns {
     struct slice resource;
-    size_t len; /* length of the prefix that comes next; SIZE_MAX: there is none */
+    size_t len; /* Length of the next prefix; SIZE_MAX at the end. */
     char text[LIMIT_PATH + 1];
 };
 
-/* `resource` has at most LIMIT_PATH bytes. A subtree covers itself, so it comes twice. */
+/* Starts the iteration. `resource` must have at most LIMIT_PATH bytes. A subtree covers itself, so it is returned
+ * twice. */
 static inline void patterns_begin(struct patterns *patterns, struct slice resource)
 {
     patterns->resource = resource;
     patterns->len = resource.len;
 }
 
-/* False past the last. The slice is valid until the next call. */
+/* Stores the next pattern in `out`, or returns false at the end. The slice is valid until the next call. */
 static inline bool patterns_next(struct patterns *patterns, struct slice *out)
 {
     size_t len = patterns->len;
@@ -34,7 +36,7 @@ static inline bool patterns_next(struct patterns *patterns, struct slice *out)
         patterns->text[len] = '*';
         *out = slice_of(patterns->text, len + 1);
     }
-    /* Shortens to the next prefix that ends in a slash. After the shortest comes just "*", then the end. */
+    /* Move to the next shorter prefix that ends with a slash. The last prefix is empty, which yields "*". */
     size_t shorter = len;
     if (shorter == 0) {
         patterns->len = SIZE_MAX;

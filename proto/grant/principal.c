@@ -1,4 +1,4 @@
-/* Makes names canonical: see principal.h. libutf8proc handles letters beyond ASCII. */
+/* Canonicalizes names as described in principal.h. libutf8proc handles non-ASCII letters. */
 #include "proto/grant/principal.h"
 
 #include <stdlib.h>
@@ -18,17 +18,17 @@
 #define CERTIFIED "lapse:user:"
 #define GROUP "group:"
 
-/* A name or, with `open`, the beginning of names. */
+/* A name, or a prefix of names if `open` is set. */
 struct name {
     struct slice text;
     bool open;
 };
 
 enum whose {
-    NO_PERSON,  /* a workload, or somebody of another trust domain: stays as it is */
-    PERSON,     /* `name` is left without its kind, path and own domain */
-    MIXED,      /* a prefix of people's names and of others */
-    TWO_DOMAINS /* user:a@b@c */
+    NO_PERSON,  /* A workload, or a name in another trust domain. It stays unchanged. */
+    PERSON,     /* A person. `name` has been stripped of its kind, path and local domain. */
+    MIXED,      /* A prefix that matches both people and other principals. */
+    TWO_DOMAINS /* An invalid name such as user:a@b@c. */
 };
 
 static uint8_t lower_ascii(uint8_t c)
@@ -36,7 +36,7 @@ static uint8_t lower_ascii(uint8_t c)
     return c >= 'A' && c <= 'Z' ? c + ('a' - 'A') : c;
 }
 
-/* This runs for each check at an enforcement point. */
+/* Tests for a prefix, ignoring ASCII case. It runs for every check at an enforcement point. */
 static inline bool starts_with(struct slice text, const char *start)
 {
     size_t i = 0;
@@ -45,19 +45,19 @@ static inline bool starts_with(struct slice text, const char *start)
     return start[i] == '\0';
 }
 
-static struct slice behind(struct slice text, size_t n)
+static struct slice skip_bytes(struct slice text, size_t n)
 {
     return slice_of(text.data + n, text.len - n);
 }
 
-static size_t find(struct slice text, char wanted)
+static size_t find_char(struct slice text, char wanted)
 {
     const uint8_t *at = text.len == 0 ? NULL : memchr(text.data, wanted, text.len);
     return at == NULL ? text.len : (size_t)(at - text.data);
 }
 
-/* Whether it is an own domain or, with `open`, a prefix of one. */
-static bool is_own(struct slice own, struct name domain)
+/* Returns true if `domain` is a local domain or, with `open`, a prefix of one. */
+static bool is_local_domain(struct slice own, struct name domain)
 {
     struct slice one;
     while (scope_next(&own, &one))
@@ -67,43 +67,43 @@ static bool is_own(struct slice own, struct name domain)
     return false;
 }
 
-/* `name` is the part after "user:". */
-static enum whose take_off_domain(struct name *name, struct slice own)
+/* Strips a local domain from `name`, which is the part after "user:". */
+static enum whose strip_domain(struct name *name, struct slice own)
 {
-    size_t at = find(name->text, '@');
+    size_t at = find_char(name->text, '@');
     if (at == name->text.len)
         return PERSON;
-    struct name domain = {behind(name->text, at + 1), name->open};
-    if (find(domain.text, '@') < domain.text.len)
+    struct name domain = {skip_bytes(name->text, at + 1), name->open};
+    if (find_char(domain.text, '@') < domain.text.len)
         return TWO_DOMAINS;
-    if (!is_own(own, domain))
+    if (!is_local_domain(own, domain))
         return PERSON;
     name->text.len = at;
     return name->open ? MIXED : PERSON;
 }
 
-static enum whose take_off_path(struct name *name, struct slice own)
+static enum whose strip_path(struct name *name, struct slice own)
 {
-    struct slice user_path = slice_str(USER_PATH), rest = behind(name->text, strlen(SCHEME));
-    size_t slash = find(rest, '/');
-    struct slice path = behind(rest, slash);
-    if (!is_own(own, (struct name){slice_of(rest.data, slash), name->open && path.len == 0}))
+    struct slice user_path = slice_str(USER_PATH), rest = skip_bytes(name->text, strlen(SCHEME));
+    size_t slash = find_char(rest, '/');
+    struct slice path = skip_bytes(rest, slash);
+    if (!is_local_domain(own, (struct name){slice_of(rest.data, slash), name->open && path.len == 0}))
         return NO_PERSON;
     if (!slice_starts_with(path, user_path))
         return name->open && slice_starts_with(user_path, path) ? MIXED : NO_PERSON;
-    name->text = behind(path, user_path.len);
-    return take_off_domain(name, own);
+    name->text = skip_bytes(path, user_path.len);
+    return strip_domain(name, own);
 }
 
-static enum whose take_apart(struct name *name, struct slice own)
+static enum whose split_name(struct name *name, struct slice own)
 {
     if (starts_with(name->text, SCHEME))
-        return take_off_path(name, own);
+        return strip_path(name, own);
     if (starts_with(name->text, USER))
-        name->text = behind(name->text, strlen(USER));
-    else if (find(name->text, ':') < name->text.len)
+        name->text = skip_bytes(name->text, strlen(USER));
+    else if (find_char(name->text, ':') < name->text.len)
         return NO_PERSON;
-    return take_off_domain(name, own);
+    return strip_domain(name, own);
 }
 
 static struct name name_of(struct slice text)
@@ -115,26 +115,27 @@ static struct name name_of(struct slice text)
 bool principal_is_under(struct slice text, struct slice domain)
 {
     struct name before = name_of(text), after = before;
-    enum whose was = take_apart(&before, slice_of(NULL, 0));
-    return text.len > 0 && (take_apart(&after, domain) != was || !slice_equal(before.text, after.text));
+    enum whose was = split_name(&before, slice_of(NULL, 0));
+    return text.len > 0 && (split_name(&after, domain) != was || !slice_equal(before.text, after.text));
 }
 
-/* ---- Letters */
+/* --- Case folding ------------------------------------------------------------------------------------------------- */
 
-static utf8proc_int32_t lower(utf8proc_int32_t letter, void *data)
+static utf8proc_int32_t lower_codepoint(utf8proc_int32_t letter, void *data)
 {
     (void)data;
     return utf8proc_tolower(letter);
 }
 
-/* Writes the lower-case name into the rest of the room; false when it doesn't fit or is not text. Refuses characters
- * that this version of libutf8proc doesn't know: a later one may give them a lower case, and then two nodes would have
- * two names. */
+/* Writes the lower-case form of `text` to `out`. Returns false if it does not fit or is not valid UTF-8. Characters
+ * that this version of libutf8proc does not know are rejected, because a later version may assign them a lower case,
+ * and two nodes would then compute different names. */
 static bool fold_unicode(struct slice text, char *out, size_t size, size_t *len)
 {
     utf8proc_uint8_t *folded = NULL;
-    utf8proc_ssize_t n = utf8proc_map_custom(text.data, (utf8proc_ssize_t)text.len, &folded,
-                                             UTF8PROC_STABLE | UTF8PROC_COMPOSE | UTF8PROC_REJECTNA, lower, NULL);
+    utf8proc_ssize_t n =
+        utf8proc_map_custom(text.data, (utf8proc_ssize_t)text.len, &folded,
+                            UTF8PROC_STABLE | UTF8PROC_COMPOSE | UTF8PROC_REJECTNA, lower_codepoint, NULL);
     bool good = n >= 0 && (size_t)n <= size;
     if (good)
         memcpy(out, folded, (size_t)n);
@@ -143,7 +144,7 @@ static bool fold_unicode(struct slice text, char *out, size_t size, size_t *len)
     return good;
 }
 
-static bool fold(struct slice text, char *out, size_t size, size_t *len)
+static bool fold_case(struct slice text, char *out, size_t size, size_t *len)
 {
     for (size_t i = 0; i < text.len; i++) {
         uint8_t c = text.data[i];
@@ -157,9 +158,9 @@ static bool fold(struct slice text, char *out, size_t size, size_t *len)
     return true;
 }
 
-/* ---- The one form */
+/* --- Canonical form ----------------------------------------------------------------------------------------------- */
 
-static lapse_result refuse(enum whose whose, const char *field, struct slice text, struct lapse_error *error)
+static lapse_result refuse_name(enum whose whose, const char *field, struct slice text, struct lapse_error *error)
 {
     int len = text.len > 100 ? 100 : (int)text.len;
     if (whose == TWO_DOMAINS)
@@ -171,8 +172,8 @@ static lapse_result refuse(enum whose whose, const char *field, struct slice tex
                       field, len, (const char *)text.data);
 }
 
-/* The usual case: the name is canonical already. */
-static bool is_as_kept(struct slice text, const struct name *name)
+/* Returns true if the name is already canonical, which is the common case. */
+static bool is_canonical(struct slice text, const struct name *name)
 {
     size_t start = strlen(USER);
     bool as_kept = name->text.data == text.data + start && name->text.len + start + name->open == text.len &&
@@ -189,7 +190,7 @@ static lapse_result write_person(struct name name, const char *field, char room[
     if (name.text.len == 0 && !name.open)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s names nobody; write user:NAME", field);
     memcpy(room, USER, start);
-    if (!fold(name.text, room + start, LIMIT_PRINCIPAL - start - name.open, &len))
+    if (!fold_case(name.text, room + start, LIMIT_PRINCIPAL - start - name.open, &len))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "%s is longer than %d bytes, or not text that can be compared; a name has letters that "
                           "Unicode knows",
@@ -200,23 +201,25 @@ static lapse_result write_person(struct name name, const char *field, char room[
     return lapse_ok();
 }
 
-static lapse_result make(struct slice text, struct slice own, const char *field, char room[LIMIT_PRINCIPAL],
-                         struct slice *canonical, struct lapse_error *error)
+static lapse_result canonicalize_name(struct slice text, struct slice own, const char *field,
+                                      char room[LIMIT_PRINCIPAL], struct slice *canonical, struct lapse_error *error)
 {
     struct name name = name_of(text);
     *canonical = text;
     if (name.text.len == 0)
         return lapse_ok();
-    enum whose whose = take_apart(&name, own);
-    if (whose == NO_PERSON || (whose == PERSON && text.len <= LIMIT_PRINCIPAL && is_as_kept(text, &name)))
+    enum whose whose = split_name(&name, own);
+    if (whose == NO_PERSON || (whose == PERSON && text.len <= LIMIT_PRINCIPAL && is_canonical(text, &name)))
         return lapse_ok();
-    return whose == PERSON ? write_person(name, field, room, canonical, error) : refuse(whose, field, text, error);
+    return whose == PERSON ? write_person(name, field, room, canonical, error) : refuse_name(whose, field, text, error);
 }
 
-/* Unescapes the name in a login's certificate. Nobody validates it later, so it is checked here for everything,
- * asterisks included. The result must not depend on the own domains, which may change while a connection is open. */
-static lapse_result make_certified(struct slice text, struct slice own, const char *field, char room[LIMIT_PRINCIPAL],
-                                   struct slice *canonical, struct lapse_error *error)
+/* Decodes and canonicalizes the name in a login's certificate. No later step validates it, so it is fully validated
+ * here, including the check for asterisks. Its validity must not depend on the local domains, which may change while a
+ * connection is open. */
+static lapse_result canonicalize_certified(struct slice text, struct slice own, const char *field,
+                                           char room[LIMIT_PRINCIPAL], struct slice *canonical,
+                                           struct lapse_error *error)
 {
     uint8_t plain[LIMIT_PRINCIPAL];
     char made_room[LIMIT_PRINCIPAL];
@@ -225,12 +228,12 @@ static lapse_result make_certified(struct slice text, struct slice own, const ch
     if (text.len > LIMIT_PRINCIPAL)
         return length_validate(text, LIMIT_PRINCIPAL, field, error);
     memcpy(plain, USER, start);
-    struct slice name = text_unescape(behind(text, strlen(CERTIFIED)), plain + start);
+    struct slice name = text_unescape(skip_bytes(text, strlen(CERTIFIED)), plain + start);
     lapse_result result = principal_validate(slice_of(plain, start + name.len), field, error);
     if (lapse_is_ok(result) && (name.len == 0 || name.data[0] == '@'))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s names nobody; write user:NAME", field);
     if (lapse_is_ok(result))
-        result = make(slice_of(plain, start + name.len), own, field, made_room, &made, error);
+        result = canonicalize_name(slice_of(plain, start + name.len), own, field, made_room, &made, error);
     if (!lapse_is_ok(result))
         return result;
     memcpy(room, made.data, made.len);
@@ -238,9 +241,9 @@ static lapse_result make_certified(struct slice text, struct slice own, const ch
     return result;
 }
 
-/* ---- Groups */
+/* --- Groups ------------------------------------------------------------------------------------------------------- */
 
-/* Whether a blank has a visible character before and after it. */
+/* Returns true if byte `i` is a space between two other characters. */
 static bool is_blank_between(struct slice name, size_t i, bool open)
 {
     return name.data[i] == ' ' && i > 0 && name.data[i - 1] != ' ' &&
@@ -250,7 +253,7 @@ static bool is_blank_between(struct slice name, size_t i, bool open)
 static bool is_escaped(struct slice name, size_t i, bool open)
 {
     uint8_t byte = name.data[i], plain[3];
-    if (byte == '%') /* it could be read as the beginning of an escaped character */
+    if (byte == '%') /* Escape it only if it could be read as the start of an escape sequence. */
         return name.len - i > 2 && text_unescape(slice_of(name.data + i, 3), plain).len == 1;
     return byte == '"' || byte == '\\' || byte == '`' || is_blank_between(name, i, open);
 }
@@ -276,15 +279,15 @@ bool group_spell(struct slice name, bool open, char *out, size_t size, size_t *l
     return true;
 }
 
-/* Accepts a group's name in the provider's spelling and in ours. */
-static lapse_result make_group(struct slice text, const char *field, char room[LIMIT_PRINCIPAL],
-                               struct slice *canonical, struct lapse_error *error)
+/* Canonicalizes a group's name, which may be in the provider's spelling or already percent-encoded. */
+static lapse_result canonicalize_group(struct slice text, const char *field, char room[LIMIT_PRINCIPAL],
+                                       struct slice *canonical, struct lapse_error *error)
 {
     uint8_t plain[LIMIT_PRINCIPAL];
     struct name name = name_of(text);
     size_t len = 0;
-    if (text.len > LIMIT_PRINCIPAL || !group_spell(text_unescape(behind(name.text, strlen(GROUP)), plain), name.open,
-                                                   room, LIMIT_PRINCIPAL - name.open, &len))
+    if (text.len > LIMIT_PRINCIPAL || !group_spell(text_unescape(skip_bytes(name.text, strlen(GROUP)), plain),
+                                                   name.open, room, LIMIT_PRINCIPAL - name.open, &len))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is longer than %d bytes", field, LIMIT_PRINCIPAL);
     if (name.open)
         room[len++] = '*';
@@ -296,9 +299,9 @@ lapse_result principal_canonical(struct slice text, struct slice own, const char
                                  struct slice *canonical, struct lapse_error *error)
 {
     if (slice_starts_with(text, slice_str(GROUP)))
-        return make_group(text, field, room, canonical, error);
-    return starts_with(text, CERTIFIED) ? make_certified(text, own, field, room, canonical, error)
-                                        : make(text, own, field, room, canonical, error);
+        return canonicalize_group(text, field, room, canonical, error);
+    return starts_with(text, CERTIFIED) ? canonicalize_certified(text, own, field, room, canonical, error)
+                                        : canonicalize_name(text, own, field, room, canonical, error);
 }
 
 lapse_result principal_make(char name[LIMIT_PRINCIPAL + 1], const struct own_domains *own, const char *field,
@@ -312,12 +315,12 @@ lapse_result principal_make(char name[LIMIT_PRINCIPAL + 1], const struct own_dom
     return result;
 }
 
-/* ---- Domains */
+/* --- Domains ------------------------------------------------------------------------------------------------------ */
 
 struct slice principal_trust_domain(struct slice name)
 {
-    struct slice rest = starts_with(name, SCHEME) ? behind(name, strlen(SCHEME)) : (struct slice){0};
-    return slice_of(rest.data, find(rest, '/'));
+    struct slice rest = starts_with(name, SCHEME) ? skip_bytes(name, strlen(SCHEME)) : (struct slice){0};
+    return slice_of(rest.data, find_char(rest, '/'));
 }
 
 lapse_result domain_validate(struct slice domain, struct lapse_error *error)

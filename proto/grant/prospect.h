@@ -1,13 +1,13 @@
-/* What somebody can expect for a resource, before they ask for it. */
+/* Previews of the access that a user has or can obtain for a resource. */
 #ifndef LAPSE_PROTO_GRANT_PROSPECT_H
 #define LAPSE_PROTO_GRANT_PROSPECT_H
 
 #include "proto/grant/grant.h"
 
-/* Doors ask in another's name only for what lies below this. */
+/* Enforcement points can act on behalf of a user only for resources in this subtree. */
 #define DOORS_ASK_FOR "mcp/*"
 
-/* lapse.v1.Availability, where the values are explained. */
+/* lapse.v1.Availability documents the values. */
 enum availability {
     AVAILABILITY_REFUSED = 1,
     AVAILABILITY_PARTIAL,
@@ -17,7 +17,7 @@ enum availability {
     AVAILABILITY_GRANTED
 };
 
-/* As lapse.v1.AccessPreview, where the members are explained; slices are borrowed. */
+/* lapse.v1.AccessPreview documents the members. Slices are borrowed. */
 struct access_preview {
     enum availability availability;
     struct grant_id grant_id;
@@ -31,7 +31,7 @@ struct access_preview {
     bool needs_manual_approval;
 };
 
-/* As lapse.v1.Offer, likewise. */
+/* lapse.v1.Offer documents the members. Slices are borrowed. */
 struct offer {
     struct slice resource, action;
     struct access_preview access_preview;

@@ -1,4 +1,5 @@
-/* tests/house/check_errors.py sees that each code has its row, and tests/e2e/test_words.py runs the commands. */
+/* tests/house/check_errors.py checks that every code has a row here, and tests/e2e/test_words.py runs the suggested
+ * commands. */
 #include "proto/grant/reasons.h"
 
 #include <stdio.h>
@@ -14,11 +15,12 @@
 #define TRY_AGAIN "Try again in a few seconds."
 #define TELL_OPERATOR "Tell an operator: its log says more."
 
-/* The reader is the person who was refused: a command that needs a role says whose it is. */
+/* The messages address the person who was refused. If a suggested command requires a role, the message names that
+ * role. */
 static const struct reason {
     const char *code, *text, *advice;
 } reasons[] = {
-    /* A check says no, because of grants and locks */
+    /* Denials because of grants and locks. */
     {"NO_GRANT", "there is no active grant for it", "Ask for one: " REQUEST},
     {"OTHER_RESOURCE", "there is no grant for this resource", "Ask for one: " REQUEST},
     {"OTHER_SUBJECT", "the grant is somebody else's", "Ask for your own: " REQUEST},
@@ -32,7 +34,7 @@ static const struct reason {
     {"LOCKED", "the person or the resource is locked", "No request helps. An operator sees why, and can lift it: lapse locks"},
     {"UNKNOWN_TOKEN", "no live grant has this token", "Make one for an active grant: lapse token GRANT-ID"},
     {"BAD_TOKEN", "what was shown is not a token of Lapse", "Make one for an active grant: lapse token GRANT-ID"},
-    /* because of the enforcement point */
+    /* Denials because of the enforcement point's state. */
     {"STARTING", "the enforcement point has just started, and doesn't know the grants yet", TRY_AGAIN},
     {"STALE", "the enforcement point has lost the cluster, and lets nobody in", "Try again in a minute. An operator sees whether the cluster is there: lapse cluster status"},
     {"FENCED", "the enforcement point was replaced by another process, or locked", "Try again. If it stays so, an operator looks at: lapse points"},
@@ -44,7 +46,7 @@ static const struct reason {
     {"NO_CONNECTION", "the enforcement point could not end this connection later, so it doesn't let it in", TELL_OPERATOR},
     {"SESSION_REFUSED", "the enforcement point could not end this session later, so it doesn't let it in", TELL_OPERATOR},
     {"OTHER", "the enforcement point has refused", ASK_WHY},
-    /* because of the question */
+    /* Denials because of the request. */
     {"BAD_REQUEST", "the enforcement point can't read the request", TELL_OPERATOR},
     {"NO_MAP", "the enforcement point knows no resource for this address", "Check the address. If it is right, an operator adds a map for it."},
     {"NO_ACTION", "the enforcement point knows no action for this method", "If you need it, an operator adds it to the map."},
@@ -55,13 +57,13 @@ static const struct reason {
     {"AMBIGUOUS_VALUE", "a value in the request can be read in more than one way", "Send it once, in its plain spelling."},
     {"BAD_VALUE", "nobody and nothing can have such a name", "Check its spelling."},
     {"FOREIGN_CALLER", "the enforcement point doesn't answer this caller", TELL_OPERATOR},
-    /* at the gateway for agents */
+    /* Denials at the gateway for AI agents. */
     {"NO_REASON", "the call has no reason or ticket", "Call again with one."},
     {"PENDING", "the request still waits for an approver", "See who decides: lapse get GRANT-ID"},
     {"DENIED", "the request was denied", "See who did, and why: lapse get GRANT-ID"},
     {"REFUSED", "the cluster has refused the request", ASK_WHY},
 
-    /* A session or a request has ended */
+    /* Reasons why a session or request ended. */
     {"REVOKED", "it was revoked", ASK_AGAIN},
     {"EXPIRED", "its time is over", ASK_AGAIN},
     {"COMPLETED", "it was given back", ASK_AGAIN},
@@ -70,10 +72,10 @@ static const struct reason {
     {"TIMED_OUT", "nobody decided in time", ASK_AGAIN},
     {"ENDED", "this session was ended, or its grant", "See whether you still have the grant: lapse get GRANT-ID"},
 
-    /* Evidence, and revocations that are not over */
+    /* Incomplete revocations, as evidence reports them. */
     {"NOT_ENDED", "existing sessions may be open", "An operator can list the access that may still be open, and how to resolve it: lapse exposures"},
 
-    /* A call has failed. Its own message says more than these texts. */
+    /* Failed calls. The call's own error message is more specific than these. */
     {"PERMISSION_DENIED", "you may not do this", "See your name and your roles: lapse whoami"},
     {"UNAUTHENTICATED", "the cluster doesn't accept your certificate", "With single sign-on, log in again: lapse login"},
     {"FAILED_PRECONDITION", "this is not possible now", "See the grant's state: lapse get GRANT-ID"},
@@ -83,7 +85,7 @@ static const struct reason {
 };
 /* clang-format on */
 
-static const struct reason *find(const char *code)
+static const struct reason *find_reason(const char *code)
 {
     for (size_t i = 0; i < ARRAY_LEN(reasons); i++)
         if (strcmp(reasons[i].code, code) == 0)
@@ -93,7 +95,7 @@ static const struct reason *find(const char *code)
 
 const char *reason_text(const char *code)
 {
-    const struct reason *reason = find(code);
+    const struct reason *reason = find_reason(code);
     return reason != NULL ? reason->text : code;
 }
 
@@ -105,14 +107,17 @@ const char *reason_point_failure(const char *code)
                                          : NULL;
 }
 
-/* Of REASON_MESSAGE_SIZE, what is kept for the table's own words: a value is put in whole, or not at all. */
+/* The part of REASON_MESSAGE_SIZE that is reserved for the table's strings. A value is inserted completely or not at
+ * all. */
 #define WORDS_BYTES 256u
 
-/* Appends a value as one word of a shell. Others choose these values: a link decides the resource. */
+/* Appends a value, quoted as one shell word. Returns false if it is unsafe or does not fit. The values are untrusted;
+ * for example, a link determines the resource. */
 static bool add_value(char *out, size_t *len, const char *value)
 {
+    /* fish interprets backslashes within quotes. */
     if (value == NULL || *value == '\0' || *value == '-' || !slice_is_text(slice_str(value), false) ||
-        text_has_hidden(slice_str(value)) || strchr(value, '\\') != NULL) /* fish reads a backslash in quotes */
+        text_has_hidden(slice_str(value)) || strchr(value, '\\') != NULL)
         return false;
     const size_t n = strlen(value);
     const bool quotes = strspn(value, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:+@/%") < n;
@@ -128,7 +133,8 @@ static bool add_value(char *out, size_t *len, const char *value)
     return true;
 }
 
-/* Appends to the `len` bytes in `out`. */
+/* Appends the advice to the `len` bytes in `out`, and fills in its placeholders. Returns false if a placeholder
+ * remains. */
 static bool add_advice(const char *advice, const struct reason_case *about, char *out, size_t len)
 {
     const char *const values[][2] = {{"RESOURCE", about->resource},
@@ -160,15 +166,15 @@ static bool add_advice(const char *advice, const struct reason_case *about, char
 
 bool reason_advice(const char *code, const struct reason_case *about, char out[REASON_MESSAGE_SIZE])
 {
-    const struct reason *reason = find(code);
+    const struct reason *reason = find_reason(code);
     return add_advice(reason != NULL ? reason->advice : "", about, out, 0) && reason != NULL;
 }
 
 const char *reason_explain(const char *code, const struct reason_case *about, char out[REASON_MESSAGE_SIZE])
 {
-    const struct reason *reason = find(code);
-    const int len =
-        snprintf(out, REASON_MESSAGE_SIZE, "%s (%.40s). ", (reason != NULL ? reason : find("OTHER"))->text, code);
+    const struct reason *reason = find_reason(code);
+    const int len = snprintf(out, REASON_MESSAGE_SIZE, "%s (%.40s). ",
+                             (reason != NULL ? reason : find_reason("OTHER"))->text, code);
     (void)add_advice(reason != NULL ? reason->advice : ASK_WHY, about, out, (size_t)len);
     return out;
 }

@@ -1,7 +1,9 @@
-/* What people are told in place of a code: one table for the command line, psql, PAM, terminals, web pages and agents.
+/* Human-readable explanations of reason codes. The command line, psql, PAM, terminals, web pages and AI agents share
+ * one table.
  *
- * A code is why a check says no ("OTHER_ACTION"), why a session was ended ("STALE"), how a call failed
- * ("UNAVAILABLE"), or what evidence lacks ("NOT_ENDED"). Programs get the code alone. Pure; any thread. */
+ * A code identifies why a check denied access ("OTHER_ACTION"), why a session was terminated ("STALE"), how a call
+ * failed ("UNAVAILABLE"), or what evidence is missing ("NOT_ENDED"). Programs receive only the code. The functions have
+ * no state and are thread-safe. */
 #ifndef LAPSE_PROTO_GRANT_REASONS_H
 #define LAPSE_PROTO_GRANT_REASONS_H
 
@@ -9,25 +11,27 @@
 
 #define REASON_MESSAGE_SIZE 1024
 
-/* What the suggested command is about. What is NULL or "" stays a placeholder in it: RESOURCE. */
+/* The values for the suggested command. A member that is NULL or "" leaves a placeholder such as RESOURCE in the
+ * command. */
 struct reason_case {
     const char *resource, *action, *grant;
-    const char *subject; /* only if it may be somebody else than who reads it */
+    const char *subject; /* Set only if the subject may differ from the reader. */
     const char *request_id;
 };
 
-/* What the code means, as a clause without a full stop: "the grant is for other actions". Static. For a code of a newer
- * version it is `code` itself. */
+/* Returns the meaning of a code as a static clause without a final period, such as "the grant is for other actions".
+ * Returns `code` itself for an unknown code, such as one from a newer release. */
 const char *reason_text(const char *code);
 /* If a session ended because of its enforcement point, returns a predicate that completes "the proxy ...". The session's grant
  * may still be active then. Returns NULL for all other codes. */
 const char *reason_point_failure(const char *code);
 
-/* Writes what to do now, as sentences. A command stands at the end, quoted for a shell, without a full stop; "" for a
- * code that is unknown or needs nothing. Returns false if that is so, or if a placeholder was left. */
+/* Writes the next step as sentences. A suggested command comes last, quoted for a shell and without a final period.
+ * Writes "" for a code that is unknown or needs no action. Returns false in that case, and if a placeholder remains. */
 bool reason_advice(const char *code, const struct reason_case *about, char out[REASON_MESSAGE_SIZE]);
 
-/* Writes both on one line: "the grant has run out (PAST_DEADLINE). Ask again: lapse request ...". Returns `out`. */
+/* Writes the meaning, the code and the advice on one line, and returns `out`. For example: "the grant has run out
+ * (PAST_DEADLINE). Ask again: lapse request ...". */
 const char *reason_explain(const char *code, const struct reason_case *about, char out[REASON_MESSAGE_SIZE]);
 
 #endif

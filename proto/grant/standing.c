@@ -61,7 +61,7 @@ lapse_result standing_scan_decode(struct slice bytes, bool is_kept, struct stand
     return result;
 }
 
-/* No valid text has a newline, so different texts never make the same bytes. */
+/* Writes a hash of three strings in hexadecimal. Valid strings contain no newline, so that separator is unambiguous. */
 static void write_hash(struct slice a, struct slice b, struct slice c, size_t digits, char *out)
 {
     const struct slice pieces[] = {a, slice_str("\n"), b, slice_str("\n"), c};

@@ -1,11 +1,12 @@
-/* Standing access at a database (lapse.v1.StandingScan, StandingFinding): which reports are accepted, and the names under
- * which the store keeps them. Pure.
+/* Validates reports of standing access at a database (lapse.v1.StandingScan and StandingFinding), and derives the names
+ * under which the store keeps them. Has no state.
  *
- *   REPORTER                  32 digits: a hash of the principal
- *   REPORTER DATABASE         48: a scan; and a hash of resource, program and database
- *   REPORTER DATABASE WHAT    80: a finding; and a hash of kind, account and detail
+ *    REPORTER                  32 digits: a hash of the principal
+ *    REPORTER DATABASE         48 digits, for a scan: adds a hash of resource, program and database
+ *    REPORTER DATABASE WHAT    80 digits, for a finding: adds a hash of kind, account and detail
  *
- * The texts together would be too long for a name. The prefixes make a list of one reporter's, or of one database's. */
+ * Names consist of hashes because the strings would be too long. A prefix selects the entries of one reporter or one
+ * database. */
 #ifndef LAPSE_PROTO_GRANT_STANDING_H
 #define LAPSE_PROTO_GRANT_STANDING_H
 
@@ -15,7 +16,7 @@
 #define STANDING_SCAN_LEN 48
 #define STANDING_FINDING_LEN 80
 
-/* The members are explained in the schema; slices are borrowed. */
+/* The schema documents the members. Slices are borrowed. */
 struct standing_finding {
     struct slice kind, account, detail;
     bool expected, gone;
@@ -28,27 +29,28 @@ struct standing_scan {
     uint32_t interval_ms;
     struct slice problem;
     bool more;
-    struct slice changes; /* encoded; standing_finding_next() takes them one by one */
-    uint32_t n_changes;   /* as it was read */
+    struct slice changes; /* Encoded; iterate with standing_finding_next(). */
+    uint32_t n_changes;   /* Set by the decoder. */
     struct slice name, reported_by;
     int64_t first_ms, reported_ms, complete_ms;
     uint32_t findings;
     int64_t rate_limit_ms;
 };
 
-/* Strict, as lock_decode. `is_kept`: it comes from the store; otherwise from a point, without what the cluster sets.
- * INVALID_ARGUMENT names the member. */
+/* Decodes and validates a scan, as strictly as lock_decode(). Set `is_kept` if the bytes come from the store. Otherwise
+ * they come from a point, and must omit the fields that the cluster sets. Returns INVALID_ARGUMENT and names the
+ * invalid field. */
 lapse_result standing_scan_decode(struct slice bytes, bool is_kept, struct standing_scan *scan,
                                   struct lapse_error *error) LAPSE_MUST_USE;
-/* Checks kind, account and detail. */
+/* Validates the kind, account and detail of a finding. */
 lapse_result standing_finding_validate(const struct standing_finding *finding,
                                        struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Each writes a string. The slices are of `name`. */
+/* These three functions write a NUL-terminated string to `name`. A returned slice points into `name`. */
 void standing_reporter_prefix(struct slice principal, char name[STANDING_REPORTER_LEN + 1]);
 struct slice standing_scan_name(struct slice principal, const struct standing_scan *scan,
                                 char name[STANDING_SCAN_LEN + 1]);
-/* `scan` has STANDING_SCAN_LEN bytes. */
+/* `scan` must have STANDING_SCAN_LEN bytes. */
 struct slice standing_finding_name(struct slice scan, const struct standing_finding *finding,
                                    char name[STANDING_FINDING_LEN + 1]);
 

@@ -24,8 +24,8 @@ static uint64_t hash_attributes(uint64_t hash, const struct grant *terms)
 uint64_t terms_hash(uint64_t hash, const struct grant *terms)
 {
     const struct grant_binding *binding = &terms->binding;
-    const struct slice texts[] = {terms->subject, terms->resource,    terms->justification,
-                                  terms->policy,  binding->spiffe_id, binding->certificate_sha256};
+    const struct slice strings[] = {terms->subject, terms->resource,    terms->justification,
+                                    terms->policy,  binding->spiffe_id, binding->certificate_sha256};
     uint64_t numbers[] = {(uint64_t)terms->deadline_ms,
                           (uint64_t)terms->duration_ms,
                           (uint64_t)terms->not_before_ms,
@@ -37,15 +37,16 @@ uint64_t terms_hash(uint64_t hash, const struct grant *terms)
                           0};
     memcpy(&numbers[7], terms->parent.bytes, sizeof terms->parent.bytes);
     hash = hash_chain(hash, numbers, sizeof numbers);
-    for (size_t i = 0; i < ARRAY_LEN(texts); i++)
-        hash = hash_chain_text(hash, texts[i]);
+    for (size_t i = 0; i < ARRAY_LEN(strings); i++)
+        hash = hash_chain_text(hash, strings[i]);
     for (uint32_t i = 0; i < terms->n_actions; i++)
         hash = hash_chain_text(hash, terms->actions[i]);
     for (uint32_t i = 0; i < binding->n_networks; i++)
         hash = hash_chain_text(hash, binding->networks[i]);
     for (uint32_t i = 0; i < terms->n_labels; i++)
         hash = hash_chain_text(hash_chain_text(hash, terms->labels[i].key), terms->labels[i].value);
-    /* Terms that extend nothing hash as they did before extensions existed. */
+    /* Hash `extends` only if it is set, so that other requests keep the hash that they had before extensions
+     * existed. */
     if (!grant_id_is_zero(terms->extends))
         hash = hash_chain(hash, terms->extends.bytes, sizeof terms->extends.bytes);
     if (!grant_id_is_zero(terms->task_id))
@@ -53,7 +54,7 @@ uint64_t terms_hash(uint64_t hash, const struct grant *terms)
     hash = hash_attributes(hash, terms);
     if (terms->responsible.len > 0)
         hash = hash_chain_text(hash_chain_text(hash, slice_str("responsible")), terms->responsible);
-    return hash; /* the store adds the rule's part; no caller sends it */
+    return hash; /* The fields from the rule are omitted, because the store adds them and no caller sends them. */
 }
 
 lapse_result person_validate(struct slice name, const char *field, struct lapse_error *error)
@@ -103,7 +104,7 @@ static lapse_result validate_binding(const struct grant_binding *binding, struct
 {
     struct slice id = binding->spiffe_id;
     lapse_result result = id.len > 0 ? principal_validate(id, "binding.spiffe_id", error) : lapse_ok();
-    /* A person's SPIFFE ID has become their name. */
+    /* A person's SPIFFE ID has already been canonicalized to "user:NAME". */
     if (lapse_is_ok(result) && id.len > 0 && !slice_starts_with(id, slice_str("spiffe://")) &&
         !slice_starts_with(id, slice_str("user:")))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "binding.spiffe_id is no SPIFFE ID: spiffe://DOMAIN/PATH");
@@ -134,7 +135,7 @@ static lapse_result validate_attributes(const struct grant *terms, struct lapse_
     return result;
 }
 
-static lapse_result validate_texts(const struct grant *terms, struct lapse_error *error)
+static lapse_result validate_strings(const struct grant *terms, struct lapse_error *error)
 {
     lapse_result result = text_validate(terms->justification, LIMIT_JUSTIFICATION, "justification", error);
     if (lapse_is_ok(result))
@@ -178,7 +179,7 @@ lapse_result terms_validate(const struct grant *terms, struct lapse_error *error
     if (lapse_is_ok(result))
         result = validate_actions(terms, error);
     if (lapse_is_ok(result))
-        result = validate_texts(terms, error);
+        result = validate_strings(terms, error);
     if (lapse_is_ok(result))
         result = validate_binding(&terms->binding, error);
     if (lapse_is_ok(result))
@@ -191,15 +192,15 @@ lapse_result terms_validate(const struct grant *terms, struct lapse_error *error
 lapse_result terms_validate_extension(const struct grant *terms, struct lapse_error *error)
 {
     const struct grant_binding *binding = &terms->binding;
-    bool says_whose = terms->subject.len > 0 || terms->resource.len > 0 || terms->n_actions > 0 ||
-                      terms->n_labels > 0 || binding->spiffe_id.len > 0 || binding->certificate_sha256.len > 0 ||
-                      binding->n_networks > 0;
-    if (says_whose || !grant_id_is_zero(terms->parent) || terms->not_before_ms != 0 || terms->max_uses > 0 ||
+    bool has_inherited_fields = terms->subject.len > 0 || terms->resource.len > 0 || terms->n_actions > 0 ||
+                                terms->n_labels > 0 || binding->spiffe_id.len > 0 ||
+                                binding->certificate_sha256.len > 0 || binding->n_networks > 0;
+    if (has_inherited_fields || !grant_id_is_zero(terms->parent) || terms->not_before_ms != 0 || terms->max_uses > 0 ||
         terms->break_glass)
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
             "an extension is for what the grant was for, and begins at once: leave out subject, resource, "
             "actions, binding, labels, parent, not_before, max_uses and break_glass");
-    lapse_result result = validate_texts(terms, error);
+    lapse_result result = validate_strings(terms, error);
     return lapse_is_ok(result) ? validate_numbers(terms, error) : result;
 }

@@ -1,17 +1,17 @@
-/* A bearer token's text: "lps_" and 43 characters of base64url, which are 32 random bytes. Only its holder has the
- * text; everybody else knows its hash. */
+/* A bearer token is "lps_" followed by 32 random bytes as 43 characters of base64url. Only its holder has the token;
+ * all other components know only its hash. */
 #ifndef LAPSE_PROTO_GRANT_TOKEN_H
 #define LAPSE_PROTO_GRANT_TOKEN_H
 
 #include "base/bytes.h"
 
 #define TOKEN_PREFIX "lps_"
-#define TOKEN_LENGTH 47 /* of the whole text */
+#define TOKEN_LENGTH 47 /* Includes the prefix. */
 #define TOKEN_HASH_BYTES 32
 
-/* Whether a text is meant to be a token: it begins like one. */
+/* Returns true if `text` starts with TOKEN_PREFIX. */
 bool token_is_meant(struct slice text);
-/* Makes the SHA-256 of the whole text; false when it isn't a token. */
+/* Computes the SHA-256 of the whole token. Returns false if `text` is not a well-formed token. */
 bool token_hash(struct slice text, uint8_t sha256[TOKEN_HASH_BYTES]);
 
 #endif

@@ -1,11 +1,11 @@
-/* The use of grants, as enforcement points and nodes report it (lapse.v1.UseBatch), and which reports are well-formed.
- * Pure. Why it is built this way: docs/design/audit.md#use-records. */
+/* Decodes and validates the uses of grants that enforcement points and nodes report (lapse.v1.UseBatch). Has no state.
+ * See docs/design/audit.md#use-records. */
 #ifndef LAPSE_PROTO_GRANT_USE_H
 #define LAPSE_PROTO_GRANT_USE_H
 
 #include "base/bytes.h"
 
-/* The members are explained in the schema; slices are borrowed. */
+/* The schema documents the members. Slices are borrowed. */
 struct grant_use {
     struct slice grant_id;
     uint64_t count;
@@ -15,16 +15,16 @@ struct grant_use {
 
 struct use_batch {
     uint64_t sequence;
-    struct slice uses; /* encoded: read them with grant_use_next */
-    uint32_t n_uses;   /* set by reading */
+    struct slice uses; /* Encoded; iterate with grant_use_next(). */
+    uint32_t n_uses;   /* Set by the decoder. */
     int64_t through_ms, lost_ms;
     bool last;
 };
 
-/* The request_id of the answer to a batch, with its sequence as unsigned long long. */
+/* Format of the request_id in the response to a batch. The argument is the sequence number as unsigned long long. */
 #define USE_BATCH_ID "batch %llu"
 
-/* Strict, as lock_decode. INVALID_ARGUMENT names the member. */
+/* Decodes and validates a batch, as strictly as lock_decode(). Returns INVALID_ARGUMENT and names the invalid field. */
 lapse_result use_batch_decode(struct slice bytes, struct use_batch *batch, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -13,15 +13,15 @@
 _Static_assert(LIMIT_USE_PAUSE_MS_MIN << (QUEUES - 1) == LIMIT_USE_PAUSE_MS_MAX,
                "the last queue has the longest pause");
 #define BUCKETS_MIN 16u
-#define LOOKS_MAX (8 * LIMIT_USE_BATCH)
+#define VISITS_MAX (8 * LIMIT_USE_BATCH)
 
 struct item {
-    struct item *next; /* in its bucket */
+    struct item *next; /* Next item in the same bucket. */
     TAILQ_ENTRY(item) in_queue;
     struct grant_id grant;
-    uint64_t count; /* since it was last taken */
+    uint64_t count; /* Number of uses that have not been reported. */
     int64_t first_ms, last_ms;
-    int64_t due_ms; /* not looked at in queue 0 */
+    int64_t due_ms; /* Ignored in queue 0. */
     uint8_t queue;
     bool finished;
 };
@@ -55,16 +55,17 @@ void use_ledger_free(struct use_ledger *ledger)
     free(ledger);
 }
 
-/* Nodes draw the ids of grants, so nobody can choose those that collide. */
-static struct item **place_of(const struct use_ledger *ledger, struct grant_id grant)
+/* Returns the link that points to the grant's item, or the bucket's final NULL link. Nodes generate grant IDs, so an
+ * attacker cannot choose IDs that collide. */
+static struct item **find_link(const struct use_ledger *ledger, struct grant_id grant)
 {
-    struct item **place = &ledger->buckets[XXH3_64bits(grant.bytes, sizeof grant.bytes) & (ledger->n_buckets - 1)];
-    while (*place != NULL && grant_id_compare((*place)->grant, grant) != 0)
-        place = &(*place)->next;
-    return place;
+    struct item **slot = &ledger->buckets[XXH3_64bits(grant.bytes, sizeof grant.bytes) & (ledger->n_buckets - 1)];
+    while (*slot != NULL && grant_id_compare((*slot)->grant, grant) != 0)
+        slot = &(*slot)->next;
+    return slot;
 }
 
-static void grow(struct use_ledger *ledger)
+static void grow_buckets(struct use_ledger *ledger)
 {
     free(ledger->buckets);
     ledger->n_buckets *= 2;
@@ -72,35 +73,35 @@ static void grow(struct use_ledger *ledger)
     for (uint32_t i = 0; i < QUEUES; i++)
         for (struct item *item = TAILQ_FIRST(&ledger->queues[i]); item != NULL; item = TAILQ_NEXT(item, in_queue)) {
             item->next = NULL;
-            *place_of(ledger, item->grant) = item;
+            *find_link(ledger, item->grant) = item;
         }
 }
 
-static void move_to(struct use_ledger *ledger, struct item *item, uint32_t queue)
+static void move_to_queue(struct use_ledger *ledger, struct item *item, uint32_t queue)
 {
     TAILQ_REMOVE(&ledger->queues[item->queue], item, in_queue);
     item->queue = (uint8_t)queue;
     TAILQ_INSERT_TAIL(&ledger->queues[queue], item, in_queue);
 }
 
-static void forget(struct use_ledger *ledger, struct item *item)
+static void remove_item(struct use_ledger *ledger, struct item *item)
 {
     TAILQ_REMOVE(&ledger->queues[item->queue], item, in_queue);
-    *place_of(ledger, item->grant) = item->next;
+    *find_link(ledger, item->grant) = item->next;
     ledger->n--;
     free(item);
 }
 
 bool use_ledger_add(struct use_ledger *ledger, struct grant_id grant, uint64_t count, int64_t first_ms, int64_t last_ms)
 {
-    struct item *item = *place_of(ledger, grant);
+    struct item *item = *find_link(ledger, grant);
     CHECK(count > 0 && first_ms <= last_ms);
     if (item == NULL && ledger->n == LIMIT_USE_LEDGER)
         return false;
     if (item == NULL) {
         if (ledger->n++ == ledger->n_buckets)
-            grow(ledger);
-        item = *place_of(ledger, grant) = mem_calloc(1, sizeof *item);
+            grow_buckets(ledger);
+        item = *find_link(ledger, grant) = mem_calloc(1, sizeof *item);
         item->grant = grant;
         TAILQ_INSERT_TAIL(&ledger->queues[0], item, in_queue);
     }
@@ -113,17 +114,17 @@ bool use_ledger_add(struct use_ledger *ledger, struct grant_id grant, uint64_t c
 
 void use_ledger_finish(struct use_ledger *ledger, struct grant_id grant)
 {
-    struct item *item = *place_of(ledger, grant);
+    struct item *item = *find_link(ledger, grant);
     if (item != NULL && item->count == 0) {
-        forget(ledger, item);
+        remove_item(ledger, item);
     } else if (item != NULL) {
         item->finished = true;
         if (item->queue != 0)
-            move_to(ledger, item, 0);
+            move_to_queue(ledger, item, 0);
     }
 }
 
-static struct item *first_due(const struct use_ledger *ledger, int64_t now_ms)
+static struct item *find_first_due(const struct use_ledger *ledger, int64_t now_ms)
 {
     for (uint32_t i = 0; i < QUEUES; i++) {
         struct item *item = TAILQ_FIRST(&ledger->queues[i]);
@@ -138,7 +139,8 @@ uint32_t use_ledger_take(struct use_ledger *ledger, int64_t now_ms, struct buf *
     struct wire_writer writer = wire_writer(uses);
     struct item *item;
     uint32_t n = 0;
-    for (uint32_t i = 0; i < LOOKS_MAX && n < LIMIT_USE_BATCH && (item = first_due(ledger, now_ms)) != NULL; i++) {
+    for (uint32_t i = 0; i < VISITS_MAX && n < LIMIT_USE_BATCH && (item = find_first_due(ledger, now_ms)) != NULL;
+         i++) {
         const bool is_last_queue = item->queue == QUEUES - 1, was_used = item->count > 0;
         if (was_used) {
             char id[GRANT_ID_TEXT_SIZE];
@@ -153,9 +155,9 @@ uint32_t use_ledger_take(struct use_ledger *ledger, int64_t now_ms, struct buf *
             n++;
         }
         if (item->finished || now_ms == INT64_MAX || (is_last_queue && !was_used)) {
-            forget(ledger, item);
+            remove_item(ledger, item);
         } else {
-            move_to(ledger, item, item->queue + !is_last_queue);
+            move_to_queue(ledger, item, item->queue + !is_last_queue);
             item->due_ms = now_ms + ((int64_t)LIMIT_USE_PAUSE_MS_MIN << item->queue);
         }
     }
@@ -165,7 +167,7 @@ uint32_t use_ledger_take(struct use_ledger *ledger, int64_t now_ms, struct buf *
 
 bool use_ledger_is_due(const struct use_ledger *ledger, int64_t now_ms)
 {
-    return first_due(ledger, now_ms) != NULL;
+    return find_first_due(ledger, now_ms) != NULL;
 }
 
 bool use_ledger_has_news(const struct use_ledger *ledger)

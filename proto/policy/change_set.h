@@ -1,5 +1,5 @@
-/* Change sets as data (lapse.v1.ChangeSet), and the command that each item stands for. Pure. The rules:
- * docs/design/governance.md#change-sets. */
+/* Change sets (lapse.v1.ChangeSet), and the command that corresponds to each item. Has no state.
+ * docs/design/governance.md#change-sets describes the rules. */
 #ifndef LAPSE_PROTO_POLICY_CHANGE_SET_H
 #define LAPSE_PROTO_POLICY_CHANGE_SET_H
 
@@ -9,7 +9,7 @@
 enum item_kind { ITEM_DOMAIN = 1, ITEM_ISSUER = 2, ITEM_POLICY = 3, ITEM_ELIGIBILITY = 4, ITEM_ROLES = 5 };
 #define ITEM_ROLES_MAX 6
 
-/* The members of these three are explained in the schema; slices are borrowed. */
+/* The schema documents the members of the next three structs. Slices are borrowed. */
 struct member_roles {
     struct slice roles[ITEM_ROLES_MAX];
     uint32_t n_roles;
@@ -22,30 +22,31 @@ struct change_item {
     struct slice name;
     bool remove;
     uint64_t version;
-    struct slice issuer, policy, eligibility; /* encoded */
+    struct slice issuer, policy, eligibility; /* Encoded messages. */
     struct member_roles roles, expected_roles;
     uint64_t barrier;
 };
 
 struct change_set {
     struct slice reason, source;
-    struct slice items; /* encoded; change_item_next() takes them one by one */
-    uint32_t n_items;   /* as it was read */
+    struct slice items; /* Encoded; iterate with change_item_next(). */
+    uint32_t n_items;   /* Set by the decoder. */
     uint64_t first_revision;
 };
 
-/* Strict, for a set from a caller. Checks the set and how its items fit together, but not their commands.
- * INVALID_ARGUMENT names the member. */
+/* Strictly decodes a change set from a caller. Validates the set and the consistency of its items, but not the items'
+ * commands. Returns INVALID_ARGUMENT and names the invalid field. */
 lapse_result change_set_decode(struct slice bytes, struct change_set *set, struct lapse_error *error) LAPSE_MUST_USE;
-/* RESOURCE_EXHAUSTED at the buffer's bound. */
+/* Appends an encoded change set. Returns RESOURCE_EXHAUSTED if the buffer is full. */
 lapse_result change_set_encode(const struct change_set *set, struct buf *out) LAPSE_MUST_USE;
 
-/* The single command for an item, by the caller of `whole`. It borrows from all three, and isn't validated. */
+/* Returns the single command for an item, with the same caller as `whole`. The result borrows from all three arguments,
+ * and is not validated. */
 struct command change_item_command(const struct command *whole, const struct change_set *set,
                                    const struct change_item *item);
-/* Bits of enum role; an unknown name sets one beyond ROLE_ALL. */
+/* Returns the roles as a bit set of enum role. An unknown name sets a bit outside ROLE_ALL. */
 uint32_t member_roles_bits(const struct member_roles *roles);
-/* What stands before an item's name in messages: "policy", "roles of", ... Static. */
+/* Returns the static string that precedes an item's name in messages, such as "policy" or "roles of". */
 const char *item_kind_words(enum item_kind kind);
 
 #endif

@@ -1,18 +1,19 @@
-/* Eligibility and campaigns as data: the lapse.v1 messages, strictly. Pure, without a store. Internal to store/.
+/* Eligibility and campaigns, and their strict encoding as lapse.v1 messages. These functions do not use the store.
+ * Internal to store/.
  *
- * One value has one encoding: fields ascend, none is unknown, none is empty. A decoded struct borrows from the bytes.
- */
+ * Each value has exactly one encoding, in which all fields are known, non-empty and in ascending order. A decoded
+ * struct borrows from the encoded bytes. */
 #ifndef LAPSE_PROTO_POLICY_ELIGIBILITY_H
 #define LAPSE_PROTO_POLICY_ELIGIBILITY_H
 
 #include "proto/grant/grant.h"
 
-/* Members as in lapse.v1.Eligibility. */
+/* lapse.v1.Eligibility documents the members. */
 struct eligibility {
     struct slice name, member;
     struct slice resources[LIMIT_ELIGIBILITY_PATTERNS];
     uint32_t n_resources;
-    struct slice actions[LIMIT_ACTIONS]; /* none: any */
+    struct slice actions[LIMIT_ACTIONS]; /* An empty list allows any action. */
     uint32_t n_actions;
     struct slice reason;
     int64_t expires_ms;
@@ -24,7 +25,7 @@ struct eligibility {
     struct slice ended;
 };
 
-/* As lapse.v1.Campaign. */
+/* lapse.v1.Campaign documents the members. */
 struct campaign {
     struct slice name;
     struct slice members[LIMIT_ELIGIBILITY_PATTERNS];
@@ -38,22 +39,23 @@ struct campaign {
     uint32_t items, uncertified;
 };
 
-/* `stored` false: it comes from a caller, who must leave out the store's members. Checks all forms and limits that
- * don't need a clock. INVALID_ARGUMENT names the member. */
+/* These two functions decode a message, and check all formats and limits that do not depend on the time. If `stored` is
+ * false, the bytes come from a caller, which must omit the fields that the store sets. They return INVALID_ARGUMENT and
+ * name the invalid field. */
 lapse_result eligibility_decode(struct slice bytes, bool stored, struct eligibility *eligibility,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result campaign_decode(struct slice bytes, bool stored, struct campaign *campaign,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* RESOURCE_EXHAUSTED at the buffer's bound. */
+/* These two functions append an encoded message. They return RESOURCE_EXHAUSTED if the buffer is full. */
 lapse_result eligibility_encode(const struct eligibility *eligibility, struct buf *out) LAPSE_MUST_USE;
 lapse_result campaign_encode(const struct campaign *campaign, struct buf *out) LAPSE_MUST_USE;
 
-/* Whether it lets its member request this resource with these actions. A path or subtree must be covered completely.
- * Doesn't check the member and the end. */
+/* Returns true if the eligibility covers the whole resource and all actions. It does not check the member or the
+ * expiry. */
 bool eligibility_covers(const struct eligibility *eligibility, struct slice resource, const struct slice *actions,
                         uint32_t n_actions);
-/* Whether the campaign reviews this eligibility. Its member must be one of the campaign's, or a prefix within one, and
- * its resources must overlap the campaign's. */
+/* Returns true if the eligibility is in the campaign's scope. Its member, which may be a prefix, must be contained in
+ * one of the campaign's members, and its resources must overlap the campaign's. */
 bool campaign_takes(const struct campaign *campaign, const struct eligibility *eligibility);
 
 #endif

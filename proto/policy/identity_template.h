@@ -1,24 +1,27 @@
-/* Makes the path of a workload's SPIFFE ID from claims: "ci/{repository/}/{environment}". "{claim}" is a value without
- * a slash; "{claim/}" may have some.
+/* Templates that build the path of a workload's SPIFFE ID from claims, such as "ci/{repository/}/{environment}".
+ * "{claim}" is replaced with a value without a slash, and "{claim/}" with a value that may have slashes.
  *
- * Two workloads must never get one identity. So the first part of a path is plain text, no part has two claims
- * ("{a}-{b}" is the same for a-b, c and a, b-c), and only one claim may have slashes. */
+ * Different workloads must never get the same identity, so these rules apply:
+ * - The first segment is literal.
+ * - A segment has at most one claim, because "{a}-{b}" gives the same result for (a-b, c) and (a, b-c).
+ * - At most one claim may have slashes. */
 #ifndef LAPSE_PROTO_POLICY_IDENTITY_TEMPLATE_H
 #define LAPSE_PROTO_POLICY_IDENTITY_TEMPLATE_H
 
 #include "proto/policy/issuer.h"
 
-/* INVALID_ARGUMENT with what is wrong. */
+/* Validates a template. Returns INVALID_ARGUMENT with a description of the problem. */
 lapse_result identity_template_validate(struct slice template, struct lapse_error *error) LAPSE_MUST_USE;
-/* Appends the path. The template must be valid. INVALID_ARGUMENT: a claim is missing, or its value can't be part of a
- * path. */
+/* Appends the path that a valid template produces. Returns INVALID_ARGUMENT if a claim is missing or its value cannot
+ * be part of a path. */
 lapse_result identity_template_fill(struct slice template, const struct claims *claims, struct buf *out,
                                     struct lapse_error *error) LAPSE_MUST_USE;
-/* The same for the name of a workload's responsible person: "user:dev1", "user:{actor}@corp.example". */
+/* These two functions do the same for the name of a workload's responsible person, such as "user:dev1" or
+ * "user:{actor}@corp.example". */
 lapse_result person_template_validate(struct slice template, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result person_template_fill(struct slice template, const struct claims *claims, char name[LIMIT_PRINCIPAL + 1],
                                   struct lapse_error *error) LAPSE_MUST_USE;
-/* Whether a rule may use this name of a claim. */
+/* Checks that a rule may use `name` as the name of a claim. */
 lapse_result claim_name_validate(struct slice name, const char *field, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

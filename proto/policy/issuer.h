@@ -1,17 +1,19 @@
-/* Issuers: who may vouch for people and workloads, and which names their tokens give (docs/design/identity.md#logins).
- * Pure: no network, no clock, no JSON. Nodes map tokens with it; an operator can try a token out offline.
+/* Issuers, which authenticate people and workloads, and the mapping of their tokens to names
+ * (docs/design/identity.md#logins). These functions use no network, clock or JSON. Nodes use them for logins, and an
+ * operator can use them to test a token offline.
  *
- *   claims of a token that was verified        rule                              identity
- *   "email": "dev1@corp.example"               person.name = "email"             user:dev1@corp.example
- *   "groups": ["dba", "a b"]                   person.groups = "groups"          group:dba, one left out
- *   "repository": "shop/web", "ref": "main"    identity = "ci/{repository/}"     spiffe://TRUST-DOMAIN/ci/shop/web */
+ *    claims of a verified token                 rule                              identity
+ *    "email": "dev1@corp.example"               person.name = "email"             user:dev1@corp.example
+ *    "groups": ["dba", "a b"]                   person.groups = "groups"          group:dba, group:a%20b
+ *    "repository": "shop/web", "ref": "main"    identity = "ci/{repository/}"     spiffe://TRUST-DOMAIN/ci/shop/web
+ */
 #ifndef LAPSE_PROTO_POLICY_ISSUER_H
 #define LAPSE_PROTO_POLICY_ISSUER_H
 
 #include "proto/policy/limits.h"
 #include "proto/policy/policy.h"
 
-/* Members as in lapse.v1.Issuer and its parts, where they are explained. Lists are arrays. */
+/* lapse.v1.Issuer and its parts document the members. Repeated fields are arrays. */
 struct claim_test {
     struct slice claim, pattern;
 };
@@ -50,12 +52,13 @@ struct issuer {
     bool consent;
 };
 
-/* Checks form, limits and contradictions, such as rules for neither people nor workloads, a pattern or template that
- * doesn't parse, or an address that isn't https (http only to 127.0.0.1 and [::1]). INVALID_ARGUMENT names the
- * member. */
+/* Checks an issuer's format, limits and consistency. For example, it must have rules for people or workloads, its
+ * patterns and templates must parse, and its URL must use HTTPS. HTTP is allowed only for 127.0.0.1 and [::1]. Returns
+ * INVALID_ARGUMENT and names the invalid field. */
 lapse_result issuer_validate(const struct issuer *issuer, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* A lapse.v1.Issuer, as strictly as policy_decode(). The new issuer owns all it points to. */
+/* Decodes a lapse.v1.Issuer, as strictly as policy_decode(). The new issuer owns all of its memory; release it with
+ * issuer_free(). */
 lapse_result issuer_decode(struct slice bytes, struct issuer **issuer, struct lapse_error *error) LAPSE_MUST_USE;
 void issuer_free(struct issuer *issuer);
 lapse_result issuer_encode(const struct issuer *issuer, struct buf *out) LAPSE_MUST_USE;
@@ -65,72 +68,74 @@ static inline bool issuer_names_people(const struct issuer *issuer)
     return issuer->person.name.len > 0;
 }
 
-/* The claim that identifies a person's account; empty: `sub`. */
+/* Returns the name of the claim that identifies a person's account, or an empty slice if it is `sub`. */
 static inline struct slice issuer_id_claim(const struct issuer *issuer)
 {
     return slice_equal(issuer->person.id, slice_str("sub")) ? slice_str("") : issuer->person.id;
 }
 
-/* Whether secrets may be sent there: by https, or unencrypted to this machine alone. */
+/* Returns true if secrets may be sent to the URL, because it uses HTTPS or a loopback address. */
 bool issuer_url_is_safe(struct slice url);
 
-/* The scopes that a login asks for beside "openid". */
+/* Returns the scopes that a login requests in addition to "openid". */
 static inline struct slice issuer_scopes(const struct issuer *issuer)
 {
     return issuer->scopes.len > 0 ? issuer->scopes : slice_str("profile email offline_access");
 }
 
-/* ---- What a token says */
+/* --- Claims of a token -------------------------------------------------------------------------------------------- */
 
 enum claim_type {
     CLAIM_TEXT,
-    CLAIM_SCALAR, /* a number, true or false; `text` as JSON writes it */
-    CLAIM_NESTED  /* an object, a list in a list, null: no text */
+    CLAIM_SCALAR, /* A number or boolean; `text` is its JSON form. */
+    CLAIM_NESTED  /* An object, a nested list or null; `text` is not set. */
 };
 
 struct claim {
     enum claim_type type;
-    bool listed;       /* a member of a list */
-    struct slice text; /* in the claims, or in `room` */
+    bool listed;       /* The value is an element of a list. */
+    struct slice text; /* Points into the claims or into `room`. */
     char room[32];
 };
 
 /* A token's claims, in any representation; proto/api/claims.h wraps JSON. */
 struct claims {
     const void *source;
-    /* Reads value `i` (from 0) of the claim `name`; only lists have more than one. False: there is none.
-     * lapse.v1.ClaimTest explains names like "a.b". */
+    /* Reads the value with index `i` of the claim `name`, or returns false if there is none. Only lists have more than
+     * one value. lapse.v1.ClaimTest explains names such as "a.b". */
     bool (*value)(const void *source, struct slice name, uint32_t i, struct claim *claim);
 };
 
-/* Plain data, without pointers. Texts are terminated. */
+/* The identity that a token maps to. The struct has no pointers, and its strings are NUL-terminated. */
 struct issuer_identity {
     char subject[LIMIT_PRINCIPAL + 1]; /* "user:NAME" or "spiffe://TRUST-DOMAIN/PATH" */
     uint32_t
-        given; /* length of the part of `subject` that no claim contributed to; the token's owner may have chosen the rest */
-    bool new_key, outlives_token;         /* a workload's: as its rule says */
-    char sub[LIMIT_PRINCIPAL + 1];        /* the issuer's own name for the person or workload */
-    char id[LIMIT_PRINCIPAL + 1];         /* the same from the claim person.id; empty: use `sub` */
-    char acr[LIMIT_AUTHENTICATED_BY + 1]; /* how they authenticated; empty: not said */
-    int64_t auth_time_ms;                 /* when; 0: not said */
+        /* Length of the prefix of `subject` that does not come from a claim. The token's owner may have chosen the
+         * rest. */
+        given;
+    bool new_key, outlives_token;         /* Copied from a workload's rule. */
+    char sub[LIMIT_PRINCIPAL + 1];        /* The issuer's identifier for the person or workload. */
+    char id[LIMIT_PRINCIPAL + 1];         /* The value of the claim that person.id names; if empty, use `sub`. */
+    char acr[LIMIT_AUTHENTICATED_BY + 1]; /* The authentication method; empty if the token has none. */
+    int64_t auth_time_ms;                 /* The time of authentication; 0 if the token has none. */
     uint32_t n_groups;
-    uint32_t groups_omitted; /* groups that have no valid name here, or exceed LIMIT_LOGIN_GROUPS */
-    char groups[LIMIT_LOGIN_GROUPS][LIMIT_GROUP + 1]; /* "group:NAME", sorted, each once */
-    /* A workload's, as its rule says. */
+    uint32_t groups_omitted; /* Number of groups with an invalid name or beyond LIMIT_LOGIN_GROUPS. */
+    char groups[LIMIT_LOGIN_GROUPS][LIMIT_GROUP + 1]; /* "group:NAME", sorted and unique. */
+    /* The remaining members are set for a workload, according to its rule. */
     uint32_t n_claims;
     char claims[LIMIT_KEPT_CLAIMS][LIMIT_KEPT_CLAIM + 1]; /* "NAME=VALUE" */
-    char responsible[LIMIT_PRINCIPAL + 1];                /* "user:NAME", not yet canonical; empty: nobody */
+    char responsible[LIMIT_PRINCIPAL + 1];                /* "user:NAME", not yet canonical, or empty. */
 };
 
-/* Maps a verified token to its owner by the issuer's rules. PERMISSION_DENIED: no rule admits it; INVALID_ARGUMENT: its
- * claims make no valid name. The message names the claim.
+/* Maps a verified token to its owner by the issuer's rules. Returns PERMISSION_DENIED if no rule accepts it, or
+ * INVALID_ARGUMENT if its claims do not yield a valid name. The error message names the claim.
  *
- * The caller still has to make a person's subject canonical with principal_canonical(), which knows own domains. */
+ * The caller must still canonicalize a person's subject with principal_canonical(), which needs the local domains. */
 lapse_result issuer_identify(const struct issuer *issuer, struct slice trust_domain, const struct claims *claims,
                              struct issuer_identity *identity, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Appends all groups of the token's owner that have a valid name here, with a space between each. It serves people with
- * more groups than a login has room for. RESOURCE_EXHAUSTED at the buffer's bound. */
+/* Appends all of the token's groups that have a valid name, separated by spaces. It is used for people with more groups
+ * than a login can hold. Returns RESOURCE_EXHAUSTED if the buffer is full. */
 lapse_result issuer_groups(const struct issuer *issuer, const struct claims *claims, struct buf *joined) LAPSE_MUST_USE;
 
 #endif

@@ -1,5 +1,5 @@
-/* Lifecycle settings and holds: the structs of their lapse.v1 messages, where the members are explained. Slices are
- * borrowed. The rules: docs/design/identity.md#movers. */
+/* Lifecycle settings and holds. Their lapse.v1 messages document the members, and slices are borrowed.
+ * docs/design/identity.md#movers describes the rules. */
 #ifndef LAPSE_PROTO_POLICY_LIFECYCLE_H
 #define LAPSE_PROTO_POLICY_LIFECYCLE_H
 
