@@ -1,5 +1,6 @@
-/* The building blocks of generated codecs (proto/codecs.py): they read or write one field, by the type of the struct's
- * member. Nobody else includes this. Readers refuse what no writer writes: empty texts and zeros. */
+/* The building blocks of the generated codecs (proto/codecs.py). Each reads or writes one field, according to the type
+ * of the struct member. Only generated code includes this header. The readers reject empty strings and zeros, which no
+ * writer produces. */
 #ifndef LAPSE_PROTO_CODEC_FIELDS_H
 #define LAPSE_PROTO_CODEC_FIELDS_H
 
@@ -8,7 +9,7 @@
 #include "base/wire.h"
 #include "proto/command/fields.h"
 
-/* --- writing */
+/* --- Writing ------------------------------------------------------------------------------------------------------ */
 
 static inline bool all_zero(const uint8_t *bytes, size_t len)
 {
@@ -59,14 +60,14 @@ static inline void write_text(struct wire_writer *out, uint32_t number, const ch
         struct random_id: write_random_id,                                                                             \
         struct request_key: write_request_key)(out, number, member)
 /* clang-format on */
-/* A grant's id is text where people and programs read it. */
+/* Writes a string field. A grant ID is converted to its text form. */
 #define WRITE_STRING(out, number, member)                                                                              \
     _Generic((member),                                                                                                 \
         struct slice: wire_put_bytes,                                                                                  \
         struct grant_id: write_id_text,                                                                                \
         const char *: write_text)(out, number, member)
 
-/* A list whose items were written one by one. */
+/* Appends a list whose items are already encoded. */
 static inline void write_items(struct wire_writer *out, struct slice items)
 {
     if (!out->failed && !lapse_is_ok(buf_append(out->out, items.data, items.len)))
@@ -79,7 +80,7 @@ static inline void write_items(struct wire_writer *out, struct slice items)
         fields;                                                                                                        \
         wire_end(out, mark);                                                                                           \
     } while (0)
-/* Leaves the message out when it is empty. */
+/* Works like WRITE_MESSAGE, but omits an empty message. */
 #define WRITE_MESSAGE_FILLED(writer, number, fields)                                                                   \
     do {                                                                                                               \
         size_t start = (writer)->out->len, mark = wire_begin(writer, number);                                          \
@@ -90,7 +91,7 @@ static inline void write_items(struct wire_writer *out, struct slice items)
             wire_end(writer, mark);                                                                                    \
     } while (0)
 
-/* --- reading */
+/* --- Reading ------------------------------------------------------------------------------------------------------ */
 
 static inline bool read_slice(const struct wire_field *field, size_t max, struct slice *value)
 {
@@ -113,11 +114,11 @@ static inline bool read_id_text(const struct wire_field *field, size_t max, stru
     return field->type == WIRE_BYTES && lapse_is_ok(grant_id_parse(field->bytes, id));
 }
 
-/* As WRITE_STRING writes it. */
+/* Reads a field that WRITE_STRING has written. */
 #define READ_STRING(field, max, member)                                                                                \
     _Generic(&(member), struct slice * : read_slice, struct grant_id * : read_id_text)(field, max, &(member))
 
-/* Reads into a number of any type that can hold it. */
+/* Reads a number into a member of any integer type, and fails if it does not fit. */
 #define READ_NUMBER(field, wire, max, member)                                                                          \
     ({                                                                                                                 \
         __typeof__(&(member)) place = &(member);                                                                       \
@@ -133,7 +134,7 @@ static inline bool read_moment(const struct wire_field *field, int64_t *value)
     return field->type == WIRE_VARINT && *value != 0 && *value >= -LIMIT_TIME_MS_MAX && *value <= LIMIT_TIME_MS_MAX;
 }
 
-/* Adds one more field, from `at` to `end`, to a list that stays encoded. */
+/* Extends a list that stays encoded by the field from `at` to `end`. */
 static inline bool read_item(struct slice *list, uint32_t *n, const uint8_t *at, const uint8_t *end)
 {
     if ((*n)++ == 0)
@@ -142,7 +143,8 @@ static inline bool read_item(struct slice *list, uint32_t *n, const uint8_t *at,
     return true;
 }
 
-/* A member's address, after zeroing it: a union's initializer clears only the first of its members. */
+/* Zeroes a member and returns its address. This is needed because a union's initializer clears only its first
+ * member. */
 #define READ_PART(member)                                                                                              \
     ({                                                                                                                 \
         __typeof__(&(member)) part = &(member);                                                                        \
@@ -151,14 +153,15 @@ static inline bool read_item(struct slice *list, uint32_t *n, const uint8_t *at,
     })
 /* Sets the tag of a union to the number of the field. Fails if another alternative has been read. */
 #define READ_ALTERNATIVE(field, tag) ((field)->type == WIRE_BYTES && (tag) == 0 && ((tag) = (field)->number) != 0)
-/* The next of an array's messages, zeroed. */
+/* Appends a zeroed element to an array of messages, and returns its address. */
 #define READ_ITEM(items, count)                                                                                        \
     ({                                                                                                                 \
         __typeof__(&(items)[0]) item = &(items)[(count)++];                                                            \
         memset(item, 0, sizeof *item);                                                                                 \
         item;                                                                                                          \
     })
-/* Makes room for a list when its first item comes: fields ascend, so the others follow at once. */
+/* Allocates a list when its first item is read. Fields are in ascending order, so the other items follow
+ * immediately. */
 #define READ_LIST(arena, reader, number, items, count)                                                                 \
     ((count) > 0 || ((items) = arena_alloc(arena, (1 + wire_count(reader, number)) * sizeof *(items)), (items) != NULL))
 

@@ -9,9 +9,9 @@
 
 #define ECHO_MAX 128
 
-/* ---- Members. jansson has refused \u0000. */
+/* Functions that read members. jansson has already rejected \u0000 in strings. */
 
-static lapse_result take_object(const json_t *from, const char *key, const json_t **object, struct lapse_error *error)
+static lapse_result read_object(const json_t *from, const char *key, const json_t **object, struct lapse_error *error)
 {
     *object = json_object_get(from, key);
     if (json_is_object(*object))
@@ -19,8 +19,8 @@ static lapse_result take_object(const json_t *from, const char *key, const json_
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT, *object == NULL ? "%s is missing" : "%s must be an object", key);
 }
 
-static lapse_result take_text(const json_t *from, const char *path, const char *key, bool required, char *out,
-                              size_t size, struct lapse_error *error)
+static lapse_result read_string(const json_t *from, const char *path, const char *key, bool required, char *out,
+                                size_t size, struct lapse_error *error)
 {
     const json_t *value = json_object_get(from, key);
     if (value == NULL && !required)
@@ -33,9 +33,9 @@ static lapse_result take_text(const json_t *from, const char *path, const char *
                       required, size - 1);
 }
 
-/* ---- Subject, resource, action */
+/* --- Subject, resource and action --------------------------------------------------------------------------------- */
 
-static lapse_result take_token(const char *path, const char *text, struct authzen_question *question,
+static lapse_result read_token(const char *path, const char *text, struct authzen_question *question,
                                struct lapse_error *error)
 {
     if (!token_hash(slice_str(text), question->token_sha256))
@@ -50,19 +50,19 @@ static bool begins_with(const char *text, const char *beginning)
     return strncmp(text, beginning, strlen(beginning)) == 0;
 }
 
-static lapse_result take_subject(const json_t *root, struct authzen_question *question, struct lapse_error *error)
+static lapse_result read_subject(const json_t *root, struct authzen_question *question, struct lapse_error *error)
 {
     const json_t *subject = NULL;
     char type[LIMIT_SUBJECT + 1] = "", id[LIMIT_SUBJECT + 1] = "";
-    lapse_result result = take_object(root, "subject", &subject, error);
+    lapse_result result = read_object(root, "subject", &subject, error);
     if (lapse_is_ok(result))
-        result = take_text(subject, "subject", "type", true, type, sizeof type, error);
+        result = read_string(subject, "subject", "type", true, type, sizeof type, error);
     if (lapse_is_ok(result))
-        result = take_text(subject, "subject", "id", true, id, sizeof id, error);
+        result = read_string(subject, "subject", "id", true, id, sizeof id, error);
     if (!lapse_is_ok(result))
         return result;
     if (strcmp(type, "token") == 0)
-        return take_token("subject.id", id, question, error);
+        return read_token("subject.id", id, question, error);
     size_t len = strlen(type);
     bool whole = begins_with(id, "spiffe://") || (begins_with(id, type) && id[len] == ':');
     int written = whole ? snprintf(question->subject, sizeof question->subject, "%s", id)
@@ -73,28 +73,28 @@ static lapse_result take_subject(const json_t *root, struct authzen_question *qu
     return lapse_ok();
 }
 
-static lapse_result take_resource(const json_t *root, struct authzen_question *question, struct lapse_error *error)
+static lapse_result read_resource(const json_t *root, struct authzen_question *question, struct lapse_error *error)
 {
     const json_t *resource = NULL;
     char type[LIMIT_RESOURCE + 1];
-    lapse_result result = take_object(root, "resource", &resource, error);
+    lapse_result result = read_object(root, "resource", &resource, error);
     if (lapse_is_ok(result))
-        result = take_text(resource, "resource", "type", true, type, sizeof type, error);
+        result = read_string(resource, "resource", "type", true, type, sizeof type, error);
     if (lapse_is_ok(result))
-        result = take_text(resource, "resource", "id", true, question->resource, sizeof question->resource, error);
+        result = read_string(resource, "resource", "id", true, question->resource, sizeof question->resource, error);
     return result;
 }
 
-static lapse_result take_action(const json_t *root, struct authzen_question *question, struct lapse_error *error)
+static lapse_result read_action(const json_t *root, struct authzen_question *question, struct lapse_error *error)
 {
     const json_t *action = NULL;
-    lapse_result result = take_object(root, "action", &action, error);
+    lapse_result result = read_object(root, "action", &action, error);
     if (lapse_is_ok(result))
-        result = take_text(action, "action", "name", true, question->action, sizeof question->action, error);
+        result = read_string(action, "action", "name", true, question->action, sizeof question->action, error);
     return result;
 }
 
-/* ---- Context */
+/* --- Context ------------------------------------------------------------------------------------------------------ */
 
 static int hex_digit(char c)
 {
@@ -104,11 +104,11 @@ static int hex_digit(char c)
     return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-static lapse_result take_certificate(const json_t *context, struct authzen_question *question,
+static lapse_result read_certificate(const json_t *context, struct authzen_question *question,
                                      struct lapse_error *error)
 {
     char text[65] = "";
-    lapse_result result = take_text(context, "context", "certificate_sha256", false, text, sizeof text, error);
+    lapse_result result = read_string(context, "context", "certificate_sha256", false, text, sizeof text, error);
     if (!lapse_is_ok(result) || *text == '\0')
         return result;
     bool good = strlen(text) == 64;
@@ -123,17 +123,17 @@ static lapse_result take_certificate(const json_t *context, struct authzen_quest
     return result;
 }
 
-static lapse_result take_address(const json_t *context, struct authzen_question *question, struct lapse_error *error)
+static lapse_result read_address(const json_t *context, struct authzen_question *question, struct lapse_error *error)
 {
     struct network parsed;
     lapse_result result =
-        take_text(context, "context", "address", false, question->address, sizeof question->address, error);
+        read_string(context, "context", "address", false, question->address, sizeof question->address, error);
     if (lapse_is_ok(result) && question->address[0] != '\0' && !address_parse(slice_str(question->address), &parsed))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "context.address must be an IP address");
     return result;
 }
 
-static lapse_result take_context_token(const json_t *context, struct authzen_question *question,
+static lapse_result read_context_token(const json_t *context, struct authzen_question *question,
                                        struct lapse_error *error)
 {
     char text[TOKEN_LENGTH + 1] = "";
@@ -144,10 +144,10 @@ static lapse_result take_context_token(const json_t *context, struct authzen_que
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "context.token: the subject is a token already");
     if (json_is_string(value))
         (void)slice_to_cstr(slice_str(json_string_value(value)), text, sizeof text);
-    return take_token("context.token", text, question, error);
+    return read_token("context.token", text, question, error);
 }
 
-static lapse_result take_context(const json_t *root, struct authzen_question *question, struct lapse_error *error)
+static lapse_result read_context(const json_t *root, struct authzen_question *question, struct lapse_error *error)
 {
     const json_t *context = json_object_get(root, "context");
     if (context == NULL)
@@ -155,24 +155,24 @@ static lapse_result take_context(const json_t *root, struct authzen_question *qu
     if (!json_is_object(context))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "context must be an object");
     lapse_result result =
-        take_text(context, "context", "spiffe_id", false, question->spiffe_id, sizeof question->spiffe_id, error);
+        read_string(context, "context", "spiffe_id", false, question->spiffe_id, sizeof question->spiffe_id, error);
     if (lapse_is_ok(result))
-        result = take_certificate(context, question, error);
+        result = read_certificate(context, question, error);
     if (lapse_is_ok(result))
-        result = take_address(context, question, error);
-    return lapse_is_ok(result) ? take_context_token(context, question, error) : result;
+        result = read_address(context, question, error);
+    return lapse_is_ok(result) ? read_context_token(context, question, error) : result;
 }
 
-/* ---- The whole */
+/* --- The whole request -------------------------------------------------------------------------------------------- */
 
-static lapse_result take_all(const json_t *root, struct authzen_question *question, struct lapse_error *error)
+static lapse_result read_request(const json_t *root, struct authzen_question *question, struct lapse_error *error)
 {
-    lapse_result result = take_subject(root, question, error);
+    lapse_result result = read_subject(root, question, error);
     if (lapse_is_ok(result))
-        result = take_resource(root, question, error);
+        result = read_resource(root, question, error);
     if (lapse_is_ok(result))
-        result = take_action(root, question, error);
-    return lapse_is_ok(result) ? take_context(root, question, error) : result;
+        result = read_action(root, question, error);
+    return lapse_is_ok(result) ? read_context(root, question, error) : result;
 }
 
 lapse_result authzen_parse(struct slice json, struct authzen_question *question, struct lapse_error *error)
@@ -182,10 +182,10 @@ lapse_result authzen_parse(struct slice json, struct authzen_question *question,
     struct authzen_question taken = {.has_token = false};
     json_t *root = json_loadb((const char *)json.data, json.len, JSON_REJECT_DUPLICATES, &where);
     if (json_is_object(root))
-        result = take_all(root, &taken, error);
+        result = read_request(root, &taken, error);
     else if (root != NULL)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the body is JSON, but no object");
-    else /* jansson's message may quote the body, and with it a token */
+    else /* Omit jansson's message, because it may quote a token from the body. */
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the body is not a JSON object: line %d, column %d",
                             where.line, where.column);
     json_decref(root);

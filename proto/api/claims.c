@@ -1,8 +1,8 @@
 #include "proto/api/claims.h"
 
-/* Splits a dotted name at the longest prefix that is a member: "kubernetes.io" is one name. It never tries a shorter
- * one afterwards, since a token must not choose which claim is meant. */
-static const json_t *find(const json_t *object, struct slice name)
+/* Looks up a claim by a dotted name. It descends at the longest prefix that is a member, so "kubernetes.io" can be one
+ * name. It never backtracks to a shorter prefix, because a token must not be able to choose which claim is used. */
+static const json_t *find_claim(const json_t *object, struct slice name)
 {
     size_t len = name.len;
     while (len > 0) {
@@ -23,7 +23,7 @@ static const json_t *find(const json_t *object, struct slice name)
 
 static bool value_at(const void *source, struct slice name, uint32_t i, struct claim *claim)
 {
-    const json_t *value = find(source, name);
+    const json_t *value = find_claim(source, name);
     claim->listed = json_is_array(value);
     if (claim->listed)
         value = json_array_get(value, i);

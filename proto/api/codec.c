@@ -1,6 +1,6 @@
-/* nanopb bounds every field by its static array, so a decoder never allocates. Debian's build of it doesn't validate
- * UTF-8. So we do, by walking the decoded struct along its descriptor, with one function for all message types. The
- * walk recurses as deep as the schema, which has no recursive type. */
+/* nanopb bounds every field by its static array, so decoding never allocates. Debian's build of nanopb does not
+ * validate UTF-8, so this function does, by walking the decoded struct along its descriptor. It works for all message
+ * types. The recursion is bounded, because the schema has no recursive types. */
 #include "proto/api/codec.h"
 
 #include <pb_common.h>
@@ -12,7 +12,7 @@
 
 static bool message_is_text(const pb_msgdesc_t *type, const void *message);
 
-/* How many elements a statically allocated field holds right now. */
+/* Returns the current number of elements in a statically allocated field. */
 static size_t element_count(const pb_field_iter_t *field)
 {
     switch (PB_HTYPE(field->type)) {
@@ -39,7 +39,7 @@ static bool element_is_text(const pb_field_iter_t *field, const void *element)
 static bool field_is_text(const pb_field_iter_t *field)
 {
     if (PB_ATYPE(field->type) != PB_ATYPE_STATIC)
-        return true; /* a callback decodes with proto_decode in its turn */
+        return true; /* A callback validates its own field by calling proto_decode(). */
     size_t n = element_count(field);
     for (size_t i = 0; i < n; i++)
         if (!element_is_text(field, (const char *)field->pData + i * field->data_size))
@@ -51,7 +51,7 @@ static bool message_is_text(const pb_msgdesc_t *type, const void *message)
 {
     pb_field_iter_t field;
     if (!pb_field_iter_begin_const(&field, type, message))
-        return true; /* no fields */
+        return true; /* The message has no fields. */
     do {
         if (!field_is_text(&field))
             return false;

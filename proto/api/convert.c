@@ -1,5 +1,5 @@
-/* Converts field by field, in the order of the schema. The limits are the generated arrays' own sizes, so nothing is
- * counted twice; a test compares those with the limits.h headers. */
+/* Converts requests field by field, in the order of the schema. The sizes of the generated arrays enforce the limits,
+ * so they are not checked again here. A test compares those sizes with the limits.h headers. */
 #include "proto/api/convert.h"
 
 #include <stdlib.h>
@@ -9,9 +9,9 @@
 #include "proto/command/event.h"
 #include "proto/grant/terms.h"
 
-/* --- borrowing -------------------------------------------------------------------------------------------------- */
+/* --- IDs, bindings and filters ------------------------------------------------------------------------------------ */
 
-/* An empty text is the zero id. */
+/* Parses a grant ID. An empty string yields the zero ID. */
 static lapse_result borrow_id(const char *text, const char *field, struct grant_id *id, struct lapse_error *error)
 {
     struct grant_id parsed = {{0}};
@@ -66,14 +66,14 @@ lapse_result proto_filter_borrow(const lapse_v1_Filter *message, struct store_fi
     return lapse_ok();
 }
 
-/* --- requests --------------------------------------------------------------------------------------------------- */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
-static int by_text(const void *a, const void *b)
+static int compare_slices(const void *a, const void *b)
 {
     return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
 }
 
-static int by_key(const void *a, const void *b)
+static int compare_label_keys(const void *a, const void *b)
 {
     return slice_compare(((const struct grant_label *)a)->key, ((const struct grant_label *)b)->key);
 }
@@ -83,7 +83,7 @@ static void borrow_actions(const lapse_v1_RequestRequest *message, struct grant 
     struct slice sorted[LIMIT_ACTIONS];
     for (pb_size_t i = 0; i < message->actions_count; i++)
         sorted[i] = slice_str(message->actions[i]);
-    qsort(sorted, message->actions_count, sizeof sorted[0], by_text);
+    qsort(sorted, message->actions_count, sizeof sorted[0], compare_slices);
     for (pb_size_t i = 0; i < message->actions_count; i++)
         if (i == 0 || !slice_equal(sorted[i], sorted[i - 1]))
             terms->actions[terms->n_actions++] = sorted[i];
@@ -127,13 +127,13 @@ lapse_result proto_request_borrow(const lapse_v1_RequestRequest *message, struct
     terms->n_labels = message->labels_count;
     for (uint32_t i = 0; i < message->labels_count; i++)
         terms->labels[i] = (struct grant_label){slice_str(message->labels[i].key), slice_str(message->labels[i].value)};
-    qsort(terms->labels, terms->n_labels, sizeof terms->labels[0], by_key);
+    qsort(terms->labels, terms->n_labels, sizeof terms->labels[0], compare_label_keys);
     if (message->has_binding)
         borrow_binding(&message->binding, &terms->binding);
     return lapse_ok();
 }
 
-/* --- roles ------------------------------------------------------------------------------------------------------ */
+/* --- Roles -------------------------------------------------------------------------------------------------------- */
 
 static uint32_t role_of_name(const char *name)
 {

@@ -1,5 +1,5 @@
-/* Walks the bytes along the schema, which has the fields' names, and nanopb's descriptor, which has their limits. It
- * only runs after a message was refused. It recurses as deep as the schema. */
+/* Walks the encoded message along the schema, which has the field names, and nanopb's descriptor, which has the limits.
+ * It runs only after a message was rejected. The depth of the schema bounds the recursion. */
 #include "proto/api/decode_fault.h"
 
 #include <pb_common.h>
@@ -8,16 +8,16 @@
 #include "base/wire.h"
 #include "proto/api/schema_index.h"
 
-/* The path to the current message: "policy.rules." */
+/* The path to the current message, such as "policy.rules.". */
 struct path {
     char text[128];
     size_t len;
 };
 
-static lapse_result find(const pb_msgdesc_t *type, const struct schema_message *message, struct slice bytes,
-                         const struct path *path, struct lapse_error *error);
+static lapse_result find_invalid_field(const pb_msgdesc_t *type, const struct schema_message *message,
+                                       struct slice bytes, const struct path *path, struct lapse_error *error);
 
-static struct path below(const struct path *path, struct slice name)
+static struct path extend_path(const struct path *path, struct slice name)
 {
     struct path longer = *path;
     int len = snprintf(longer.text, sizeof longer.text, "%.*s%.*s.", (int)path->len, path->text, (int)name.len,
@@ -39,13 +39,14 @@ static lapse_result check_bytes(const char *field, struct slice value, size_t ma
 static lapse_result check_field(const pb_field_iter_t *limits, const struct schema_field *field, struct slice value,
                                 const struct path *path, struct lapse_error *error)
 {
-    struct path place = below(path, field->name);
+    struct path place = extend_path(path, field->name);
     if (PB_LTYPE_IS_SUBMSG(limits->type))
-        return find(limits->submsg_desc, field->message, value, &place, error);
+        return find_invalid_field(limits->submsg_desc, field->message, value, &place, error);
     place.text[place.len - 1] = '\0';
     switch (PB_LTYPE(limits->type)) {
     case PB_LTYPE_STRING:
-        return check_bytes(place.text, value, limits->data_size - 1u, true, error); /* one byte is for the NUL */
+        /* One byte is reserved for the NUL. */
+        return check_bytes(place.text, value, limits->data_size - 1u, true, error);
     case PB_LTYPE_BYTES:
         return check_bytes(place.text, value, limits->data_size - offsetof(pb_bytes_array_t, bytes), false, error);
     default:
@@ -53,7 +54,7 @@ static lapse_result check_field(const pb_field_iter_t *limits, const struct sche
     }
 }
 
-static uint32_t count(struct slice bytes, uint32_t number)
+static uint32_t count_elements(struct slice bytes, uint32_t number)
 {
     struct wire_reader reader = wire_reader(bytes);
     struct wire_field in;
@@ -66,16 +67,16 @@ static uint32_t count(struct slice bytes, uint32_t number)
 static lapse_result check_members(const pb_field_iter_t *limits, const struct schema_field *field, struct slice bytes,
                                   const struct path *path, struct lapse_error *error)
 {
-    uint32_t n = PB_HTYPE(limits->type) == PB_HTYPE_REPEATED ? count(bytes, field->number) : 0;
+    uint32_t n = PB_HTYPE(limits->type) == PB_HTYPE_REPEATED ? count_elements(bytes, field->number) : 0;
     if (n <= limits->array_size)
         return lapse_ok();
-    const struct path place = below(path, field->name);
+    const struct path place = extend_path(path, field->name);
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.*s has %u members; give at most %u", (int)place.len - 1,
                       place.text, n, (unsigned)limits->array_size);
 }
 
-static lapse_result find(const pb_msgdesc_t *type, const struct schema_message *message, struct slice bytes,
-                         const struct path *path, struct lapse_error *error)
+static lapse_result find_invalid_field(const pb_msgdesc_t *type, const struct schema_message *message,
+                                       struct slice bytes, const struct path *path, struct lapse_error *error)
 {
     struct wire_reader reader = wire_reader(bytes);
     struct wire_field in;
@@ -93,7 +94,7 @@ static lapse_result find(const pb_msgdesc_t *type, const struct schema_message *
     return result;
 }
 
-/* "lapse_v1_RequestRequest_fields" to "lapse.v1.RequestRequest". */
+/* Looks up a message by its C name, for example lapse.v1.RequestRequest for "lapse_v1_RequestRequest_fields". */
 static const struct schema_message *message_of(const char *name)
 {
     static const char start[] = "lapse_v1_", end[] = "_fields";
@@ -110,7 +111,7 @@ lapse_result decode_fault(const pb_msgdesc_t *type, const char *name, struct sli
 {
     const struct schema_message *message = message_of(name);
     const struct path top = {.len = 0};
-    lapse_result result = message == NULL ? lapse_ok() : find(type, message, bytes, &top, error);
+    lapse_result result = message == NULL ? lapse_ok() : find_invalid_field(type, message, bytes, &top, error);
     if (!lapse_is_ok(result))
         return result;
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,

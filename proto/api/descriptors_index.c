@@ -1,7 +1,7 @@
-/* Walks the set for each question. It has some ten kilobytes, so that takes microseconds, and only tools ask, when
- * somebody types.
+/* Each lookup scans the descriptor set. The set has some tens of kilobytes, so a scan takes microseconds, and lookups
+ * come from interactive tools.
  *
- * Field numbers are those of google/protobuf/descriptor.proto. The bytes come from our own build, so they are never
+ * The field numbers are those of google/protobuf/descriptor.proto. The build generates the bytes, so they are never
  * malformed. */
 #include "proto/api/descriptors_index.h"
 
@@ -19,13 +19,13 @@ enum {
     FILE_MESSAGE = 4,
     FILE_ENUM = 5,
     FILE_SERVICE = 6,
-    ANY_NAME = 1, /* the name of a message, enum, service or method */
+    ANY_NAME = 1, /* The name of a message, enum, service or method. */
     MESSAGE_NESTED = 3,
     MESSAGE_ENUM = 4,
     SERVICE_METHOD = 2,
 };
 
-/* The `i`th field `number` of a message. */
+/* Finds the occurrence with index `i` of the field `number` in a message. */
 static bool find_field(struct slice message, uint32_t number, size_t i, struct slice *value)
 {
     struct wire_reader reader = wire_reader(message);
@@ -68,8 +68,8 @@ bool descriptor_file_by_name(struct slice name, struct descriptor_file *file)
     return false;
 }
 
-/* Removes "NAME" or "NAME." from the front of `path`; false when `path` begins otherwise. */
-static bool strip(struct slice name, struct slice *path)
+/* Removes "NAME" or "NAME." from the start of `path`. Returns false if `path` does not start with it. */
+static bool strip_component(struct slice name, struct slice *path)
 {
     if (name.len > path->len || !slice_equal(slice_of(path->data, name.len), name))
         return false;
@@ -80,14 +80,15 @@ static bool strip(struct slice name, struct slice *path)
     return true;
 }
 
-/* Whether `path` names an element in field `number` of `scope`, or something within one, which `inside` searches. */
-static bool declares(struct slice scope, uint32_t number, struct slice path,
-                     bool (*inside)(struct slice element, struct slice rest))
+/* Returns true if `path` names an element in the field `number` of `scope`, or a nested element that `inside` finds. */
+static bool scope_declares(struct slice scope, uint32_t number, struct slice path,
+                           bool (*inside)(struct slice element, struct slice rest))
 {
     struct slice element;
     for (size_t i = 0; find_field(scope, number, i, &element); i++) {
         struct slice rest = path;
-        if (strip(text_field(element, ANY_NAME), &rest) && (rest.len == 0 || (inside != NULL && inside(element, rest))))
+        if (strip_component(text_field(element, ANY_NAME), &rest) &&
+            (rest.len == 0 || (inside != NULL && inside(element, rest))))
             return true;
     }
     return false;
@@ -95,21 +96,22 @@ static bool declares(struct slice scope, uint32_t number, struct slice path,
 
 static bool message_declares(struct slice message, struct slice path)
 {
-    return declares(message, MESSAGE_NESTED, path, message_declares) || declares(message, MESSAGE_ENUM, path, NULL);
+    return scope_declares(message, MESSAGE_NESTED, path, message_declares) ||
+           scope_declares(message, MESSAGE_ENUM, path, NULL);
 }
 
 static bool service_declares(struct slice service, struct slice path)
 {
-    return declares(service, SERVICE_METHOD, path, NULL);
+    return scope_declares(service, SERVICE_METHOD, path, NULL);
 }
 
 static bool file_declares(const struct descriptor_file *file, struct slice symbol)
 {
-    if (!strip(file->package, &symbol) || symbol.len == 0)
+    if (!strip_component(file->package, &symbol) || symbol.len == 0)
         return false;
-    return declares(file->bytes, FILE_SERVICE, symbol, service_declares) ||
-           declares(file->bytes, FILE_MESSAGE, symbol, message_declares) ||
-           declares(file->bytes, FILE_ENUM, symbol, NULL);
+    return scope_declares(file->bytes, FILE_SERVICE, symbol, service_declares) ||
+           scope_declares(file->bytes, FILE_MESSAGE, symbol, message_declares) ||
+           scope_declares(file->bytes, FILE_ENUM, symbol, NULL);
 }
 
 bool descriptor_file_by_symbol(struct slice symbol, struct descriptor_file *file)
@@ -142,7 +144,8 @@ bool descriptor_has_service(struct slice full_name)
     struct descriptor_file file;
     for (size_t position = 0; descriptor_file_next(&position, &file);) {
         struct slice rest = full_name;
-        if (strip(file.package, &rest) && rest.len > 0 && declares(file.bytes, FILE_SERVICE, rest, NULL))
+        if (strip_component(file.package, &rest) && rest.len > 0 &&
+            scope_declares(file.bytes, FILE_SERVICE, rest, NULL))
             return true;
     }
     return false;

@@ -1,28 +1,27 @@
-/* The descriptors of all services that this build serves (google.protobuf.FileDescriptorSet), as embedded by the build.
- */
+/* Looks up the descriptors of all services of this build, which are embedded as a google.protobuf.FileDescriptorSet. */
 #ifndef LAPSE_PROTO_API_DESCRIPTORS_INDEX_H
 #define LAPSE_PROTO_API_DESCRIPTORS_INDEX_H
 
 #include "base/bytes.h"
 
-/* One file of the set; borrowed from the program's text. */
+/* One file of the set. The slices point into the embedded data. */
 struct descriptor_file {
-    struct slice bytes; /* a google.protobuf.FileDescriptorProto */
+    struct slice bytes; /* A google.protobuf.FileDescriptorProto. */
     struct slice name;
     struct slice package;
 };
 
-/* Walks the files: start with `*position` 0; false at the end. */
+/* Iterates over the files. Start with `*position` set to 0. Returns false at the end. */
 bool descriptor_file_next(size_t *position, struct descriptor_file *file);
 bool descriptor_file_by_name(struct slice name, struct descriptor_file *file);
-/* The file that declares a service, method, message or enum by its full name ("lapse.v1.Grants.Get", no leading dot).
- */
+/* Finds the file that declares a service, method, message or enum. `symbol` is a full name without a leading dot, such
+ * as "lapse.v1.Grants.Get". */
 bool descriptor_file_by_symbol(struct slice symbol, struct descriptor_file *file);
-/* Import `i` of a file; false past the last. */
+/* Stores the name of a file's import with index `i`. Returns false if there is none. */
 bool descriptor_import(const struct descriptor_file *file, size_t i, struct slice *name);
-/* Service `i` of a file, its name without the package; false past the last. */
+/* Stores the name, without the package, of a file's service with index `i`. Returns false if there is none. */
 bool descriptor_service(const struct descriptor_file *file, size_t i, struct slice *name);
-/* Whether "package.Service" is served. */
+/* Returns true if a service with the full name "package.Service" exists. */
 bool descriptor_has_service(struct slice full_name);
 
 #endif

@@ -9,9 +9,10 @@ lapse_result proto_encode_grant(const struct grant *grant, struct buf *out)
     return proto_written(&writer);
 }
 
-/* --- watch ------------------------------------------------------------------------------------------------------ */
+/* --- Watches ------------------------------------------------------------------------------------------------------ */
 
-/* Events, marks, snapshots and resyncs are encoded once and sent to watches and enforcement points alike. */
+/* Events, progress reports, snapshots and resyncs are encoded once for both watches and enforcement points, so the two
+ * messages must have the same field numbers. */
 #define SAME_KIND(kind)                                                                                                \
     _Static_assert((int)ANSWER_SUBSCRIBE_RESPONSE_##kind == (int)ANSWER_WATCH_RESPONSE_##kind,                         \
                    "a watch's message is a point's message")
@@ -34,7 +35,7 @@ struct slice proto_event_in_watch(struct slice message)
     struct wire_field field;
     do {
         CHECK(wire_next(&reader, &field));
-    } while (field.type != WIRE_BYTES); /* the hash follows */
+    } while (field.type != WIRE_BYTES); /* The event is the first length-delimited field; the hash follows it. */
     return field.bytes;
 }
 
@@ -67,7 +68,7 @@ lapse_result proto_encode_watch_resync(uint64_t epoch, const char *reason, struc
     return PROTO_ENCODE(out, watch_response, .epoch = epoch, .resync = &resync);
 }
 
-/* --- lists of objects ------------------------------------------------------------------------------------------- */
+/* --- Lists of objects --------------------------------------------------------------------------------------------- */
 
 #define IS_A_LIST(message, items)                                                                                      \
     _Static_assert((int)ANSWER_##message##_EPOCH == (int)ANSWER_LIST_POLICIES_RESPONSE_EPOCH &&                        \

@@ -1,7 +1,8 @@
-/* The state is one atomic. Whoever changes it wakes every loop through its uv_async_t, and each loop tells its own
- * Watch calls, so no thread touches another one's calls.
+/* The state is one atomic variable. A thread that changes it wakes every loop through its uv_async_t. Each loop then
+ * notifies its own Watch calls, so no thread accesses the calls of another.
  *
- *   health_set --> atomic, uv_async_send to all --> (each loop) on_changed */
+ *    health_set --> atomic, uv_async_send to all --> (each loop) on_changed
+ */
 #include "proto/api/health.h"
 
 #include <pthread.h>
@@ -19,13 +20,13 @@ enum { REQUEST_SERVICE = 1, RESPONSE_STATUS = 1 };
 struct watcher {
     struct watcher *next, **link;
     struct grpc_call *call;
-    enum serving_status told; /* the last status sent */
+    enum serving_status told; /* The last status that was sent. */
 };
 
 struct health {
     uv_async_t changed;
     struct watcher *watchers;
-    struct health *next; /* in the process's list */
+    struct health *next; /* Next entry in the process-wide list. */
 };
 
 static _Atomic bool serving_now;
@@ -52,7 +53,7 @@ static enum serving_status current_status(void)
     return health_is_serving() ? STATUS_SERVING : STATUS_NOT_SERVING;
 }
 
-/* Reads the service's name; false when the message is malformed. */
+/* Reads the service's name from a request. Returns false if the message is malformed. */
 static bool parse_request(struct slice request, struct slice *service)
 {
     struct wire_reader reader = wire_reader(request);
@@ -88,8 +89,9 @@ static void on_check(struct grpc_call *call, struct slice request)
         grpc_call_reply(call, status_message(current_status(), message));
 }
 
-/* Queues only changes, which are few. A watcher that doesn't read just needs the latest state. */
-static void tell(struct watcher *watcher, enum serving_status status)
+/* Sends the status if it has changed. Only changes are queued, and they are rare. A watcher that does not read needs
+ * only the latest status. */
+static void send_status(struct watcher *watcher, enum serving_status status)
 {
     uint8_t message[2];
     if (watcher->told == status)
@@ -113,7 +115,8 @@ static void on_watch(struct grpc_call *call, struct slice request)
     watcher->call = call;
     grpc_call_set_data(call, watcher);
     if (!is_served(service)) {
-        tell(watcher, STATUS_SERVICE_UNKNOWN); /* not added to the list, since this answer never changes */
+        /* Do not add the watcher to the list, because this status never changes. */
+        send_status(watcher, STATUS_SERVICE_UNKNOWN);
         return;
     }
     watcher->next = health->watchers;
@@ -121,7 +124,7 @@ static void on_watch(struct grpc_call *call, struct slice request)
     if (watcher->next != NULL)
         watcher->next->link = &watcher->next;
     health->watchers = watcher;
-    tell(watcher, current_status());
+    send_status(watcher, current_status());
 }
 
 static void on_watch_close(struct grpc_call *call)
@@ -141,7 +144,7 @@ static void on_changed(uv_async_t *changed)
 {
     struct health *health = CONTAINER_OF(changed, struct health, changed);
     for (struct watcher *watcher = health->watchers; watcher != NULL; watcher = watcher->next)
-        tell(watcher, current_status());
+        send_status(watcher, current_status());
 }
 
 struct health *health_new(uv_loop_t *loop)
@@ -174,7 +177,7 @@ void health_free(struct health *health)
 {
     if (health == NULL)
         return;
-    CHECK(health->watchers == NULL); /* its connections are closed */
+    CHECK(health->watchers == NULL); /* The loop's connections must be closed. */
     CHECK(pthread_mutex_lock(&list_lock) == 0);
     struct health **link = &list;
     while (*link != health)

@@ -1,16 +1,19 @@
-/* Converts messages of lapse.v1 to JSON and back, by the descriptors that the build embeds. No message has code of its
- * own here, so JSON always has the names of the .proto files.
+/* Converts lapse.v1 messages to and from JSON, using the embedded descriptors. There is no code for individual
+ * messages, so the JSON names always match the .proto files.
  *
- * The form is protobuf's JSON mapping (https://protobuf.dev/programming-guides/json/), which its libraries read and
- * write. We write names as in the .proto and leave out what is not set: enums by their full names, bytes in base64,
- * 64-bit numbers as strings.
+ * The format is protobuf's JSON mapping (https://protobuf.dev/programming-guides/json/), which the protobuf libraries
+ * support. The output uses the field names of the .proto files and omits unset fields. It has full names for enum
+ * values, base64 for bytes, and strings for 64-bit numbers.
  *
- * We read more strictly than protobuf does. An unknown field is refused by name, as is a value of another type, a
- * number out of its range or with a fraction, base64 with another alphabet or without its padding, and two members of
- * one `oneof`. Names may be spelled as in the .proto or in lowerCamelCase, 64-bit numbers may be strings or numbers,
- * enums names or numbers; null means that the field is not there.
+ * The parser accepts field names as in the .proto files or in lowerCamelCase, 64-bit numbers as strings or numbers, and
+ * enums as names or numbers. null means that a field is absent. It is stricter than protobuf, and rejects:
+ * - an unknown field, which the error names;
+ * - a value of the wrong type;
+ * - a number that is out of range or has a fraction;
+ * - base64 with another alphabet or without padding;
+ * - two members of one `oneof`.
  *
- * This is a library of its own, so that liblapse needs no JSON. Any thread may call all of this. */
+ * This is a separate library, so that liblapse does not depend on JSON. All functions are thread-safe. */
 #ifndef LAPSE_PROTO_API_JSON_H
 #define LAPSE_PROTO_API_JSON_H
 
@@ -18,37 +21,37 @@
 
 #include "base/bytes.h"
 
-/* How deep messages may be nested, in both directions. */
+/* Maximum nesting depth of messages, for both reading and writing. */
 #define JSON_DEPTH_MAX 16u
 
-/* ---- From a message */
+/* --- From a message to JSON --------------------------------------------------------------------------------------- */
 
-/* Makes a new object of the message `bytes` of type `name` ("lapse.v1.Event"). NULL: the bytes are no such message.
- * Unknown fields are skipped; `*newer` (may be NULL) tells that there were fields or values of enums that this build
- * doesn't know. */
+/* Returns a new JSON object for an encoded message of the type `name`, such as "lapse.v1.Event". Returns NULL if the
+ * bytes are not such a message. Unknown fields are skipped. If `newer` is not NULL, it is set to whether the message
+ * had fields or enum values that are unknown to this build. */
 json_t *json_value_of_message(const char *name, struct slice bytes, bool *newer);
 
-/* Appends the message as JSON text. INVALID_ARGUMENT when the bytes are no such message; RESOURCE_EXHAUSTED at the
- * buffer's bound: `out` then holds a fragment that must be dropped. */
+/* Appends a message as JSON text. Returns INVALID_ARGUMENT if the bytes are not such a message. Returns
+ * RESOURCE_EXHAUSTED if the buffer is full; `out` then holds a fragment that the caller must discard. */
 lapse_result json_of_message(const char *name, struct slice bytes, struct buf *out) LAPSE_MUST_USE;
-/* Like json_of_message, with 64-bit numbers as numbers, for shells that calculate with them. All parsers of the mapping
- * accept these, too. */
+/* Works like json_of_message(), but writes 64-bit numbers as JSON numbers, so that scripts can calculate with them. All
+ * parsers of the mapping also accept this form. */
 lapse_result json_of_message_plain(const char *name, struct slice bytes, struct buf *out) LAPSE_MUST_USE;
 
-/* Appends a JSON string with its quotes. Escapes what must be escaped, and writes U+FFFD for what is not UTF-8. */
+/* Appends a quoted and escaped JSON string. Invalid UTF-8 is replaced with U+FFFD. */
 lapse_result json_of_text(struct slice text, struct buf *out) LAPSE_MUST_USE;
-/* Appends any value as text and releases it. INVALID_ARGUMENT for NULL, which jansson returns when it fails;
- * RESOURCE_EXHAUSTED as above. */
+/* Appends a JSON value as text, and releases the value. Returns INVALID_ARGUMENT if `value` is NULL, which jansson
+ * returns on failure, or RESOURCE_EXHAUSTED as above. */
 lapse_result json_of_value(json_t *value, struct buf *out) LAPSE_MUST_USE;
 
-/* ---- To a message */
+/* --- From JSON to a message --------------------------------------------------------------------------------------- */
 
-/* Appends the canonical bytes of the message of type `name` that `text` describes. INVALID_ARGUMENT with what is wrong;
- * RESOURCE_EXHAUSTED at the buffer's bound, and for a text longer than LIMIT_JSON_IN. `out` then holds a fragment that
- * must be dropped. */
+/* Parses `text` as a message of the type `name`, and appends its canonical encoding. Returns INVALID_ARGUMENT for
+ * invalid input, or RESOURCE_EXHAUSTED if the buffer is full or `text` is longer than LIMIT_JSON_IN. After an error,
+ * `out` may hold a fragment that the caller must discard. */
 lapse_result json_to_message(const char *name, struct slice text, struct buf *out,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* Like json_to_message, for text that is parsed already. */
+/* Works like json_to_message() for JSON that is already parsed. */
 lapse_result json_value_to_message(const char *name, const json_t *value, struct buf *out,
                                    struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -1,5 +1,5 @@
-/* A table says for each method which events a client can resume after: what an id holds, and which fields of the
- * request say the same. */
+/* The table `resumables` defines, for each method that can be resumed, what an event ID contains and which fields of
+ * the request correspond to it. */
 #include "proto/api/json_call.h"
 
 #include <inttypes.h>
@@ -13,7 +13,7 @@
 #include "proto/lapse/v1/audit.pb.h"
 #include "proto/lapse/v1/grants.pb.h"
 
-/* ---- The request */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
 lapse_result json_call_read(const struct schema_method *method, struct slice body, struct buf *message,
                             struct lapse_error *error)
@@ -21,8 +21,8 @@ lapse_result json_call_read(const struct schema_method *method, struct slice bod
     return json_to_message(method->request, body.len == 0 ? slice_str("{}") : body, message, error);
 }
 
-/* Decodes like a form, where a plus sign is a blank. */
-static struct slice decode(struct slice text, uint8_t *out)
+/* Decodes a form-encoded value, in which a plus sign means a space. */
+static struct slice decode_form_value(struct slice text, uint8_t *out)
 {
     for (size_t i = 0; i < text.len; i++)
         out[i] = text.data[i] == '+' ? ' ' : text.data[i];
@@ -40,12 +40,13 @@ lapse_result json_call_query(struct slice query, struct buf *body, struct lapse_
     struct slice text = slice_of(query.data + sizeof name - 1, query.len - (sizeof name - 1));
     if (!lapse_is_ok(buf_reserve(body, text.len)))
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the query is too long: POST the message");
-    body->len += decode(text, body->data + body->len).len;
+    body->len += decode_form_value(text, body->data + body->len).len;
     return lapse_ok();
 }
 
-/* Moves past the digits at the beginning of `text`. False: there are none, or the number is larger than `max`. */
-static bool take_number(struct slice *text, uint64_t max, uint64_t *number)
+/* Parses and consumes the digits at the start of `text`. Returns false if there are none, or the number is greater than
+ * `max`. */
+static bool read_number(struct slice *text, uint64_t max, uint64_t *number)
 {
     size_t n = 0;
     *number = 0;
@@ -64,15 +65,15 @@ static bool take_number(struct slice *text, uint64_t max, uint64_t *number)
 bool json_call_timeout(struct slice text, int64_t *ms)
 {
     uint64_t number;
-    if (text.len > 10 || !take_number(&text, INT64_MAX, &number) || text.len > 0)
+    if (text.len > 10 || !read_number(&text, INT64_MAX, &number) || text.len > 0)
         return false;
     *ms = (int64_t)number;
     return true;
 }
 
-/* ---- The answer */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-/* The names of the Connect protocol. */
+/* The names and HTTP statuses of the codes in the Connect protocol. */
 static const struct code {
     const char *name;
     unsigned http_status;
@@ -119,13 +120,12 @@ lapse_result json_call_status(enum lapse_code code, const char *message, struct 
     return lapse_is_ok(result) ? buf_append(out, "}", 1) : result;
 }
 
-/* ---- Where a stream can be resumed */
+/* --- Resuming streams --------------------------------------------------------------------------------------------- */
 
-#define ID_SIZE 48 /* two numbers of 64 bits */
+#define ID_SIZE 48 /* Enough for two 64-bit numbers. */
 
-/* Finds a member of a message by its number. Returns 0 and no bytes when it is missing; the last one counts when there
- * are several. */
-static struct wire_field member(struct slice message, uint32_t number)
+/* Returns the last occurrence of a field in a message, or a zeroed field if it is absent. */
+static struct wire_field find_field(struct slice message, uint32_t number)
 {
     struct wire_reader reader = wire_reader(message);
     struct wire_field field, found = {0};
@@ -135,16 +135,17 @@ static struct wire_field member(struct slice message, uint32_t number)
     return found;
 }
 
-/* A client that resumes, or gets a snapshot first, has no event yet that `created` could stand for. */
+/* Records whether the watch starts from now. If it resumes or starts with a snapshot, `created` is not a position that
+ * the client has reached, and gets no ID. */
 static void watch_begin(struct json_stream *stream, struct slice request)
 {
-    stream->from_now = member(request, lapse_v1_WatchRequest_epoch_tag).value == 0 &&
-                       member(request, lapse_v1_WatchRequest_revision_tag).value == 0 &&
-                       member(request, lapse_v1_WatchRequest_snapshot_tag).value == 0;
+    stream->from_now = find_field(request, lapse_v1_WatchRequest_epoch_tag).value == 0 &&
+                       find_field(request, lapse_v1_WatchRequest_revision_tag).value == 0 &&
+                       find_field(request, lapse_v1_WatchRequest_snapshot_tag).value == 0;
 }
 
-/* Makes the id "EPOCH-REVISION"; the epoch tells the histories of a restored cluster apart. A snapshot has an id at its
- * end only, since a client that lost a part of it needs all of it. */
+/* Writes the ID "EPOCH-REVISION". The epoch distinguishes the histories of a restored cluster. Only the end of a
+ * snapshot has an ID, because a client that lost part of a snapshot needs all of it again. */
 static bool watch_id(struct json_stream *stream, struct slice message, char id[ID_SIZE])
 {
     static const uint32_t marks[] = {lapse_v1_WatchResponse_event_tag, lapse_v1_WatchResponse_progress_tag,
@@ -153,11 +154,11 @@ static bool watch_id(struct json_stream *stream, struct slice message, char id[I
                        lapse_v1_SnapshotEnd_revision_tag == 1 && lapse_v1_WatchCreated_revision_tag == 1,
                    "each begins with its revision");
     for (size_t i = 0; i < ARRAY_LEN(marks); i++) {
-        struct slice mark = member(message, marks[i]).bytes;
+        struct slice mark = find_field(message, marks[i]).bytes;
         if (mark.len == 0 || (marks[i] == lapse_v1_WatchResponse_created_tag && !stream->from_now))
             continue;
-        (void)snprintf(id, ID_SIZE, "%" PRIu64 "-%" PRIu64, member(message, lapse_v1_WatchResponse_epoch_tag).value,
-                       member(mark, 1).value);
+        (void)snprintf(id, ID_SIZE, "%" PRIu64 "-%" PRIu64, find_field(message, lapse_v1_WatchResponse_epoch_tag).value,
+                       find_field(mark, 1).value);
         return true;
     }
     return false;
@@ -166,10 +167,10 @@ static bool watch_id(struct json_stream *stream, struct slice message, char id[I
 static bool watch_resume(struct slice id, struct wire_writer *request)
 {
     uint64_t epoch, revision;
-    if (!take_number(&id, UINT64_MAX, &epoch) || id.len == 0 || id.data[0] != '-')
+    if (!read_number(&id, UINT64_MAX, &epoch) || id.len == 0 || id.data[0] != '-')
         return false;
     id = slice_of(id.data + 1, id.len - 1);
-    if (!take_number(&id, UINT64_MAX, &revision) || id.len > 0)
+    if (!read_number(&id, UINT64_MAX, &revision) || id.len > 0)
         return false;
     wire_put_present_uint(request, lapse_v1_WatchRequest_epoch_tag, epoch);
     wire_put_present_uint(request, lapse_v1_WatchRequest_revision_tag, revision);
@@ -178,17 +179,18 @@ static bool watch_resume(struct slice id, struct wire_writer *request)
 
 static void tail_begin(struct json_stream *stream, struct slice request)
 {
-    uint64_t from = member(request, lapse_v1_TailRequest_from_revision_tag).value;
+    uint64_t from = find_field(request, lapse_v1_TailRequest_from_revision_tag).value;
     stream->told = from > 0 ? from - 1 : 0;
 }
 
-/* The message's revision. A signed head may be of an older record, but the id never goes back. */
+/* Writes the message's revision as the ID. A signed head may refer to an older record; it then gets no ID, so that IDs
+ * never decrease. */
 static bool tail_id(struct json_stream *stream, struct slice message, char id[ID_SIZE])
 {
-    struct slice record = member(message, lapse_v1_TailResponse_record_tag).bytes;
-    struct slice head = member(message, lapse_v1_TailResponse_head_tag).bytes;
-    uint64_t revision = record.len > 0 ? member(record, lapse_v1_AuditRecord_revision_tag).value
-                                       : member(head, lapse_v1_SignedHead_revision_tag).value;
+    struct slice record = find_field(message, lapse_v1_TailResponse_record_tag).bytes;
+    struct slice head = find_field(message, lapse_v1_TailResponse_head_tag).bytes;
+    uint64_t revision = record.len > 0 ? find_field(record, lapse_v1_AuditRecord_revision_tag).value
+                                       : find_field(head, lapse_v1_SignedHead_revision_tag).value;
     if (revision <= stream->told)
         return false;
     stream->told = revision;
@@ -199,7 +201,7 @@ static bool tail_id(struct json_stream *stream, struct slice message, char id[ID
 static bool tail_resume(struct slice id, struct wire_writer *request)
 {
     uint64_t revision;
-    if (!take_number(&id, INT64_MAX - 1, &revision) || id.len > 0)
+    if (!read_number(&id, INT64_MAX - 1, &revision) || id.len > 0)
         return false;
     wire_put_present_uint(request, lapse_v1_TailRequest_from_revision_tag, revision + 1);
     return true;
@@ -207,10 +209,11 @@ static bool tail_resume(struct slice id, struct wire_writer *request)
 
 static const struct resumable {
     const char *path;
-    /* Adds the position in the client's last id to the request. False: that is not an id of this method. */
+    /* Adds the position from the client's last ID to the request. Returns false if the ID is invalid for this
+     * method. */
     bool (*resume)(struct slice id, struct wire_writer *request);
     void (*begin)(struct json_stream *stream, struct slice request);
-    /* Writes a message's id. False: it has none, and the client keeps the previous one. */
+    /* Writes a message's ID. Returns false if it has none, in which case the client keeps the previous ID. */
     bool (*id)(struct json_stream *stream, struct slice message, char id[ID_SIZE]);
 } resumables[] = {
     {"/lapse.v1.Grants/Watch", watch_resume, watch_begin, watch_id},
@@ -225,10 +228,10 @@ static const struct resumable *find_resumable(const struct schema_method *method
     return NULL;
 }
 
-/* ---- A server stream */
+/* --- Server streams ----------------------------------------------------------------------------------------------- */
 
-static lapse_result resume(const struct json_stream *stream, struct slice id, struct buf *message,
-                           struct lapse_error *error)
+static lapse_result resume_stream(const struct json_stream *stream, struct slice id, struct buf *message,
+                                  struct lapse_error *error)
 {
     const char *path = stream->method->path;
     const struct resumable *resumable = find_resumable(stream->method);
@@ -245,13 +248,13 @@ lapse_result json_stream_begin(struct json_stream *stream, const struct schema_m
 {
     const struct resumable *resumable = find_resumable(method);
     *stream = (struct json_stream){.method = method};
-    lapse_result result = last_event_id.len > 0 ? resume(stream, last_event_id, message, error) : lapse_ok();
+    lapse_result result = last_event_id.len > 0 ? resume_stream(stream, last_event_id, message, error) : lapse_ok();
     if (lapse_is_ok(result) && resumable != NULL)
         resumable->begin(stream, buf_slice(message));
     return result;
 }
 
-/* JSON itself has no line breaks, and those in texts are escaped. */
+/* A message fits into one "data:" line, because compact JSON has no line breaks and those in strings are escaped. */
 lapse_result json_stream_event(struct json_stream *stream, struct slice message, struct buf *out)
 {
     const struct resumable *resumable = find_resumable(stream->method);

@@ -1,5 +1,5 @@
-/* Converts JSON to a message's bytes. Fields are written by number, whatever their order in the text, so that one
- * message has one encoding. */
+/* Converts JSON to an encoded message. Fields are written in ascending order regardless of their order in the JSON, so
+ * each message has exactly one encoding. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -14,20 +14,20 @@
 struct parser {
     struct wire_writer writer;
     struct lapse_error *error;
-    const struct schema_message *message; /* the one being read, for error messages */
+    const struct schema_message *message; /* The message being read, for error messages. */
 };
 
 #define SLICE(slice) (int)(slice).len, (const char *)(slice).data
 
-static lapse_result refuse(const struct parser *parser, const struct schema_field *field, const char *wanted)
+static lapse_result refuse_field(const struct parser *parser, const struct schema_field *field, const char *wanted)
 {
     return lapse_fail(parser->error, LAPSE_INVALID_ARGUMENT, "\"%.*s\" of %.*s is not %s", SLICE(field->name),
                       SLICE(parser->message->name), wanted);
 }
 
-/* ---- Numbers */
+/* --- Numbers ------------------------------------------------------------------------------------------------------ */
 
-/* A whole number in decimal, as a JSON number or a string. */
+/* Reads a decimal integer from a JSON number or string. */
 static bool read_signed(const json_t *value, int64_t *number)
 {
     const char *text = json_string_value(value);
@@ -74,30 +74,32 @@ static lapse_result read_number(const struct parser *parser, const struct schema
     switch (field->type) {
     case SCHEMA_BOOL:
         *number = json_is_true(value);
-        return json_is_boolean(value) ? lapse_ok() : refuse(parser, field, "true or false");
+        return json_is_boolean(value) ? lapse_ok() : refuse_field(parser, field, "true or false");
     case SCHEMA_ENUM:
-        return read_enum(field->enumeration, value, number) ? lapse_ok()
-                                                            : refuse(parser, field, "one of the names of its enum");
+        return read_enum(field->enumeration, value, number)
+                   ? lapse_ok()
+                   : refuse_field(parser, field, "one of the names of its enum");
     case SCHEMA_INT64:
         if (!read_signed(value, &of_sign))
-            return refuse(parser, field, "a whole number of 64 bits");
+            return refuse_field(parser, field, "a whole number of 64 bits");
         *number = (uint64_t)of_sign;
         return lapse_ok();
     case SCHEMA_UINT64:
         return read_unsigned(value, UINT64_MAX, number)
                    ? lapse_ok()
-                   : refuse(parser, field, "a whole number of 64 bits that is not negative");
+                   : refuse_field(parser, field, "a whole number of 64 bits that is not negative");
     default:
         CHECK(field->type == SCHEMA_UINT32);
         return read_unsigned(value, UINT32_MAX, number)
                    ? lapse_ok()
-                   : refuse(parser, field, "a whole number of 32 bits that is not negative");
+                   : refuse_field(parser, field, "a whole number of 32 bits that is not negative");
     }
 }
 
-/* ---- Texts, bytes, messages */
+/* --- Strings, bytes and messages ---------------------------------------------------------------------------------- */
 
-/* An element of a list counts even when it is empty. */
+/* Writes a length-delimited field. An empty value is written only if it is an element of a list or a member of a
+ * oneof. */
 static void put_bytes(struct parser *parser, const struct schema_field *field, struct slice bytes)
 {
     if (bytes.len == 0 && (field->repeated || field->oneof != 0))
@@ -106,48 +108,48 @@ static void put_bytes(struct parser *parser, const struct schema_field *field, s
         wire_put_bytes(&parser->writer, field->number, bytes);
 }
 
-static lapse_result take_bytes(struct parser *parser, const struct schema_field *field, const json_t *value)
+static lapse_result convert_bytes(struct parser *parser, const struct schema_field *field, const json_t *value)
 {
     size_t size = json_string_length(value), len = 0;
     if (!json_is_string(value))
-        return refuse(parser, field, "a string in base64");
+        return refuse_field(parser, field, "a string in base64");
     uint8_t *bytes = mem_alloc(size / 4 * 3 + 1);
     bool good = base64_decode(slice_of(json_string_value(value), size), bytes, &len);
     if (good)
         put_bytes(parser, field, slice_of(bytes, len));
     free(bytes);
-    return good ? lapse_ok() : refuse(parser, field, "a string in base64");
+    return good ? lapse_ok() : refuse_field(parser, field, "a string in base64");
 }
 
-static lapse_result take_message(struct parser *parser, const struct schema_message *message, const json_t *object,
-                                 unsigned depth);
+static lapse_result convert_message(struct parser *parser, const struct schema_message *message, const json_t *object,
+                                    unsigned depth);
 
-static lapse_result take_nested(struct parser *parser, const struct schema_field *field, const json_t *value,
-                                unsigned depth)
+static lapse_result convert_nested(struct parser *parser, const struct schema_field *field, const json_t *value,
+                                   unsigned depth)
 {
     const struct schema_message *outer = parser->message;
     if (!json_is_object(value))
-        return refuse(parser, field, "an object");
+        return refuse_field(parser, field, "an object");
     if (depth == JSON_DEPTH_MAX)
-        return refuse(parser, field, "allowed so deep: messages lie in one another");
+        return refuse_field(parser, field, "allowed so deep: messages lie in one another");
     size_t mark = wire_begin(&parser->writer, field->number);
-    lapse_result result = take_message(parser, field->message, value, depth + 1);
+    lapse_result result = convert_message(parser, field->message, value, depth + 1);
     wire_end(&parser->writer, mark);
     parser->message = outer;
     return result;
 }
 
-static lapse_result take_value(struct parser *parser, const struct schema_field *field, const json_t *value,
-                               unsigned depth)
+static lapse_result convert_value(struct parser *parser, const struct schema_field *field, const json_t *value,
+                                  unsigned depth)
 {
     uint64_t number;
     if (field->type == SCHEMA_BYTES)
-        return take_bytes(parser, field, value);
+        return convert_bytes(parser, field, value);
     if (field->type == SCHEMA_MESSAGE)
-        return take_nested(parser, field, value, depth);
+        return convert_nested(parser, field, value, depth);
     if (field->type == SCHEMA_STRING) {
         if (!json_is_string(value))
-            return refuse(parser, field, "a string");
+            return refuse_field(parser, field, "a string");
         put_bytes(parser, field, slice_of(json_string_value(value), json_string_length(value)));
         return lapse_ok();
     }
@@ -159,21 +161,21 @@ static lapse_result take_value(struct parser *parser, const struct schema_field 
     return result;
 }
 
-/* ---- Fields */
+/* --- Fields ------------------------------------------------------------------------------------------------------- */
 
-static lapse_result take_array(struct parser *parser, const struct schema_field *field, const json_t *array,
-                               unsigned depth)
+static lapse_result convert_array(struct parser *parser, const struct schema_field *field, const json_t *array,
+                                  unsigned depth)
 {
     lapse_result result = lapse_ok();
     if (!json_is_array(array))
-        return refuse(parser, field, "an array");
+        return refuse_field(parser, field, "an array");
     if (json_array_size(array) == 0)
         return result;
     size_t mark = schema_is_number(field) ? wire_begin(&parser->writer, field->number) : 0;
     for (size_t i = 0; i < json_array_size(array) && lapse_is_ok(result); i++) {
         uint64_t number;
         if (!schema_is_number(field)) {
-            result = take_value(parser, field, json_array_get(array, i), depth);
+            result = convert_value(parser, field, json_array_get(array, i), depth);
             continue;
         }
         result = read_number(parser, field, json_array_get(array, i), &number);
@@ -185,7 +187,7 @@ static lapse_result take_array(struct parser *parser, const struct schema_field 
     return result;
 }
 
-static const json_t *member(const json_t *object, struct slice name)
+static const json_t *find_member(const json_t *object, struct slice name)
 {
     const json_t *value = json_object_getn(object, (const char *)name.data, name.len);
     return json_is_null(value) ? NULL : value;
@@ -212,29 +214,29 @@ static lapse_result check_names(const struct parser *parser, const json_t *objec
     return lapse_ok();
 }
 
-static lapse_result take_field(struct parser *parser, const struct schema_field *field, const json_t *object,
-                               unsigned depth, uint32_t *oneof)
+static lapse_result convert_field(struct parser *parser, const struct schema_field *field, const json_t *object,
+                                  unsigned depth, uint32_t *oneof)
 {
-    const json_t *value = member(object, field->name), *camel = member(object, field->json_name);
+    const json_t *value = find_member(object, field->name), *camel = find_member(object, field->json_name);
     if (value != NULL && camel != NULL && !slice_equal(field->name, field->json_name))
-        return refuse(parser, field, "spelled in one way only");
+        return refuse_field(parser, field, "spelled in one way only");
     value = value != NULL ? value : camel;
     if (value == NULL)
         return lapse_ok();
     if (field->oneof != 0 && *oneof == field->oneof)
-        return refuse(parser, field, "alone: another field that excludes it is there, too");
+        return refuse_field(parser, field, "alone: another field that excludes it is there, too");
     *oneof = field->oneof != 0 ? field->oneof : *oneof;
-    return field->repeated ? take_array(parser, field, value, depth) : take_value(parser, field, value, depth);
+    return field->repeated ? convert_array(parser, field, value, depth) : convert_value(parser, field, value, depth);
 }
 
-static lapse_result take_message(struct parser *parser, const struct schema_message *message, const json_t *object,
-                                 unsigned depth)
+static lapse_result convert_message(struct parser *parser, const struct schema_message *message, const json_t *object,
+                                    unsigned depth)
 {
-    uint32_t oneof = 0; /* no message has two oneofs whose fields alternate */
+    uint32_t oneof = 0; /* One variable suffices, because no message has two oneofs with interleaved field numbers. */
     parser->message = message;
     lapse_result result = check_names(parser, object);
     for (size_t i = 0; i < message->n_fields && lapse_is_ok(result); i++)
-        result = take_field(parser, &message->fields[i], object, depth, &oneof);
+        result = convert_field(parser, &message->fields[i], object, depth, &oneof);
     if (lapse_is_ok(result) && parser->writer.failed)
         result = lapse_fail(parser->error, LAPSE_RESOURCE_EXHAUSTED, "the message is too large");
     return result;
@@ -248,7 +250,7 @@ lapse_result json_value_to_message(const char *name, const json_t *value, struct
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there is no message %s", name);
     if (!json_is_object(value))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is an object in JSON", name);
-    return take_message(&parser, message, value, 0);
+    return convert_message(&parser, message, value, 0);
 }
 
 lapse_result json_to_message(const char *name, struct slice text, struct buf *out, struct lapse_error *error)

@@ -5,11 +5,11 @@
 #include "proto/api/json.h"
 #include "proto/lapse/v1/audit.pb.h"
 
-#define READABLE_TAG 5 /* of lapse.v1.ExportRecord, whose other fields are those of an AuditRecord */
+#define READABLE_TAG 5 /* Field `readable` of lapse.v1.ExportRecord, whose other fields are those of AuditRecord. */
 
 static const struct readable {
-    const char *name, *readable; /* the same message, but for its records */
-    uint32_t records;            /* their field */
+    const char *name, *readable; /* The response type, and its counterpart with ExportRecords. */
+    uint32_t records;            /* The number of the field with the records. */
 } readables[] = {
     {"lapse.v1.QueryResponse", "lapse.v1.ReadableQueryResponse", lapse_v1_QueryResponse_records_tag},
     {"lapse.v1.TailResponse", "lapse.v1.ReadableTailResponse", lapse_v1_TailResponse_record_tag},

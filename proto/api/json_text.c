@@ -1,4 +1,4 @@
-/* Writes JSON in one pass over the fields. It gives up on anything unusual, which json_write.c then handles.
+/* Writes JSON in one pass over the fields. It fails on any unusual encoding, which json_write.c then handles.
  *
  * This second writer exists for speed. For 10,000 records, `time lapse audit export` shows 0.14 s of CPU time with it
  * and 0.42 s with jansson's tree alone. For `time lapse audit verify`, the figures are 0.12 s and 0.38 s. */
@@ -14,23 +14,23 @@
 struct writing {
     struct buf *out;
     bool plain;
-    bool failed; /* sticky */
+    bool failed; /* Once set, it stays set. */
 };
 
-static void put(struct writing *writing, const void *text, size_t len)
+static void put_raw(struct writing *writing, const void *text, size_t len)
 {
     writing->failed = writing->failed || !lapse_is_ok(buf_append(writing->out, text, len));
 }
 
-/* There is no comma after a brace or a colon. */
+/* Writes a comma, unless the output ends with an opening brace or bracket. */
 static void put_comma(struct writing *writing)
 {
     uint8_t last = writing->out->data[writing->out->len - 1];
     if (last != '{' && last != '[')
-        put(writing, ",", 1);
+        put_raw(writing, ",", 1);
 }
 
-/* ---- Values */
+/* --- Values ------------------------------------------------------------------------------------------------------- */
 
 static bool is_simple(struct slice text)
 {
@@ -46,17 +46,17 @@ static void put_text(struct writing *writing, struct slice text)
         writing->failed = writing->failed || !lapse_is_ok(json_of_text(text, writing->out));
         return;
     }
-    put(writing, "\"", 1);
+    put_raw(writing, "\"", 1);
     if (text.len > 0)
-        put(writing, text.data, text.len);
-    put(writing, "\"", 1);
+        put_raw(writing, text.data, text.len);
+    put_raw(writing, "\"", 1);
 }
 
 static void put_base64(struct writing *writing, struct slice bytes)
 {
-    put(writing, "\"", 1);
+    put_raw(writing, "\"", 1);
     writing->failed = writing->failed || !lapse_is_ok(base64_append(writing->out, bytes));
-    put(writing, "\"", 1);
+    put_raw(writing, "\"", 1);
 }
 
 static void put_long(struct writing *writing, bool has_sign, uint64_t value)
@@ -65,7 +65,7 @@ static void put_long(struct writing *writing, bool has_sign, uint64_t value)
     bool is_bare = writing->plain && (has_sign || value <= INT64_MAX);
     int len = has_sign ? snprintf(text, sizeof text, is_bare ? "%" PRId64 : "\"%" PRId64 "\"", (int64_t)value)
                        : snprintf(text, sizeof text, is_bare ? "%" PRIu64 : "\"%" PRIu64 "\"", value);
-    put(writing, text, (size_t)len);
+    put_raw(writing, text, (size_t)len);
 }
 
 static void put_enum(struct writing *writing, const struct schema_enum *enumeration, int32_t number)
@@ -80,16 +80,16 @@ static void put_number(struct writing *writing, const struct schema_field *field
 {
     char text[16];
     if (field->type == SCHEMA_BOOL)
-        put(writing, value != 0 ? "true" : "false", value != 0 ? 4 : 5);
+        put_raw(writing, value != 0 ? "true" : "false", value != 0 ? 4 : 5);
     else if (field->type == SCHEMA_ENUM)
         put_enum(writing, field->enumeration, (int32_t)value);
     else if (field->type == SCHEMA_UINT32)
-        put(writing, text, (size_t)snprintf(text, sizeof text, "%" PRIu32, (uint32_t)value));
+        put_raw(writing, text, (size_t)snprintf(text, sizeof text, "%" PRIu32, (uint32_t)value));
     else
         put_long(writing, field->type == SCHEMA_INT64, value);
 }
 
-/* ---- Fields */
+/* --- Fields ------------------------------------------------------------------------------------------------------- */
 
 static void put_object(struct writing *writing, const struct schema_message *message, struct slice bytes,
                        unsigned depth);
@@ -109,7 +109,8 @@ static void put_value(struct writing *writing, const struct schema_field *field,
         put_number(writing, field, in->value);
 }
 
-/* Writes a repeated field. Its elements follow one another; numbers are packed into one field. */
+/* Writes one occurrence of a repeated field. Occurrences are consecutive, and numbers are packed into one
+ * occurrence. */
 static void put_element(struct writing *writing, const struct schema_field *field, const struct wire_field *in,
                         unsigned depth)
 {
@@ -130,12 +131,13 @@ static void put_element(struct writing *writing, const struct schema_field *fiel
 static void put_name(struct writing *writing, const struct schema_field *field)
 {
     put_comma(writing);
-    put(writing, "\"", 1);
-    put(writing, field->name.data, field->name.len);
-    put(writing, field->repeated ? "\":[" : "\":", field->repeated ? 3 : 2);
+    put_raw(writing, "\"", 1);
+    put_raw(writing, field->name.data, field->name.len);
+    put_raw(writing, field->repeated ? "\":[" : "\":", field->repeated ? 3 : 2);
 }
 
-/* What our encoders never write. */
+/* Returns true for a field that Lapse's encoders never write, because it is unknown, out of order, duplicated or
+ * empty. */
 static bool is_unusual(const struct schema_field *field, const struct schema_field *last, const struct wire_field *in)
 {
     if (field == NULL || (last != NULL && field->number < last->number) || (field == last && !field->repeated))
@@ -150,14 +152,14 @@ static void put_object(struct writing *writing, const struct schema_message *mes
     struct wire_reader reader = wire_reader(bytes);
     struct wire_field in;
     const struct schema_field *last = NULL;
-    put(writing, "{", 1);
+    put_raw(writing, "{", 1);
     while (!writing->failed && wire_next(&reader, &in)) {
         const struct schema_field *field = schema_field_by_number(message, in.number);
         writing->failed = depth > JSON_DEPTH_MAX || is_unusual(field, last, &in);
         if (writing->failed)
             return;
         if (field != last && last != NULL && last->repeated)
-            put(writing, "]", 1);
+            put_raw(writing, "]", 1);
         if (field != last)
             put_name(writing, field);
         if (field->repeated)
@@ -167,8 +169,8 @@ static void put_object(struct writing *writing, const struct schema_message *mes
         last = field;
     }
     if (last != NULL && last->repeated)
-        put(writing, "]", 1);
-    put(writing, "}", 1);
+        put_raw(writing, "]", 1);
+    put_raw(writing, "}", 1);
     writing->failed = writing->failed || reader.failed;
 }
 

@@ -1,12 +1,12 @@
-/* Writes messages as JSON text without a tree in between, for what is written or compared a million times. It only
- * takes bytes in the form that we write. */
+/* Writes messages as JSON text without building a tree, for output that is written or compared millions of times. It
+ * accepts only the canonical encoding that Lapse writes. */
 #ifndef LAPSE_PROTO_API_JSON_TEXT_H
 #define LAPSE_PROTO_API_JSON_TEXT_H
 
 #include "proto/api/schema_index.h"
 
-/* Appends the same text that json_write.c makes of the message. False, with `out` as it was: the bytes are not in our
- * form (a field is unknown, out of order, or set to nothing), or the buffer's bound was met. */
+/* Appends the same text that json_write.c would produce. Returns false and leaves `out` unchanged if the buffer is full
+ * or the encoding is not canonical, because a field is unknown, out of order or has its default value. */
 bool json_text_put(const struct schema_message *message, struct slice bytes, bool plain, struct buf *out);
 
 #endif

@@ -10,16 +10,16 @@
 enum header { CONTENT_TYPE, CONTENT_ENCODING, ORIGIN, FETCH_SITE, LAST_EVENT_ID, TIMEOUT };
 
 struct exchange {
-    const struct schema_method *method; /* NULL: the call asks for the OpenAPI document */
+    const struct schema_method *method; /* NULL for a request for the OpenAPI document. */
     struct json_stream stream;
-    struct grpc_http_head refusal; /* what HTTP's own rules refuse; status 0: nothing */
+    struct grpc_http_head refusal; /* The response for an error at the HTTP level; its status is 0 if there is none. */
 };
 
-/* --- what is taken ------------------------------------------------------------------------------------------------ */
+/* --- Validating requests ------------------------------------------------------------------------------------------ */
 
 static bool is_from_a_page(const struct grpc_http_request *request)
 {
-    const char *site = request->headers[FETCH_SITE]; /* "none": somebody typed the address */
+    const char *site = request->headers[FETCH_SITE]; /* The value is "none" if the user typed the address. */
     return request->headers[ORIGIN] != NULL || (site != NULL && strcasecmp(site, "none") != 0);
 }
 
@@ -80,7 +80,7 @@ static lapse_result begin_request(const struct grpc_http_request *request, int64
     return result;
 }
 
-/* --- messages ----------------------------------------------------------------------------------------------------- */
+/* --- Messages ----------------------------------------------------------------------------------------------------- */
 
 static lapse_result read_query(const struct grpc_http_request *request, struct buf *message, struct lapse_error *error)
 {
@@ -119,7 +119,7 @@ static lapse_result write_message(const struct grpc_http_request *request, struc
                                             : json_call_write(exchange->method, message, out);
 }
 
-/* --- the end ------------------------------------------------------------------------------------------------------ */
+/* --- Completing the response -------------------------------------------------------------------------------------- */
 
 static lapse_result write_end(const struct grpc_http_request *request, bool has_begun, enum lapse_code code,
                               const char *message, struct buf *out)
@@ -148,7 +148,7 @@ const struct grpc_transcoder json_transcoder = {
     .state_size = sizeof(struct exchange),
     .body_max = LIMIT_JSON_IN,
     .answer_max = LIMIT_JSON_OUT,
-    .growth = 3, /* each field brings its name: a page of grants is 2.3 times as long */
+    .growth = 3, /* JSON adds the field names, so a page of grants is 2.3 times as long. */
     .alive = JSON_STREAM_ALIVE,
     .begin = begin_request,
     .read = read_request,
@@ -157,7 +157,7 @@ const struct grpc_transcoder json_transcoder = {
     .head = answer_head,
 };
 
-/* --- the document ------------------------------------------------------------------------------------------------- */
+/* --- The OpenAPI document ----------------------------------------------------------------------------------------- */
 
 extern const unsigned char proto_openapi[];
 extern const size_t proto_openapi_len;

@@ -1,8 +1,8 @@
-/* Serves calls of lapse.v1 as JSON (json_call.h) beside gRPC.
+/* Serves the calls of lapse.v1 as JSON (json_call.h) in addition to gRPC.
  *
- * Any web page can make a browser send requests with the certificate that its user has chosen before. Nodes serve
- * programs, so a request that names an Origin or comes from another site is refused. A call that changes something must
- * be a POST with the Content-Type application/json, which a page can't send without naming its Origin. */
+ * Any web page can make a browser send requests with a client certificate that the user selected earlier. Nodes serve
+ * only programs, so they reject a request that has an Origin header or comes from another site. A mutating call must be
+ * a POST with the Content-Type application/json, which a page cannot send without an Origin header. */
 #ifndef LAPSE_PROTO_API_JSON_TRANSCODER_H
 #define LAPSE_PROTO_API_JSON_TRANSCODER_H
 
@@ -10,7 +10,7 @@
 
 extern const struct grpc_transcoder json_transcoder;
 
-/* An entry of the server's method table: the calls, in OpenAPI 3.1, for whoever GETs it. */
+/* The path and method-table entry that serve the OpenAPI 3.1 description of the calls to GET requests. */
 #define OPENAPI_PATH "/openapi.json"
 extern const struct grpc_method openapi_method;
 

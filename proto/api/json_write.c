@@ -1,4 +1,4 @@
-/* Converts a message's bytes to JSON in one pass, with a member for each field as it comes. */
+/* Converts an encoded message to a JSON tree in one pass, adding one member for each field. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,22 +10,22 @@
 #include "proto/api/json_text.h"
 #include "proto/api/schema_index.h"
 
-/* The options of one call, and what it noticed. */
+/* The options and findings of one conversion. */
 struct writing {
-    bool plain;   /* 64-bit numbers as numbers */
-    bool unknown; /* fields or values that this build doesn't have */
+    bool plain;   /* Write 64-bit numbers as JSON numbers. */
+    bool unknown; /* Set if a field or enum value is unknown to this build. */
 };
 
-/* ---- Texts and bytes */
+/* --- Strings and bytes -------------------------------------------------------------------------------------------- */
 
-/* Length of the UTF-8 character at the front of `text`; 0: it is none. */
-static size_t character(struct slice text)
+/* Returns the length of the UTF-8 character at the start of `text`, or 0 if it is invalid. */
+static size_t character_length(struct slice text)
 {
     uint8_t first = text.data[0];
     size_t len = first < 0x80 ? 1 : first < 0xE0 ? 2 : first < 0xF0 ? 3 : 4;
     if (len == 1)
         return 1;
-    /* Control characters above U+007F are valid in JSON, though slice_is_text refuses them. */
+    /* Control characters above U+007F are valid in JSON, although slice_is_text() rejects them. */
     bool c1 = first == 0xC2 && text.len > 1 && text.data[1] >= 0x80 && text.data[1] < 0xA0;
     return c1 ? 2 : text.len >= len && slice_is_text(slice_of(text.data, len), true) ? len : 0;
 }
@@ -35,7 +35,7 @@ static json_t *repaired_text(struct slice text)
     struct buf repaired;
     buf_init(&repaired, 3 * text.len);
     while (text.len > 0) {
-        size_t len = character(text);
+        size_t len = character_length(text);
         CHECK(lapse_is_ok(len == 0 ? buf_append(&repaired, "\xEF\xBF\xBD", 3) : buf_append(&repaired, text.data, len)));
         len = len == 0 ? 1 : len;
         text = slice_of(text.data + len, text.len - len);
@@ -59,9 +59,9 @@ static json_t *base64_json(struct slice bytes)
     return json;
 }
 
-/* ---- Numbers */
+/* --- Numbers ------------------------------------------------------------------------------------------------------ */
 
-/* Writes an enum's value by its name. A number without a name, from a newer cluster, stays a number. */
+/* Converts an enum value to its name. An unknown value, such as one from a newer cluster, stays a number. */
 static json_t *enum_json(struct writing *writing, const struct schema_enum *enumeration, int32_t number)
 {
     const struct schema_value *value = schema_value_by_number(enumeration, number);
@@ -93,12 +93,12 @@ static json_t *number_json(struct writing *writing, const struct schema_field *f
     }
 }
 
-/* ---- Fields */
+/* --- Fields ------------------------------------------------------------------------------------------------------- */
 
 static json_t *object_json(struct writing *writing, const struct schema_message *message, struct slice bytes,
                            unsigned depth);
 
-/* NULL for bytes that don't fit the field's type. */
+/* Converts one value. Returns NULL if the bytes do not match the field's type. */
 static json_t *value_json(struct writing *writing, const struct schema_field *field, const struct wire_field *in,
                           unsigned depth)
 {
@@ -116,7 +116,7 @@ static json_t *value_json(struct writing *writing, const struct schema_field *fi
     }
 }
 
-/* Numbers of a repeated field come packed, behind one another in one field. */
+/* Appends the numbers of a packed repeated field to `array`. */
 static bool add_packed(struct writing *writing, const struct schema_field *field, struct slice packed, json_t *array)
 {
     struct wire_reader reader = wire_reader(packed);
@@ -140,13 +140,13 @@ static bool add_element(struct writing *writing, const struct schema_field *fiel
     return json_array_append_new(array, value_json(writing, field, in, depth)) == 0;
 }
 
-/* The field counts as missing. */
+/* Returns true if the field has its default value, and therefore counts as absent. */
 static bool is_default(const struct schema_field *field, const struct wire_field *in)
 {
     return field->oneof == 0 && field->type != SCHEMA_MESSAGE && in->value == 0 && in->bytes.len == 0;
 }
 
-/* False when the bytes don't fit the field, or the field occurs twice. */
+/* Adds a field to `object`. Returns false if the bytes do not match its type, or a singular field occurs twice. */
 static bool add_field(struct writing *writing, const struct schema_field *field, const struct wire_field *in,
                       unsigned depth, json_t *object)
 {
@@ -195,7 +195,7 @@ json_t *json_value_of_message(const char *name, struct slice bytes, bool *newer)
     return value;
 }
 
-/* ---- As text */
+/* --- Text output -------------------------------------------------------------------------------------------------- */
 
 static int on_text(const char *text, size_t len, void *out)
 {

@@ -8,7 +8,8 @@
 
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
 
-/* Removes port and brackets: "[::1]:7480" --> "::1", "localhost:7480" --> "localhost". */
+/* Removes the port and any brackets. For example, "[::1]:7480" becomes "::1", and "localhost:7480" becomes
+ * "localhost". */
 static struct slice without_port(const char *host)
 {
     const char *end = *host == '[' ? strchr(host, ']') : NULL;
@@ -47,7 +48,7 @@ static bool is_accepted(const char *host, const char *hosts)
 lapse_result local_http_check(const struct local_http_caller *caller, const char *hosts, struct lapse_error *error)
 {
     const char *origin = caller->origin == NULL ? NULL : strstr(caller->origin, "://");
-    /* Browsers always send Host; health checks with HTTP/1.0 don't. */
+    /* Accept a missing Host header. Browsers always send it, but health checks with HTTP/1.0 do not. */
     if (caller->host != NULL && !is_accepted(caller->host, hosts))
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
                           "the Host \"%.60s\" is not this machine: ask for localhost, or add the name to http.hosts",

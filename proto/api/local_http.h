@@ -1,14 +1,13 @@
-/* HTTP on this machine without authentication: for programs, not for web pages.
+/* Protects an unauthenticated HTTP endpoint on this machine from web pages. Has no state.
  *
- * A browser on the same machine connects to loopback for any page that it shows. A page of another site may send simple
- * requests without asking first, and once its name points to 127.0.0.1 (DNS rebinding) it may send anything and read
- * the answers. What it can't do is choose three headers, so whoever answers questions looks at them:
+ * A browser on the same machine connects to loopback on behalf of any page. A page from another site can send simple
+ * requests without a preflight. With DNS rebinding, which points its name to 127.0.0.1, it can send any request and
+ * read the response. A page cannot freely choose the following headers, so the server checks them:
+ * - Host must be a loopback name or address, or a configured name. This prevents DNS rebinding.
+ * - Origin and Sec-Fetch-Site must not indicate another site. This blocks simple requests.
+ * - Content-Type must be application/json (authzen_is_json), which requires a preflight.
  *
- *   Host            must be a loopback name or address, or a name from the configuration: stops rebinding
- *   Origin, Sec-Fetch-Site    must not name another site: stops simple requests
- *   Content-Type    must be application/json (authzen_is_json): a page can't send that without asking first
- *
- * Not needed on Unix sockets, which no page reaches. Pure. */
+ * Unix sockets need no such checks, because pages cannot reach them. */
 #ifndef LAPSE_PROTO_API_LOCAL_HTTP_H
 #define LAPSE_PROTO_API_LOCAL_HTTP_H
 
@@ -16,18 +15,18 @@
 
 #define LOCAL_HTTP_HOSTS_SIZE 512
 
-/* Headers as they came; NULL: there was none. */
+/* The request's headers as received; NULL if a header is absent. */
 struct local_http_caller {
     const char *host;
     const char *origin;
     const char *fetch_site;
 };
 
-/* Checks a call's headers. `hosts`: names that are accepted beside those of loopback, with commas between; may be
- * empty. PERMISSION_DENIED says what is wrong and what to do. */
+/* Checks a request's headers. `hosts` is a comma-separated list of names to accept in addition to loopback, and may be
+ * empty. Returns PERMISSION_DENIED with the cause and the next step. */
 lapse_result local_http_check(const struct local_http_caller *caller, const char *hosts,
                               struct lapse_error *error) LAPSE_MUST_USE;
-/* Whether `hosts` is such a list. INVALID_ARGUMENT. */
+/* Validates the list `hosts`. Returns INVALID_ARGUMENT if it is malformed. */
 lapse_result local_http_hosts_validate(const char *hosts, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -1,8 +1,8 @@
-/* What clients send beside a call's message, as gRPC metadata. */
+/* The gRPC metadata that clients can send with a call. */
 #ifndef LAPSE_PROTO_API_METADATA_H
 #define LAPSE_PROTO_API_METADATA_H
 
-/* When present, the node may answer from its own state without asking a quorum. Only calls that read accept it. */
+/* Allows the node to respond from its own state without contacting a quorum. Only read calls accept it. */
 #define METADATA_STALE "lapse-stale"
 
 #endif

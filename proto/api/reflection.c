@@ -1,8 +1,8 @@
-/* Each message of the stream is a question with one answer. Both versions have the same messages, so they share these
- * functions.
+/* Each request on the stream receives one response. Both versions of the protocol have the same messages, so they share
+ * these functions.
  *
- * Messages are written and read with base/wire.h, since descriptors are larger than any bounded struct. Field numbers:
- * reflection.proto. */
+ * Messages are encoded and decoded with base/wire.h, because descriptors are too large for a bounded struct. The field
+ * numbers are those of reflection.proto. */
 #include "proto/api/reflection.h"
 
 #include "base/check.h"
@@ -30,16 +30,16 @@ enum {
     ERROR_MESSAGE = 2,
 };
 
-/* More than the number of files that this build serves, as a test checks. */
+/* Upper bound on the number of files that this build serves. A test checks it. */
 #define FILES_MAX 32
 
 struct question {
     struct slice host;
-    uint32_t kind; /* a REQUEST_ number; 0: none was set */
+    uint32_t kind; /* A REQUEST_ constant; 0 if none was set. */
     struct slice argument;
 };
 
-static lapse_result parse_question(struct slice request, struct question *question, struct lapse_error *error)
+static lapse_result parse_request(struct slice request, struct question *question, struct lapse_error *error)
 {
     struct wire_reader reader = wire_reader(request);
     struct wire_field field;
@@ -49,7 +49,7 @@ static lapse_result parse_question(struct slice request, struct question *questi
             continue;
         if (field.number == REQUEST_HOST)
             question->host = field.bytes;
-        /* The last member of a oneof counts. */
+        /* If several members of the oneof are present, the last one wins. */
         if (field.number >= REQUEST_FILE_BY_FILENAME && field.number <= REQUEST_LIST_SERVICES) {
             question->kind = field.number;
             question->argument = field.bytes;
@@ -76,8 +76,8 @@ static bool is_among(const struct descriptor_file *files, size_t n, struct slice
     return false;
 }
 
-/* Appends the file and everything that it imports, each once, the file first. */
-static size_t gather(struct descriptor_file file, struct descriptor_file files[FILES_MAX])
+/* Stores the file, followed by each of its transitive imports once, in `files`. Returns their number. */
+static size_t collect_imports(struct descriptor_file file, struct descriptor_file files[FILES_MAX])
 {
     size_t n = 0;
     files[n++] = file;
@@ -88,7 +88,7 @@ static size_t gather(struct descriptor_file file, struct descriptor_file files[F
                 continue;
             CHECK(n < FILES_MAX);
             bool found = descriptor_file_by_name(name, &files[n]);
-            CHECK(found); /* protoc --include_imports */
+            CHECK(found); /* The build runs protoc with --include_imports. */
             n++;
         }
     }
@@ -98,7 +98,7 @@ static size_t gather(struct descriptor_file file, struct descriptor_file files[F
 static void put_files(struct wire_writer *writer, const struct descriptor_file *file)
 {
     struct descriptor_file files[FILES_MAX];
-    size_t n = gather(*file, files);
+    size_t n = collect_imports(*file, files);
     size_t mark = wire_begin(writer, RESPONSE_FILE_DESCRIPTOR);
     for (size_t i = 0; i < n; i++)
         wire_put_bytes(writer, FILE_DESCRIPTOR_PROTO, files[i].bytes);
@@ -128,7 +128,7 @@ static void put_services(struct wire_writer *writer)
     wire_end(writer, mark);
 }
 
-static void put_answer(struct wire_writer *writer, const struct question *question)
+static void put_response(struct wire_writer *writer, const struct question *question)
 {
     struct descriptor_file file;
     switch (question->kind) {
@@ -160,13 +160,13 @@ static void put_answer(struct wire_writer *writer, const struct question *questi
 lapse_result reflection_answer(struct slice request, struct buf *out, struct lapse_error *error)
 {
     struct question question;
-    lapse_result result = parse_question(request, &question, error);
+    lapse_result result = parse_request(request, &question, error);
     if (!lapse_is_ok(result))
         return result;
     struct wire_writer writer = wire_writer(out);
     wire_put_bytes(&writer, RESPONSE_VALID_HOST, question.host);
     wire_put_bytes(&writer, RESPONSE_ORIGINAL_REQUEST, request);
-    put_answer(&writer, &question);
+    put_response(&writer, &question);
     if (writer.failed)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the answer is larger than a message may be");
     return lapse_ok();
@@ -182,7 +182,8 @@ static void on_message(struct grpc_call *call, struct slice request)
         grpc_call_finish(call, result.code, error.message);
     } else {
         struct blob *blob = blob_new(buf_slice(&answer));
-        /* Only an attacker asks faster than it reads. */
+        /* The send queue fills up only if the client sends requests faster than it reads responses, as an attacker
+         * would. */
         if (!grpc_call_send(call, blob))
             grpc_call_finish(call, LAPSE_RESOURCE_EXHAUSTED, "read the answers before asking on");
         blob_unref(blob);

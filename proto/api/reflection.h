@@ -1,8 +1,8 @@
-/* grpc.reflection.v1 and v1alpha, with which grpcurl and similar tools list and call the services without .proto
- * files.
+/* Implements grpc.reflection.v1 and v1alpha, which let grpcurl and similar tools list and call the services without
+ * .proto files.
  *
- * A server's method table gets two entries; they need no state. Questions about what isn't served (extensions) are
- * answered with an error_response. */
+ * Add both entries to the server's method table; they need no state. Requests for unsupported features, such as
+ * extensions, receive an error_response. */
 #ifndef LAPSE_PROTO_API_REFLECTION_H
 #define LAPSE_PROTO_API_REFLECTION_H
 
@@ -11,7 +11,8 @@
 #define REFLECTION_METHODS 2
 extern const struct grpc_method reflection_methods[REFLECTION_METHODS];
 
-/* Answers one ServerReflectionRequest. INVALID_ARGUMENT when it is malformed. Public for tests. */
+/* Appends the response to one ServerReflectionRequest. Returns INVALID_ARGUMENT if the request is malformed. It is
+ * exported for tests. */
 lapse_result reflection_answer(struct slice request, struct buf *out, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -1,5 +1,5 @@
-/* Reads the declarations in two passes: all of them into two arrays, then each field's type by its name, once the
- * arrays don't move any more. Field numbers are those of google/protobuf/descriptor.proto. */
+/* Loads the declarations in two passes. The first pass reads them into arrays. The second resolves each field's type by
+ * name, once the arrays are no longer reallocated. The field numbers are those of google/protobuf/descriptor.proto. */
 #include "proto/api/schema_index.h"
 
 #include <pthread.h>
@@ -32,7 +32,7 @@ static size_t n_messages, n_enums, n_methods;
 static pthread_once_t loaded = PTHREAD_ONCE_INIT;
 
 /* Adds a zeroed element to the end of `array`. */
-static void *grow(void *array, size_t *n, size_t size)
+static void *grow_array(void *array, size_t *n, size_t size)
 {
     char *grown = mem_realloc(array, (*n + 1) * size);
     memset(grown + *n * size, 0, size);
@@ -40,7 +40,7 @@ static void *grow(void *array, size_t *n, size_t size)
     return grown;
 }
 
-/* Joins "lapse.v1.PointEnded" and "Cause" to one name, which lives as long as the process. */
+/* Joins a scope and a name, such as "lapse.v1.PointEnded" and "Cause", with a dot. The result is never freed. */
 static struct slice name_within(struct slice scope, struct slice name)
 {
     size_t len = scope.len + 1 + name.len;
@@ -51,7 +51,7 @@ static struct slice name_within(struct slice scope, struct slice name)
     return slice_of(full, len);
 }
 
-/* ---- Enums */
+/* --- Enums -------------------------------------------------------------------------------------------------------- */
 
 static struct schema_value read_value(struct slice bytes)
 {
@@ -85,7 +85,7 @@ static size_t common_prefix(const struct schema_enum *enumeration)
 
 static void load_enum(struct slice scope, struct slice bytes)
 {
-    enums = grow(enums, &n_enums, sizeof *enums);
+    enums = grow_array(enums, &n_enums, sizeof *enums);
     struct schema_enum *enumeration = &enums[n_enums - 1];
     struct wire_reader reader = wire_reader(bytes);
     struct wire_field in;
@@ -93,14 +93,14 @@ static void load_enum(struct slice scope, struct slice bytes)
         if (in.number == ANY_NAME) {
             enumeration->name = name_within(scope, in.bytes);
         } else if (in.number == ENUM_VALUE) {
-            enumeration->values = grow(enumeration->values, &enumeration->n_values, sizeof *enumeration->values);
+            enumeration->values = grow_array(enumeration->values, &enumeration->n_values, sizeof *enumeration->values);
             enumeration->values[enumeration->n_values - 1] = read_value(in.bytes);
         }
     }
     enumeration->prefix = common_prefix(enumeration);
 }
 
-/* ---- Messages */
+/* --- Messages ----------------------------------------------------------------------------------------------------- */
 
 static struct schema_field read_field(struct slice bytes)
 {
@@ -138,11 +138,11 @@ static void load_message(struct slice scope, struct slice bytes)
     struct schema_message message = {0};
     struct wire_reader reader = wire_reader(bytes);
     struct wire_field in;
-    while (wire_next(&reader, &in)) { /* the name comes first, since protoc writes fields by number */
+    while (wire_next(&reader, &in)) { /* The name comes first, because protoc writes fields in ascending order. */
         if (in.number == ANY_NAME) {
             message.name = name_within(scope, in.bytes);
         } else if (in.number == MESSAGE_FIELD) {
-            message.fields = grow(message.fields, &message.n_fields, sizeof *message.fields);
+            message.fields = grow_array(message.fields, &message.n_fields, sizeof *message.fields);
             message.fields[message.n_fields - 1] = read_field(in.bytes);
         } else if (in.number == MESSAGE_NESTED) {
             load_message(message.name, in.bytes);
@@ -152,7 +152,7 @@ static void load_message(struct slice scope, struct slice bytes)
     }
     if (message.n_fields > 0)
         qsort(message.fields, message.n_fields, sizeof *message.fields, compare_fields);
-    messages = grow(messages, &n_messages, sizeof *messages);
+    messages = grow_array(messages, &n_messages, sizeof *messages);
     messages[n_messages - 1] = message;
 }
 
@@ -172,19 +172,19 @@ static const struct schema_enum *find_enum(struct slice name)
     return NULL;
 }
 
-static void resolve(struct schema_field *field)
+static void resolve_field_type(struct schema_field *field)
 {
     if (field->type_name.len == 0)
         return;
-    struct slice name = slice_of(field->type_name.data + 1, field->type_name.len - 1); /* without the first dot */
+    struct slice name = slice_of(field->type_name.data + 1, field->type_name.len - 1); /* Skip the leading dot. */
     field->message = field->type == SCHEMA_MESSAGE ? find_message(name) : NULL;
     field->enumeration = field->type == SCHEMA_ENUM ? find_enum(name) : NULL;
     CHECK(field->message != NULL || field->enumeration != NULL);
 }
 
-/* ---- Methods */
+/* --- Methods ------------------------------------------------------------------------------------------------------ */
 
-/* Makes a name of ".lapse.v1.GetRequest" that lives as long as the process. */
+/* Copies a type name such as ".lapse.v1.GetRequest" without its leading dot. The result is never freed. */
 static const char *name_of_type(struct slice type)
 {
     char *name = mem_calloc(1, type.len);
@@ -242,13 +242,13 @@ static void load_service(struct slice bytes)
         if (in.number == ANY_NAME) {
             name = in.bytes;
         } else if (in.number == SERVICE_METHOD) {
-            methods = grow(methods, &n_methods, sizeof *methods);
+            methods = grow_array(methods, &n_methods, sizeof *methods);
             methods[n_methods - 1] = read_method(name, in.bytes);
         }
     }
 }
 
-static void load(void)
+static void load_schema(void)
 {
     struct descriptor_file file;
     for (size_t position = 0; descriptor_file_next(&position, &file);) {
@@ -265,26 +265,26 @@ static void load(void)
     }
     for (size_t i = 0; i < n_messages; i++)
         for (size_t j = 0; j < messages[i].n_fields; j++)
-            resolve(&messages[i].fields[j]);
+            resolve_field_type(&messages[i].fields[j]);
 }
 
-/* ---- Questions */
+/* --- Lookups ------------------------------------------------------------------------------------------------------ */
 
 const struct schema_message *schema_find_message(struct slice name)
 {
-    CHECK(pthread_once(&loaded, load) == 0);
+    CHECK(pthread_once(&loaded, load_schema) == 0);
     return find_message(name);
 }
 
 const struct schema_enum *schema_find_enum(struct slice name)
 {
-    CHECK(pthread_once(&loaded, load) == 0);
+    CHECK(pthread_once(&loaded, load_schema) == 0);
     return find_enum(name);
 }
 
 const struct schema_method *schema_find_method(struct slice path)
 {
-    CHECK(pthread_once(&loaded, load) == 0);
+    CHECK(pthread_once(&loaded, load_schema) == 0);
     for (size_t i = 0; i < n_methods; i++)
         if (slice_equal(slice_str(methods[i].path), path))
             return &methods[i];
@@ -317,7 +317,7 @@ const struct schema_field *schema_field_by_number(const struct schema_message *m
 
 const char *schema_short_name(const char *value)
 {
-    CHECK(pthread_once(&loaded, load) == 0);
+    CHECK(pthread_once(&loaded, load_schema) == 0);
     for (size_t i = 0; i < n_enums; i++)
         if (schema_value_by_name(&enums[i], slice_str(value)) != NULL)
             return value + enums[i].prefix;

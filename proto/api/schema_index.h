@@ -1,6 +1,6 @@
-/* The messages, enums and methods of lapse.v1 as the .proto files declare them, read once per process from the
- * descriptors that the build embeds. The JSON mapping (json.h) and the calls in JSON (json_call.h) use it, so that
- * neither has code for single messages or methods. */
+/* An index of the messages, enums and methods of lapse.v1, loaded once per process from the embedded descriptors. The
+ * JSON mapping (json.h) and the JSON calls (json_call.h) use it, so they need no code for individual messages or
+ * methods. */
 #ifndef LAPSE_PROTO_API_SCHEMA_INDEX_H
 #define LAPSE_PROTO_API_SCHEMA_INDEX_H
 
@@ -24,39 +24,40 @@ struct schema_value {
 };
 
 struct schema_enum {
-    struct slice name; /* "lapse.v1.GrantState" */
+    struct slice name; /* A full name such as "lapse.v1.GrantState". */
     struct schema_value *values;
     size_t n_values;
-    size_t prefix; /* length of the prefix that all values' names share, with its last "_" */
+    size_t prefix; /* Length of the values' common name prefix, including its last "_". */
 };
 
 struct schema_message;
 
 struct schema_field {
-    struct slice name, json_name; /* "time_ms", "timeMs" */
+    struct slice name, json_name; /* For example "time_ms" and "timeMs". */
     uint32_t number;
     enum schema_type type;
     bool repeated;
-    uint32_t oneof;         /* from 1; 0: in none */
-    struct slice type_name; /* of a message or enum: ".lapse.v1.Grant" */
+    uint32_t oneof;         /* 1-based index of its oneof; 0 if it is in none. */
+    struct slice type_name; /* For a message or enum, a name such as ".lapse.v1.Grant". */
     const struct schema_message *message;
     const struct schema_enum *enumeration;
 };
 
 struct schema_message {
-    struct slice name;           /* "lapse.v1.Grant" */
-    struct schema_field *fields; /* by number */
+    struct slice name;           /* A full name such as "lapse.v1.Grant". */
+    struct schema_field *fields; /* Sorted by number. */
     size_t n_fields;
 };
 
 struct schema_method {
-    const char *path;             /* "/lapse.v1.Grants/Get" */
-    const char *request, *answer; /* names of messages: "lapse.v1.GetRequest" */
+    const char *path;             /* For example "/lapse.v1.Grants/Get". */
+    const char *request, *answer; /* Full message names such as "lapse.v1.GetRequest". */
     bool client_streams, server_streams;
-    bool reads_only; /* idempotency_level = NO_SIDE_EFFECTS: whoever calls it changes nothing */
+    bool reads_only; /* The method has idempotency_level = NO_SIDE_EFFECTS. */
 };
 
-/* These return NULL when nothing has that name. Results are valid for the process's life. Any thread may call them. */
+/* These lookups return NULL if there is no match. They are thread-safe, and their results stay valid until the process
+ * exits. */
 const struct schema_message *schema_find_message(struct slice name);
 const struct schema_enum *schema_find_enum(struct slice name);
 const struct schema_method *schema_find_method(struct slice path);
@@ -65,13 +66,14 @@ const struct schema_value *schema_value_by_name(const struct schema_enum *enumer
 
 const struct schema_field *schema_field_by_number(const struct schema_message *message, uint32_t number);
 
-/* True for enums and bools, too: they are encoded as varints. */
+/* Returns true if the field is encoded as a varint, which includes enums and booleans. */
 static inline bool schema_is_number(const struct schema_field *field)
 {
     return field->type != SCHEMA_STRING && field->type != SCHEMA_BYTES && field->type != SCHEMA_MESSAGE;
 }
 
-/* The short name that people read: "REVOKED" for "EVENT_REVOKED". Returns anything else unchanged. */
+/* Returns the display name of an enum value, such as "REVOKED" for "EVENT_REVOKED". Other strings are returned
+ * unchanged. */
 const char *schema_short_name(const char *value);
 
 #endif

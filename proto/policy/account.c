@@ -29,7 +29,7 @@ static lapse_result validate_certificate(const struct account *account, struct l
     return result;
 }
 
-static lapse_result validate(const struct account *account, struct lapse_error *error)
+static lapse_result validate_account(const struct account *account, struct lapse_error *error)
 {
     lapse_result result = person_validate(account->person, "person", error);
     if (lapse_is_ok(result) && account->key.len > 0)
@@ -73,7 +73,7 @@ lapse_result account_decode(struct slice bytes, bool stored, struct account *out
     if (!account_read(bytes, &account))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "account: a field is unknown, empty, out of order or too long; see lapse.v1");
-    lapse_result result = validate(&account, error);
+    lapse_result result = validate_account(&account, error);
     if (lapse_is_ok(result) && !(stored ? is_stored(&account) : is_new(&account)))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                             "account: give its person with issuer and id, or with key and until_ms; all else is the "

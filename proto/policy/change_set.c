@@ -68,8 +68,8 @@ static bool has_roles(const struct member_roles *roles)
     return roles->n_roles > 0 || roles->scope.len > 0 || roles->owner.len > 0 || roles->expires_ms != 0;
 }
 
-/* Issuer, Policy and Eligibility all begin with their name. */
-static bool bears_name(struct slice value, struct slice name)
+/* Returns true if an encoded Issuer, Policy or Eligibility has this name, which is the first field of each. */
+static bool has_name(struct slice value, struct slice name)
 {
     struct wire_reader reader = wire_reader(value);
     struct wire_field field;
@@ -77,7 +77,7 @@ static bool bears_name(struct slice value, struct slice name)
            slice_equal(field.bytes, name);
 }
 
-/* NULL or what is wrong. */
+/* Validates an item. Returns NULL on success, or a static error message. */
 static const char *check_item(const struct change_item *item)
 {
     const bool is_roles = item->kind == ITEM_ROLES, puts = !item->remove && item->kind != ITEM_DOMAIN;
@@ -85,7 +85,7 @@ static const char *check_item(const struct change_item *item)
         (item->issuer.len > 0) + (item->policy.len > 0) + (item->eligibility.len > 0) + has_roles(&item->roles);
     if (item->kind == 0 || item->name.len == 0 || !slice_is_text(item->name, false))
         return "give its kind and its name";
-    if (values != puts || (puts && (is_roles ? item->roles.n_roles == 0 : !bears_name(value_of(item), item->name))))
+    if (values != puts || (puts && (is_roles ? item->roles.n_roles == 0 : !has_name(value_of(item), item->name))))
         return "give one value of its kind and with its name, or none for a removal or a domain";
     if ((member_roles_bits(&item->roles) | member_roles_bits(&item->expected_roles)) > ROLE_ALL)
         return "the roles are requester, approver, operator, auditor, enforcer and prober";
@@ -93,7 +93,7 @@ static const char *check_item(const struct change_item *item)
         (item->version != 0 && (is_roles || item->kind == ITEM_DOMAIN)))
         return "`expected_roles` is for roles, and `version` for issuers, policies and eligibility";
     if (item->expected_roles.owner.len > 0 &&
-        item->expected_roles.expires_ms == 0) /* nothing would be compared with it, yet the event has it */
+        item->expected_roles.expires_ms == 0) /* The owner would never be compared, but would appear in the event. */
         return "`expected_roles` has an owner only with the `expires_ms` of its term";
     return item->barrier != 0 ? "barrier is the cluster's; leave it out" : NULL;
 }
@@ -105,18 +105,18 @@ static lapse_result check_items(struct slice items, struct lapse_error *error)
         struct slice name;
     } seen[LIMIT_CHANGE_ITEMS];
     struct change_item item;
-    bool behind_domains = false;
+    bool is_past_domains = false;
     for (uint32_t n = 0; change_item_next(&items, &item); n++) {
         const char *why = check_item(&item);
         const bool adds_domain = item.kind == ITEM_DOMAIN && !item.remove;
-        if (adds_domain && behind_domains)
+        if (adds_domain && is_past_domains)
             why = "new domains come first, since the names behind them depend on them";
         for (uint32_t i = 0; i < n && why == NULL; i++)
             if (seen[i].kind == item.kind && slice_equal(seen[i].name, item.name))
                 why = "an earlier item is about the same; leave one out";
         if (why != NULL)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "changes: item %u: %s", n + 1, why);
-        behind_domains = !adds_domain;
+        is_past_domains = !adds_domain;
         seen[n].kind = item.kind;
         seen[n].name = item.name;
     }

@@ -3,7 +3,7 @@
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 
-static lapse_result missing(const char *member, const char *advice, struct lapse_error *error)
+static lapse_result fail_missing(const char *member, const char *advice, struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is missing; %s", member, advice);
 }
@@ -16,14 +16,14 @@ static lapse_result validate_resources(const struct slice *resources, uint32_t n
     return result;
 }
 
-/* The part that a caller writes. */
+/* Validates the fields that a caller sets. */
 static lapse_result validate_terms(const struct eligibility *e, struct lapse_error *error)
 {
     lapse_result result = object_name_validate(e->name, "name", error);
     if (lapse_is_ok(result))
         result = member_validate(e->member, error);
     if (lapse_is_ok(result) && e->n_resources == 0)
-        result = missing("resources", "name at least one, or \"*\"", error);
+        result = fail_missing("resources", "name at least one, or \"*\"", error);
     if (lapse_is_ok(result))
         result = validate_resources(e->resources, e->n_resources, error);
     for (uint32_t i = 0; i < e->n_actions && lapse_is_ok(result); i++)
@@ -31,9 +31,9 @@ static lapse_result validate_terms(const struct eligibility *e, struct lapse_err
     if (lapse_is_ok(result))
         result = text_validate(e->reason, LIMIT_REASON, "reason", error);
     if (lapse_is_ok(result) && e->reason.len == 0)
-        result = missing("reason", "say why it is needed", error);
+        result = fail_missing("reason", "say why it is needed", error);
     if (lapse_is_ok(result) && e->expires_ms == 0)
-        result = missing("expires_ms", "eligibility has an end", error);
+        result = fail_missing("expires_ms", "eligibility has an end", error);
     return result;
 }
 
@@ -49,13 +49,13 @@ static lapse_result validate_stored(const struct eligibility *e, struct lapse_er
     return result;
 }
 
-static bool untouched(const struct eligibility *e)
+static bool has_no_store_fields(const struct eligibility *e)
 {
     return e->put_by.len == 0 && e->put_ms == 0 && e->certified_by.len == 0 && e->certified_ms == 0 &&
            e->used_ms == 0 && e->uses == 0 && e->revision == 0;
 }
 
-static lapse_result store_fills(struct lapse_error *error)
+static lapse_result fail_store_fields(struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                       "by whom, when, uses, items and revision are for the cluster to fill; leave them out");
@@ -71,7 +71,7 @@ static lapse_result validate_campaign_terms(const struct campaign *c, struct lap
     if (lapse_is_ok(result))
         result = text_validate(c->reason, LIMIT_REASON, "reason", error);
     if (lapse_is_ok(result) && c->due_ms == 0)
-        result = missing("due_ms", "a campaign has an end", error);
+        result = fail_missing("due_ms", "a campaign has an end", error);
     return result;
 }
 
@@ -83,14 +83,14 @@ static lapse_result validate_campaign_stored(const struct campaign *c, struct la
     return result;
 }
 
-static bool campaign_untouched(const struct campaign *c)
+static bool campaign_has_no_store_fields(const struct campaign *c)
 {
     return c->started_by.len == 0 && c->started_ms == 0 && c->revision == 0 && c->items == 0 && c->uncertified == 0;
 }
 
-/* --- messages ----------------------------------------------------------------------------------------------------- */
+/* --- Encoding ----------------------------------------------------------------------------------------------------- */
 
-static lapse_result not_canonical(const char *message, struct lapse_error *error)
+static lapse_result fail_not_canonical(const char *message, struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                       "%s: a field is unknown, empty, out of order, or one of more than %u; see lapse.v1", message,
@@ -102,10 +102,10 @@ lapse_result eligibility_decode(struct slice bytes, bool stored, struct eligibil
     struct eligibility e;
     memset(&e, 0, sizeof e);
     if (!eligibility_read(bytes, &e) || e.ended.len > 0)
-        return not_canonical("eligibility", error);
+        return fail_not_canonical("eligibility", error);
     lapse_result result = validate_terms(&e, error);
     if (lapse_is_ok(result))
-        result = stored ? validate_stored(&e, error) : untouched(&e) ? lapse_ok() : store_fills(error);
+        result = stored ? validate_stored(&e, error) : has_no_store_fields(&e) ? lapse_ok() : fail_store_fields(error);
     if (lapse_is_ok(result))
         *out = e;
     return result;
@@ -116,12 +116,12 @@ lapse_result campaign_decode(struct slice bytes, bool stored, struct campaign *o
     struct campaign c;
     memset(&c, 0, sizeof c);
     if (!campaign_read(bytes, &c))
-        return not_canonical("campaign", error);
+        return fail_not_canonical("campaign", error);
     lapse_result result = validate_campaign_terms(&c, error);
     if (lapse_is_ok(result))
-        result = stored                   ? validate_campaign_stored(&c, error)
-                 : campaign_untouched(&c) ? lapse_ok()
-                                          : store_fills(error);
+        result = stored                             ? validate_campaign_stored(&c, error)
+                 : campaign_has_no_store_fields(&c) ? lapse_ok()
+                                                    : fail_store_fields(error);
     if (lapse_is_ok(result))
         *out = c;
     return result;
@@ -141,9 +141,9 @@ lapse_result campaign_encode(const struct campaign *c, struct buf *out)
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
 }
 
-/* --- what they take ----------------------------------------------------------------------------------------------- */
+/* --- Matching ----------------------------------------------------------------------------------------------------- */
 
-static bool listed(const struct slice *items, uint32_t n, struct slice item)
+static bool is_listed(const struct slice *items, uint32_t n, struct slice item)
 {
     for (uint32_t i = 0; i < n; i++)
         if (slice_equal(items[i], item))
@@ -158,7 +158,7 @@ bool eligibility_covers(const struct eligibility *e, struct slice resource, cons
     for (uint32_t i = 0; i < e->n_resources && !covered; i++)
         covered = resource_covers(e->resources[i], resource);
     for (uint32_t i = 0; i < n_actions && covered && e->n_actions > 0; i++)
-        covered = listed(e->actions, e->n_actions, actions[i]);
+        covered = is_listed(e->actions, e->n_actions, actions[i]);
     return covered;
 }
 
@@ -167,25 +167,25 @@ static bool is_prefix(struct slice pattern)
     return pattern.len > 0 && pattern.data[pattern.len - 1] == '*';
 }
 
-/* Whether a pattern includes every principal that a prefix may mean. To test it, the asterisk is replaced by a
- * character that no name and no pattern has. */
-static bool member_taken(struct slice pattern, struct slice member)
+/* Returns true if `pattern` matches every principal that `member` can match. If `member` is a prefix, its asterisk is
+ * replaced with a character that occurs in no name or pattern. */
+static bool covers_member(struct slice pattern, struct slice member)
 {
-    uint8_t somebody[LIMIT_PRINCIPAL + 1];
+    uint8_t sample[LIMIT_PRINCIPAL + 1];
     if (!is_prefix(member))
         return principal_matches(pattern, member);
-    if (!is_prefix(pattern) || member.len > sizeof somebody)
+    if (!is_prefix(pattern) || member.len > sizeof sample)
         return false;
-    memcpy(somebody, member.data, member.len);
-    somebody[member.len - 1] = 1;
-    return principal_matches(pattern, slice_of(somebody, member.len));
+    memcpy(sample, member.data, member.len);
+    sample[member.len - 1] = 1;
+    return principal_matches(pattern, slice_of(sample, member.len));
 }
 
 bool campaign_takes(const struct campaign *c, const struct eligibility *e)
 {
     bool member = c->n_members == 0, resource = c->n_resources == 0;
     for (uint32_t i = 0; i < c->n_members && !member; i++)
-        member = member_taken(c->members[i], e->member);
+        member = covers_member(c->members[i], e->member);
     for (uint32_t i = 0; member && i < c->n_resources && !resource; i++)
         for (uint32_t k = 0; k < e->n_resources && !resource; k++)
             resource = resource_overlaps(c->resources[i], e->resources[k]);

@@ -6,43 +6,44 @@
 #include "base/check.h"
 #include "proto/grant/identifiers.h"
 
-/* A piece is text and then a claim; only the last one may lack the claim. */
+/* A part of a template, which is literal text followed by a claim. Only the last piece may have no claim. */
 struct piece {
     struct slice text, claim;
     bool slashes;
 };
 
-static struct slice behind(struct slice text, size_t n)
+static struct slice skip_bytes(struct slice text, size_t n)
 {
     return slice_of(text.data + n, text.len - n);
 }
 
-static size_t find(struct slice text, char wanted)
+static size_t find_char(struct slice text, char wanted)
 {
     const uint8_t *at = text.len == 0 ? NULL : memchr(text.data, wanted, text.len);
     return at == NULL ? text.len : (size_t)(at - text.data);
 }
 
-/* Takes the next piece; false at the end. An unclosed brace counts as text, which no path may contain. */
+/* Removes the next piece from `template`. Returns false at the end. An unclosed brace is treated as literal text, which
+ * makes the path invalid. */
 static bool next_piece(struct slice *template, struct piece *piece)
 {
-    size_t open = find(*template, '{'), close = find(*template, '}');
+    size_t open = find_char(*template, '{'), close = find_char(*template, '}');
     *piece = (struct piece){.text = slice_of(template->data, open)};
     if (template->len == 0)
         return false;
     if (open > close || close == template->len) {
         piece->text = *template;
-        *template = behind(*template, template->len);
+        *template = skip_bytes(*template, template->len);
         return true;
     }
     piece->claim = slice_of(template->data + open + 1, close - open - 1);
     piece->slashes = piece->claim.len > 1 && piece->claim.data[piece->claim.len - 1] == '/';
     piece->claim.len -= piece->slashes;
-    *template = behind(*template, close + 1);
+    *template = skip_bytes(*template, close + 1);
     return true;
 }
 
-/* ---- Paths, as the SPIFFE ID specification has them (2.2) */
+/* --- Paths, as defined in section 2.2 of the SPIFFE ID specification ---------------------------------------------- */
 
 static bool is_path_character(uint8_t c)
 {
@@ -61,10 +62,10 @@ static bool is_part(struct slice part)
 static bool is_path(struct slice path)
 {
     size_t end;
-    while ((end = find(path, '/')) < path.len) {
+    while ((end = find_char(path, '/')) < path.len) {
         if (!is_part(slice_of(path.data, end)))
             return false;
-        path = behind(path, end + 1);
+        path = skip_bytes(path, end + 1);
     }
     return is_part(path);
 }
@@ -80,7 +81,7 @@ static lapse_result check_path(struct slice path, struct lapse_error *error)
         (int)path.len, (const char *)path.data);
 }
 
-/* ---- Templates */
+/* --- Validating templates ----------------------------------------------------------------------------------------- */
 
 lapse_result claim_name_validate(struct slice name, const char *field, struct lapse_error *error)
 {
@@ -88,25 +89,26 @@ lapse_result claim_name_validate(struct slice name, const char *field, struct la
     if (lapse_is_ok(result) && name.len == 0)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                             "%s is missing; name a claim, as the issuer's tokens have it", field);
-    if (lapse_is_ok(result) && (find(name, '{') < name.len || find(name, '}') < name.len))
+    if (lapse_is_ok(result) && (find_char(name, '{') < name.len || find_char(name, '}') < name.len))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s has a brace; write the claim's bare name", field);
     return result;
 }
 
-/* People and Lapse's own parts have their identities there. */
+/* Checks the first segment. It must be literal, and must not be "user" or "lapse", which are reserved for people and
+ * for Lapse's own components. */
 static lapse_result check_first(struct slice template, struct lapse_error *error)
 {
-    static const char *const taken[] = {"user", "lapse"};
-    struct slice first = slice_of(template.data, find(template, '/'));
-    if (find(first, '{') < first.len)
+    static const char *const reserved[] = {"user", "lapse"};
+    struct slice first = slice_of(template.data, find_char(template, '/'));
+    if (find_char(first, '{') < first.len)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "identity begins with a claim, so a token could choose anybody's; write text first: ci/%.*s",
                           (int)template.len, (const char *)template.data);
-    for (size_t i = 0; i < ARRAY_LEN(taken); i++)
-        if (first.len == strlen(taken[i]) && strncasecmp((const char *)first.data, taken[i], first.len) == 0)
+    for (size_t i = 0; i < ARRAY_LEN(reserved); i++)
+        if (first.len == strlen(reserved[i]) && strncasecmp((const char *)first.data, reserved[i], first.len) == 0)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                               "identity lies below %s/, where workloads can't be; begin with another word: ci/...",
-                              taken[i]);
+                              reserved[i]);
     return lapse_ok();
 }
 
@@ -114,7 +116,7 @@ static lapse_result check_piece(const struct piece *piece, bool first, bool slas
 {
     if (piece->claim.len == 0)
         return lapse_ok();
-    if (!first && find(piece->text, '/') == piece->text.len)
+    if (!first && find_char(piece->text, '/') == piece->text.len)
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
             "identity has two claims in one part, so two workloads could get the same; put a slash before "
@@ -127,7 +129,7 @@ static lapse_result check_piece(const struct piece *piece, bool first, bool slas
     return claim_name_validate(piece->claim, "identity's claim", error);
 }
 
-/* The path would be the same whatever the claims are. */
+/* Checks that the literal parts form a valid path, by substituting "x" for each claim. */
 static lapse_result check_shape(struct slice template, struct lapse_error *error)
 {
     char path[LIMIT_PRINCIPAL];
@@ -161,7 +163,7 @@ lapse_result identity_template_validate(struct slice template, struct lapse_erro
     return lapse_is_ok(result) ? check_shape(template, error) : result;
 }
 
-/* ---- With claims */
+/* --- Filling in claims -------------------------------------------------------------------------------------------- */
 
 static lapse_result fill_claim(const struct piece *piece, const struct claims *claims, struct buf *out,
                                struct lapse_error *error)
@@ -175,7 +177,7 @@ static lapse_result fill_claim(const struct piece *piece, const struct claims *c
     if (claim.type == CLAIM_NESTED || claim.listed)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "the token's claim %.*s is not one text, of which an identity could be made", len, name);
-    if (!piece->slashes && find(claim.text, '/') < claim.text.len)
+    if (!piece->slashes && find_char(claim.text, '/') < claim.text.len)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "the token's claim %.*s has a slash; if it may, write {%.*s/} in the issuer's rule", len,
                           name, len, name);
@@ -201,13 +203,13 @@ lapse_result identity_template_fill(struct slice template, const struct claims *
     if (result.code == LAPSE_RESOURCE_EXHAUSTED)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the token's identity would be longer than %d bytes",
                           LIMIT_PRINCIPAL);
-    /* A claim "." beside text can make "..". */
+    /* Check the whole path, because a claim and the adjacent text could combine to "..". */
     return lapse_is_ok(result) ? check_path(slice_of(out->data + start, out->len - start), error) : result;
 }
 
-/* ---- People */
+/* --- Templates for people ----------------------------------------------------------------------------------------- */
 
-/* Puts `value` in the place of the template's claim, if it has one. */
+/* Writes the template to `name`, with `value` in place of its claim, if it has one. */
 static lapse_result make_person(struct slice template, struct slice value, char name[LIMIT_PRINCIPAL + 1],
                                 struct lapse_error *error)
 {
@@ -246,7 +248,7 @@ lapse_result person_template_fill(struct slice template, const struct claims *cl
     if (piece.claim.len > 0 &&
         (!claims->value(claims->source, piece.claim, 0, &claim) || claim.type == CLAIM_NESTED || claim.listed ||
          claim.text.len == 0 || !lapse_is_ok(printable_validate(claim.text, LIMIT_PRINCIPAL, "claim", NULL)) ||
-         find(claim.text, ':') < claim.text.len || find(claim.text, '/') < claim.text.len))
+         find_char(claim.text, ':') < claim.text.len || find_char(claim.text, '/') < claim.text.len))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "the token's claim %.*s says who is responsible, and is missing or not a person's name",
                           (int)piece.claim.len, (const char *)piece.claim.data);

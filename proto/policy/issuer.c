@@ -1,4 +1,4 @@
-/* Encodes, decodes and validates issuers: lapse.v1.Issuer <-> struct issuer. */
+/* Validates issuers, and converts between lapse.v1.Issuer and struct issuer. */
 #include "proto/policy/issuer.h"
 
 #include <stdlib.h>
@@ -9,7 +9,8 @@
 #include "proto/policy/identity_template.h"
 #include "proto/policy/limits.h"
 
-/* An issuer with all that it points to: its lists, and a copy of the bytes, into which its slices point. */
+/* A decoded issuer and its memory. The arena holds its lists and a copy of the encoded bytes, into which its slices
+ * point. */
 struct decoded {
     struct issuer issuer;
     struct arena arena;
@@ -17,7 +18,7 @@ struct decoded {
 
 #define REFUSE(error, ...) lapse_fail(error, LAPSE_INVALID_ARGUMENT, __VA_ARGS__)
 
-/* ---- Its address */
+/* --- The URL ------------------------------------------------------------------------------------------------------ */
 
 static bool is_address_text(struct slice url)
 {
@@ -51,7 +52,7 @@ static lapse_result check_url(struct slice url, struct lapse_error *error)
     return result;
 }
 
-/* ---- Rules */
+/* --- Rules -------------------------------------------------------------------------------------------------------- */
 
 static lapse_result check_tests(const struct claim_test *when, uint32_t n, struct lapse_error *error)
 {
@@ -82,17 +83,18 @@ static lapse_result check_only_groups(const struct person_rule *person, struct l
     return result;
 }
 
-/* These claims may belong to another person tomorrow (OpenID Connect Core, 5.7). */
+/* Rejects claims that can be reassigned to another person (OpenID Connect Core, section 5.7). */
 static lapse_result check_id(struct slice id, struct lapse_error *error)
 {
-    static const char *const given_again[] = {"email", "preferred_username", "name", "nickname", "phone_number", "upn"};
-    for (size_t i = 0; i < ARRAY_LEN(given_again); i++)
-        if (slice_equal(id, slice_str(given_again[i])))
+    static const char *const reassignable[] = {"email",    "preferred_username", "name",
+                                               "nickname", "phone_number",       "upn"};
+    for (size_t i = 0; i < ARRAY_LEN(reassignable); i++)
+        if (slice_equal(id, slice_str(reassignable[i])))
             return REFUSE(
                 error,
                 "person.id: people can change their %s, or get somebody else's; leave it out (sub), or name a "
                 "claim that is one account's for ever",
-                given_again[i]);
+                reassignable[i]);
     return id.len == 0 ? lapse_ok() : claim_name_validate(id, "person.id", error);
 }
 
@@ -130,7 +132,7 @@ static lapse_result check_workload(const struct issuer *issuer, uint32_t at, str
     return lapse_is_ok(result) ? identity_template_validate(rule->identity, error) : result;
 }
 
-/* Puts the rule's name before the message. */
+/* Validates the workload rules, and prefixes an error message with the rule's name. */
 static lapse_result check_workloads(const struct issuer *issuer, struct lapse_error *error)
 {
     struct lapse_error inner = {0};
@@ -163,7 +165,7 @@ static lapse_result check_rules(const struct issuer *issuer, struct lapse_error 
     return people ? check_person(&issuer->person, error) : check_workloads(issuer, error);
 }
 
-/* ---- All of it */
+/* --- The whole issuer --------------------------------------------------------------------------------------------- */
 
 static lapse_result check_times(const struct issuer *issuer, struct lapse_error *error)
 {
@@ -177,7 +179,7 @@ static lapse_result check_times(const struct issuer *issuer, struct lapse_error 
     return lapse_ok();
 }
 
-static lapse_result check_texts(const struct issuer *issuer, struct lapse_error *error)
+static lapse_result check_strings(const struct issuer *issuer, struct lapse_error *error)
 {
     lapse_result result = printable_validate(issuer->client_id, LIMIT_CLIENT_ID, "client_id", error);
     if (lapse_is_ok(result) && issuer->client_id.len == 0)
@@ -197,13 +199,13 @@ lapse_result issuer_validate(const struct issuer *issuer, struct lapse_error *er
     if (lapse_is_ok(result))
         result = check_url(issuer->url, error);
     if (lapse_is_ok(result))
-        result = check_texts(issuer, error);
+        result = check_strings(issuer, error);
     if (lapse_is_ok(result))
         result = check_times(issuer, error);
     return lapse_is_ok(result) ? check_rules(issuer, error) : result;
 }
 
-/* ---- Bytes */
+/* --- Encoding ----------------------------------------------------------------------------------------------------- */
 
 static bool is_canonical(const struct issuer *issuer, struct slice bytes)
 {

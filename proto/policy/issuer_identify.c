@@ -1,6 +1,6 @@
-/* Makes names of claims. The token's owner may have chosen some of the values, so nothing is guessed, cut or repaired:
- * a value that makes no valid name is refused. A group without a valid name is only left out, since its members may log
- * in all the same. */
+/* Derives names from a token's claims. The token's owner may have chosen some of the values, so they are never guessed,
+ * truncated or repaired. A value that does not yield a valid name is rejected. A group with an invalid name is only
+ * omitted, so that its members can still log in. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -13,10 +13,10 @@
 
 #define REFUSE(error, ...) lapse_fail(error, LAPSE_INVALID_ARGUMENT, __VA_ARGS__)
 #define DENY(error, ...) lapse_fail(error, LAPSE_PERMISSION_DENIED, __VA_ARGS__)
-/* For %.*s. */
+/* Expands to the arguments for "%.*s". */
 #define TEXT(slice) (int)(slice).len, (const char *)(slice).data
 
-/* ---- Single claims */
+/* --- Single claims ------------------------------------------------------------------------------------------------ */
 
 static bool first_value(const struct claims *claims, const char *name, struct claim *claim)
 {
@@ -29,7 +29,7 @@ static bool holds_text(const struct claims *claims, const char *name, const char
     return first_value(claims, name, &claim) && claim.type != CLAIM_NESTED && slice_equal(claim.text, slice_str(text));
 }
 
-/* Reads an optional claim: one line of text that fits, or nothing. */
+/* Copies an optional claim if it is a single line that fits. Otherwise `out` stays unchanged. */
 static void copy_if_text(const struct claims *claims, const char *name, char *out, size_t size)
 {
     struct claim claim;
@@ -67,10 +67,10 @@ static const struct claim_test *failed_test(const struct claim_test *when, uint3
     return NULL;
 }
 
-/* ---- Groups */
+/* --- Groups ------------------------------------------------------------------------------------------------------- */
 
-/* The index of a group among those that are there, or where to insert it. */
-static uint32_t place_of(const struct issuer_identity *identity, const char *group, bool *there)
+/* Returns the index of a group, or the index at which to insert it. Sets `*there` if the group is present. */
+static uint32_t find_group(const struct issuer_identity *identity, const char *group, bool *there)
 {
     uint32_t low = 0, high = identity->n_groups;
     *there = false;
@@ -84,11 +84,12 @@ static uint32_t place_of(const struct issuer_identity *identity, const char *gro
     return high;
 }
 
-/* When there are too many, the first ones in the order of their names stay, so that each renewal keeps the same. */
+/* Inserts a group in sorted order. If there are too many, the first ones by name are kept, so every renewal keeps the
+ * same groups. */
 static void add_group(struct issuer_identity *identity, const char *group)
 {
     bool there, full = identity->n_groups == LIMIT_LOGIN_GROUPS;
-    uint32_t at = place_of(identity, group, &there);
+    uint32_t at = find_group(identity, group, &there);
     if (there)
         return;
     identity->groups_omitted += full;
@@ -99,7 +100,7 @@ static void add_group(struct issuer_identity *identity, const char *group)
     (void)slice_to_cstr(slice_str(group), identity->groups[at], sizeof identity->groups[at]);
 }
 
-static bool counts_here(const struct person_rule *person, const struct claim *claim)
+static bool is_selected_group(const struct person_rule *person, const struct claim *claim)
 {
     for (uint32_t i = 0; i < person->only_groups.n; i++)
         if (claim->type == CLAIM_TEXT && text_matches(person->only_groups.items[i], claim->text))
@@ -121,8 +122,8 @@ static lapse_result read_groups(const struct person_rule *person, const struct c
 {
     char group[LIMIT_GROUP + 1], elsewhere[sizeof "_claim_names." + LIMIT_CLAIM];
     struct claim claim;
-    /* Refuses a token that only refers to its groups, as Microsoft's does with more than 200. Without them, rules that
-     * deny some groups would not apply. */
+    /* Reject a token that only refers to its groups, as Microsoft's tokens do with more than 200 groups. Without the
+     * groups, deny rules for them would not apply. */
     (void)snprintf(elsewhere, sizeof elsewhere, "_claim_names.%.*s", TEXT(person->groups));
     if (first_value(claims, elsewhere, &claim))
         return REFUSE(error,
@@ -130,7 +131,7 @@ static lapse_result read_groups(const struct person_rule *person, const struct c
                       "that are assigned to this application",
                       TEXT(person->groups));
     for (uint32_t i = 0; claims->value(claims->source, person->groups, i, &claim); i++)
-        if (!counts_here(person, &claim))
+        if (!is_selected_group(person, &claim))
             continue;
         else if (name_group(&claim, group))
             add_group(identity, group);
@@ -146,14 +147,15 @@ lapse_result issuer_groups(const struct issuer *issuer, const struct claims *cla
     struct claim claim;
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; claims->value(claims->source, person->groups, i, &claim) && lapse_is_ok(result); i++)
-        if (counts_here(person, &claim) && name_group(&claim, group))
+        if (is_selected_group(person, &claim) && name_group(&claim, group))
             result = buf_printf(joined, "%s%s", joined->len > 0 ? " " : "", group);
     return result;
 }
 
-/* ---- People */
+/* --- People ------------------------------------------------------------------------------------------------------- */
 
-/* Colons and slashes separate kinds of principals and parts of paths. */
+/* Sets the subject from the name claim. Colons and slashes are rejected, because they separate the kind of a principal
+ * and the segments of a path. */
 static lapse_result name_person(struct slice from, const struct claim *claim, struct issuer_identity *identity,
                                 struct lapse_error *error)
 {
@@ -173,7 +175,7 @@ static lapse_result name_person(struct slice from, const struct claim *claim, st
     return principal_validate(slice_str(identity->subject), "the name in your token", error);
 }
 
-/* Sets the account's id. A missing claim must not merge many accounts into one. */
+/* Sets the account's ID. A missing claim is an error, because it would otherwise merge many accounts into one. */
 static lapse_result read_id(const struct issuer *issuer, const struct claims *claims, struct issuer_identity *identity,
                             struct lapse_error *error)
 {
@@ -205,7 +207,7 @@ static lapse_result identify_person(const struct issuer *issuer, const struct cl
                       "the token has no claim %.*s, which is the person's name; let the issuer send it, or name "
                       "another claim",
                       TEXT(person->name));
-    /* At issuers where people may enter any address, it counts only when it is verified. */
+    /* Some issuers let people enter any email address, so reject one that is marked as unverified. */
     if (slice_equal(person->name, slice_str("email")) && holds_text(claims, "email_verified", "false"))
         return DENY(error, "your issuer has not verified your mail address; confirm it there, then log in again");
     lapse_result result = name_person(person->name, &name, identity, error);
@@ -214,7 +216,7 @@ static lapse_result identify_person(const struct issuer *issuer, const struct cl
     return lapse_is_ok(result) && person->groups.len > 0 ? read_groups(person, claims, identity, error) : result;
 }
 
-/* ---- Workloads */
+/* --- Workloads ---------------------------------------------------------------------------------------------------- */
 
 static uint32_t len_before_claims(struct slice template)
 {
@@ -222,7 +224,8 @@ static uint32_t len_before_claims(struct slice template)
     return (uint32_t)(claim == NULL ? template.len : (size_t)(claim - template.data));
 }
 
-/* A claim that is missing, or is not one line that fits, is left out and never cut: rules that ask for it then refuse. */
+/* Stores a claim with the identity. A claim that is missing, too long or not a single line is omitted instead of
+ * truncated. Rules that require it then refuse the request. */
 static void keep_claim(struct slice name, const struct claims *claims, struct issuer_identity *identity)
 {
     struct claim claim;
@@ -264,17 +267,17 @@ static lapse_result identify_workload(const struct issuer *issuer, struct slice 
 lapse_result issuer_identify(const struct issuer *issuer, struct slice trust_domain, const struct claims *claims,
                              struct issuer_identity *identity, struct lapse_error *error)
 {
-    struct issuer_identity made;
-    memset(&made, 0, sizeof made);
-    copy_if_text(claims, "sub", made.sub, sizeof made.sub);
-    copy_if_text(claims, "acr", made.acr, sizeof made.acr);
-    made.auth_time_ms = auth_time_ms(claims);
-    if (made.sub[0] == '\0')
+    struct issuer_identity mapped;
+    memset(&mapped, 0, sizeof mapped);
+    copy_if_text(claims, "sub", mapped.sub, sizeof mapped.sub);
+    copy_if_text(claims, "acr", mapped.acr, sizeof mapped.acr);
+    mapped.auth_time_ms = auth_time_ms(claims);
+    if (mapped.sub[0] == '\0')
         return REFUSE(error,
                       "the token has no sub, or one that is not a line of text; its issuer is not an OpenID provider");
-    lapse_result result = issuer_names_people(issuer) ? identify_person(issuer, claims, &made, error)
-                                                      : identify_workload(issuer, trust_domain, claims, &made, error);
+    lapse_result result = issuer_names_people(issuer) ? identify_person(issuer, claims, &mapped, error)
+                                                      : identify_workload(issuer, trust_domain, claims, &mapped, error);
     if (lapse_is_ok(result))
-        *identity = made;
+        *identity = mapped;
     return result;
 }

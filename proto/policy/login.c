@@ -43,7 +43,7 @@ lapse_result kept_claims_validate(const struct slice *claims, uint32_t n, struct
     return result;
 }
 
-static lapse_result validate(const struct login *login, struct lapse_error *error)
+static lapse_result validate_login(const struct login *login, struct lapse_error *error)
 {
     lapse_result result = principal_validate(login->subject, "subject", error);
     if (lapse_is_ok(result) &&
@@ -87,7 +87,7 @@ lapse_result login_decode(struct slice bytes, bool stored, struct login *out, st
     if (!login_read(bytes, &login))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "login: a field is unknown, empty, out of order or too long; see lapse.v1");
-    lapse_result result = validate(&login, error);
+    lapse_result result = validate_login(&login, error);
     if (lapse_is_ok(result) && !(stored ? is_stored(&login) : is_new(&login)))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "login: name, times and revision contradict each other");
     if (lapse_is_ok(result))

@@ -13,54 +13,55 @@ struct names {
     name_visit visit;
     void *arg;
     struct lapse_error *error;
-    lapse_result result; /* the first that was not OK */
+    lapse_result result; /* The first error, or success. */
 };
 
-static void tell(struct names *names, struct slice *name, const char *field)
+static void visit_name(struct names *names, struct slice *name, const char *field)
 {
     if (name->len > 0 && lapse_is_ok(names->result))
         names->result = names->visit(names->arg, name, field, names->error);
 }
 
-static void tell_all(struct names *names, struct slice *items, uint32_t n, const char *field)
+static void visit_array(struct names *names, struct slice *items, uint32_t n, const char *field)
 {
     for (uint32_t i = 0; i < n; i++)
-        tell(names, &items[i], field);
+        visit_name(names, &items[i], field);
 }
 
-/* Visits names with a space between each, without replacing any. */
-static void tell_joined(struct names *names, struct slice joined, const char *field)
+/* Visits a list of names that are separated by spaces, without replacing any. */
+static void visit_joined(struct names *names, struct slice joined, const char *field)
 {
     struct slice one;
     while (scope_next(&joined, &one))
-        tell(names, &one, field);
+        visit_name(names, &one, field);
 }
 
-/* ---- Each kind: decode, visit, encode */
+/* --- Decoding, visiting and encoding each kind of object ---------------------------------------------------------- */
 
-static void tell_policy(struct names *names, struct policy *policy)
+static void visit_policy(struct names *names, struct policy *policy)
 {
-    tell(names, &policy->applied_by, "applied_by");
+    visit_name(names, &policy->applied_by, "applied_by");
     for (uint32_t i = 0; i < policy->n_rules; i++) {
         struct policy_rule *rule = &policy->rules[i];
-        tell_all(names, rule->requesters.items, rule->requesters.n, "requesters");
-        tell_all(names, rule->subjects.items, rule->subjects.n, "subjects");
-        tell_all(names, rule->delegates.items, rule->delegates.n, "delegation.to");
-        tell_all(names, rule->reviewers.items, rule->reviewers.n, "reviewers");
-        tell_all(names, rule->responsible.items, rule->responsible.n, "responsible");
+        visit_array(names, rule->requesters.items, rule->requesters.n, "requesters");
+        visit_array(names, rule->subjects.items, rule->subjects.n, "subjects");
+        visit_array(names, rule->delegates.items, rule->delegates.n, "delegation.to");
+        visit_array(names, rule->reviewers.items, rule->reviewers.n, "reviewers");
+        visit_array(names, rule->responsible.items, rule->responsible.n, "responsible");
         for (uint32_t s = 0; s < rule->n_steps; s++)
-            tell_all(names, rule->steps[s].approvers.items, rule->steps[s].approvers.n, "approvers");
+            visit_array(names, rule->steps[s].approvers.items, rule->steps[s].approvers.n, "approvers");
     }
 }
 
-/* A caller's object is validated once its names are canonical. */
+/* Visits a policy's names. It is not validated here, because a caller's object is validated after its names are
+ * canonical. */
 static lapse_result policy_names(struct names *names, struct slice value, struct buf *changed)
 {
     struct policy *policy;
     lapse_result result = policy_decode_draft(value, &policy, names->error);
     if (!lapse_is_ok(result))
         return result;
-    tell_policy(names, policy);
+    visit_policy(names, policy);
     result = names->result;
     if (lapse_is_ok(result) && changed != NULL)
         result = policy_encode(policy, changed);
@@ -75,8 +76,8 @@ static lapse_result lock_names(struct names *names, struct slice value, struct b
     if (!lapse_is_ok(result))
         return result;
     if (lock.kind == LOCK_SUBJECT)
-        tell(names, &lock.target, "target");
-    tell(names, &lock.locked_by, "locked_by");
+        visit_name(names, &lock.target, "target");
+    visit_name(names, &lock.locked_by, "locked_by");
     return lapse_is_ok(names->result) && changed != NULL ? lock_encode(&lock, changed) : names->result;
 }
 
@@ -88,9 +89,9 @@ static lapse_result eligibility_names(struct names *names, struct slice value, b
         if (!lapse_is_ok(result))
             return result;
     }
-    tell(names, &eligibility.member, "member");
-    tell(names, &eligibility.put_by, "put_by");
-    tell(names, &eligibility.certified_by, "certified_by");
+    visit_name(names, &eligibility.member, "member");
+    visit_name(names, &eligibility.put_by, "put_by");
+    visit_name(names, &eligibility.certified_by, "certified_by");
     return lapse_is_ok(names->result) && changed != NULL ? eligibility_encode(&eligibility, changed) : names->result;
 }
 
@@ -102,33 +103,33 @@ static lapse_result campaign_names(struct names *names, struct slice value, bool
         if (!lapse_is_ok(result))
             return result;
     }
-    tell_all(names, campaign.members, campaign.n_members, "members");
-    tell(names, &campaign.started_by, "started_by");
+    visit_array(names, campaign.members, campaign.n_members, "members");
+    visit_name(names, &campaign.started_by, "started_by");
     return lapse_is_ok(names->result) && changed != NULL ? campaign_encode(&campaign, changed) : names->result;
 }
 
-/* Only the store writes these. */
+/* Visits a review's names. Only the store writes reviews, so they always decode and are never re-encoded. */
 static lapse_result review_names(struct names *names, struct slice value)
 {
     struct review review;
     CHECK(review_decode(value, &review) == NULL);
-    tell(names, &review.subject, "subject");
-    tell(names, &review.requester, "requester");
-    tell(names, &review.responsible, "responsible");
-    tell_joined(names, review.approvers, "approvers");
-    tell_joined(names, review.reviewers, "reviewers");
+    visit_name(names, &review.subject, "subject");
+    visit_name(names, &review.requester, "requester");
+    visit_name(names, &review.responsible, "responsible");
+    visit_joined(names, review.approvers, "approvers");
+    visit_joined(names, review.reviewers, "reviewers");
     return names->result;
 }
 
-/* Only the store writes reviews. */
+/* Visits a stored login's names, without re-encoding it. */
 static lapse_result login_names(struct names *names, struct slice value)
 {
     struct login login;
     lapse_result result = login_decode(value, true, &login, names->error);
     if (!lapse_is_ok(result))
         return result;
-    tell(names, &login.subject, "subject");
-    tell(names, &login.responsible, "responsible");
+    visit_name(names, &login.subject, "subject");
+    visit_name(names, &login.responsible, "responsible");
     return names->result;
 }
 
@@ -138,9 +139,9 @@ static lapse_result account_names(struct names *names, struct slice value, bool 
     lapse_result result = account_decode(value, stored, &account, names->error);
     if (!lapse_is_ok(result))
         return result;
-    tell(names, &account.person, "person");
+    visit_name(names, &account.person, "person");
     if (account_is_certificate(&account))
-        tell(names, &account.id, "id");
+        visit_name(names, &account.id, "id");
     return lapse_is_ok(names->result) && changed != NULL ? account_encode(&account, changed) : names->result;
 }
 
@@ -164,23 +165,23 @@ lapse_result object_each_name(enum object_kind kind, struct slice value, bool st
     case OBJECT_LOGIN:
         return login_names(&names, value);
     case OBJECT_POINT_OWNER:
-        tell(&names, &value, "principal");
+        visit_name(&names, &value, "principal");
         return names.result;
     case OBJECT_ACCOUNT:
         return account_names(&names, value, stored, changed);
-    default: /* webhooks have no names */
+    default: /* No names are visited in the other kinds, such as webhooks. */
         return lapse_ok();
     }
 }
 
-/* ---- The one form */
+/* --- Canonical form ----------------------------------------------------------------------------------------------- */
 
 struct making {
     struct slice own;
     struct arena *arena;
 };
 
-static lapse_result make(void *arg, struct slice *name, const char *field, struct lapse_error *error)
+static lapse_result canonicalize_name(void *arg, struct slice *name, const char *field, struct lapse_error *error)
 {
     const struct making *making = arg;
     char room[LIMIT_PRINCIPAL];
@@ -195,33 +196,33 @@ lapse_result name_canonical(struct slice *name, const char *field, struct slice 
                             struct lapse_error *error)
 {
     struct making making = {own, arena};
-    return make(&making, name, field, error);
+    return canonicalize_name(&making, name, field, error);
 }
 
 lapse_result filter_canonical(struct store_filter *filter, struct slice own, struct arena *arena,
                               struct lapse_error *error)
 {
     struct making making = {own, arena};
-    struct names names = {.visit = make, .arg = &making, .error = error, .result = lapse_ok()};
-    tell(&names, &filter->subject, "subject");
-    tell(&names, &filter->requester, "requester");
-    tell(&names, &filter->approver, "approver");
-    tell(&names, &filter->person, "person");
-    tell(&names, &filter->responsible, "responsible");
-    tell(&names, &filter->binding, "binding");
+    struct names names = {.visit = canonicalize_name, .arg = &making, .error = error, .result = lapse_ok()};
+    visit_name(&names, &filter->subject, "subject");
+    visit_name(&names, &filter->requester, "requester");
+    visit_name(&names, &filter->approver, "approver");
+    visit_name(&names, &filter->person, "person");
+    visit_name(&names, &filter->responsible, "responsible");
+    visit_name(&names, &filter->binding, "binding");
     return names.result;
 }
 
 lapse_result policy_each_name(struct policy *policy, name_visit visit, void *arg, struct lapse_error *error)
 {
     struct names names = {.visit = visit, .arg = arg, .error = error, .result = lapse_ok()};
-    tell_policy(&names, policy);
+    visit_policy(&names, policy);
     return names.result;
 }
 
 lapse_result policy_canonical(struct policy *policy, struct slice own, struct arena *arena, struct lapse_error *error)
 {
-    return policy_each_name(policy, make, &(struct making){own, arena}, error);
+    return policy_each_name(policy, canonicalize_name, &(struct making){own, arena}, error);
 }
 
 static enum object_kind kind_of_value(enum command_type type)
@@ -242,29 +243,31 @@ static enum object_kind kind_of_value(enum command_type type)
     }
 }
 
-static lapse_result make_value(struct command *command, struct making *making, struct lapse_error *error)
+static lapse_result canonicalize_object(struct command *command, struct making *making, struct lapse_error *error)
 {
     enum object_kind kind = kind_of_value(command->type);
     struct buf changed;
     if (kind == 0 || command_get_object(command).len > LIMIT_OBJECT_BYTES)
-        return lapse_ok(); /* it is too long, which command_validate() reports */
+        /* The command has no object with names, or one that is too long, which command_validate() reports. */
+        return lapse_ok();
     buf_init(&changed, LIMIT_OBJECT_BYTES);
-    lapse_result result = object_each_name(kind, command_get_object(command), false, make, making, &changed, error);
+    lapse_result result =
+        object_each_name(kind, command_get_object(command), false, canonicalize_name, making, &changed, error);
     if (lapse_is_ok(result) && !slice_equal(buf_slice(&changed), command_get_object(command)))
         command_set_object(command, arena_copy(making->arena, buf_slice(&changed)));
     buf_free(&changed);
     return result;
 }
 
-/* A lock's name is "subject:NAME". */
-static lapse_result make_lock_name(struct command *command, struct making *making, struct lapse_error *error)
+/* Canonicalizes the principal in the name of a subject lock, which is "subject:NAME". */
+static lapse_result canonicalize_lock_name(struct command *command, struct making *making, struct lapse_error *error)
 {
     struct slice start = slice_str("subject:"), target = command->unlock.name;
     char name[LOCK_NAME_SIZE];
     if (!slice_starts_with(target, start))
         return lapse_ok();
     target = slice_of(target.data + start.len, target.len - start.len);
-    lapse_result result = make(making, &target, "name", error);
+    lapse_result result = canonicalize_name(making, &target, "name", error);
     if (lapse_is_ok(result) && target.len <= LIMIT_PRINCIPAL)
         command->unlock.name = arena_copy(making->arena, lock_name(LOCK_SUBJECT, target, name));
     return result;
@@ -286,18 +289,19 @@ lapse_result change_item_canonical(struct change_item *item, struct slice own, s
     return result;
 }
 
-/* The items' names are made with the domains that the set adds. What is malformed is left to command_validate(). */
-static lapse_result make_items(struct command *command, struct making *making, struct lapse_error *error)
+/* Canonicalizes the items of a change set, taking the domains that it adds into account. command_validate() reports a
+ * malformed set. */
+static lapse_result canonicalize_items(struct command *command, struct making *making, struct lapse_error *error)
 {
     struct change_set set = {0};
     struct change_item item;
-    struct buf own, items, made;
+    struct buf own, items, encoded;
     if (command->apply_changes.changes.len > LIMIT_CHANGE_BYTES ||
         !change_set_read(command->apply_changes.changes, &set))
         return lapse_ok();
     buf_init(&own, making->own.len + LIMIT_CHANGE_BYTES);
     buf_init(&items, LIMIT_MESSAGE_OUT);
-    buf_init(&made, LIMIT_MESSAGE_OUT);
+    buf_init(&encoded, LIMIT_MESSAGE_OUT);
     struct wire_writer writer = wire_writer(&items);
     lapse_result result = buf_append(&own, making->own.data, making->own.len);
     while (lapse_is_ok(result) && change_item_next(&set.items, &item)) {
@@ -309,11 +313,11 @@ static lapse_result make_items(struct command *command, struct making *making, s
         change_item_put(&writer, FIELD_CHANGE_SET_ITEMS, &item);
     }
     set.items = buf_slice(&items);
-    if (lapse_is_ok(result) && (writer.failed || !lapse_is_ok(change_set_encode(&set, &made))))
+    if (lapse_is_ok(result) && (writer.failed || !lapse_is_ok(change_set_encode(&set, &encoded))))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "changes: too long; send fewer items");
     if (lapse_is_ok(result))
-        command->apply_changes.changes = arena_copy(making->arena, buf_slice(&made));
-    buf_free(&made);
+        command->apply_changes.changes = arena_copy(making->arena, buf_slice(&encoded));
+    buf_free(&encoded);
     buf_free(&items);
     buf_free(&own);
     return result;
@@ -323,34 +327,34 @@ lapse_result command_canonical(struct command *command, struct slice own, struct
                                struct lapse_error *error)
 {
     struct making making = {own, arena};
-    struct names names = {.visit = make, .arg = &making, .error = error, .result = lapse_ok()};
+    struct names names = {.visit = canonicalize_name, .arg = &making, .error = error, .result = lapse_ok()};
     switch (command->type) {
     case COMMAND_REQUEST:
-        tell(&names, &command->request.terms.subject, "subject");
-        tell(&names, &command->request.terms.binding.spiffe_id, "binding.spiffe_id");
-        tell(&names, &command->request.terms.responsible, "responsible");
+        visit_name(&names, &command->request.terms.subject, "subject");
+        visit_name(&names, &command->request.terms.binding.spiffe_id, "binding.spiffe_id");
+        visit_name(&names, &command->request.terms.responsible, "responsible");
         break;
     case COMMAND_SET_ROLES:
-        tell(&names, &command->set_roles.member, "member");
+        visit_name(&names, &command->set_roles.member, "member");
         break;
     case COMMAND_SET_ROLE_EXPIRY:
-        tell(&names, &command->set_role_expiry.member, "member");
-        tell(&names, &command->set_role_expiry.owner, "owner");
+        visit_name(&names, &command->set_role_expiry.member, "member");
+        visit_name(&names, &command->set_role_expiry.owner, "owner");
         break;
     case COMMAND_OFFBOARD:
-        tell(&names, &command->offboard.subject, "subject");
+        visit_name(&names, &command->offboard.subject, "subject");
         break;
     case COMMAND_LOG_OUT:
-        tell(&names, &command->log_out.subject, "subject");
+        visit_name(&names, &command->log_out.subject, "subject");
         break;
     case COMMAND_REVOKE_MATCHING:
         return filter_canonical(&command->revoke_matching.filter, own, arena, error);
     case COMMAND_UNLOCK:
-        return make_lock_name(command, &making, error);
+        return canonicalize_lock_name(command, &making, error);
     case COMMAND_APPLY_CHANGES:
-        return make_items(command, &making, error);
+        return canonicalize_items(command, &making, error);
     default:
-        return make_value(command, &making, error);
+        return canonicalize_object(command, &making, error);
     }
     return names.result;
 }

@@ -1,5 +1,5 @@
-/* Patterns of principals: an exact name, or a prefix of names. Both sides are canonical (proto/grant/principal.h), so
- * comparing bytes suffices. */
+/* Matches patterns of principals, which are exact names or prefixes. Both sides are canonical
+ * (proto/grant/principal.h), so comparing bytes is sufficient. */
 #include "proto/policy/policy_internal.h"
 
 bool principal_matches(struct slice pattern, struct slice principal)

@@ -1,12 +1,13 @@
-/* Converts between lapse.v1.Policy and struct policy. Strict: a policy that was decoded and validated must encode to
- * the same bytes, so that one policy has one encoding. */
+/* Converts between lapse.v1.Policy and struct policy. A decoded policy must encode to the same bytes again, so each
+ * policy has exactly one encoding. */
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "proto/model.h"
 #include "proto/policy/policy_internal.h"
 
-/* A policy with all that it points to: its lists, and a copy of the bytes, into which its slices point. */
+/* A decoded policy and its memory. The arena holds its lists and a copy of the encoded bytes, into which its slices
+ * point. */
 struct decoded {
     struct policy policy;
     struct arena arena;
@@ -21,7 +22,7 @@ static bool is_canonical(const struct policy *policy, struct slice bytes)
     return same;
 }
 
-/* Counts them before allocating. */
+/* Counts the rules of an encoded policy, so that the limit is checked before memory is allocated. */
 static size_t count_rules(struct slice bytes)
 {
     struct wire_reader reader = wire_reader(bytes);

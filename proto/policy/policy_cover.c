@@ -1,10 +1,10 @@
-/* Finds rules that can never apply because others always do first.
+/* Finds shadowed rules, which can never apply because another rule always takes precedence.
  *
- * It errs on one side only: a rule that it reports can never apply; it may miss one that is hidden in some subtler
- * way. */
+ * The analysis is conservative. Every rule that it reports is shadowed, but it may miss rules that are shadowed in more
+ * subtle ways. */
 #include "proto/policy/policy_internal.h"
 
-/* Whether `outer` matches all principals that `inner` matches. */
+/* Returns true if `outer` matches all principals that `inner` matches. */
 static bool principal_pattern_covers(struct slice outer, struct slice inner)
 {
     if (slice_equal(outer, inner))
@@ -27,16 +27,16 @@ static bool covers_all(const struct policy_patterns *outer, const struct policy_
     return true;
 }
 
-static bool covers_who_and_what(const struct policy_rule *outer, const struct policy_rule *inner)
+static bool covers_request(const struct policy_rule *outer, const struct policy_rule *inner)
 {
-    /* No patterns match everything. */
+    /* An empty list of actions matches every action. */
     return covers_all(&outer->requesters, &inner->requesters, principal_pattern_covers) &&
            covers_all(&outer->resources, &inner->resources, resource_covers) &&
            (outer->actions.n == 0 ||
             (inner->actions.n > 0 && covers_all(&outer->actions, &inner->actions, slice_equal)));
 }
 
-/* Without subjects, a rule is for the requester itself. */
+/* Returns true if `deny` covers all subjects of `rule`. A rule without subjects applies to the requester itself. */
 static bool denies_subjects(const struct policy_rule *deny, const struct policy_rule *rule)
 {
     const struct policy_patterns *subjects = rule->subjects.n > 0 ? &rule->subjects : &rule->requesters;
@@ -44,7 +44,7 @@ static bool denies_subjects(const struct policy_rule *deny, const struct policy_
                                      covers_all(&deny->subjects, &rule->delegates, principal_pattern_covers));
 }
 
-static bool takes_subjects(const struct policy_rule *outer, const struct policy_rule *inner)
+static bool covers_subjects(const struct policy_rule *outer, const struct policy_rule *inner)
 {
     if (!covers_all(&outer->delegates, &inner->delegates, principal_pattern_covers))
         return false;
@@ -64,10 +64,11 @@ static int64_t longest_ms(const struct policy_rule *rule)
     return rule->max_duration_ms > 0 ? rule->max_duration_ms : LIMIT_DURATION_MS_MAX;
 }
 
-/* Whether every request that meets the requirements of `inner` meets those of `outer`. */
-static bool no_stricter(const struct policy_rule *outer, const struct policy_rule *inner)
+/* Returns true if every request that meets the requirements of `inner` also meets those of `outer`. */
+static bool is_no_stricter(const struct policy_rule *outer, const struct policy_rule *inner)
 {
-    /* A rule that lists responsible people takes requests that name one, which a rule without any doesn't. */
+    /* A rule that lists responsible people accepts requests that name one, whereas a rule without such a list does
+     * not. */
     return outer->responsible.n + inner->responsible.n == 0 &&
            (outer->claims.n == 0 || (covers_all(&outer->claims, &inner->claims, slice_equal) &&
                                      covers_all(&inner->claims, &outer->claims, slice_equal))) &&
@@ -79,20 +80,20 @@ static bool no_stricter(const struct policy_rule *outer, const struct policy_rul
            (outer->max_uses == 0 || (inner->max_uses > 0 && inner->max_uses <= outer->max_uses));
 }
 
-static bool hides(const struct policy_rule *other, bool before, const struct policy_rule *rule)
+static bool shadows_rule(const struct policy_rule *other, bool before, const struct policy_rule *rule)
 {
-    if (!covers_who_and_what(other, rule))
+    if (!covers_request(other, rule))
         return false;
     if (other->deny)
         return denies_subjects(other, rule) && (before || !rule->deny);
-    return before && !rule->deny && other->break_glass == rule->break_glass && takes_subjects(other, rule) &&
-           no_stricter(other, rule);
+    return before && !rule->deny && other->break_glass == rule->break_glass && covers_subjects(other, rule) &&
+           is_no_stricter(other, rule);
 }
 
 const struct policy_rule *policy_rule_hidden_by(const struct policy *policy, uint32_t i)
 {
     for (uint32_t other = 0; other < policy->n_rules; other++)
-        if (other != i && hides(&policy->rules[other], other < i, &policy->rules[i]))
+        if (other != i && shadows_rule(&policy->rules[other], other < i, &policy->rules[i]))
             return &policy->rules[other];
     return NULL;
 }

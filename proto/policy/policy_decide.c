@@ -1,18 +1,15 @@
-/* The decision: which rule allows a request.
+/* Determines which rule allows a request. Rules are evaluated in the order of priority, policy name and position:
+ * - A matching deny rule refuses the request.
+ * - Otherwise, the first matching rule whose requirements are met is selected. Its limits then determine whether the
+ *   request is allowed, needs manual approval, or is refused.
+ * - If no rule is selected, the first matching rule with an unmet requirement provides the error message.
  *
- *   each rule, by (priority, policy, place):
- *     a deny rule that matches ------------------> refused
- *     another that matches who and what
- *       and whose requirements are met ----------> the first of these is the one
- *       but not what it requires ----------------> the first of these explains the refusal
- *   then the limits of the one: within them, held, or refused
+ * Deny rules apply regardless of their position, and match more broadly than allow rules. An allow rule must cover the
+ * resource and list all actions, whereas one overlap and one action are sufficient to deny. Otherwise a broader request
+ * could bypass a rule that denies a narrower one.
  *
- * Deny rules are looked at wherever they stand. They match more widely than others: an allowed resource must be covered
- * by a pattern and all actions be listed, while one overlap and one action are enough to deny; otherwise a request for
- * more would get past what a request for less does not.
- *
- * A fallback rule gives way wherever an ordinary rule names the resource. Otherwise a request that fails the ordinary
- * rule would fall through to it. */
+ * A fallback rule does not apply to a resource that an ordinary rule overlaps. Otherwise a request that fails the
+ * ordinary rule would fall through to it. */
 #include "proto/policy/limits.h"
 #include "proto/policy/policy_internal.h"
 
@@ -32,12 +29,12 @@
 struct question {
     const struct policy *const *policies;
     uint32_t n_policies;
-    enum { NAMED_UNKNOWN, NAMED_NO, NAMED_YES } named; /* what is_named has found */
+    enum { NAMED_UNKNOWN, NAMED_NO, NAMED_YES } named; /* Cached result of is_named(). */
     const struct policy_request *request;
     const struct grant *terms;
     struct principal requester, subject;
-    bool for_itself; /* the subject is the requester */
-    bool for_role;   /* its grant would give power over Lapse itself */
+    bool for_itself; /* The subject is the requester. */
+    bool for_role;   /* The request is for an admin role. */
 };
 
 static struct question question_of(const struct policy *const *policies, uint32_t n,
@@ -58,9 +55,9 @@ static struct question question_of(const struct policy *const *policies, uint32_
     return question;
 }
 
-/* --- who and what ------------------------------------------------------------------------------------------------- */
+/* --- Matching principals, resources and actions ------------------------------------------------------------------- */
 
-/* For a grant that exists, groups that are uncertain allow, and deny nothing. */
+/* Returns true for an existing grant, for which uncertain groups match allow rules but not deny rules. */
 static bool is_lenient(const struct question *question)
 {
     return question->request->long_ago || question->request->granted;
@@ -91,8 +88,9 @@ static bool resource_in(const struct policy_patterns *resources, struct slice re
     return false;
 }
 
-/* Whether the patterns match; with `perhaps`, also whether they may match, as far as the groups are known. */
-static bool denies(const struct policy_rule *rule, const struct question *question, bool perhaps)
+/* Returns true if a deny rule matches. With `perhaps`, a possible match through uncertain or unknown groups is
+ * sufficient. */
+static bool is_denied_by(const struct policy_rule *rule, const struct question *question, bool perhaps)
 {
     const struct grant *terms = question->terms;
     const struct principal *subject = &question->subject;
@@ -105,8 +103,9 @@ static bool denies(const struct policy_rule *rule, const struct question *questi
            (rule->subjects.n == 0 || policy_principal_in(&rule->subjects, subject, subject_perhaps));
 }
 
-/* The subject may be the requester itself, somebody it may ask for, or somebody to whom it may pass on its access. */
-static bool is_for(const struct policy_rule *rule, const struct question *question)
+/* Returns true if the rule accepts the subject, which may be the requester itself, one of the rule's subjects, or a
+ * delegate. */
+static bool accepts_subject(const struct policy_rule *rule, const struct question *question)
 {
     bool perhaps = is_lenient(question);
     if (question->request->passes_on && policy_principal_in(&rule->delegates, &question->subject, perhaps))
@@ -115,7 +114,7 @@ static bool is_for(const struct policy_rule *rule, const struct question *questi
                                  : policy_principal_in(&rule->subjects, &question->subject, perhaps);
 }
 
-/* Whether an ordinary rule names the requested resource, or a part of it. Looks at the rules once for a request. */
+/* Returns true if an ordinary allow rule overlaps the requested resource. The rules are scanned once per request. */
 static bool is_named(struct question *question)
 {
     for (uint32_t p = 0; question->named == NAMED_UNKNOWN && p < question->n_policies; p++)
@@ -137,10 +136,10 @@ static bool matches(const struct policy_rule *rule, struct question *question)
            (!question->for_role || resource_in(&rule->resources, terms->resource, slice_equal)) &&
            (rule->actions.n == 0 || actions_in(&rule->actions, terms) == terms->n_actions) &&
            policy_principal_in(&rule->requesters, &question->requester, is_lenient(question)) &&
-           is_for(rule, question) && !(rule->fallback && is_named(question));
+           accepts_subject(rule, question) && !(rule->fallback && is_named(question));
 }
 
-/* --- requirements ------------------------------------------------------------------------------------------------- */
+/* --- Requirements ------------------------------------------------------------------------------------------------- */
 
 struct requirement {
     const struct policy *policy;
@@ -156,7 +155,7 @@ struct duration_text {
     char text[32];
 };
 
-/* "4h", "90m", "30s", "1500ms": the largest unit that divides it. */
+/* Formats a duration in the largest unit that divides it, such as "4h", "90m", "30s" or "1500ms". */
 static struct duration_text duration_text(int64_t ms)
 {
     static const struct {
@@ -171,8 +170,8 @@ static struct duration_text duration_text(int64_t ms)
     return out;
 }
 
-/* An extension prolongs an access, so the total duration counts. */
-static int64_t asked_ms(const struct policy_request *request)
+/* Returns the requested duration. For an extension, it is the total duration of the series. */
+static int64_t requested_duration_ms(const struct policy_request *request)
 {
     const struct grant *terms = request->terms;
     if (terms->access_started_ms > 0)
@@ -187,7 +186,7 @@ static lapse_result require_duration(const struct requirement *at, const struct 
     int64_t max_ms = at->rule->max_duration_ms;
     if (power_role_of(request->terms->resource) != 0)
         max_ms = max_ms == 0 ? LIMIT_ROLE_GRANT_MS_DEFAULT : min_i64(max_ms, LIMIT_ROLE_GRANT_MS_MAX);
-    if (max_ms == 0 || asked_ms(request) <= max_ms)
+    if (max_ms == 0 || requested_duration_ms(request) <= max_ms)
         return lapse_ok();
     if (request->terms->access_started_ms > 0)
         return UNMET(at, "at most %s from the beginning of the first grant to the end of its extensions; ask for less",
@@ -215,7 +214,8 @@ struct slice policy_own_spiffe_id(const struct policy_request *request)
     return has_one ? subject : (struct slice){0};
 }
 
-/* Another principal's certificate would let that one in as the subject. */
+/* Requires a binding to the subject's own SPIFFE ID. With another ID, that principal's certificate would give access as
+ * the subject. */
 static lapse_result require_own_spiffe_id(const struct requirement *at, const struct policy_request *request)
 {
     struct slice given = request->terms->binding.spiffe_id, subject = request->terms->subject;
@@ -266,7 +266,7 @@ static lapse_result require_login(const struct requirement *at, const struct pol
     return UNMET(at, "%s", error.message);
 }
 
-/* Whether the login has said one of the things that the rule accepts for the claim `name`, which ends in "=". */
+/* Returns true if the login has one of the values that the rule accepts for the claim `name`, which ends with "=". */
 static bool has_claim(const struct policy_patterns *accepted, struct slice name, const struct grant *terms)
 {
     for (uint32_t a = 0; a < accepted->n; a++)
@@ -308,8 +308,8 @@ void policy_propose_responsible(struct grant *terms, struct slice requester, str
         }
 }
 
-/* Whether the rule lists people, and the request is of a workload and has none of them. Groups count when it is made:
- * an existing grant isn't judged by them again. */
+/* Returns true if a request that involves a workload has none of the responsible people that the rule lists. Groups are
+ * checked only at the time of the request, not for an existing grant. */
 static bool lacks_responsible(const struct policy_rule *rule, const struct policy_request *request)
 {
     const struct grant *terms = request->terms;
@@ -384,14 +384,14 @@ static lapse_result require_all(const struct requirement *at, const struct polic
     return UNMET(at, "%s", "the requester needs an eligibility for the resource and the actions; ask an operator");
 }
 
-/* --- limits ------------------------------------------------------------------------------------------------------- */
+/* --- Limits ------------------------------------------------------------------------------------------------------- */
 
 #define PAST_LIMIT(at, format, ...)                                                                                    \
     lapse_fail((at)->error, LAPSE_RESOURCE_EXHAUSTED, NAME_FORMAT ": " format, NAME_ARGS((at)->policy, (at)->rule),    \
                __VA_ARGS__)
 
-/* The limits that can hold a request instead of refusing it. */
-static lapse_result check_pace(const struct requirement *at, const struct policy_usage *usage)
+/* Checks the limits that can send a request to manual approval instead of refusing it. */
+static lapse_result check_rate_limits(const struct requirement *at, const struct policy_usage *usage)
 {
     const struct policy_limits *limits = &at->rule->limits;
     if (limits->requests > 0 && (usage->overflow || usage->requests >= limits->requests))
@@ -419,7 +419,7 @@ static lapse_result check_limits(const struct requirement *at, const struct poli
     if (limits->concurrent > 0 && (usage.overflow || usage.concurrent >= limits->concurrent))
         return PAST_LIMIT(at, "at most %u grants and open requests at a time for one subject; end or withdraw one",
                           limits->concurrent);
-    lapse_result result = check_pace(at, &usage);
+    lapse_result result = check_rate_limits(at, &usage);
     if (lapse_is_ok(result) || !limits->hold)
         return result;
     *held = true;
@@ -428,9 +428,9 @@ static lapse_result check_limits(const struct requirement *at, const struct poli
     return lapse_ok();
 }
 
-/* --- the decision ------------------------------------------------------------------------------------------------- */
+/* --- Evaluation --------------------------------------------------------------------------------------------------- */
 
-/* The result of the rules so far. */
+/* The result of the rules that have been evaluated so far. */
 struct search {
     struct policy_decision allowed, unmet, denied;
 };
@@ -440,7 +440,7 @@ static bool may_allow(const struct policy *policy, const struct grant *terms)
     return terms->policy.len == 0 || slice_equal(terms->policy, policy->name);
 }
 
-/* True when no further rule can change the answer. */
+/* Evaluates the rules of one policy. Returns true if no further rule can change the result. */
 static bool search_policy(struct search *search, const struct policy *policy, struct question *question,
                           const struct policy_lookups *lookups)
 {
@@ -449,7 +449,7 @@ static bool search_policy(struct search *search, const struct policy *policy, st
         const struct policy_rule *rule = &policy->rules[i];
         const struct policy_decision here = {.policy = policy, .rule = rule};
         if (rule->deny) {
-            if (denies(rule, question, true)) {
+            if (is_denied_by(rule, question, true)) {
                 search->denied = here;
                 return true;
             }
@@ -468,7 +468,7 @@ static lapse_result refuse_denied(const struct policy_decision *denied, const st
                                   struct lapse_error *error)
 {
     struct slice why = denied->rule->description;
-    if (!denies(denied->rule, question, false))
+    if (!is_denied_by(denied->rule, question, false))
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
                           NAME_FORMAT " denies this to a group, and nobody knows whether %.*s is in it: have them log "
                                       "in first (lapse login)",
@@ -479,7 +479,8 @@ static lapse_result refuse_denied(const struct policy_decision *denied, const st
                       (const char *)why.data);
 }
 
-/* Where a fallback rule is all there is, nobody has thought about this resource yet. So the refusal says who can. */
+/* Appends advice on how an operator can allow more. It is used if only a fallback rule applies, which means that no
+ * policy covers the resource specifically. */
 static lapse_result add_how_to_widen(lapse_result result, const struct policy *policy, struct lapse_error *error)
 {
     if (error == NULL)
@@ -518,8 +519,8 @@ static lapse_result refuse_unmatched(struct question *question, struct lapse_err
     return result;
 }
 
-/* Nodes ask no more of a role grant than whose it is and whether it is active: so it has no terms that they would not
- * check. NULL, or what is wrong. */
+/* Validates a request for a role. Nodes check only the subject and state of a role grant, so it must have no other
+ * conditions, which they would not enforce. Returns NULL on success, or a static error message. */
 static const char *find_fault_for_role(const struct question *question)
 {
     const struct grant *terms = question->terms;
@@ -578,13 +579,13 @@ bool policy_allows_part(const struct policy *const *policies, uint32_t n, const 
         for (uint32_t r = 0; r < policies[p]->n_rules; r++) {
             const struct policy_rule *rule = &policies[p]->rules[r];
             const bool covers = resource_in(&rule->resources, terms->resource, resource_covers);
-            if (rule->deny && covers && denies(rule, &question, true))
+            if (rule->deny && covers && is_denied_by(rule, &question, true))
                 return false;
             is_all_named = is_all_named || (covers && !rule->deny && !rule->fallback);
             if (!rule->deny && !rule->break_glass &&
                 resource_in(&rule->resources, terms->resource, resource_overlaps) &&
                 (rule->actions.n == 0 || actions_in(&rule->actions, terms) == terms->n_actions) &&
-                policy_principal_in(&rule->requesters, &question.requester, false) && is_for(rule, &question))
+                policy_principal_in(&rule->requesters, &question.requester, false) && accepts_subject(rule, &question))
                 *(rule->fallback ? &by_fallback : &by_ordinary) = true;
         }
     return by_ordinary || (by_fallback && !is_all_named);
@@ -628,7 +629,7 @@ struct policy policy_for(const struct policy *policy, const struct principal *re
     return theirs;
 }
 
-/* Whether `joined` is these patterns, with a space between each. */
+/* Returns true if `joined` consists of exactly these patterns, separated by spaces. */
 static bool is_joined(struct slice joined, const struct policy_patterns *patterns)
 {
     struct slice pattern;
@@ -638,15 +639,16 @@ static bool is_joined(struct slice joined, const struct policy_patterns *pattern
     return joined.len == 0;
 }
 
-/* Otherwise a rule by which everybody may ask two approvers would keep what a group had got without any. */
-static bool asks_no_other_approvals(const struct policy *policy, const struct policy_rule *rule,
-                                    const struct grant *grant)
+/* Returns true if `rule` requires no approvals beyond those of the grant. Without this check, a rule that gives all
+ * users access with two approvals would keep a grant that a group obtained without any. */
+static bool needs_no_other_approvals(const struct policy *policy, const struct policy_rule *rule,
+                                     const struct grant *grant)
 {
     if (rule->automatic || (slice_equal(policy->name, grant->policy) && slice_equal(rule->name, grant->rule)))
         return true;
     if (grant->automatic || (grant->self_approval && !rule->self_approval))
         return false;
-    if (rule->n_steps == 0) /* any one approver */
+    if (rule->n_steps == 0) /* One approval by any approver is sufficient. */
         return true;
     bool same = rule->n_steps == grant->n_steps;
     for (uint32_t i = 0; same && i < rule->n_steps; i++)
@@ -663,10 +665,10 @@ bool policy_keeps(const struct policy *const *policies, uint32_t n, const struct
     for (uint32_t p = 0; p < n; p++)
         for (uint32_t r = 0; r < policies[p]->n_rules; r++) {
             const struct requirement at = {.policy = policies[p], .rule = &policies[p]->rules[r]};
-            if (at.rule->deny && denies(at.rule, &question, false))
+            if (at.rule->deny && is_denied_by(at.rule, &question, false))
                 return false;
             allowed = allowed || (!at.rule->deny && matches(at.rule, &question) &&
-                                  (!approvals || asks_no_other_approvals(at.policy, at.rule, request->terms)) &&
+                                  (!approvals || needs_no_other_approvals(at.policy, at.rule, request->terms)) &&
                                   lapse_is_ok(require_all(&at, request, lookups)));
         }
     return allowed;
@@ -674,7 +676,7 @@ bool policy_keeps(const struct policy *const *policies, uint32_t n, const struct
 
 bool policy_still_allows(const struct policy *policy, const struct grant *grant)
 {
-    /* The total duration is counted as when it was requested. */
+    /* Compute the total duration as at the time of the request. */
     const struct policy_request request = {.requester = grant->requester,
                                            .terms = grant,
                                            .now_ms = grant->requested_ms,

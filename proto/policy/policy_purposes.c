@@ -1,4 +1,4 @@
-/* Which resources serve one purpose, as the rules say. A task asks this after a refusal
+/* Determines whether resources serve the same purpose according to the rules. Tasks use this after a refusal
  * (docs/design/ai-agents.md#tasks). */
 #include "proto/policy/limits.h"
 #include "proto/policy/policy.h"
@@ -16,7 +16,8 @@ static bool has_purpose(const struct purposes *purposes, struct slice name)
     return false;
 }
 
-/* All that the resource, or a part of it, serves. False: that is not known. */
+/* Collects the purposes of all rules that overlap the resource. Returns false if the purposes are unknown, because no
+ * such rule covers the resource or there are too many. */
 static bool find_purposes(const struct policy *const *policies, uint32_t n, struct slice resource,
                           struct purposes *found)
 {

@@ -1,8 +1,8 @@
-/* Validates policies: form, limits, and contradictions.
+/* Validates the format, limits and consistency of policies.
  *
- * Each check names the member and its item, so that the author finds the place (struct policy_place). Rules are checked
- * one by one, then against one another (policy_cover.c). A rule that can never apply is refused, too, since its author
- * meant something else. */
+ * Each check records the field and item (struct policy_place), so that the author can locate the error. Rules are
+ * checked individually first, and then against each other (policy_cover.c). A rule that can never apply is also
+ * rejected, because it cannot be what its author intended. */
 #include "proto/policy/limits.h"
 #include "proto/policy/policy_internal.h"
 
@@ -10,7 +10,7 @@
 #include "proto/grant/identifiers.h"
 #include "proto/policy/power.h"
 
-/* The place that is being checked. */
+/* The location that is being checked. */
 struct site {
     struct policy_place place;
     const struct policy_rule *rule;
@@ -24,8 +24,8 @@ static struct lapse_error *error_at(struct site *site, const char *member, int i
     return site->error;
 }
 
-/* Puts the rule and the member before the message of a validator of identifiers. */
-static lapse_result explain(struct site *site, lapse_result result)
+/* Prefixes the error message of a failed check with the rule and the field. */
+static lapse_result prefix_error(struct site *site, lapse_result result)
 {
     struct lapse_error inner;
     if (lapse_is_ok(result) || site->error == NULL)
@@ -38,11 +38,11 @@ static lapse_result explain(struct site *site, lapse_result result)
 }
 
 #define REFUSE(site, member, item, ...)                                                                                \
-    explain(site, lapse_fail(error_at(site, member, item), LAPSE_INVALID_ARGUMENT, __VA_ARGS__))
+    prefix_error(site, lapse_fail(error_at(site, member, item), LAPSE_INVALID_ARGUMENT, __VA_ARGS__))
 
-/* --- lists of patterns -------------------------------------------------------------------------------------------- */
+/* --- Lists of patterns -------------------------------------------------------------------------------------------- */
 
-/* Whether a prefix ends within a trust domain: "spiffe://example.org" also begins the IDs of
+/* Returns true if a prefix ends within a trust domain. For example, "spiffe://example.org" also matches the IDs of
  * example.org.elsewhere.net. */
 static bool ends_in_domain(struct slice stem)
 {
@@ -106,7 +106,7 @@ static lapse_result check_patterns(struct site *site, const char *member, const 
         return REFUSE(site, member, -1, "%u patterns; the limit is %u: make two rules", patterns->n,
                       LIMIT_RULE_PATTERNS);
     for (uint32_t i = 0; i < patterns->n; i++) {
-        lapse_result result = explain(site, check(patterns->items[i], error_at(site, member, (int)i)));
+        lapse_result result = prefix_error(site, check(patterns->items[i], error_at(site, member, (int)i)));
         if (!lapse_is_ok(result))
             return result;
         if (listed_before(patterns, i))
@@ -116,7 +116,7 @@ static lapse_result check_patterns(struct site *site, const char *member, const 
     return lapse_ok();
 }
 
-/* Patterns that each grant keeps a copy of, with a space between each. */
+/* Validates a list of patterns that each grant stores as one string, separated by spaces. */
 static lapse_result check_joined(struct site *site, const char *member, const struct policy_patterns *patterns)
 {
     size_t len = 0;
@@ -129,7 +129,7 @@ static lapse_result check_joined(struct site *site, const char *member, const st
     return result;
 }
 
-/* --- numbers and texts -------------------------------------------------------------------------------------------- */
+/* --- Numbers and strings ------------------------------------------------------------------------------------------ */
 
 static lapse_result check_ms(struct site *site, const char *member, int64_t ms, int64_t max)
 {
@@ -145,14 +145,15 @@ static lapse_result check_count(struct site *site, const char *member, uint32_t 
     return REFUSE(site, member, -1, "must be at most %u", max);
 }
 
-/* Refuses a text rule that no text can meet: one length has to fit both the pattern and the field. */
+/* Validates a TextRule. It rejects a rule that no string can meet, because no length fits both the pattern and the
+ * field. */
 static lapse_result check_text(struct site *site, const char *member, const struct policy_text *text, uint32_t max)
 {
     uint32_t fewest = 0, most = UINT32_MAX;
     lapse_result result = check_count(site, member, text->min_length, max);
     if (!lapse_is_ok(result) || text->pattern.len == 0)
         return result;
-    result = explain(site, text_pattern_validate(text->pattern, error_at(site, member, -1)));
+    result = prefix_error(site, text_pattern_validate(text->pattern, error_at(site, member, -1)));
     if (!lapse_is_ok(result))
         return result;
     text_pattern_lengths(text->pattern, &fewest, &most);
@@ -165,9 +166,9 @@ static lapse_result check_text(struct site *site, const char *member, const stru
     return result;
 }
 
-/* --- approval ----------------------------------------------------------------------------------------------------- */
+/* --- Approvals ---------------------------------------------------------------------------------------------------- */
 
-/* Whether the pattern names one principal that no pattern before it has named. */
+/* Returns true if `pattern` is already among the first `n` entries of `persons`. */
 static bool named_before(struct slice pattern, const struct slice *persons, uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++)
@@ -184,7 +185,7 @@ static bool is_open(const struct policy_step *step)
     return step->approvers.n == 0;
 }
 
-/* The only principal who may request, if there is just one: it can't approve. */
+/* Returns the rule's only possible requester if that principal cannot approve, or an empty slice. */
 static struct slice only_requester(const struct policy_rule *rule)
 {
     const struct policy_patterns *requesters = &rule->requesters;
@@ -192,9 +193,9 @@ static struct slice only_requester(const struct policy_rule *rule)
     return one && !rule->self_approval ? requesters->items[0] : (struct slice){0};
 }
 
-/* Whether the steps of the set `chosen`, all of which list persons, have enough of them when each person approves a
- * grant once. */
-static bool enough_persons(const struct policy_rule *rule, uint32_t chosen)
+/* Returns true if the steps in the bit set `chosen` list enough people, given that each person can approve a grant
+ * once. All chosen steps must list individual people. */
+static bool has_enough_people(const struct policy_rule *rule, uint32_t chosen)
 {
     struct slice persons[LIMIT_STEPS * LIMIT_RULE_PATTERNS], requester = only_requester(rule);
     uint32_t n = 0, needed = 0;
@@ -211,14 +212,15 @@ static bool enough_persons(const struct policy_rule *rule, uint32_t chosen)
     return n >= needed;
 }
 
-/* Hall's condition over the steps that list persons: every subset of these steps must have enough persons. */
-static lapse_result check_persons(struct site *site, const struct policy_rule *rule)
+/* Checks Hall's condition for the steps that list individual people: every subset of these steps must have enough
+ * people. */
+static lapse_result check_people(struct site *site, const struct policy_rule *rule)
 {
     uint32_t open = 0;
     for (uint32_t s = 0; s < rule->n_steps; s++)
         open |= (uint32_t)is_open(&rule->steps[s]) << s;
     for (uint32_t chosen = 1; chosen < 1u << rule->n_steps; chosen++)
-        if ((chosen & open) == 0 && !enough_persons(rule, chosen))
+        if ((chosen & open) == 0 && !has_enough_people(rule, chosen))
             return REFUSE(site, "steps", 31 - __builtin_clz(chosen),
                           "asks for more approvers than it lists persons (one counts once, and never the requester "
                           "unless self_approval is set); list more");
@@ -241,7 +243,7 @@ static lapse_result check_steps(struct site *site, const struct policy_rule *rul
     }
     if (total > LIMIT_APPROVALS)
         return REFUSE(site, "steps", -1, "more than %d approvals, which is the limit; ask for fewer", LIMIT_APPROVALS);
-    return check_persons(site, rule);
+    return check_people(site, rule);
 }
 
 static lapse_result check_approval(struct site *site, const struct policy_rule *rule)
@@ -258,7 +260,7 @@ static lapse_result check_approval(struct site *site, const struct policy_rule *
     return result;
 }
 
-/* --- the rest of a rule ------------------------------------------------------------------------------------------- */
+/* --- Other fields of a rule --------------------------------------------------------------------------------------- */
 
 static lapse_result check_limits(struct site *site, const struct policy_limits *limits)
 {
@@ -308,8 +310,8 @@ static lapse_result check_break_glass(struct site *site, const struct policy_rul
     return lapse_is_ok(result) ? check_joined(site, "reviewers", &rule->reviewers) : result;
 }
 
-/* A deny rule has subjects, resources and actions only. Returns a member that must not be there, or NULL. */
-static const char *beyond_deny(const struct policy_rule *rule)
+/* Returns the name of a field that is set although a deny rule does not allow it, or NULL. */
+static const char *find_field_invalid_for_deny(const struct policy_rule *rule)
 {
     const struct policy_limits *limits = &rule->limits;
     const struct {
@@ -357,9 +359,9 @@ static const char *beyond_deny(const struct policy_rule *rule)
 
 static lapse_result check_scope(struct site *site, const struct policy_rule *rule)
 {
-    lapse_result result = explain(site, object_name_validate(rule->name, "name", error_at(site, "name", -1)));
+    lapse_result result = prefix_error(site, object_name_validate(rule->name, "name", error_at(site, "name", -1)));
     if (lapse_is_ok(result))
-        result = explain(
+        result = prefix_error(
             site, text_validate(rule->description, LIMIT_REASON, "description", error_at(site, "description", -1)));
     if (lapse_is_ok(result) && rule->requesters.n == 0)
         result = REFUSE(site, "requesters", -1, "missing; say whom the rule is for, \"*\" for everybody");
@@ -376,7 +378,7 @@ static lapse_result check_scope(struct site *site, const struct policy_rule *rul
     return result;
 }
 
-static lapse_result check_demands(struct site *site, const struct policy_rule *rule)
+static lapse_result check_requirements(struct site *site, const struct policy_rule *rule)
 {
     lapse_result result = check_ms(site, "max_duration_ms", rule->max_duration_ms, LIMIT_DURATION_MS_MAX);
     if (lapse_is_ok(result))
@@ -407,11 +409,11 @@ static lapse_result check_demands(struct site *site, const struct policy_rule *r
 static lapse_result check_rule(struct site *site, const struct policy_rule *rule)
 {
     lapse_result result = check_scope(site, rule);
-    const char *member = lapse_is_ok(result) && rule->deny ? beyond_deny(rule) : NULL;
+    const char *member = lapse_is_ok(result) && rule->deny ? find_field_invalid_for_deny(rule) : NULL;
     if (member != NULL)
         return REFUSE(site, member, -1, "contradicts deny, which refuses whatever it matches; leave one of them out");
     if (lapse_is_ok(result))
-        result = check_demands(site, rule);
+        result = check_requirements(site, rule);
     if (lapse_is_ok(result))
         result = check_approval(site, rule);
     if (lapse_is_ok(result))
@@ -419,11 +421,11 @@ static lapse_result check_rule(struct site *site, const struct policy_rule *rule
     if (lapse_is_ok(result))
         result = check_budget(site, rule);
     if (lapse_is_ok(result) && rule->purpose.len > 0)
-        result = explain(site, object_name_validate(rule->purpose, "purpose", error_at(site, "purpose", -1)));
+        result = prefix_error(site, object_name_validate(rule->purpose, "purpose", error_at(site, "purpose", -1)));
     return result;
 }
 
-/* --- the policy --------------------------------------------------------------------------------------------------- */
+/* --- The whole policy --------------------------------------------------------------------------------------------- */
 
 static lapse_result check_place(struct site *site, const struct policy *policy, uint32_t i)
 {
@@ -434,7 +436,8 @@ static lapse_result check_place(struct site *site, const struct policy *policy, 
     hider = policy_rule_hidden_by(policy, i);
     if (hider == NULL)
         return lapse_ok();
-    /* No pattern gives a role, so this rule would decide. But all feature levels must refuse the same policies. */
+    /* A pattern never grants a role, so this rule would in fact apply. It is still rejected, because all feature levels
+     * must reject the same policies. */
     for (uint32_t r = 0; r < rule->resources.n && !hider->deny; r++)
         if (power_role_of(rule->resources.items[r]) != 0)
             return REFUSE(site, "name", -1, "names a role: put it before rule %.*s, or in a policy of its own",
@@ -451,7 +454,8 @@ static lapse_result check_rules(struct site *site, const struct policy *policy)
         site->rule = &policy->rules[i];
         result = check_rule(site, site->rule);
     }
-    /* Only now are names unique, and only valid rules can hide one another. */
+    /* Compare the rules with each other only after all have been validated, because only valid rules can shadow one
+     * another. */
     for (uint32_t i = 0; lapse_is_ok(result) && i < policy->n_rules; i++) {
         site->place.rule = (int)i;
         site->rule = &policy->rules[i];
@@ -462,19 +466,21 @@ static lapse_result check_rules(struct site *site, const struct policy *policy)
 
 static lapse_result check_head(struct site *site, const struct policy *policy)
 {
-    lapse_result result = explain(site, object_name_validate(policy->name, "name", error_at(site, "name", -1)));
+    lapse_result result = prefix_error(site, object_name_validate(policy->name, "name", error_at(site, "name", -1)));
     if (lapse_is_ok(result))
-        result = explain(
+        result = prefix_error(
             site, text_validate(policy->description, LIMIT_REASON, "description", error_at(site, "description", -1)));
     if (lapse_is_ok(result))
-        result =
-            explain(site, printable_validate(policy->source, LIMIT_REASON, "source", error_at(site, "source", -1)));
+        result = prefix_error(site,
+                              printable_validate(policy->source, LIMIT_REASON, "source", error_at(site, "source", -1)));
     if (lapse_is_ok(result) && policy->applied_by.len > 0)
-        result = explain(site, principal_validate(policy->applied_by, "applied_by", error_at(site, "applied_by", -1)));
+        result =
+            prefix_error(site, principal_validate(policy->applied_by, "applied_by", error_at(site, "applied_by", -1)));
     if (lapse_is_ok(result))
         result = check_ms(site, "applied_ms", policy->applied_ms, LIMIT_TIME_MS_MAX);
     if (lapse_is_ok(result))
-        result = explain(site, text_validate(policy->removed, LIMIT_REASON, "removed", error_at(site, "removed", -1)));
+        result =
+            prefix_error(site, text_validate(policy->removed, LIMIT_REASON, "removed", error_at(site, "removed", -1)));
     if (lapse_is_ok(result) && policy->n_rules == 0)
         result = REFUSE(site, "rules", -1, "missing; a policy without rules allows nothing and refuses nothing");
     if (lapse_is_ok(result))

@@ -12,7 +12,7 @@ struct slice power_resource_of(uint32_t role)
 
 uint32_t power_role_of(struct slice resource)
 {
-    /* Each request and each event asks. */
+    /* This runs for every request and event, so reject other resources quickly. */
     if (resource.len < sizeof POWER_RESOURCES || memcmp(resource.data, POWER_RESOURCES, strlen(POWER_RESOURCES)) != 0)
         return 0;
     for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1)

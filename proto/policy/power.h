@@ -1,8 +1,8 @@
-/* Power over Lapse itself: the roles approver, operator and auditor (docs/design/governance.md#administrative-roles).
- * Pure.
+/* The admin roles, which are approver, operator and auditor (docs/design/governance.md#administrative-roles). Has no
+ * state.
  *
- * Somebody has such a role for hours by a *role grant*, an ordinary grant on a reserved resource; or for months by a
- * *standing* binding, which has a *term*: an owner and an end. */
+ * A principal obtains such a role in one of two ways. A role grant is an ordinary grant on a reserved resource, and
+ * lasts for hours. A standing binding lasts for months, and has an owner and an expiry. */
 #ifndef LAPSE_PROTO_POLICY_POWER_H
 #define LAPSE_PROTO_POLICY_POWER_H
 
@@ -10,19 +10,19 @@
 
 #define POWER_ROLES ((uint32_t)(ROLE_APPROVER | ROLE_OPERATOR | ROLE_AUDITOR))
 #define POWER_N_ROLES 3
-/* A role's resource is this and the role's name. */
+/* A role's resource is this prefix followed by the role's name. */
 #define POWER_RESOURCES "lapse/roles/"
-/* The one action of a role grant. */
+/* The only action of a role grant. */
 #define POWER_ACTION "use"
 
-/* The role that exactly this resource stands for; 0 for all others, and for all patterns. */
+/* Returns the role whose resource is exactly `resource`. Returns 0 for any other resource, and for all patterns. */
 uint32_t power_role_of(struct slice resource);
-/* The resource of one of POWER_ROLES. Static. */
+/* Returns the resource of one of POWER_ROLES as a static string. */
 struct slice power_resource_of(uint32_t role);
-/* Whether a path or pattern overlaps the resource of a role. */
+/* Returns true if a path or pattern overlaps the resource of a role. */
 bool power_overlaps(struct slice pattern);
 
-/* As lapse.v1.RoleExpiry; slices are borrowed. */
+/* lapse.v1.RoleExpiry documents the members. Slices are borrowed. */
 struct role_expiry {
     struct slice member;
     struct slice roles[POWER_N_ROLES];

@@ -4,7 +4,7 @@
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 
-static bool names_are_good(const struct review *review)
+static bool has_valid_names(const struct review *review)
 {
     struct slice rest = review->approvers, one;
     bool good =
@@ -16,7 +16,7 @@ static bool names_are_good(const struct review *review)
     return good;
 }
 
-static bool texts_are_good(const struct review *review)
+static bool has_valid_strings(const struct review *review)
 {
     return lapse_is_ok(resource_validate(review->resource, true, NULL)) &&
            lapse_is_ok(text_validate(review->justification, LIMIT_JUSTIFICATION, "justification", NULL)) &&
@@ -32,7 +32,7 @@ const char *review_decode(struct slice bytes, struct review *out)
     struct grant_id id;
     if (!review_read(bytes, &review))
         return "a review with a field that is unknown, empty, out of order or not valid";
-    if (!lapse_is_ok(grant_id_parse(review.name, &id)) || !names_are_good(&review) || !texts_are_good(&review))
+    if (!lapse_is_ok(grant_id_parse(review.name, &id)) || !has_valid_names(&review) || !has_valid_strings(&review))
         return "a review with a text that is not valid";
     if (review.opened_ms <= 0 || review.due_ms <= review.opened_ms)
         return "a review whose times contradict each other";

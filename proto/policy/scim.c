@@ -40,7 +40,8 @@ bool scim_client_has_token(const struct scim_client *sender, struct slice sha256
                                 (now_ms < sender->old_until_ms && slice_equal(sender->old_token_sha256, sha256)));
 }
 
-/* A name may have invisible characters: refusing it would also refuse the message that disables its owner. */
+/* Validates a single line. Invisible characters are allowed, because rejecting a name would also reject the request
+ * that disables its owner. */
 static lapse_result check_line(struct slice text, size_t max, const char *field, struct lapse_error *error)
 {
     if (text.len <= max && slice_is_text(text, false))
@@ -70,7 +71,7 @@ lapse_result scim_resource_decode(struct slice bytes, bool stored, struct scim_r
     return result;
 }
 
-/* --- names -------------------------------------------------------------------------------------------------------- */
+/* --- Names -------------------------------------------------------------------------------------------------------- */
 
 const char *scim_type_name(enum scim_type type)
 {

@@ -1,5 +1,5 @@
-/* The policy that a new cluster begins with (docs/design/governance.md#the-starter-policy). Its descriptions are what
- * an operator reads in `lapse policy show starter`. */
+/* The initial policy of a new cluster (docs/design/governance.md#the-starter-policy). Operators see its descriptions in
+ * `lapse policy show starter`. */
 #include "proto/policy/policy.h"
 
 #define TEXT(literal)                                                                                                  \

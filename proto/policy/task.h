@@ -1,13 +1,13 @@
-/* What a task is: grants that have one budget and end together (docs/design/ai-agents.md#tasks). Plain data; the codec
- * is generated (proto/model.ini). */
+/* A task is a set of grants that share a budget and terminate together (docs/design/ai-agents.md#tasks). The codec for
+ * these structs is generated (proto/model.ini). */
 #ifndef LAPSE_PROTO_POLICY_TASK_H
 #define LAPSE_PROTO_POLICY_TASK_H
 
 #include "proto/grant/grant.h"
 
-/* As lapse.v1.TaskBudget, TaskState, TaskRefusal and Task, where the members are explained; slices are borrowed. */
+/* lapse.v1.TaskBudget, TaskState, TaskRefusal and Task document the members. Slices are borrowed. */
 struct task_budget {
-    int64_t time_ms; /* 0: there is no budget */
+    int64_t time_ms; /* 0 if there is no budget. */
     uint32_t uses, helpers, requests;
     int64_t pause_ms;
 };

@@ -1,18 +1,21 @@
-/* Patterns of justifications and tickets: a small language of our own, matched in linear time on every node alike.
+/* Patterns for justifications and tickets. The language is a small subset of regular expressions, and is matched in
+ * linear time and identically on every node.
  *
- *   item  :=  character | "." | "[A-Z0-9_]" | "[^...]" | "\" special        any of them may be followed by
- *   times :=  "*" | "+" | "?" | "{3}" | "{2,5}"
+ *    item  :=  character | "." | "[A-Z0-9_]" | "[^...]" | "\" special        any of them may be followed by
+ *    times :=  "*" | "+" | "?" | "{3}" | "{2,5}"
  *
- * There are no groups and no alternatives, so a pattern is a chain of states, each one item, and a text is matched by
- * the set of the states in which it may be: x{2,4} is x x x? x?, x+ is x x*.
+ * There are no groups or alternatives, so a pattern compiles to a chain of states with one item each. For example,
+ * x{2,4} becomes x x x? x?, and x+ becomes x x*. The matcher tracks the set of positions in the chain that the input
+ * can have reached.
  *
- *   "AB?C*"    (0)--A-->(1)--B-->(2)--C--.
- *                        '-------->'  ^---'   a text matches if its last set holds the end of the chain
+ *    "AB?C*"    (0)--A-->(1)--B-->(2)--C--.
+ *                         '-------->'  ^---'   the input matches if the final set contains the end of the chain
  *
- * The set is bits, so that a step costs the same whatever the pattern is: who asks chooses the text, with each request.
+ * The set is a bit set, so the cost of a step does not depend on the pattern. This matters because the requester
+ * chooses the input of every request.
  *
- * A character is a whole one (UTF-8), newlines included. A text that isn't UTF-8 matches nothing but the empty pattern.
- */
+ * A character is a whole UTF-8 code point, and may be a newline. Input that is not valid UTF-8 matches only the empty
+ * pattern. */
 #include "proto/policy/limits.h"
 #include "proto/policy/policy_internal.h"
 
@@ -21,7 +24,7 @@
 enum state_kind { STATE_ONE, STATE_OPTIONAL, STATE_MANY };
 
 struct state {
-    uint8_t start, end; /* of its item in the pattern */
+    uint8_t start, end; /* Offsets of its item in the pattern. */
     uint8_t kind;
 };
 
@@ -39,9 +42,8 @@ static bool is_special(uint8_t c)
     return c != '\0' && strchr(specials, c) != NULL;
 }
 
-/* Reads the character at *at and moves behind it. Returns a number that no character has for bytes that are not
- * UTF-8. */
-static uint32_t take_character(struct slice text, size_t *at)
+/* Reads the character at `*at` and advances past it. For invalid UTF-8, returns a value that is not a code point. */
+static uint32_t read_character(struct slice text, size_t *at)
 {
     uint8_t first = text.data[(*at)++];
     uint32_t more = first >= 0xF0 ? 3 : first >= 0xE0 ? 2 : first >= 0xC0 ? 1 : 0;
@@ -53,15 +55,15 @@ static uint32_t take_character(struct slice text, size_t *at)
     return character;
 }
 
-/* Reads one end of a range in a class: a character, or an escaped one. */
-static uint32_t take_member(struct slice pattern, size_t *at)
+/* Reads one end of a range in a class, which may be an escaped character. */
+static uint32_t read_member(struct slice pattern, size_t *at)
 {
     if (pattern.data[*at] == '\\')
         (*at)++;
-    return take_character(pattern, at);
+    return read_character(pattern, at);
 }
 
-/* --- parsing ------------------------------------------------------------------------------------------------------ */
+/* --- Parsing ------------------------------------------------------------------------------------------------------ */
 
 static lapse_result parse_escape(struct slice pattern, size_t *at, struct lapse_error *error)
 {
@@ -85,7 +87,7 @@ static lapse_result parse_member(struct slice pattern, size_t *at, uint32_t *cha
     if (pattern.data[start] == '[')
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "pattern, character %zu: \"[\" in a class needs a backslash before it", start + 1);
-    *character = take_character(pattern, at);
+    *character = read_character(pattern, at);
     return lapse_ok();
 }
 
@@ -94,7 +96,7 @@ static bool begins_range(struct slice pattern, size_t at)
     return at + 1 < pattern.len && pattern.data[at] == '-' && pattern.data[at + 1] != ']';
 }
 
-/* Parses a class, from behind its "[" and "^" to behind its "]". */
+/* Parses a class. `*at` starts after the "[" and any "^", and ends after the "]". */
 static lapse_result parse_members(struct slice pattern, size_t *at, struct lapse_error *error)
 {
     size_t start = *at;
@@ -143,11 +145,11 @@ static lapse_result parse_item(struct slice pattern, size_t *at, struct lapse_er
             "pattern, character %zu: \"%c\" means nothing here (the whole text has to match; there are no "
             "groups and no alternatives); put a backslash before it to mean itself",
             *at + 1, c);
-    (void)take_character(pattern, at);
+    (void)read_character(pattern, at);
     return lapse_ok();
 }
 
-static bool take_number(struct slice pattern, size_t *at, uint32_t *number)
+static bool read_number(struct slice pattern, size_t *at, uint32_t *number)
 {
     size_t start = *at;
     for (*number = 0; *at < pattern.len && pattern.data[*at] >= '0' && pattern.data[*at] <= '9'; ++*at)
@@ -156,7 +158,7 @@ static bool take_number(struct slice pattern, size_t *at, uint32_t *number)
     return *at > start;
 }
 
-static bool take_byte(struct slice pattern, size_t *at, uint8_t wanted)
+static bool accept_byte(struct slice pattern, size_t *at, uint8_t wanted)
 {
     if (*at == pattern.len || pattern.data[*at] != wanted)
         return false;
@@ -164,25 +166,26 @@ static bool take_byte(struct slice pattern, size_t *at, uint8_t wanted)
     return true;
 }
 
-/* Reads how often the item occurs: at least `fewest` times, at most `most`, UINT32_MAX for any number. */
+/* Parses an optional quantifier. The item occurs between `*fewest` and `*most` times, where UINT32_MAX means
+ * unbounded. */
 static lapse_result parse_times(struct slice pattern, size_t *at, uint32_t *fewest, uint32_t *most,
                                 struct lapse_error *error)
 {
     size_t start = *at;
     *fewest = *most = 1;
-    if (take_byte(pattern, at, '*')) {
+    if (accept_byte(pattern, at, '*')) {
         *fewest = 0;
         *most = UINT32_MAX;
-    } else if (take_byte(pattern, at, '+')) {
+    } else if (accept_byte(pattern, at, '+')) {
         *most = UINT32_MAX;
-    } else if (take_byte(pattern, at, '?')) {
+    } else if (accept_byte(pattern, at, '?')) {
         *fewest = 0;
-    } else if (take_byte(pattern, at, '{')) {
-        bool good = take_number(pattern, at, fewest);
+    } else if (accept_byte(pattern, at, '{')) {
+        bool good = read_number(pattern, at, fewest);
         *most = *fewest;
-        if (good && take_byte(pattern, at, ','))
-            good = take_number(pattern, at, most);
-        if (!good || !take_byte(pattern, at, '}') || *most == 0 || *most < *fewest)
+        if (good && accept_byte(pattern, at, ','))
+            good = read_number(pattern, at, most);
+        if (!good || !accept_byte(pattern, at, '}') || *most == 0 || *most < *fewest)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                               "pattern, character %zu: write a repetition as {3} or {2,5}", start + 1);
     }
@@ -201,7 +204,7 @@ static bool add_states(struct chain *chain, struct state state, uint32_t fewest,
     return true;
 }
 
-static lapse_result parse(struct slice pattern, struct chain *chain, struct lapse_error *error)
+static lapse_result parse_pattern(struct slice pattern, struct chain *chain, struct lapse_error *error)
 {
     uint32_t fewest, most;
     chain->pattern = pattern;
@@ -230,12 +233,12 @@ lapse_result text_pattern_validate(struct slice pattern, struct lapse_error *err
                           LIMIT_TEXT_PATTERN);
     if (!slice_is_text(pattern, false))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "pattern is not one line of UTF-8 text");
-    return parse(pattern, &chain, error);
+    return parse_pattern(pattern, &chain, error);
 }
 
 static void chain_of(struct slice pattern, struct chain *chain)
 {
-    lapse_result result = parse(pattern, chain, NULL);
+    lapse_result result = parse_pattern(pattern, chain, NULL);
     CHECK(lapse_is_ok(result));
 }
 
@@ -250,24 +253,24 @@ void text_pattern_lengths(struct slice pattern, uint32_t *fewest, uint32_t *most
     }
 }
 
-/* --- matching ----------------------------------------------------------------------------------------------------- */
+/* --- Matching ----------------------------------------------------------------------------------------------------- */
 
 static bool class_holds(struct slice pattern, size_t at, uint32_t character)
 {
     bool negated = pattern.data[at] == '^', found = false;
     at += negated;
     while (!found && pattern.data[at] != ']') {
-        uint32_t low = take_member(pattern, &at), high = low;
+        uint32_t low = read_member(pattern, &at), high = low;
         if (begins_range(pattern, at)) {
             at++;
-            high = take_member(pattern, &at);
+            high = read_member(pattern, &at);
         }
         found = character >= low && character <= high;
     }
     return found != negated;
 }
 
-static bool item_takes(const struct chain *chain, const struct state *state, uint32_t character)
+static bool item_accepts(const struct chain *chain, const struct state *state, uint32_t character)
 {
     struct slice pattern = chain->pattern;
     size_t at = state->start;
@@ -275,34 +278,35 @@ static bool item_takes(const struct chain *chain, const struct state *state, uin
         return true;
     if (pattern.data[at] == '[')
         return class_holds(pattern, at + 1, character);
-    return take_member(pattern, &at) == character;
+    return read_member(pattern, &at) == character;
 }
 
-/* The set of places between states that the matcher may have reached, one bit for each; place n is the end. */
+/* A bit set of the positions between states that the matcher may have reached. Position n is the end of the chain. */
 #define PLACE_WORDS (LIMIT_TEXT_STATES / 64 + 1)
 
 struct places {
     uint64_t words[PLACE_WORDS];
 };
 
-/* Every ASCII character has a slot of its own. */
+/* Size of the cache of accepting states. Every ASCII character has its own slot. */
 #define MEMO_SLOTS 128u
 
-/* For each character of the text, the states that accept it are computed once; a step then takes a few words' work. */
+/* The state of the matcher. The states that accept a character are computed once and cached, so a step costs only a few
+ * word operations. */
 struct machine {
     const struct chain *chain;
     uint32_t n_words;
-    struct places many, skipped; /* STATE_MANY; those that may be left out */
-    uint32_t known[MEMO_SLOTS];  /* the character + 1 */
+    struct places many, skipped; /* The STATE_MANY states, and the states that may be skipped. */
+    uint32_t known[MEMO_SLOTS];  /* The cached character plus one; 0 if the slot is empty. */
     struct places takes[MEMO_SLOTS];
 };
 
-static void add(struct places *places, uint32_t i)
+static void add_position(struct places *places, uint32_t i)
 {
     places->words[i / 64] |= 1ULL << (i % 64);
 }
 
-static bool has(const struct places *places, uint32_t i)
+static bool has_position(const struct places *places, uint32_t i)
 {
     return (places->words[i / 64] >> (i % 64) & 1) != 0;
 }
@@ -315,14 +319,15 @@ static void machine_init(struct machine *machine, const struct chain *chain)
     machine->many = machine->skipped = (struct places){{0}};
     for (uint32_t i = 0; i < chain->n; i++) {
         if (chain->states[i].kind == STATE_MANY)
-            add(&machine->many, i);
+            add_position(&machine->many, i);
         if (chain->states[i].kind != STATE_ONE)
-            add(&machine->skipped, i);
+            add_position(&machine->skipped, i);
     }
 }
 
-/* The states of one item are neighbours and accept the same characters. */
-static const struct places *taking(struct machine *machine, uint32_t character)
+/* Returns the set of states that accept a character. The states of one item are adjacent and accept the same
+ * characters. */
+static const struct places *find_accepting_states(struct machine *machine, uint32_t character)
 {
     const struct chain *chain = machine->chain;
     struct places *takes = &machine->takes[character % MEMO_SLOTS];
@@ -332,18 +337,18 @@ static const struct places *taking(struct machine *machine, uint32_t character)
     *takes = (struct places){{0}};
     for (uint32_t i = 0; i < chain->n;) {
         const struct state *state = &chain->states[i];
-        bool taken = item_takes(chain, state, character);
+        bool taken = item_accepts(chain, state, character);
         for (; i < chain->n && chain->states[i].start == state->start; i++)
             if (taken)
-                add(takes, i);
+                add_position(takes, i);
     }
     return takes;
 }
 
-/* Adds the places that can be reached without a character. Optional states in a row are a run of ones. Adding a place
- * to it carries through to the place behind the run, and the bits that change on the way are the places that can be
- * reached. */
-static void skip(const struct machine *machine, struct places *places)
+/* Adds the positions that are reachable without consuming a character. Consecutive optional states form a run of ones.
+ * Adding a position's bit to the run carries through to the position after it, and the bits that change are the
+ * reachable positions. */
+static void skip_optional_states(const struct machine *machine, struct places *places)
 {
     uint64_t carry = 0;
     for (uint32_t w = 0; w < machine->n_words; w++) {
@@ -354,10 +359,10 @@ static void skip(const struct machine *machine, struct places *places)
     }
 }
 
-/* Computes the places after one character; false when there is none. */
-static bool step(struct machine *machine, struct places *places, uint32_t character)
+/* Advances the set of positions by one character. Returns false if the set becomes empty. */
+static bool consume_character(struct machine *machine, struct places *places, uint32_t character)
 {
-    const struct places *takes = taking(machine, character);
+    const struct places *takes = find_accepting_states(machine, character);
     uint64_t shifted = 0, any = 0;
     for (uint32_t w = 0; w < machine->n_words; w++) {
         uint64_t taken = places->words[w] & takes->words[w], many = machine->many.words[w];
@@ -366,7 +371,7 @@ static bool step(struct machine *machine, struct places *places, uint32_t charac
         shifted = moves >> 63;
         any |= places->words[w] | shifted;
     }
-    skip(machine, places);
+    skip_optional_states(machine, places);
     return any != 0;
 }
 
@@ -381,9 +386,9 @@ bool text_matches(struct slice pattern, struct slice text)
         return false;
     chain_of(pattern, &chain);
     machine_init(&machine, &chain);
-    skip(&machine, &places);
+    skip_optional_states(&machine, &places);
     for (size_t at = 0; at < text.len;)
-        if (!step(&machine, &places, take_character(text, &at)))
+        if (!consume_character(&machine, &places, read_character(text, &at)))
             return false;
-    return has(&places, chain.n);
+    return has_position(&places, chain.n);
 }
