@@ -1,6 +1,6 @@
 /* Calls of lapse.v1 as JSON over HTTP. Nodes and `lapse console` share this code.
  *
- *    POST /lapse.v1.Grants/Get   {"grant_id": ...}   -->   200 {"grant": ...}  |  404 {"code": "not_found", "message": ...}
+ *    POST /lapse.v1.Grants/Get {"grant_id": ...} --> 200 {"grant": ...}  |  404 {"code": "not_found", "message": ...}
  *
  * Unary calls follow the Connect protocol (https://connectrpc.com/docs/protocol), so Connect clients work. Server
  * streams are server-sent events (https://html.spec.whatwg.org/multipage/server-sent-events.html), which browsers and

@@ -1,7 +1,7 @@
 /* The uses that an enforcement point or node has counted but not yet reported, and when each grant's next report is
  * due. Performs no I/O, and is not thread-safe.
  *
- *    first use --> queue 0 (due now) --reported--> queue 1 (2 s) --> queue 2 (4 s) ... --> queue 10 (17 min) --> repeat,
+ *    first use --> queue 0 (due now) --reported--> queue 1 (2 s) --> queue 2 (4 s) ... --> queue 10 (17 min) --> again,
  *                     ^                                  |                                   or remove if unused
  *                     '------------ its grant ends ------'
  *
