@@ -1,6 +1,7 @@
-/* How long it took, in all guards of the process: for sessions to end, from when their guard knew that access is over to
- * when the application said that they are; and to confirm what the cluster had told, from the first event to when all is
- * enforced and the cluster was told so. */
+/* Latency histograms for all guards of the process:
+ * - guard_ending_times: from the moment the guard starts to terminate a session until the application closes it.
+ * - guard_confirming_times: from the first unconfirmed event until the guard has acknowledged all events as
+ *   enforced. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_ENDING_TIMES_H
 #define LAPSE_CLIENT_LIB_GUARD_ENDING_TIMES_H
 

@@ -1,12 +1,13 @@
-/* A guard's life, and the turn of its thread. See guard_internal.h.
+/* Opening and closing a guard, and the main loop of its thread. See guard_internal.h.
  *
- * Whatever happens, a message, a timer or a call from another thread, ends in look(), which always goes in one order:
+ * Every message, timer and call from another thread leads to run_iteration(), which always works in this order:
  *
- *   publish a view          checks that begin now decide from it; what the cache dropped is out of sight already
+ *   publish a view          new checks use it; grants removed from the cache are already invisible
  *   acknowledge `received`
- *   end sessions            on_terminate_session, for those whose grants ended, or are past their deadlines
+ *   terminate sessions      on_terminate_session, for sessions whose grants have ended or passed their deadlines
  *   acknowledge `enforced`  up to the oldest closing session, if the set of unverified sessions is committed
- *   say the rest, and sleep until something is due */
+ *   send the other messages, and sleep until the next due time
+ */
 #include <openssl/rand.h>
 #include <stdlib.h>
 
@@ -19,12 +20,12 @@
 #include "proto/grant/identifiers.h"
 
 #define USE_SHARE_DEFAULT 1
-#define SESSION_END_MS_DEFAULT 2000u
-#define LOOK_AGAIN_MS 60000 /* at deadlines that are far away */
-#define DEREGISTER_MS 1000  /* how long lapse_guard_close waits for the stream to end */
-#define LATE_US 100000      /* a turn that is later was kept from the processor */
-#define TIMER_SLACK_MS 2    /* rounding */
-#define LONG_LEASE_MS 5000  /* from here on a link may be silent for longer than usual */
+#define TERMINATE_TIMEOUT_MS_DEFAULT 2000u
+#define RECHECK_INTERVAL_MS 60000 /* Longest sleep before a distant deadline. */
+#define DEREGISTER_MS 1000        /* How long lapse_guard_close waits for the stream to close. */
+#define LATE_US 100000            /* An iteration that is later than this was starved of CPU. */
+#define TIMER_SLACK_MS 2          /* Allowance for rounding. */
+#define LONG_LEASE_MS 5000        /* Longer leases use a longer keepalive interval. */
 
 _Static_assert(LAPSE_GUARD_HEAD_MAX == LIMIT_SIGNED_HEAD, "what is told can be kept");
 
@@ -40,7 +41,7 @@ void guard_set_message(struct lapse_guard *guard, const char *message)
     pthread_mutex_unlock(&guard->lock);
 }
 
-/* ---- Publishing */
+/* --- Publishing --------------------------------------------------------------------------------------------------- */
 
 static void view_release(struct guard_garbage *garbage)
 {
@@ -64,8 +65,7 @@ static struct guard_view *view_new(const struct lapse_guard *guard)
     return view;
 }
 
-/* Lets checks that begin now decide from the guard's present state. They stop seeing entries that the cache has dropped
- * before the guard says anything more to the cluster. */
+/* Entries that were removed from the cache become invisible to checks before the guard sends its next message. */
 void guard_publish(struct lapse_guard *guard)
 {
     if (guard_state_phase(&guard->state, guard_now_us(guard)) == GUARD_DECIDING)
@@ -134,8 +134,8 @@ static bool is_missing(void *arg, struct grant_id grant)
     return guard_cache_get(guard->cache, grant) == NULL;
 }
 
-/* Whether the cache misses the session's grant, or one that the session has left. Either has ended unseen, perhaps
- * because it was revoked. */
+/* Returns true if the cache lacks the session's grant, or a grant to which the session is tied. The guard has missed
+ * that grant's final event, which may have been a revocation. */
 static bool is_without_grant(void *arg, const struct lapse_guard_session *session)
 {
     const struct session_tie *tie = SLIST_FIRST(&session->ties);
@@ -150,10 +150,10 @@ static bool is_locked(void *arg, const struct lapse_guard_session *session)
     return guard_lock_set_denies(guard->lock_set, &session->query);
 }
 
-/* Ends the sessions that a new lock denies. The caller holds the lock under which sessions begin, so none is missed.
- * Returns the old set, which the caller drops when the view is published. */
-static struct guard_lock_set *take_locks(struct lapse_guard *guard, uint64_t revision, uint64_t barrier,
-                                         const char *reason)
+/* Rebuilds the lock set, and terminates the sessions that it denies. The caller holds the mutex under which sessions
+ * start, so no session is missed. Returns the old set, which the caller retires after publishing the view. */
+static struct guard_lock_set *apply_locks(struct lapse_guard *guard, uint64_t revision, uint64_t barrier,
+                                          const char *reason)
 {
     const struct session_end end = {.reason = "LOCKED", .detail = reason, .revision = revision, .barrier = barrier};
     const struct session_time now = guard_session_time(guard);
@@ -173,13 +173,13 @@ static void drop_locks(struct lapse_guard *guard, struct guard_lock_set *old)
 void guard_publish_locks(struct lapse_guard *guard, const struct lapse_event *event)
 {
     pthread_mutex_lock(&guard->lock);
-    struct guard_lock_set *old = take_locks(guard, event->revision, event->barrier_id, event->lock.reason);
+    struct guard_lock_set *old = apply_locks(guard, event->revision, event->barrier_id, event->lock.reason);
     pthread_mutex_unlock(&guard->lock);
     guard_publish(guard);
     drop_locks(guard, old);
 }
 
-static void tell_gone(void *arg, struct grant_id id)
+static void report_removed_grant(void *arg, struct grant_id id)
 {
     const struct lapse_guard *guard = arg;
     char grant[GRANT_ID_TEXT_SIZE];
@@ -224,19 +224,19 @@ void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
     guard->staging = NULL;
     const struct session_time now = guard_session_time(guard);
     guard_sessions_end_those(&guard->sessions, is_without_grant, guard, &end, &now);
-    struct guard_lock_set *old_locks = take_locks(guard, missing_since, 0, "");
+    struct guard_lock_set *old_locks = apply_locks(guard, missing_since, 0, "");
     if (missing_since == 1)
         session_reports_repeat_starts(&guard->sessions);
-    guard_request_evidence(guard, true); /* an instance may have ended meanwhile */
+    guard_request_evidence(guard, true); /* Another instance may have terminated meanwhile. */
     for (use = TAILQ_FIRST(&guard->uses); use != NULL; use = TAILQ_NEXT(use, entry))
         use->ended = use->ended || is_missing(guard, use->grant);
     pthread_mutex_unlock(&guard->lock);
     guard_publish(guard);
     guard_drop_told(guard, old);
-    /* The cache is whole again: the application hears which grants are gone. */
+    /* The cache is complete again, so report the grants that have disappeared. */
     struct guard_former *former;
     while ((former = guard->former) != NULL) {
-        guard_cache_each_missing(former->cache, guard->cache, tell_gone, guard);
+        guard_cache_each_missing(former->cache, guard->cache, report_removed_grant, guard);
         guard_cache_retire(former->cache);
         guard->former = former->next;
         free(former);
@@ -244,7 +244,7 @@ void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
     drop_locks(guard, old_locks);
 }
 
-/* The sessions stay for now: the snapshot will tell which of them are still under a grant. */
+/* Sessions stay open until the next snapshot shows which of them still have a grant. */
 void guard_begin_anew(struct lapse_guard *guard, bool fenced)
 {
     struct guard_cache *old = guard->cache, *empty = guard_cache_new(guard->reaper, guard->settings.grants_max);
@@ -256,7 +256,7 @@ void guard_begin_anew(struct lapse_guard *guard, bool fenced)
     guard->locks = guard_locks_new();
     pthread_mutex_lock(&guard->lock);
     guard->cache = empty;
-    struct guard_lock_set *old_locks = take_locks(guard, 0, 0, "");
+    struct guard_lock_set *old_locks = apply_locks(guard, 0, 0, "");
     guard_uses_ended_all(guard);
     guard_sessions_reset(&guard->sessions);
     pthread_mutex_unlock(&guard->lock);
@@ -265,9 +265,9 @@ void guard_begin_anew(struct lapse_guard *guard, bool fenced)
     drop_locks(guard, old_locks);
 }
 
-/* ---- The turn */
+/* --- The main loop ------------------------------------------------------------------------------------------------ */
 
-static void announce(struct lapse_guard *guard, int64_t now_us)
+static void report_state(struct lapse_guard *guard, int64_t now_us)
 {
     enum lapse_guard_state state = guard_view_state(guard_view(guard), now_us);
     char message[LAPSE_ERROR_MESSAGE_SIZE];
@@ -281,7 +281,7 @@ static void announce(struct lapse_guard *guard, int64_t now_us)
         guard->callbacks.on_state(guard->arg, state, message);
 }
 
-static void call_sessions(struct lapse_guard *guard)
+static void run_session_callbacks(struct lapse_guard *guard)
 {
     struct lapse_guard_session *session;
     enum session_call what;
@@ -290,7 +290,7 @@ static void call_sessions(struct lapse_guard *guard)
         const struct lapse_guard_callbacks *callbacks = &guard->callbacks;
         char grant[GRANT_ID_TEXT_SIZE];
         bool ends = what == SESSION_TOOL_CALL_OUTCOME;
-        char *detail = ends ? mem_strdup(session->detail) : NULL; /* the callback may free the session */
+        char *detail = ends ? mem_strdup(session->detail) : NULL; /* The callback may free the session. */
         const struct lapse_guard_termination ending = {
             .grant = grant,
             .reason = ends ? session->reason : "EXPIRED",
@@ -333,9 +333,9 @@ void guard_end_overdue(struct lapse_guard *guard)
     guard_sessions_end_due(&guard->sessions, &now);
 }
 
-/* Ends sessions at their deadlines or without a lease, warns others, and reports those that have not ended in time. Returns when there is
- * something to do again. */
-static int64_t look_at_sessions(struct lapse_guard *guard)
+/* Terminates sessions after their deadline or the lease's expiry, queues warnings, and marks sessions whose termination
+ * has timed out. Returns when it must run again. */
+static int64_t check_sessions(struct lapse_guard *guard)
 {
     pthread_mutex_lock(&guard->lock);
     const struct session_time now = guard_session_time(guard);
@@ -347,8 +347,8 @@ static int64_t look_at_sessions(struct lapse_guard *guard)
     pthread_mutex_unlock(&guard->lock);
     if (due_ms == INT64_MAX)
         return overdue_us;
-    /* Our bound of cluster time runs ahead a little: 49 for 48. */
-    int64_t left_ms = due_ms - now.ms < LOOK_AGAIN_MS ? due_ms - now.ms : LOOK_AGAIN_MS;
+    /* The upper bound of cluster time advances 49 ms in 48 ms, so wake up slightly earlier. */
+    int64_t left_ms = due_ms - now.ms < RECHECK_INTERVAL_MS ? due_ms - now.ms : RECHECK_INTERVAL_MS;
     return min_i64(now.us + left_ms * 980, overdue_us);
 }
 
@@ -373,7 +373,7 @@ static void confirm_sessions(struct lapse_guard *guard)
 
 static void on_timer(uv_timer_t *timer);
 
-static void arm(struct lapse_guard *guard, int64_t due_us)
+static void arm_timer(struct lapse_guard *guard, int64_t due_us)
 {
     int64_t left_us = due_us - guard_now_us(guard);
     uint64_t ms = left_us <= 0 ? 0 : (uint64_t)(left_us + 999) / 1000;
@@ -383,31 +383,32 @@ static void arm(struct lapse_guard *guard, int64_t due_us)
         CHECK(uv_timer_start(&guard->timer, on_timer, ms, 0) == 0);
 }
 
-static void look(struct lapse_guard *guard)
+static void run_iteration(struct lapse_guard *guard)
 {
     int64_t now_us = guard_now_us(guard);
-    /* And a little more, to read what has come meanwhile. */
+    /* Extend the stream's timeout by this thread's delay, plus some time to read the messages that have arrived
+     * meanwhile. */
     if (now_us - LATE_US > guard->due_us)
         guard->stream.late_us += now_us - guard->due_us + LATE_US;
-    if (guard->state.time_us != 0) /* nodes' new certificates have begun, also if this machine's clock is slow */
+    if (guard->state.time_us != 0) /* Accept new node certificates even if this machine's clock is behind. */
         tls_set_latest(guard_state_time_ms(&guard->state, now_us));
     if (guard->changed_view)
         guard_publish(guard);
-    int64_t due_us = look_at_sessions(guard);
-    announce(guard, now_us);
+    int64_t due_us = check_sessions(guard);
+    report_state(guard, now_us);
     guard_state_receive(&guard->state);
     guard_speak_acks(guard, now_us);
-    call_sessions(guard);
+    run_session_callbacks(guard);
     confirm_sessions(guard);
     due_us = min_i64(due_us, guard->state.valid_until_us > now_us ? guard->state.valid_until_us : INT64_MAX);
     due_us = min_i64(due_us, guard_stream_doubt(guard, now_us));
     due_us = min_i64(due_us, guard_speak(guard, now_us));
     due_us = min_i64(due_us, guard_history_tell(guard, now_us));
-    /* The timer's clock stands still while the machine is suspended. */
+    /* The timer's clock stops while the machine is suspended, so also compare its remaining time. */
     int64_t armed_ms = (int64_t)uv_timer_get_due_in(&guard->timer);
     if (due_us != guard->due_us || !uv_is_active((uv_handle_t *)&guard->timer) ||
         armed_ms > (due_us - now_us) / 1000 + TIMER_SLACK_MS)
-        arm(guard, due_us);
+        arm_timer(guard, due_us);
     guard->due_us = max_i64(due_us, now_us);
 }
 
@@ -415,24 +416,25 @@ static void on_timer(uv_timer_t *timer)
 {
     struct lapse_guard *guard = timer->data;
     if (!guard->closing)
-        look(guard);
+        run_iteration(guard);
     else if (guard->stream.request != NULL && guard_now_us(guard) >= guard->close_by_us)
         guard_stream_leave(guard, "the guard is closed");
     else if (guard->stream.request != NULL)
-        arm(guard, guard->close_by_us);
+        arm_timer(guard, guard->close_by_us);
 }
 
-static void run_look(struct client_task *task)
+static void run_iteration_task(struct client_task *task)
 {
     struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, look_task);
     if (!guard->closing)
-        look(guard);
+        run_iteration(guard);
 }
 
-/* ---- Sessions that go on under another grant */
+/* --- Moving sessions to another grant ----------------------------------------------------------------------------- */
 
-/* Finds another grant in the cache that allows the session to go on, also while the cluster is not heard: a session
- * goes on under its own grant then, too. A token stands for one grant only. */
+/* Finds another cached grant under which the session can continue. This also works without contact with the cluster,
+ * because a session then continues under its own grant too. A session with a token never moves, because a token belongs
+ * to one grant. */
 static bool find_grant(void *arg, const struct grant_query *query, int64_t time_ms, struct session_grant *grant)
 {
     const struct lapse_guard *guard = arg;
@@ -446,7 +448,7 @@ static bool find_grant(void *arg, const struct grant_query *query, int64_t time_
     return true;
 }
 
-/* A session that goes on under a grant uses it, unless sessions here say nothing of use. */
+/* Counts a session's move as a use of its new grant, unless this point's usage data is incomplete. */
 static void on_moved(void *arg, struct grant_id grant, int64_t time_ms)
 {
     const struct lapse_guard *guard = arg;
@@ -454,7 +456,7 @@ static void on_moved(void *arg, struct grant_id grant, int64_t time_ms)
         guard_tally_add(guard->tally, grant, time_ms);
 }
 
-/* ---- Renewed certificates */
+/* --- Renewed certificates ----------------------------------------------------------------------------------------- */
 
 static void run_reload(struct client_task *task)
 {
@@ -477,7 +479,7 @@ lapse_result lapse_guard_reload(struct lapse_guard *guard, struct lapse_error *e
     return result;
 }
 
-/* ---- Opening */
+/* --- Opening ------------------------------------------------------------------------------------------------------ */
 
 static void run_start(struct client_task *task)
 {
@@ -486,15 +488,15 @@ static void run_start(struct client_task *task)
     guard->timer.data = guard;
     guard->client->on_move = guard_stream_on_move;
     guard->client->on_move_arg = guard;
-    /* Where there are many points their leases are long, and a node that returns needs longer to take them back. */
+    /* Large deployments use long leases, and a restarted node there needs longer to readmit its points. */
     link_survey_after(guard->client->link, 3 * guard->settings.lease_ms);
     client_wait(guard->client, &guard->pending);
-    look(guard);
+    run_iteration(guard);
 }
 
-/* What this kind of point needs, and for how long it may keep revocations waiting. */
-static lapse_result take_ends(struct guard_settings *settings, const struct lapse_guard_options *options,
-                              bool ends_sessions, struct lapse_error *error)
+/* Validates and copies the termination options, which also determine how long a revocation may wait for this point. */
+static lapse_result copy_termination_options(struct guard_settings *settings, const struct lapse_guard_options *options,
+                                             bool ends_sessions, struct lapse_error *error)
 {
     bool always = options->termination == LAPSE_TERMINATION_ALWAYS;
     settings->termination = options->termination;
@@ -506,7 +508,7 @@ static lapse_result take_ends(struct guard_settings *settings, const struct laps
                                                           : default_stale_ms;
     settings->max_work_ms = options->max_work_ms;
     settings->terminate_timeout_ms =
-        options->terminate_timeout_ms == 0 ? SESSION_END_MS_DEFAULT : options->terminate_timeout_ms;
+        options->terminate_timeout_ms == 0 ? TERMINATE_TIMEOUT_MS_DEFAULT : options->terminate_timeout_ms;
     settings->pause_ms = options->pause_ms;
     if ((unsigned)options->termination > LAPSE_TERMINATION_CANCEL_ONLY)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: %u is not a kind of enforcement point",
@@ -531,7 +533,7 @@ static lapse_result take_ends(struct guard_settings *settings, const struct laps
     return lapse_ok();
 }
 
-static lapse_result take_options(struct guard_settings *settings, const struct lapse_guard_options *options,
+static lapse_result copy_options(struct guard_settings *settings, const struct lapse_guard_options *options,
                                  bool ends_sessions, struct lapse_error *error)
 {
     const struct slice id = slice_str(options->id), address = slice_str(options->address);
@@ -545,7 +547,7 @@ static lapse_result take_options(struct guard_settings *settings, const struct l
     settings->grants_max = options->grants_max == 0 ? LIMIT_GUARD_GRANTS_DEFAULT : options->grants_max;
     settings->incomplete_usage = options->incomplete_usage || advisory.len > 0;
     settings->use_share = options->use_share == 0 ? USE_SHARE_DEFAULT : options->use_share;
-    lapse_result result = take_ends(settings, options, ends_sessions, error);
+    lapse_result result = copy_termination_options(settings, options, ends_sessions, error);
     if (lapse_is_ok(result))
         result = point_address_validate(address, error);
     if (lapse_is_ok(result))
@@ -566,7 +568,7 @@ static lapse_result take_options(struct guard_settings *settings, const struct l
     return result;
 }
 
-static lapse_result take_locations(struct guard_settings *settings, const struct lapse_guard_options *options,
+static lapse_result copy_locations(struct guard_settings *settings, const struct lapse_guard_options *options,
                                    struct lapse_error *error)
 {
     for (size_t i = 0; i < options->n_locations; i++) {
@@ -609,7 +611,7 @@ static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callb
     guard->tokens_us = guard_now_us(guard);
     guard->tokens = LIMIT_GUARD_MESSAGES_PER_SECOND / 10;
     guard->start_task.run = run_start;
-    guard->look_task.run = run_look;
+    guard->look_task.run = run_iteration_task;
     guard->reload_task.run = run_reload;
     guard->pending.ops = &guard_pending_ops;
     guard->pending.deadline_ms = INT64_MAX;
@@ -622,7 +624,7 @@ static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callb
     guard_batches_init(guard);
 }
 
-/* Its thread has ended, or never began. */
+/* Frees a guard whose thread has stopped or was never started. */
 static void guard_free(struct lapse_guard *guard)
 {
     guard_reaper_free(guard->reaper);
@@ -656,7 +658,7 @@ lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guar
     struct guard_settings settings = {0};
     struct guard_head head = {0};
     bool ends_sessions = callbacks != NULL && callbacks->on_terminate_session != NULL;
-    lapse_result result = take_options(&settings, options, ends_sessions, error);
+    lapse_result result = copy_options(&settings, options, ends_sessions, error);
     if (lapse_is_ok(result) && options->head.len > 0 &&
         !guard_head_read(slice_of(options->head.data, options->head.len), &head))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
@@ -664,7 +666,7 @@ lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guar
                             "whatever history the cluster has");
     buf_init(&settings.locations, LIMIT_LOCATIONS);
     if (lapse_is_ok(result))
-        result = take_locations(&settings, options, error);
+        result = copy_locations(&settings, options, error);
     if (!lapse_is_ok(result)) {
         buf_free(&settings.locations);
         return result;
@@ -680,7 +682,7 @@ lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guar
     guard_history_begin(guard, options->history, &head);
     result = guard_reaper_new(&guard->reaper, error);
     struct lapse_client_options client = options->client;
-    /* Its own pings come before: a long lease is there to cost little. */
+    /* Let the guard's pings precede the keepalives, because the purpose of a long lease is to reduce traffic. */
     if (client.keepalive_ms == 0 && settings.lease_ms > LONG_LEASE_MS)
         client.keepalive_ms = settings.lease_ms / 5 * 2;
     if (lapse_is_ok(result))
@@ -706,7 +708,7 @@ lapse_result lapse_guard_open(const struct lapse_guard_options *options, const s
     return guard_open_on(NULL, options, callbacks, arg, out, error);
 }
 
-/* ---- Closing */
+/* --- Closing ------------------------------------------------------------------------------------------------------ */
 
 static void on_timer_closed(uv_handle_t *handle)
 {
@@ -738,7 +740,7 @@ static void run_close(struct client_task *task)
     } else if (guard->stream.admitted && guard->stream.fault.code == LAPSE_OK) {
         guard_deregister(guard, leaves_work);
         guard->close_by_us = guard_now_us(guard) + DEREGISTER_MS * 1000LL;
-        arm(guard, guard->close_by_us);
+        arm_timer(guard, guard->close_by_us);
     } else {
         guard_stream_leave(guard, "the guard is closed");
     }

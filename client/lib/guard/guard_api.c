@@ -1,4 +1,4 @@
-/* What other threads ask a guard beside checks: waiting, sessions, how it stands. */
+/* The guard's API for other threads, apart from checks and uses: waiting, sessions and status. */
 #include <errno.h>
 
 #include "base/check.h"
@@ -19,7 +19,7 @@ lapse_result guard_may_call(const struct lapse_guard *guard, bool waits, struct 
     return lapse_ok();
 }
 
-/* ---- Waiting */
+/* --- Waiting ------------------------------------------------------------------------------------------------------ */
 
 static enum lapse_guard_state state_now(const struct lapse_guard *guard)
 {
@@ -45,7 +45,7 @@ lapse_result lapse_guard_wait_ready(struct lapse_guard *guard, uint32_t timeout_
         return result;
     const struct timespec until = clock_moment_after(timeout_ms);
     enum lapse_guard_state state;
-    int waited = 0; /* each change of the view ends it */
+    int waited = 0; /* Each new view signals `changed`. */
     pthread_mutex_lock(&guard->lock);
     while ((state = state_now(guard)) != LAPSE_GUARD_DECIDING && state != LAPSE_GUARD_FENCED && waited != ETIMEDOUT)
         waited = pthread_cond_timedwait(&guard->changed, &guard->lock, &until);
@@ -75,17 +75,17 @@ lapse_result lapse_guard_wait_revision(struct lapse_guard *guard, uint64_t revis
                       (unsigned long long)now, timeout_ms, (unsigned long long)revision);
 }
 
-/* ---- Sessions */
+/* --- Sessions ----------------------------------------------------------------------------------------------------- */
 
-static lapse_result begin(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
-                          struct grant_id named, struct lapse_guard_decision *decision,
-                          struct lapse_guard_session **out, struct lapse_error *error)
+static lapse_result start_session(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
+                                  struct grant_id named, struct lapse_guard_decision *decision,
+                                  struct lapse_guard_session **out, struct lapse_error *error)
 {
     struct guard_question question;
     struct lapse_guard_decision decided;
     struct lapse_guard_session *session = NULL;
-    /* Under the lock, with the cache and the locks of this moment, which may not be published yet: so no end comes in
-     * between, and none that is being taken is missed. */
+    /* The caller holds the lock. Use the current cache and locks, which may not be published yet, so that the session
+     * cannot miss a revocation that is being applied. */
     int64_t now_us = guard_now_us(guard);
     guard_read_begin();
     struct guard_view view = *guard_view(guard);
@@ -147,13 +147,14 @@ lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct l
         return result;
     pthread_mutex_lock(&guard->lock);
     int64_t due_ms = guard_sessions_due_ms(&guard->sessions);
-    result = begin(guard, options, grant, decision, session, error);
+    result = start_session(guard, options, grant, decision, session, error);
     bool sooner = guard_sessions_due_ms(&guard->sessions) < due_ms;
     pthread_mutex_unlock(&guard->lock);
     if (!lapse_is_ok(result))
         return result;
     guard_decided(guard, &options->query, decision);
-    /* Unrecorded ones come with every request, so the guard's thread is left alone. */
+    /* An application may start an unrecorded session for every request, so avoid waking the guard's thread for
+     * those. */
     if (*session != NULL && (sooner || !options->unrecorded || options->adopts))
         guard_wake(guard);
     return result;
@@ -164,7 +165,8 @@ void *lapse_guard_session_data(const struct lapse_guard_session *session)
     return session->data;
 }
 
-/* The guard's thread may not have seen yet that its time is over: then what it would do is done here. */
+/* If the session's time has expired before the guard's thread has noticed, this function starts the termination
+ * itself. */
 bool lapse_guard_session_is_valid(struct lapse_guard_session *session)
 {
     struct lapse_guard *guard = session->guard;
@@ -196,7 +198,8 @@ void lapse_guard_session_get_status(struct lapse_guard_session *session, struct 
     if (session->reason == NULL) {
         const int64_t left_ms =
             guard_sessions_last_deadline_ms(&guard->sessions, session) - guard_session_time(guard).ms;
-        status->left_ms = max_i64(left_ms - left_ms / 49, 0); /* Our bound of cluster time advances 49 ms in 48. */
+        /* The upper bound of cluster time advances 49 ms in 48 ms. */
+        status->left_ms = max_i64(left_ms - left_ms / 49, 0);
     }
     pthread_mutex_unlock(&guard->lock);
 }
@@ -206,22 +209,22 @@ void lapse_guard_session_close(struct lapse_guard_session *session, const struct
     struct lapse_guard *guard = session->guard;
     if (guard_is_forked(guard))
         return;
-    struct lapse_guard_session *twin = end == NULL ? NULL : end->companion;
+    struct lapse_guard_session *companion = end == NULL ? NULL : end->companion;
     pthread_mutex_lock(&guard->lock);
-    while (guard->calling != NULL && (guard->calling == session || guard->calling == twin) &&
+    while (guard->calling != NULL && (guard->calling == session || guard->calling == companion) &&
            !client_is_own_thread(guard->client))
         CHECK(pthread_cond_wait(&guard->changed, &guard->lock) == 0);
     const struct session_time now = guard_session_time(guard);
     if (session->phase != SESSION_OPEN)
         histogram_add(&guard_ending_times, now.us - session->ending_us);
-    bool is_told = !session->unrecorded || session->phase != SESSION_OPEN || twin != NULL;
-    if (twin != NULL) {
-        session->barrier = twin->barrier = session->barrier != 0 ? session->barrier : twin->barrier;
-        guard_sessions_remove(&guard->sessions, twin, end, now.ms);
+    bool must_wake = !session->unrecorded || session->phase != SESSION_OPEN || companion != NULL;
+    if (companion != NULL) {
+        session->barrier = companion->barrier = session->barrier != 0 ? session->barrier : companion->barrier;
+        guard_sessions_remove(&guard->sessions, companion, end, now.ms);
     }
     guard_sessions_remove(&guard->sessions, session, end, now.ms);
     pthread_mutex_unlock(&guard->lock);
-    if (is_told)
+    if (must_wake)
         guard_wake(guard);
 }
 
@@ -259,7 +262,7 @@ void lapse_guard_record_use(struct lapse_guard *guard, const char *grant)
         guard_tally_add(guard->tally, id, time_ms);
 }
 
-/* ---- How it stands */
+/* --- Status ------------------------------------------------------------------------------------------------------- */
 
 void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status *status)
 {
@@ -285,7 +288,7 @@ void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status
         return;
     }
     pthread_mutex_lock(&guard->lock);
-    /* Grants that found no place are denied: that has to be said before anything else. */
+    /* Grants that did not fit into the cache are denied. This message takes precedence over all others. */
     uint64_t refused = guard_cache_refused(guard->cache);
     if (refused > 0)
         (void)snprintf(message, LAPSE_ERROR_MESSAGE_SIZE,

@@ -1,11 +1,11 @@
-/* Batches of use: when a guard makes one, and what becomes of it. On the guard's thread, behind all that is urgent.
+/* Creates batches of uses and handles their results. It runs on the guard's thread, after all urgent work.
  *
- *   IDLE --something is due, or it has been quiet for long--> COLLECTING --> a batch --sent--> answered --> IDLE
- *                                                                              ^-- refused, or a new stream --'
+ *   IDLE --uses are due, or the idle interval has passed--> COLLECTING --> batch --sent--> result --> IDLE
+ *                                                                            ^-- rejected, or a new stream --'
  *
- * One batch is under way at a time, and is sent again with the same number until it is answered. So it is counted once.
- * When the instance is over, nobody can say any more whether its batch was counted: it is dropped, and the cluster knows
- * that this instance's record has a gap. */
+ * One batch is in flight at a time. It is retried with the same sequence number, so it is counted once. When the
+ * instance terminates, the guard can no longer find out whether the batch was counted. It drops the batch, and the
+ * cluster knows that this instance's usage record has a gap. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -14,11 +14,12 @@
 #include "client/limits.h"
 #include "proto/model.h"
 
-#define POLL_US 5000 /* for the reaper's thread */
-#define AGAIN_US_MIN 50000
-#define AGAIN_US_MAX 60000000
+#define POLL_US 5000 /* Interval for polling the reaper's thread. */
+#define RETRY_US_MIN 50000
+#define RETRY_US_MAX 60000000
 
-/* Up to a quarter early, so that points that began together don't report together. */
+/* Returns when an empty batch is due. The jitter of up to a quarter spreads the reports of points that started
+ * together. */
 static int64_t quiet_until_us(const struct lapse_guard *guard, int64_t now_us)
 {
     return now_us + LIMIT_USE_QUIET_MS * (1000LL - guard->instance[0]);
@@ -39,19 +40,19 @@ void guard_batches_drop(struct lapse_guard *guard)
     guard->stream.has_batch = false;
 }
 
-/* Cluster time that has surely come, or nearly so; 0: it isn't known. */
+/* Returns the estimated cluster time without the allowance for pauses, or 0 if it is unknown. */
 static int64_t time_ms(const struct lapse_guard *guard, int64_t now_us)
 {
     int64_t bound_ms = guard_state_time_ms(&guard->state, now_us);
     return bound_ms == INT64_MAX ? 0 : bound_ms - guard->settings.pause_ms;
 }
 
-/* Returns when to go on; 0: a batch is made. */
-static int64_t make_batch(struct lapse_guard *guard, int64_t now_us)
+/* Advances the creation of a batch. Returns 0 if a batch is ready, and otherwise when to continue. */
+static int64_t build_batch(struct lapse_guard *guard, int64_t now_us)
 {
     struct guard_batches *batches = &guard->batches;
     const int64_t now_ms = batches->is_closing ? INT64_MAX : now_us / 1000;
-    const bool has_to_speak = batches->is_closing || (now_us >= batches->quiet_us && !guard->settings.incomplete_usage);
+    const bool must_send = batches->is_closing || (now_us >= batches->quiet_us && !guard->settings.incomplete_usage);
     if (atomic_load(&guard->tally->is_collecting))
         return now_us + POLL_US;
     if (!batches->is_collected) {
@@ -59,8 +60,8 @@ static int64_t make_batch(struct lapse_guard *guard, int64_t now_us)
             return batches->was_busy ? batches->round_us : INT64_MAX;
         batches->was_busy = guard_tally_has_work(guard->tally, now_ms);
         batches->round_us = now_us + LIMIT_USE_PAUSE_MS_MIN * 1000LL / (batches->was_busy ? 1 : 4);
-        if (!batches->was_busy && !has_to_speak)
-            return INT64_MAX; /* the next ping looks again */
+        if (!batches->was_busy && !must_send)
+            return INT64_MAX; /* The next ping triggers another check. */
         guard_tally_collect(guard->tally, guard->reaper, time_ms(guard, now_us));
         batches->is_collected = true;
         return now_us + POLL_US;
@@ -69,10 +70,10 @@ static int64_t make_batch(struct lapse_guard *guard, int64_t now_us)
     struct buf uses;
     bool more = true;
     buf_init(&uses, LIMIT_OBJECT_BYTES);
-    bool speaks =
-        guard_tally_take(guard->tally, now_ms, &uses, &batch, &more) && (uses.len > 0 || (has_to_speak && !more));
+    bool has_batch_to_send =
+        guard_tally_take(guard->tally, now_ms, &uses, &batch, &more) && (uses.len > 0 || (must_send && !more));
     batches->is_collected = more && (batches->is_closing || now_us < batches->round_us);
-    if (speaks) {
+    if (has_batch_to_send) {
         struct wire_writer writer = wire_writer(&batches->bytes);
         batches->is_last = batches->is_closing && !more;
         batches->sequence++;
@@ -85,7 +86,7 @@ static int64_t make_batch(struct lapse_guard *guard, int64_t now_us)
         CHECK(!writer.failed);
     }
     buf_free(&uses);
-    return speaks ? 0 : more ? now_us + POLL_US : batches->round_us;
+    return has_batch_to_send ? 0 : more ? now_us + POLL_US : batches->round_us;
 }
 
 int64_t guard_batches_next(struct lapse_guard *guard, int64_t now_us)
@@ -93,10 +94,10 @@ int64_t guard_batches_next(struct lapse_guard *guard, int64_t now_us)
     struct guard_batches *batches = &guard->batches;
     if (guard->stream.has_batch || batches->is_over)
         return INT64_MAX;
-    return batches->bytes.len > 0 ? batches->again_us : make_batch(guard, now_us);
+    return batches->bytes.len > 0 ? batches->again_us : build_batch(guard, now_us);
 }
 
-static void finish(struct lapse_guard *guard)
+static void finish_batches(struct lapse_guard *guard)
 {
     pthread_mutex_lock(&guard->lock);
     guard->batches.is_over = true;
@@ -112,20 +113,20 @@ bool guard_batches_result(struct lapse_guard *guard, const struct guard_write_re
     if (!guard->stream.has_batch || strcmp(id, result->request_id) != 0)
         return false;
     const enum lapse_code code = (enum lapse_code)result->code;
-    const bool is_hopeless = code == LAPSE_PERMISSION_DENIED || code == LAPSE_INVALID_ARGUMENT;
+    const bool is_permanent = code == LAPSE_PERMISSION_DENIED || code == LAPSE_INVALID_ARGUMENT;
     guard->stream.has_batch = false;
-    if (is_hopeless)
+    if (is_permanent)
         batches->lost_ms = guard_session_time(guard).ms;
-    if (code == LAPSE_OK || is_hopeless) {
+    if (code == LAPSE_OK || is_permanent) {
         guard_batches_drop(guard);
-    } else { /* no leader, or too much use */
-        int64_t longest_us = batches->is_closing ? AGAIN_US_MIN : AGAIN_US_MAX;
-        batches->pause_us = min_i64(max_i64(2 * batches->pause_us, AGAIN_US_MIN), longest_us);
+    } else { /* There is no leader, or too many uses are being reported. */
+        int64_t longest_us = batches->is_closing ? RETRY_US_MIN : RETRY_US_MAX;
+        batches->pause_us = min_i64(max_i64(2 * batches->pause_us, RETRY_US_MIN), longest_us);
         batches->again_us = guard_now_us(guard) + batches->pause_us;
     }
     bool may_pass = code == LAPSE_RESOURCE_EXHAUSTED || client_is_transient(code);
     if (batches->is_closing && (code == LAPSE_OK ? batches->is_last : !may_pass))
-        finish(guard);
+        finish_batches(guard);
     return true;
 }
 
@@ -138,9 +139,9 @@ static void run_last(struct client_task *task)
     batches->is_closing = true;
     batches->is_collected = false;
     batches->round_us = batches->again_us = 0;
-    /* Between two streams it is worth waiting for the next one only if there is use to report. */
+    /* Without a stream, wait for the next one only if there are uses to report. */
     if (!guard->stream.admitted && (!has_uses || guard->state.fenced || guard->failed))
-        finish(guard);
+        finish_batches(guard);
     guard_wake(guard);
 }
 

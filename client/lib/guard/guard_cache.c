@@ -1,10 +1,10 @@
-/* Writing the cache: records, families, and what of them is in sight. See guard_cache.h.
+/* The writer of the cache: records, the tree of derived grants, and their visibility. See guard_cache.h.
  *
- *   a record:   NAMED (as somebody's parent) --its grant comes--> KNOWN --its parent is in sight--> in sight
+ *   a record:   placeholder (for a parent) --its grant arrives--> known --its parent is visible--> visible
  *
- * Growing the table while it is read: a new one is chained through the entries' other links and put in place of the
- * old; checks that are still in the old one follow links that nobody changes any more. Before those links are used
- * again, by the next growth, such checks have ended (a grace period). */
+ * The table grows while checks read it. The writer builds a new table with the entries' second links, and then replaces
+ * the old table. Checks in the old table follow links that no longer change. The next growth waits for a grace period
+ * before it reuses those links. */
 #include <stdlib.h>
 
 #include <openssl/rand.h>
@@ -19,14 +19,14 @@
 struct guard_record {
     struct guard_record *next_by_id;
     struct guard_record *parent, *first_child, *next_sibling, *prev_sibling;
-    struct guard_record *next_work; /* in a list of this file's loops */
-    struct guard_entry *entry;      /* NULL: only named */
-    struct guard_entry *by_token;   /* NULL: it has no token */
+    struct guard_record *next_work; /* Link for the temporary work lists in this file. */
+    struct guard_entry *entry;      /* NULL in a placeholder. */
+    struct guard_entry *by_token;   /* NULL if the grant has no token. */
     struct grant_id id;
     bool in_sight;
 };
 
-/* ---- The table */
+/* --- The table ---------------------------------------------------------------------------------------------------- */
 
 static struct guard_table *table_new(uint64_t n_buckets, uint32_t links)
 {
@@ -62,7 +62,7 @@ static void chain_in(struct guard_table *table, struct guard_entry *entry)
     atomic_store_explicit(&bucket->filter, filter | guard_filter_bit(back->hash), memory_order_release);
 }
 
-/* Takes an entry out of its bucket. Its own link stays, for checks that are reading it just now. */
+/* Removes an entry from its bucket. The entry keeps its own link, for checks that are reading it. */
 static void chain_out(struct guard_table *table, struct guard_entry *entry)
 {
     const uint32_t k = table->links;
@@ -76,7 +76,7 @@ static void chain_out(struct guard_table *table, struct guard_entry *entry)
         atomic_store_explicit(&bucket->filter, 0, memory_order_relaxed);
 }
 
-/* A grant's entries come and go together. */
+/* Inserts a grant's main entry and its token's entry, which are always visible together. */
 static void chain_in_both(struct guard_table *table, const struct guard_record *record)
 {
     chain_in(table, record->entry);
@@ -84,12 +84,12 @@ static void chain_in_both(struct guard_table *table, const struct guard_record *
         chain_in(table, record->by_token);
 }
 
-static void grow(struct guard_cache *cache)
+static void grow_table(struct guard_cache *cache)
 {
     struct guard_table *old = table_of(cache);
     struct guard_table *table = table_new((old->mask + 1) * 2, old->links ^ 1);
     if (cache->shared)
-        guard_grace_wait(); /* for checks in the table before the old one, which used these links */
+        guard_grace_wait(); /* Wait for checks in the table before the old one, which used these links. */
     for (uint32_t i = 0; i <= cache->id_mask; i++)
         for (struct guard_record *record = cache->by_id[i]; record != NULL; record = record->next_by_id)
             if (record->in_sight)
@@ -101,9 +101,9 @@ static void grow(struct guard_cache *cache)
         free(old);
 }
 
-/* ---- Entries */
+/* --- Entries ------------------------------------------------------------------------------------------------------ */
 
-/* Accepts NULL. */
+/* Frees an entry immediately. Accepts NULL. */
 static void entry_free(struct guard_entry *entry)
 {
     if (entry != NULL && guard_back(entry)->tally != NULL)
@@ -132,13 +132,13 @@ static uint64_t hash_of(const struct guard_cache *cache, struct slice subject, s
     return guard_hash_path(hash, resource);
 }
 
-/* The bytes of a list, each behind its length; false when it breaks a limit. */
-static bool list_size(const char *const *texts, size_t n, size_t n_max, size_t len_max, size_t *size)
+/* Adds the size of a list of length-prefixed strings to `*size`. Returns false if the list exceeds a limit. */
+static bool list_size(const char *const *strings, size_t n, size_t n_max, size_t len_max, size_t *size)
 {
     if (n > n_max)
         return false;
     for (size_t i = 0; i < n; i++) {
-        size_t len = strlen(texts[i]);
+        size_t len = strlen(strings[i]);
         if (len > len_max)
             return false;
         *size += 1 + len;
@@ -166,23 +166,24 @@ static uint8_t *put_text(uint8_t *at, const void *text, size_t len)
     return at + len;
 }
 
-static uint8_t *put_list(uint8_t *at, const char *const *texts, size_t n)
+static uint8_t *put_list(uint8_t *at, const char *const *strings, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
-        size_t len = strlen(texts[i]);
+        size_t len = strlen(strings[i]);
         *at = (uint8_t)len;
-        at = put_text(at + 1, texts[i], len);
+        at = put_text(at + 1, strings[i], len);
     }
     return at;
 }
 
-/* Returns the grant's requester, who may have its token; "" when that is its subject, or there is no token. */
+/* Returns the grant's requester, which may hold its token. Returns "" if that is the subject, or if there is no
+ * token. */
 static const char *requester_of(const struct lapse_grant *grant, struct lapse_bytes token)
 {
     return token.len == 0 || strcmp(grant->requester, grant->subject) == 0 ? "" : grant->requester;
 }
 
-static void fill_texts(struct guard_entry *entry, const struct lapse_grant *grant, struct lapse_bytes token)
+static void fill_strings(struct guard_entry *entry, const struct lapse_grant *grant, struct lapse_bytes token)
 {
     const char *requester = requester_of(grant, token);
     const struct lapse_binding *binding = &grant->binding;
@@ -205,16 +206,17 @@ static void fill_texts(struct guard_entry *entry, const struct lapse_grant *gran
     (void)put_list(at, binding->networks, binding->n_networks);
 }
 
-/* `texts` bytes are needed without the token, which is empty but in a token's entry. */
-static struct guard_entry *entry_make(const struct lapse_grant *grant, struct grant_id id, size_t texts, uint64_t hash,
-                                      struct lapse_bytes token)
+/* Creates an entry. `strings` is the size of its strings without the token and the requester. `token` is empty except
+ * in a token's entry. */
+static struct guard_entry *create_entry(const struct lapse_grant *grant, struct grant_id id, size_t strings,
+                                        uint64_t hash, struct lapse_bytes token)
 {
-    size_t size =
-        sizeof(struct guard_entry) + texts + token.len + strlen(requester_of(grant, token)) + sizeof(struct guard_back);
+    size_t size = sizeof(struct guard_entry) + strings + token.len + strlen(requester_of(grant, token)) +
+                  sizeof(struct guard_back);
     size = (size + GUARD_LINE - 1) / GUARD_LINE * GUARD_LINE;
     CHECK(size / GUARD_LINE <= UINT8_MAX);
     struct guard_entry *entry = aligned_alloc(GUARD_LINE, size);
-    CHECK(entry != NULL); /* as mem_alloc */
+    CHECK(entry != NULL); /* Abort like mem_alloc. */
     memset(entry, 0, sizeof *entry);
     entry->lines = (uint8_t)(size / GUARD_LINE);
     *guard_back(entry) = (struct guard_back){.entry = entry};
@@ -225,7 +227,7 @@ static struct guard_entry *entry_make(const struct lapse_grant *grant, struct gr
     entry->max_uses = grant->max_uses;
     entry->uses = grant->uses;
     grant_id_format(id, entry->id);
-    fill_texts(entry, grant, token);
+    fill_strings(entry, grant, token);
     return entry;
 }
 
@@ -234,40 +236,41 @@ struct entries {
     struct guard_entry *entry, *by_token;
 };
 
-/* False: malformed. */
+/* Creates a grant's entries. Returns false if the grant is malformed. */
 static bool entries_new(const struct guard_cache *cache, const struct lapse_grant *grant, struct grant_id id,
-                        struct entries *made)
+                        struct entries *created)
 {
     const struct lapse_bytes none = {NULL, 0}, token = grant->token_sha256;
     size_t size;
     if (!text_size(grant, &size))
         return false;
     uint64_t hash = hash_of(cache, slice_str(grant->subject), slice_str(grant->resource));
-    *made = (struct entries){entry_make(grant, id, size, hash, none), NULL};
+    *created = (struct entries){create_entry(grant, id, size, hash, none), NULL};
     if (token.len == 0)
         return true;
-    made->by_token = entry_make(grant, id, size, guard_hash_token(cache->seed, slice_of(token.data, token.len)), token);
-    guard_back(made->by_token)->primary = made->entry;
+    created->by_token =
+        create_entry(grant, id, size, guard_hash_token(cache->seed, slice_of(token.data, token.len)), token);
+    guard_back(created->by_token)->primary = created->entry;
     return true;
 }
 
-/* ---- Records */
+/* --- Records ------------------------------------------------------------------------------------------------------ */
 
-static struct guard_record **place_of(const struct guard_cache *cache, struct grant_id id)
+static struct guard_record **find_slot(const struct guard_cache *cache, struct grant_id id)
 {
     uint64_t hash = XXH3_64bits_withSeed(id.bytes, sizeof id.bytes, cache->seed);
-    struct guard_record **place = &cache->by_id[hash & cache->id_mask];
-    while (*place != NULL && grant_id_compare((*place)->id, id) != 0)
-        place = &(*place)->next_by_id;
-    return place;
+    struct guard_record **slot = &cache->by_id[hash & cache->id_mask];
+    while (*slot != NULL && grant_id_compare((*slot)->id, id) != 0)
+        slot = &(*slot)->next_by_id;
+    return slot;
 }
 
-/* The record of this id. If there is none, a new one, which only has the name. */
+/* Returns the record with this ID, and creates a placeholder if there is none. */
 static struct guard_record *record_of(struct guard_cache *cache, struct grant_id id)
 {
-    struct guard_record **place = place_of(cache, id);
-    if (*place != NULL)
-        return *place;
+    struct guard_record **slot = find_slot(cache, id);
+    if (*slot != NULL)
+        return *slot;
     if (cache->n_records > cache->id_mask) {
         struct guard_record **old = cache->by_id, *next;
         uint32_t n = cache->id_mask + 1;
@@ -277,28 +280,28 @@ static struct guard_record *record_of(struct guard_cache *cache, struct grant_id
             for (struct guard_record *record = old[i]; record != NULL; record = next) {
                 next = record->next_by_id;
                 record->next_by_id = NULL;
-                *place_of(cache, record->id) = record;
+                *find_slot(cache, record->id) = record;
             }
         free(old);
-        place = place_of(cache, id);
+        slot = find_slot(cache, id);
     }
     struct guard_record *record = mem_calloc(1, sizeof *record);
     record->id = id;
-    *place = record;
+    *slot = record;
     cache->n_records++;
     return record;
 }
 
 static void record_free(struct guard_cache *cache, struct guard_record *record)
 {
-    struct guard_record **place = place_of(cache, record->id);
-    CHECK(*place == record && record->first_child == NULL && record->parent == NULL && !record->in_sight);
-    *place = record->next_by_id;
+    struct guard_record **slot = find_slot(cache, record->id);
+    CHECK(*slot == record && record->first_child == NULL && record->parent == NULL && !record->in_sight);
+    *slot = record->next_by_id;
     cache->n_records--;
     free(record);
 }
 
-static void adopt(struct guard_record *parent, struct guard_record *child)
+static void attach_child(struct guard_record *parent, struct guard_record *child)
 {
     child->parent = parent;
     child->prev_sibling = NULL;
@@ -308,7 +311,7 @@ static void adopt(struct guard_record *parent, struct guard_record *child)
     parent->first_child = child;
 }
 
-static void orphan(struct guard_record *child)
+static void detach_child(struct guard_record *child)
 {
     struct guard_record *parent = child->parent;
     *(child->prev_sibling == NULL ? &parent->first_child : &child->prev_sibling->next_sibling) = child->next_sibling;
@@ -317,16 +320,16 @@ static void orphan(struct guard_record *child)
     child->parent = child->next_sibling = child->prev_sibling = NULL;
 }
 
-/* A name that nobody needs any more goes. */
-static void name_dropped(struct guard_cache *cache, struct guard_record *record)
+/* Frees the record if it is a placeholder without children. Accepts NULL. */
+static void free_if_placeholder(struct guard_cache *cache, struct guard_record *record)
 {
     if (record != NULL && record->entry == NULL && record->first_child == NULL)
         record_free(cache, record);
 }
 
-/* ---- In and out of sight */
+/* --- Visibility --------------------------------------------------------------------------------------------------- */
 
-/* Brings a record into sight, and with it the family that waited for it. */
+/* Makes a record visible, together with the descendants that were waiting for it. */
 static void show_family(struct guard_cache *cache, struct guard_record *work)
 {
     work->next_work = NULL;
@@ -334,7 +337,7 @@ static void show_family(struct guard_cache *cache, struct guard_record *work)
         struct guard_record *record = work;
         work = record->next_work;
         if (cache->n_seen > table_of(cache)->mask)
-            grow(cache);
+            grow_table(cache);
         chain_in_both(table_of(cache), record);
         record->in_sight = true;
         cache->n_seen++;
@@ -346,7 +349,7 @@ static void show_family(struct guard_cache *cache, struct guard_record *work)
     }
 }
 
-/* Takes a whole family out of sight, into a list; parents come before their children. */
+/* Makes a record and its descendants invisible. Returns them as a list in which parents precede their children. */
 static struct guard_record *hide_family(struct guard_cache *cache, struct guard_record *record)
 {
     struct guard_record *gone = record, *last = record;
@@ -362,7 +365,7 @@ static struct guard_record *hide_family(struct guard_cache *cache, struct guard_
             cache->n_seen--;
         }
         while ((child = record->first_child) != NULL) {
-            orphan(child);
+            detach_child(child);
             child->next_work = NULL;
             last = last->next_work = child;
         }
@@ -374,8 +377,8 @@ static void remove_family(struct guard_cache *cache, struct guard_record *record
 {
     struct guard_record *parent = record->parent, *next;
     if (parent != NULL)
-        orphan(record);
-    name_dropped(cache, parent);
+        detach_child(record);
+    free_if_placeholder(cache, parent);
     for (record = hide_family(cache, record); record != NULL; record = next) {
         next = record->next_work;
         if (ended != NULL)
@@ -387,7 +390,7 @@ static void remove_family(struct guard_cache *cache, struct guard_record *record
     }
 }
 
-/* ---- The writer's calls */
+/* --- The writer's functions --------------------------------------------------------------------------------------- */
 
 static bool ids_of(const struct lapse_grant *grant, struct grant_id *id, struct grant_id *parent)
 {
@@ -399,14 +402,14 @@ static bool ids_of(const struct lapse_grant *grant, struct grant_id *id, struct 
     return grant_id_compare(*id, *parent) != 0;
 }
 
-/* A check finds the old entry or the new one. What a grant is found by never changes, but for a token that it gets; a
- * node that changes it all the same moves it. Either may be NULL. */
+/* Replaces an entry so that a check finds either the old or the new one. A grant's key never changes, although it can
+ * gain a token. If a node changes the key anyway, the entry moves to its new bucket. Either entry may be NULL. */
 static void swap_entry(struct guard_cache *cache, struct guard_entry *old, struct guard_entry *entry)
 {
     struct guard_table *table = table_of(cache);
     if (old != NULL && entry != NULL && guard_back(old)->hash == guard_back(entry)->hash) {
-        /* The new entry goes to the very place of the old one. If it was put at the head instead, and the old one was
-         * taken out behind, a check that is between the two would see neither. */
+        /* Put the new entry at the position of the old one. If it were inserted at the head, a check between the two
+         * positions would find neither. */
         const uint32_t k = table->links;
         struct guard_back *back = guard_back(entry);
         struct guard_entry *next = atomic_load_explicit(&old->next[k], memory_order_relaxed);
@@ -423,16 +426,16 @@ static void swap_entry(struct guard_cache *cache, struct guard_entry *old, struc
         chain_out(table, old);
 }
 
-static void replace(struct guard_cache *cache, struct guard_record *record, const struct entries *made)
+static void replace_entries(struct guard_cache *cache, struct guard_record *record, const struct entries *created)
 {
     struct guard_entry *old = record->entry, *old_by_token = record->by_token;
     uint32_t share = atomic_exchange(&guard_back(old)->share, 0);
-    atomic_store_explicit(&guard_back(made->entry)->share, share, memory_order_relaxed);
-    record->entry = made->entry;
-    record->by_token = made->by_token;
+    atomic_store_explicit(&guard_back(created->entry)->share, share, memory_order_relaxed);
+    record->entry = created->entry;
+    record->by_token = created->by_token;
     if (record->in_sight) {
-        swap_entry(cache, old, made->entry);
-        swap_entry(cache, old_by_token, made->by_token);
+        swap_entry(cache, old, created->entry);
+        swap_entry(cache, old_by_token, created->by_token);
     }
     entry_drop(cache, old_by_token);
     entry_drop(cache, old);
@@ -444,37 +447,37 @@ bool guard_cache_put(struct guard_cache *cache, const struct lapse_grant *grant,
     if (!ids_of(grant, &id, &parent))
         return false;
     if (grant->state != LAPSE_STATE_ACTIVE) {
-        struct guard_record *record = *place_of(cache, id);
+        struct guard_record *record = *find_slot(cache, id);
         if (record != NULL && record->entry != NULL)
             remove_family(cache, record, ended, arg);
         return true;
     }
-    struct entries made;
-    if (!entries_new(cache, grant, id, &made))
+    struct entries created;
+    if (!entries_new(cache, grant, id, &created))
         return false;
     struct guard_record *record = record_of(cache, id);
     if (record->entry != NULL) {
-        replace(cache, record, &made);
+        replace_entries(cache, record, &created);
     } else if (cache->n_known < cache->grants_max) {
-        record->entry = made.entry;
-        record->by_token = made.by_token;
+        record->entry = created.entry;
+        record->by_token = created.by_token;
         cache->n_known++;
         if (!grant_id_is_zero(parent))
-            adopt(record_of(cache, parent), record);
+            attach_child(record_of(cache, parent), record);
         if (record->parent == NULL || record->parent->in_sight)
             show_family(cache, record);
     } else {
         cache->refused++;
-        free(made.by_token);
-        free(made.entry);
-        name_dropped(cache, record);
+        free(created.by_token);
+        free(created.entry);
+        free_if_placeholder(cache, record);
     }
     return true;
 }
 
 struct guard_entry *guard_cache_get(const struct guard_cache *cache, struct grant_id id)
 {
-    const struct guard_record *record = *place_of(cache, id);
+    const struct guard_record *record = *find_slot(cache, id);
     return record != NULL && record->in_sight ? record->entry : NULL;
 }
 
@@ -483,7 +486,7 @@ void guard_cache_each_missing(const struct guard_cache *cache, const struct guar
 {
     for (uint32_t i = 0; i <= cache->id_mask; i++)
         for (const struct guard_record *record = cache->by_id[i]; record != NULL; record = record->next_by_id) {
-            const struct guard_record *there = *place_of(other, record->id);
+            const struct guard_record *there = *find_slot(other, record->id);
             if (record->entry != NULL && (there == NULL || there->entry == NULL))
                 missing(arg, record->id);
         }
@@ -504,7 +507,7 @@ uint64_t guard_cache_refused(const struct guard_cache *cache)
     return cache->refused;
 }
 
-/* ---- Life */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 struct guard_cache *guard_cache_new(struct guard_reaper *reaper, uint32_t grants_max)
 {

@@ -1,20 +1,20 @@
-/* The grants that a guard decides from: read by any number of threads without locks, written by one.
+/* The guard's cache of grants. It has one writer and any number of lock-free readers.
  *
- *   what readers see                                 what only the writer sees
- *   table --> bucket --> entry --> entry             records by grant id, each with its entry, its parent and children
+ *   visible to readers                               visible only to the writer
+ *   table --> bucket --> entry --> entry             records by grant ID, each with its entry, its parent and children
  *
- * The key is (subject, resource pattern). A path has few patterns that cover it ("db/prod/orders", "db/prod/" and an
- * asterisk, ...), so a check looks at as many buckets, however many grants its subject has; whether what it finds
- * allows the question is decided by grant_allows (proto/grant/grant.h) and by nothing else. Entries never change,
- * but for the count of their use: a grant that changes gets a new one. A bucket tells by 64 bits which hashes may be in it, so that a wrong one is seldom
- * looked into.
+ * The key is (subject, resource pattern). Few patterns cover a path ("db/prod/orders", "db/prod/" with an asterisk, and
+ * so on), so a check reads that many buckets, regardless of how many grants the subject has. Only grant_allows
+ * (proto/grant/grant.h) decides whether an entry allows the query. Entries are immutable except for their use counters,
+ * so a changed grant gets a new entry. Each bucket has a 64-bit filter of its hashes, which lets a check skip most
+ * buckets without a match.
  *
- * A grant with a bearer token has a second entry, found by the token's hash instead: the same in all else.
+ * A grant with a bearer token has a second entry, which is keyed by the token's hash.
  *
- * A grant below another is in sight only while its parent is, whatever order they come in; when one ends, all below it
- * go out of sight in the same call.
+ * A derived grant is visible only while its parent is, in whatever order they arrive. Removing a grant removes all its
+ * descendants in the same call.
  *
- * A cache begins *private*: its writer fills it with a snapshot, and nobody reads. guard_cache_share makes it live. */
+ * A new cache is private, so that its writer can fill it from a snapshot. guard_cache_share prepares it for readers. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_CACHE_H
 #define LAPSE_CLIENT_LIB_GUARD_GUARD_CACHE_H
 
@@ -28,46 +28,51 @@ struct guard_entry;
 struct guard_tally;
 struct lapse_grant;
 
-/* Uses that were counted and not collected yet (guard_tally.h). */
+/* Uses that have been counted but not yet collected (guard_tally.h). */
 struct guard_use_cell {
     _Atomic(uint64_t) count;
     _Atomic(int64_t) last_ms;
 };
 
-/* One grant in sight, aligned to cache lines. What a check reads comes first and lies close, since a hundred thousand
- * of these have to share a processor's cache: three lines of 64 bytes, if names aren't long. The texts lie behind one
- * another: subject, resource, spiffe_id, certificate, of a token's entry the token and the requester if that isn't the
- * subject, then actions and networks, each behind its length in one byte. Entries are chained twice, for the table and
- * for its successor while the one grows into the other. */
+/* One visible grant, aligned to cache lines. The members that a check reads come first, because 100,000 entries must
+ * share the CPU cache. They occupy three lines of 64 bytes unless the names are long.
+ *
+ * `text` contains the subject, resource, SPIFFE ID and certificate hash. In a token's entry, the token's hash follows,
+ * and then the requester if it differs from the subject. The actions and networks come last, each with a one-byte
+ * length prefix.
+ *
+ * An entry has two links, so that it can be in the old and the new table while the table grows. */
 struct guard_entry {
     _Atomic(struct guard_entry *) next[2];
     int64_t deadline_ms;
     int64_t not_before_ms;
     struct guard_use_cell use;
-    uint32_t tag; /* the upper half of its hash */
+    uint32_t tag; /* Upper half of the hash. */
     uint32_t max_uses, uses;
     uint16_t subject_len, resource_len;
     uint16_t spiffe_len, requester_len;
-    _Atomic(uint16_t) busy;  /* its place in each thread's own cells, + 1; 0: all threads count in `use` */
-    _Atomic(bool) is_listed; /* the tally knows that there is something to collect */
+    _Atomic(uint16_t) busy;  /* Column in the per-thread cells, plus 1; 0 if all threads count in `use`. */
+    _Atomic(bool) is_listed; /* The entry is in one of the tally's lists of entries to collect. */
     uint8_t certificate_len, token_len, n_actions, n_networks;
-    uint8_t lines; /* of 64 bytes, struct guard_back included */
+    uint8_t lines; /* Size in units of 64 bytes, including struct guard_back. */
     char id[GRANT_ID_TEXT_SIZE];
     uint8_t text[];
 };
 
-/* What only changes need, in the entry's last bytes. */
+/* The members that most checks do not need. They are stored in the entry's last bytes. */
 struct guard_back {
     uint64_t hash;
-    _Atomic(struct guard_entry *) *back[2]; /* what points here; the writer's */
+    _Atomic(struct guard_entry *) *back[2]; /* The links that point to this entry; only the writer uses them. */
     struct guard_entry *entry;
-    struct guard_entry *primary; /* of a token's entry: the grant's other one, which lives as long; else NULL */
+    /* In a token's entry, the grant's main entry, which has the same lifetime; otherwise NULL. */
+    struct guard_entry *primary;
     struct guard_garbage garbage;
-    /* Written by the check that lists the entry. */
-    struct guard_tally *tally; /* NULL: it was never used */
+    /* The next three members are written by the check that adds the entry to the tally's list. */
+    struct guard_tally *tally; /* NULL if the entry was never used. */
     struct guard_entry *next_listed;
     int64_t first_use_ms;
-    _Atomic(uint32_t) share; /* uses that are spent already, and not given away (client/lib/guard/guard_uses.c) */
+    /* Uses that were consumed at the cluster in advance and are still available (guard_uses.c). */
+    _Atomic(uint32_t) share;
 };
 
 #define GUARD_LINE 64u
@@ -77,7 +82,7 @@ static inline struct guard_back *guard_back(const struct guard_entry *entry)
     return (struct guard_back *)((uintptr_t)entry + entry->lines * GUARD_LINE) - 1;
 }
 
-/* Of the grant, whichever entry it is. */
+/* Returns the grant's counter of uses consumed in advance. `entry` may be either of the grant's entries. */
 static inline _Atomic(uint32_t) *guard_entry_share(const struct guard_entry *entry)
 {
     const struct guard_entry *primary = guard_back(entry)->primary;
@@ -89,50 +94,53 @@ static inline struct slice guard_entry_subject(const struct guard_entry *entry)
     return slice_of(entry->text, entry->subject_len);
 }
 
-/* Whether this grant allows the question: grant_allows(). */
+/* Returns the verdict of grant_allows() for this entry's grant. */
 enum grant_verdict guard_entry_allows(const struct guard_entry *entry, const struct grant_query *query, int64_t now_ms);
-/* The same for its own resource and action, whatever uses are left: whether its token says who somebody is. */
+/* Checks whether the grant's token identifies its subject. Like guard_entry_allows, but ignores the query's resource
+ * and action, and the number of remaining uses. */
 enum grant_verdict guard_entry_identifies(const struct guard_entry *entry, const struct grant_query *query,
                                           int64_t now_ms);
 
-/* `grants_max`: more are not taken (guard_cache_refused counts them). `reaper` may be NULL when nobody will read. */
+/* Creates a cache for at most `grants_max` grants. guard_cache_refused counts the grants beyond that. `reaper` may be
+ * NULL if the cache will have no readers. */
 struct guard_cache *guard_cache_new(struct guard_reaper *reaper, uint32_t grants_max);
-/* At once: nobody reads. Accepts NULL. */
+/* Frees the cache immediately, so it must have no readers. Accepts NULL. */
 void guard_cache_free(struct guard_cache *cache);
 
-/* ---- Any thread, between guard_read_begin and guard_read_end */
+/* --- Any thread, between guard_read_begin and guard_read_end ------------------------------------------------------ */
 
 struct guard_match {
-    const struct guard_entry *entry; /* that allows it, or the nearest miss; NULL: no grant covers the question */
+    /* The entry that allows the query, or the closest miss; NULL if no grant covers the query. */
+    const struct guard_entry *entry;
     enum grant_verdict verdict;
 };
-/* No allocation, no lock. `now_ms`: cluster time. Of several that allow it one that doesn't count its uses comes first.
- */
+/* Finds the best grant for the query at cluster time `now_ms`, without allocating or locking. If several grants allow
+ * the query, it prefers a grant without `max_uses`. */
 struct guard_match guard_cache_find(const struct guard_cache *cache, const struct grant_query *query, int64_t now_ms);
 
-/* By the token's hash: its grant alone is looked at. An empty subject is filled with the grant's, and the requester
- * always. `entry` NULL: there is no grant with this token. */
+/* Finds the grant of the query's token, and considers no other grant. Sets the query's requester, and its subject if
+ * that is empty. The result's `entry` is NULL if no grant has this token. */
 struct guard_match guard_cache_find_token(const struct guard_cache *cache, struct grant_query *query, int64_t now_ms);
 
-/* ---- The writer */
+/* --- The writer --------------------------------------------------------------------------------------------------- */
 
-/* Readers may come now. */
+/* Marks the cache as shared. Call it before the first reader can reach the cache. */
 void guard_cache_share(struct guard_cache *cache);
-/* No reader finds the cache any more who begins now: frees it in time. */
+/* Frees the cache after a grace period. New readers must no longer be able to reach it. */
 void guard_cache_retire(struct guard_cache *cache);
 
-/* Told for each grant that has left, after all of its family are out of sight. */
+/* Runs for each removed grant, after the whole subtree of grants has become invisible. */
 typedef void (*guard_ended_cb)(void *arg, struct grant_id id);
-/* A grant as it is now: taken into the cache, or out of it with all below when it isn't active. False: malformed (a bad
- * id, a text too long), and nothing was changed. `ended` may be NULL. */
+/* Adds or replaces an active grant, or removes an inactive grant with all its descendants. Returns false and changes
+ * nothing if the grant is malformed (an invalid ID, or a string that is too long). `ended` may be NULL. */
 bool guard_cache_put(struct guard_cache *cache, const struct lapse_grant *grant, guard_ended_cb ended, void *arg);
-/* The entry of a grant that is in sight, or NULL. */
+/* Returns the entry of a visible grant, or NULL. */
 struct guard_entry *guard_cache_get(const struct guard_cache *cache, struct grant_id id);
-/* Each grant of `cache` that `other` doesn't have. */
+/* Calls `missing` for each grant that is in `cache` but not in `other`. */
 void guard_cache_each_missing(const struct guard_cache *cache, const struct guard_cache *other, guard_ended_cb missing,
                               void *arg);
-uint32_t guard_cache_grants(const struct guard_cache *cache); /* in sight */
-uint32_t guard_cache_hidden(const struct guard_cache *cache); /* whose parent is not here */
+uint32_t guard_cache_grants(const struct guard_cache *cache); /* Number of visible grants. */
+uint32_t guard_cache_hidden(const struct guard_cache *cache); /* Number of grants with a missing ancestor. */
 uint64_t guard_cache_refused(const struct guard_cache *cache);
 
 #endif

@@ -11,30 +11,30 @@
 
 struct unverified_entry {
     TAILQ_ENTRY(unverified_entry) in_set;
-    struct buf encoded; /* the field ExposureReport.sessions */
-    bool is_abandoned;  /* it leaves the set once it is committed */
-    bool is_in_flight;  /* the report in flight has it in this form */
+    struct buf encoded; /* The encoded field ExposureReport.sessions. */
+    bool is_abandoned;  /* The entry is removed from the set once it is committed. */
+    bool is_in_flight;  /* The report in flight contains this version of the entry. */
 };
 
 enum scan_phase { SCAN_IDLE, SCAN_RUNNING, SCAN_COMPLETE };
 
 struct guard_exposures {
-    TAILQ_HEAD(unverified_entries, unverified_entry) entries; /* oldest first */
+    TAILQ_HEAD(unverified_entries, unverified_entry) entries; /* Oldest first. */
     uint64_t version;
     /* These reports have no `sessions`. A version of 0 means that there is no such report. */
     struct exposure_report in_flight, committed;
-    int64_t retry_us;         /* no report is sent before this time */
-    uint64_t wanted_revision; /* an exposure may wait for a report that is settled up to here */
+    int64_t retry_us;         /* No report is sent before this time. */
+    uint64_t wanted_revision; /* An exposure may be waiting for a report that is settled up to this revision. */
     struct {
         enum scan_phase phase;
-        uint64_t wanted, started, verified; /* revisions */
+        uint64_t wanted, started, verified; /* Revisions. */
         int64_t completed_us;
     } scan;
 };
 
 void guard_exposures_init(struct guard_exposures *exposures);
 void guard_exposures_free(struct guard_exposures *exposures);
-/* Call it for a new instance, of which the cluster has no report. */
+/* Resets the report state for a new instance, for which the cluster has no report. */
 void guard_exposures_reset(struct guard_exposures *exposures);
 
 /* Adds a session to the set, or replaces `entry` if that is not NULL. Copies the session. Returns the entry, or NULL for

@@ -1,45 +1,46 @@
-/* Reading the cache: from a question to the grant that allows it, or to the nearest miss.
+/* The reader of the cache. It finds the grant that allows a query, or the closest miss.
  *
  *   "db/prod/orders" --> hash(subject, "db/prod/orders"), hash(subject, "db/prod/" below), hash(subject, "db/" below),
  *                        hash(subject, "" below)
  *
- * All hashes are made first and their buckets asked from memory, so that the misses overlap. */
+ * All hashes are computed first and their buckets are prefetched, so that the CPU cache misses overlap. */
 #include "client/lib/guard/guard_locks.h"
 #include "client/lib/guard/guard_table.h"
 
-/* A path of LIMIT_PATH bytes has at most this many patterns. */
-#define WAYS_MAX (LIMIT_PATH / 2 + 2)
+/* Maximum number of patterns that cover a path of LIMIT_PATH bytes. */
+#define PATTERNS_MAX (LIMIT_PATH / 2 + 2)
 
-struct ways {
-    uint64_t hashes[WAYS_MAX];
+struct patterns {
+    uint64_t hashes[PATTERNS_MAX];
     uint32_t n;
 };
 
-/* From the most exact pattern to "*". */
-static void ways_of(const struct guard_cache *cache, const struct guard_table *table, const struct grant_query *query,
-                    struct ways *ways)
+/* Hashes the patterns that cover the query's resource, from the most specific one to "*", and prefetches their
+ * buckets. */
+static void hash_patterns(const struct guard_cache *cache, const struct guard_table *table,
+                          const struct grant_query *query, struct patterns *patterns)
 {
     uint64_t subject = guard_hash_subject(cache->seed, query->subject);
-    ways->hashes[0] = guard_hash_path(subject, query->resource);
-    ways->n = 1;
+    patterns->hashes[0] = guard_hash_path(subject, query->resource);
+    patterns->n = 1;
     for (size_t len = query->resource.len; len > 0; len--)
         if (query->resource.data[len - 1] == '/')
-            ways->hashes[ways->n++] = guard_hash_below(subject, slice_of(query->resource.data, len));
-    ways->hashes[ways->n++] = guard_hash_below(subject, slice_of(query->resource.data, 0));
-    for (uint32_t i = 0; i < ways->n; i++)
-        __builtin_prefetch(&table->buckets[ways->hashes[i] & table->mask]);
+            patterns->hashes[patterns->n++] = guard_hash_below(subject, slice_of(query->resource.data, len));
+    patterns->hashes[patterns->n++] = guard_hash_below(subject, slice_of(query->resource.data, 0));
+    for (uint32_t i = 0; i < patterns->n; i++)
+        __builtin_prefetch(&table->buckets[patterns->hashes[i] & table->mask]);
 }
 
-static const uint8_t *take_texts(const uint8_t *at, uint8_t n, struct slice *texts)
+static const uint8_t *read_strings(const uint8_t *at, uint8_t n, struct slice *strings)
 {
     for (uint8_t i = 0; i < n; i++) {
-        texts[i] = slice_of(at + 1, *at);
+        strings[i] = slice_of(at + 1, *at);
         at += 1 + *at;
     }
     return at;
 }
 
-/* Everything of a grant that grant_allows looks at. What is in sight is active. */
+/* Fills the members of `grant` that grant_allows reads. A visible grant is always active. */
 static void grant_of(const struct guard_entry *entry, struct grant *grant)
 {
     const uint8_t *at = entry->text;
@@ -57,12 +58,12 @@ static void grant_of(const struct guard_entry *entry, struct grant *grant)
     grant->binding.certificate_sha256 = slice_of(at, entry->certificate_len);
     at += entry->certificate_len + entry->token_len + entry->requester_len;
     grant->n_actions = entry->n_actions;
-    at = take_texts(at, entry->n_actions, grant->actions);
+    at = read_strings(at, entry->n_actions, grant->actions);
     grant->binding.n_networks = entry->n_networks;
-    (void)take_texts(at, entry->n_networks, grant->binding.networks);
+    (void)read_strings(at, entry->n_networks, grant->binding.networks);
 }
 
-/* Higher is nearer to what was asked for; a later test failed is a nearer miss. */
+/* Ranks a match; higher is better. A grant that fails a later test of grant_allows is a closer miss. */
 static int rank_of(const struct guard_entry *entry, enum grant_verdict verdict)
 {
     if (verdict != GRANT_ALLOWS)
@@ -70,20 +71,20 @@ static int rank_of(const struct guard_entry *entry, enum grant_verdict verdict)
     return entry->max_uses == 0 ? INT32_MAX : INT32_MAX - 1;
 }
 
-static void consider(const struct guard_entry *entry, const struct grant_query *query, int64_t now_ms,
-                     struct grant *grant, struct guard_match *best)
+static void consider_entry(const struct guard_entry *entry, const struct grant_query *query, int64_t now_ms,
+                           struct grant *grant, struct guard_match *best)
 {
     grant_of(entry, grant);
     enum grant_verdict verdict = grant_allows(grant, query, now_ms);
     if (verdict == GRANT_OTHER_SUBJECT || verdict == GRANT_OTHER_RESOURCE)
-        return; /* equal hashes of other texts */
+        return; /* A hash collision. */
     int rank = rank_of(entry, verdict), best_rank = best->entry == NULL ? -1 : rank_of(best->entry, best->verdict);
     if (rank > best_rank || (rank == best_rank && entry->deadline_ms > best->entry->deadline_ms))
         *best = (struct guard_match){entry, verdict};
 }
 
-static void walk(const struct guard_table *table, uint64_t hash, const struct grant_query *query, int64_t now_ms,
-                 struct grant *grant, struct guard_match *best)
+static void search_bucket(const struct guard_table *table, uint64_t hash, const struct grant_query *query,
+                          int64_t now_ms, struct grant *grant, struct guard_match *best)
 {
     const struct guard_bucket *bucket = &table->buckets[hash & table->mask];
     if ((atomic_load_explicit(&bucket->filter, memory_order_relaxed) & guard_filter_bit(hash)) == 0)
@@ -93,13 +94,13 @@ static void walk(const struct guard_table *table, uint64_t hash, const struct gr
         __builtin_prefetch((const char *)entry + GUARD_LINE);
         __builtin_prefetch((const char *)entry + 2 * GUARD_LINE);
         if (entry->tag == guard_hash_tag(hash))
-            consider(entry, query, now_ms, grant, best);
+            consider_entry(entry, query, now_ms, grant, best);
         entry = atomic_load_explicit(&entry->next[table->links], memory_order_acquire);
     }
 }
 
-/* Nothing of a grant, except its arrays, whose lengths say that they are empty: those are most of its 1.5 KiB. */
-static void blank(struct grant *grant)
+/* Clears a grant, but skips its arrays, which are most of its 1.5 KiB. Their lengths are set to 0. */
+static void clear_grant(struct grant *grant)
 {
     memset(grant, 0, offsetof(struct grant, actions));
     memset(&grant->n_actions, 0, offsetof(struct grant, approvals) - offsetof(struct grant, n_actions));
@@ -113,28 +114,28 @@ static bool is_settled(const struct guard_match *match)
     return match->entry != NULL && match->verdict == GRANT_ALLOWS && match->entry->max_uses == 0;
 }
 
-/* The question's path is judged before a subtree may cover it: "db/prod/../hr" must not lie below "db/prod". A grant of
- * exactly this path was judged when it was requested. */
+/* The query's path is validated before it is matched against subtrees, because "db/prod/../hr" must not count as below
+ * "db/prod". An exact match needs no validation, because the grant's path was validated when it was requested. */
 struct guard_match guard_cache_find(const struct guard_cache *cache, const struct grant_query *query, int64_t now_ms)
 {
     const struct guard_table *table = atomic_load_explicit(&cache->table, memory_order_acquire);
     struct guard_match best = {NULL, GRANT_NOT_ACTIVE};
     struct grant grant;
-    struct ways ways;
+    struct patterns patterns;
 
     if (query->resource.len == 0 || query->resource.len > LIMIT_PATH)
         return best;
-    ways_of(cache, table, query, &ways);
-    blank(&grant);
-    walk(table, ways.hashes[0], query, now_ms, &grant, &best);
+    hash_patterns(cache, table, query, &patterns);
+    clear_grant(&grant);
+    search_bucket(table, patterns.hashes[0], query, now_ms, &grant, &best);
     if (is_settled(&best) || !lapse_is_ok(resource_validate(query->resource, false, NULL)))
         return best;
-    for (uint32_t i = 1; i < ways.n && !is_settled(&best); i++)
-        walk(table, ways.hashes[i], query, now_ms, &grant, &best);
+    for (uint32_t i = 1; i < patterns.n && !is_settled(&best); i++)
+        search_bucket(table, patterns.hashes[i], query, now_ms, &grant, &best);
     return best;
 }
 
-/* ---- By a token */
+/* --- Lookup by token ---------------------------------------------------------------------------------------------- */
 
 static struct slice token_of(const struct guard_entry *entry)
 {
@@ -142,11 +143,11 @@ static struct slice token_of(const struct guard_entry *entry)
                     entry->token_len);
 }
 
-/* The question's path is judged as in guard_cache_find: an invalid one lies below nothing. */
+/* As in guard_cache_find, no subtree covers an invalid path. */
 enum grant_verdict guard_entry_allows(const struct guard_entry *entry, const struct grant_query *query, int64_t now_ms)
 {
     struct grant grant;
-    blank(&grant);
+    clear_grant(&grant);
     grant_of(entry, &grant);
     enum grant_verdict verdict = grant_allows(&grant, query, now_ms);
     return verdict == GRANT_ALLOWS && !lapse_is_ok(resource_validate(query->resource, false, NULL))
@@ -159,7 +160,7 @@ enum grant_verdict guard_entry_identifies(const struct guard_entry *entry, const
 {
     struct grant grant;
     struct grant_query own = *query;
-    blank(&grant);
+    clear_grant(&grant);
     grant_of(entry, &grant);
     grant.max_uses = 0;
     own.resource = grant.resource;

@@ -1,14 +1,14 @@
-/* Which history a guard believes, and what it keeps of that: docs/design/recovery.md#rollback-detection.
+/* Checks and stores the guard's position in the cluster's history (docs/design/recovery.md#rollback-detection).
  *
- * The rule is guard_state.c's. Here is what it needs: signatures, words for who has to act, and the application, which
- * keeps for the next process what is known. */
+ * guard_state.c implements the rule. This file verifies signatures, provides the messages for the operator, and passes
+ * the position to the application, which stores it for the next process. */
 #include "base/check.h"
 #include "client/lib/guard/guard_internal.h"
 #include "net/pki/recovery_key.h"
 #include "proto/command/epoch.h"
 #include "proto/model.h"
 
-#define TELL_PAUSE_US 1000000 /* a busy cluster goes on with every event */
+#define HISTORY_INTERVAL_US 1000000 /* Minimum interval of on_history, because every event advances the position. */
 
 static bool is_zero(const uint8_t bytes[32])
 {
@@ -26,12 +26,12 @@ void guard_history_begin(struct lapse_guard *guard, const struct lapse_guard_his
             .epoch = history->epoch, .revision = history->revision, .has_hash = !is_zero(history->hash)};
         memcpy(known->hash, history->hash, sizeof known->hash);
     }
-    /* Of a process that kept only that. */
+    /* Use the head if the earlier process stored nothing else. */
     if (known->epoch == 0 && head->len > 0)
         *known = (struct guard_known){.epoch = head->epoch, .revision = head->revision};
 }
 
-/* ---- Judging */
+/* --- Checking the history ----------------------------------------------------------------------------------------- */
 
 static void set_refused(struct lapse_guard *guard, bool refused)
 {
@@ -63,7 +63,7 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
 {
     switch (guard_state_epoch(&guard->state, epoch, is_signed(guard, epoch, registered->epoch_start))) {
     case GUARD_HISTORY_GOES_ON:
-        /* The first key is kept: whoever could change it could sign. */
+        /* Keep the first key, because a party that could replace it could sign any epoch. */
         if (is_zero(guard->history.recovery_key) &&
             registered->recovery_key.len == sizeof guard->history.recovery_key) {
             memcpy(guard->history.recovery_key, registered->recovery_key.data, registered->recovery_key.len);
@@ -81,7 +81,7 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
     case GUARD_HISTORY_UNSIGNED:
         break;
     }
-    /* Short, because it is shown behind a state and an address. */
+    /* These messages are short, because they are displayed after a state and an address. */
     const char *why =
         is_zero(guard->history.recovery_key)
             ? "the cluster was restored, and this point knows no recovery key: look into it, then start the "
@@ -94,15 +94,15 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
     return false;
 }
 
-/* ---- Keeping */
+/* --- Storing the history ------------------------------------------------------------------------------------------ */
 
 int64_t guard_history_tell(struct lapse_guard *guard, int64_t now_us)
 {
     const struct guard_known *known = &guard->state.known;
-    const struct lapse_guard_history *told = &guard->history;
-    bool is_told = known->epoch == told->epoch && known->revision == told->revision &&
-                   (!known->has_hash || memcmp(known->hash, told->hash, sizeof told->hash) == 0);
-    if (guard->callbacks.on_history == NULL || known->epoch == 0 || (is_told && guard->history_due_us != 0))
+    const struct lapse_guard_history *reported = &guard->history;
+    bool is_reported = known->epoch == reported->epoch && known->revision == reported->revision &&
+                       (!known->has_hash || memcmp(known->hash, reported->hash, sizeof reported->hash) == 0);
+    if (guard->callbacks.on_history == NULL || known->epoch == 0 || (is_reported && guard->history_due_us != 0))
         return INT64_MAX;
     if (now_us < guard->history_due_us)
         return guard->history_due_us;
@@ -111,7 +111,7 @@ int64_t guard_history_tell(struct lapse_guard *guard, int64_t now_us)
     memset(guard->history.hash, 0, sizeof guard->history.hash);
     if (known->has_hash)
         memcpy(guard->history.hash, known->hash, sizeof known->hash);
-    guard->history_due_us = now_us + TELL_PAUSE_US;
+    guard->history_due_us = now_us + HISTORY_INTERVAL_US;
     guard->callbacks.on_history(guard->arg, &guard->history);
     return INT64_MAX;
 }

@@ -1,18 +1,16 @@
-/* Inside of a guard: what its parts share. Nobody else includes this but their tests and benchmarks.
+/* Declarations that the guard's source files share. Only they, their tests and their benchmarks include this header.
  *
- *   any thread                           the guard's thread (its client's: client/lib/client.h)
- *   ----------                           --------------------------------------------------
- *   lapse_guard_check                    guard_stream.c     one stream after another; what they bring goes into state,
- *                                                           locks and cache
- *     view --> state, locks, cache  <--  guard.c            look: publishes a view, then ends sessions, then
- *                                                           confirms
- *   lapse_guard_use        --lock-->     guard_send.c       what is to be said: pings, acks, reports, uses
- *   lapse_guard_session_*  --lock-->     guard_sessions.c   sessions, their groups, and how they end
- *   guard_tally_count      --list-->     guard_batches.c    the use of grants, in batches
+ *   any thread                           the guard's thread (the thread of its client: client/lib/client.h)
+ *   ----------                           ------------------------------------------------------------------
+ *   lapse_guard_check                    guard_stream.c     applies the stream's messages to state, locks and cache
+ *     view --> state, locks, cache  <--  guard.c            publishes a view, terminates sessions, then confirms
+ *   lapse_guard_use        --lock-->     guard_send.c       sends pings, acks, reports and uses
+ *   lapse_guard_session_*  --lock-->     guard_sessions.c   tracks sessions, their groups and their termination
+ *   guard_tally_count      --list-->     guard_batches.c    reports the use of grants in batches
  *
- * A *view* is what checks decide from: where the guard stands (guard_state.h), the locks and the cache. It never
- * changes; each change of where the guard stands, or of a lock, publishes a new one. What the cache drops is out of
- * sight at once, in every view. */
+ * A *view* is the input of a check: the guard's state (guard_state.h), the locks and the cache. A view is immutable, so
+ * each change of the state or of a lock publishes a new view. A grant that is removed from the cache disappears from
+ * all views immediately. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_INTERNAL_H
 #define LAPSE_CLIENT_LIB_GUARD_GUARD_INTERNAL_H
 
@@ -31,7 +29,7 @@
 #include "client/rpc.h"
 #include "proto/grant/principal.h"
 
-/* The cluster's own domains, by which names are read (proto/grant/principal.h). */
+/* The cluster's local domains, which determine the canonical form of names (proto/grant/principal.h). */
 struct guard_domains {
     struct guard_garbage garbage;
     size_t len;
@@ -56,34 +54,35 @@ struct guard_view {
     struct guard_garbage garbage;
     struct guard_state state;
     const struct guard_cache *cache;
-    const struct guard_lock_set *locks;  /* NULL: there is none */
-    const struct guard_domains *domains; /* NULL: there is none */
+    const struct guard_lock_set *locks;  /* NULL if nothing is locked. */
+    const struct guard_domains *domains; /* NULL if there are no local domains. */
     struct guard_members members;
     const struct guard_settings *settings;
     struct guard_tally *tally;
-    uint32_t process; /* who may decide from it: guard_process() of its guard */
+    uint32_t process; /* The value of guard_process() in the only process that may use this view. */
     bool failed, is_denied;
     int64_t lease_expiry_us;
 };
 
-/* Decisions are counted apart from one another, so that threads don't write to the same line. */
+/* Decision counters for one thread slot. Each slot has its own cache line, to avoid contention. */
 struct guard_count {
     _Alignas(64) _Atomic(uint64_t) permitted;
     _Atomic(uint64_t) denied;
 };
 
-/* A lapse_guard_use that waits for the cluster; it lies on its caller's stack. Under the guard's lock. */
+/* A call of lapse_guard_use that waits for the cluster. It is stored on the caller's stack, and protected by the
+ * guard's lock. */
 struct guard_use {
     TAILQ_ENTRY(guard_use) entry;
     pthread_cond_t changed;
     char request_id[LAPSE_REQUEST_ID_SIZE];
     struct grant_id grant;
     uint32_t count;
-    bool sent;        /* on this stream */
-    bool ever_sent;   /* so its outcome may be unknown */
-    int64_t again_us; /* not before */
-    bool ended;       /* the grant has been ended meanwhile, and not by its uses */
-    bool done;        /* the two below */
+    bool sent;        /* It was sent on the current stream. */
+    bool ever_sent;   /* It was sent on any stream, so its outcome may be unknown. */
+    int64_t again_us; /* Earliest time for a retry. */
+    bool ended;       /* The grant has left the cache meanwhile, for a reason other than exhaustion. */
+    bool done;        /* `outcome` is set. */
     struct lapse_error outcome;
 };
 TAILQ_HEAD(guard_uses, guard_use);
@@ -96,8 +95,8 @@ struct guard_settings {
     enum lapse_termination_mode termination;
     bool incomplete_usage;
     uint32_t terminate_timeout_ms, pause_ms, max_work_ms;
-    uint32_t max_stale_ms; /* as in lapse.v1.Registration */
-    struct buf locations;  /* as in lapse.v1.Registration */
+    uint32_t max_stale_ms; /* As in lapse.v1.Registration. */
+    struct buf locations;  /* As in lapse.v1.Registration. */
     char address[LIMIT_POINT_ADDRESS + 1];
     char advisory[LIMIT_ADVISORY + 1];
 };
@@ -107,47 +106,48 @@ struct guard_former {
     struct guard_cache *cache;
 };
 
-/* A signed head of the audit log, as it came: kept for the next registration, and for the next process. */
+/* A signed head of the audit log, as received. It is kept for the next registration and for the next process. */
 struct guard_head {
     uint64_t epoch, revision;
-    uint8_t bytes[LIMIT_SIGNED_HEAD]; /* lapse.v1.SignedHead */
-    size_t len;                       /* 0: none */
+    uint8_t bytes[LIMIT_SIGNED_HEAD]; /* An encoded lapse.v1.SignedHead. */
+    size_t len;                       /* 0 if there is no head. */
 };
 
-/* One stream; forgotten when it ends. */
+/* The state of one stream. It is reset when the stream closes. */
 struct guard_stream {
-    struct grpc_request *request; /* NULL: none */
+    struct grpc_request *request; /* NULL if there is no stream. */
     struct link_connection *connection;
     bool admitted;
-    bool settled;     /* something came after `registered`: had a resync followed, it would have been that */
-    bool half_closed; /* after a goodbye */
-    bool full;        /* nothing but what must be said, until it is writable */
-    bool has_batch;   /* of use: sent here, and not answered */
-    int64_t opened_us, heard_us, promised_us; /* promised: the newest ping that brought a promise, or its admission */
-    int64_t promise_by_us; /* after a move to another node: its first promise is due; 0: it has come, or no move */
+    bool settled;     /* A message has followed `registered`, so any initial resync has arrived. */
+    bool half_closed; /* The guard has deregistered. */
+    bool full;        /* Only urgent messages are sent until the stream is writable again. */
+    bool has_batch;   /* A batch of uses was sent on this stream and awaits its result. */
+    /* `promised_us` is the time of the admission, or of the latest ping that renewed the lease. */
+    int64_t opened_us, heard_us, promised_us;
+    int64_t promise_by_us; /* Deadline for the first lease renewal after a move to another node; otherwise 0. */
     int64_t pinged_us, ping_due_us;
-    int64_t event_us; /* when the newest event came */
-    int64_t late_us;  /* since the last promise the guard itself was late by so much: that is not the node's fault */
-    uint64_t received, enforced; /* said here */
-    uint64_t awaited;            /* the newest revision that came in another way than in a pong */
-    int64_t unconfirmed_us;      /* since then there are events that are not confirmed as enforced; 0: there are none */
-    uint32_t reconnect_window_ms; /* of the newest pong */
-    int64_t reports_retry_us;     /* no session report is sent before this time */
-    struct lapse_error fault;     /* why this side leaves it; code OK: it doesn't */
+    int64_t event_us; /* Arrival time of the latest event. */
+    int64_t late_us;  /* The guard's own scheduling delay since the last renewal; it extends the node's timeout. */
+    uint64_t received, enforced; /* The revisions that were acknowledged on this stream. */
+    uint64_t awaited;            /* The latest revision that arrived in a message other than a pong. */
+    int64_t unconfirmed_us; /* Arrival time of the first event not yet confirmed as enforced; 0 if there is none. */
+    uint32_t reconnect_window_ms; /* From the latest pong. */
+    int64_t reports_retry_us;     /* No session report is sent before this time. */
+    struct lapse_error fault;     /* Why the guard is closing the stream; its code is OK otherwise. */
 };
 
-/* guard_batches.c. The guard's thread. */
+/* The state of guard_batches.c. Only the guard's thread uses it. */
 struct guard_batches {
-    struct buf bytes; /* the lapse.v1.UseBatch that is not answered yet; empty: none */
+    struct buf bytes; /* The lapse.v1.UseBatch that awaits its result; empty if there is none. */
     uint64_t sequence;
-    int64_t again_us, pause_us; /* after a refusal */
-    int64_t round_us;           /* no collection before */
-    int64_t quiet_us;           /* from then on an empty batch is sent, too */
-    int64_t lost_ms;            /* when a batch was dropped last */
-    bool was_busy;              /* the last round had something to do */
-    bool is_collected;          /* for this round */
+    int64_t again_us, pause_us; /* Retry time and backoff after a rejected batch. */
+    int64_t round_us;           /* Earliest time for the next collection. */
+    int64_t quiet_us;           /* From this time on, even an empty batch is sent. */
+    int64_t lost_ms;            /* Cluster time at which a batch was last dropped. */
+    bool was_busy;              /* The last round had uses to report. */
+    bool is_collected;          /* The collection for this round has been requested. */
     bool is_closing, is_last;
-    bool is_over; /* written under the guard's lock */
+    bool is_over; /* Written under the guard's lock. */
     struct client_task last_task;
 };
 
@@ -155,28 +155,28 @@ struct lapse_guard {
     struct lapse_client *client;
     struct guard_reaper *reaper;
     struct guard_settings settings;
-    uint32_t lease_ms; /* as the cluster has it: what was asked for, or less */
+    uint32_t lease_ms; /* The lease that the cluster granted; at most the requested one. */
     struct guard_patience patience;
-    int64_t due_us;        /* of its next turn */
-    int64_t move_until_us; /* between two streams: the next one's `promise_by_us` */
+    int64_t due_us;        /* When the next iteration is due. */
+    int64_t move_until_us; /* Between two streams, the `promise_by_us` for the next stream. */
     struct lapse_guard_callbacks callbacks;
     void *arg;
-    uint32_t process; /* that opened it */
+    uint32_t process; /* The value of guard_process() when the guard was opened. */
     _Atomic(struct guard_view *) view;
-    _Atomic(int64_t) clock_shift_us; /* tests: this machine was suspended for so long */
+    _Atomic(int64_t) clock_shift_us; /* For tests: the duration of a simulated suspend. */
     struct guard_count counts[GUARD_PLACES];
     struct guard_refusals *refusals;
     struct guard_tally *tally;
 
-    pthread_mutex_t lock; /* all up to the next comment */
+    pthread_mutex_t lock; /* Protects the members from here to `closed`. */
     pthread_cond_t changed;
-    /* The published ones: changed by the guard's thread only, under the lock. */
+    /* The published data. Only the guard's thread changes it, under the lock. */
     struct guard_cache *cache;
-    struct guard_lock_set *lock_set; /* NULL: nothing is locked */
+    struct guard_lock_set *lock_set; /* NULL if nothing is locked. */
     struct guard_members members;    /* Written under the lock. */
     struct guard_domains *domains;
     struct guard_sessions sessions;
-    struct lapse_guard_session *calling; /* its on_terminate_session runs */
+    struct lapse_guard_session *calling; /* The session whose callback is running, or NULL. */
     struct guard_uses uses;
     uint32_t n_uses;
     char message[LAPSE_ERROR_MESSAGE_SIZE];
@@ -184,35 +184,36 @@ struct lapse_guard {
     uint64_t resyncs, reconnects, registrations;
     bool history_rejected, is_locked;
     struct {
-        int64_t time_us, at_us; /* cluster time, as guard_state has it, outliving its instance */
+        int64_t time_us, at_us; /* Cluster time as in guard_state, but kept across instances. */
     } clock;
     bool closed;
 
-    /* The guard's thread. */
+    /* The remaining members belong to the guard's thread. */
     struct client_task start_task, look_task, reload_task, close_task;
     struct pending pending;
     uv_timer_t timer;
     struct guard_state state;
     struct guard_locks *locks;
-    struct guard_cache *staging; /* a snapshot that is being received */
-    struct guard_former *former; /* what the application was told, and is not in the cache now */
+    struct guard_cache *staging; /* The snapshot that is being received, or NULL. */
+    struct guard_former *former; /* Replaced caches, kept to detect grants for on_grant_removed. */
     struct guard_locks *staging_locks;
     struct guard_stream stream;
     struct guard_batches batches;
     uint8_t instance[16], process_id[16];
-    bool is_flushing; /* lapse_guard_close waits for the reports; written under the lock */
+    bool is_flushing; /* lapse_guard_close is waiting for the reports. Written under the lock. */
     int64_t tokens, tokens_us;
-    int64_t refusals_due_us;            /* told no earlier */
-    struct guard_head head;             /* the newest that was told */
-    bool failed;                        /* waiting won't help */
-    bool is_denied;                     /* with `failed`: the cluster has denied the registration */
-    int64_t lease_expiry_us;            /* of the last lease under which any instance has decided */
-    struct lapse_guard_history history; /* as it was told to the application; its key is what a new epoch needs */
-    int64_t history_due_us;             /* told no earlier */
+    int64_t refusals_due_us; /* No refusals are sent before this time. */
+    struct guard_head head;  /* The latest signed head. */
+    bool failed;             /* An error has occurred that retrying alone does not fix. */
+    bool is_denied;          /* With `failed`: the cluster has denied the registration. */
+    int64_t lease_expiry_us; /* Expiry of the last lease under which any instance has decided. */
+    /* As last passed to on_history. Its recovery key must have signed any new epoch. */
+    struct lapse_guard_history history;
+    int64_t history_due_us; /* on_history is not called before this time. */
     bool changed_view;
     bool closing;
     int64_t close_by_us;
-    enum lapse_guard_state told; /* to on_state; 0: nothing yet */
+    enum lapse_guard_state told; /* The state last passed to on_state; 0 before the first call. */
 };
 
 static inline int64_t guard_now_us(const struct lapse_guard *guard)
@@ -220,141 +221,148 @@ static inline int64_t guard_now_us(const struct lapse_guard *guard)
     return clock_boot_us() + atomic_load_explicit(&guard->clock_shift_us, memory_order_relaxed);
 }
 
-/* This process is a child of the guard's: it has none of its threads, and locks may be held for good. */
+/* Returns true in a forked child. The child has none of the guard's threads, and mutexes may be locked permanently. */
 static inline bool guard_is_forked(const struct lapse_guard *guard)
 {
     return guard->process != guard_process();
 }
 
-/* Why the calls that take a lock can't be served here: a fork, or, when they would wait, a callback. OK: they can. */
+/* Checks that a function that takes the guard's lock may run. Returns FAILED_PRECONDITION in a forked child, and in a
+ * callback if `waits` is true. */
 lapse_result guard_may_call(const struct lapse_guard *guard, bool waits, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* ---- guard_check.c: any thread */
+/* --- guard_check.c: any thread ------------------------------------------------------------------------------------ */
 
 enum lapse_guard_state guard_view_state(const struct guard_view *view, int64_t now_us);
-/* Returns the time at which all sessions must end unless the lease is renewed. */
+/* Returns the time at which all sessions must be terminated unless the lease is renewed. */
 static inline int64_t guard_view_sessions_until_us(const struct guard_view *view)
 {
     return view->lease_expiry_us + view->settings->max_stale_ms * 1000ll;
 }
-/* Returns the reason for which the guard's state requires all sessions to end, or NULL if they may continue. */
+/* Returns the reason for which the guard's state requires all sessions to be terminated, or NULL if they may
+ * continue. */
 const char *guard_view_end_reason(const struct guard_view *view, int64_t now_us);
-/* A caller's question, with each name in its canonical form. `query` points into this struct and to the caller's texts.
- */
+/* A caller's query with each name in canonical form. `query` points into this struct and to the caller's strings. */
 struct guard_question {
     struct grant_query query;
     char subject[LIMIT_PRINCIPAL], spiffe_id[LIMIT_PRINCIPAL];
 };
-/* False: a name that nobody can have. */
+/* Converts `query` to canonical form. Returns false if the subject or SPIFFE ID is malformed. */
 bool guard_question_of(const struct guard_view *view, const struct lapse_guard_query *query,
                        struct guard_question *question) LAPSE_MUST_USE;
 bool guard_is_locked(const struct guard_view *view, const struct grant_query *query);
-/* Decides and fills `decision`. Returns the grant that it is about (to be used before guard_read_end), or NULL. With a
- * permission `question` is filled, and so is its subject, and a use is counted unless the query only asks. */
+/* Checks an access and fills `decision`. Returns the entry that the decision refers to, which is valid until
+ * guard_read_end, or NULL. If access is permitted, `question` and its subject are set, and a use is counted unless the
+ * query is a dry run or only verifies an identity. */
 const struct guard_entry *guard_decide(const struct guard_view *view, const struct lapse_guard_query *query,
                                        int64_t now_us, struct guard_question *question,
                                        struct lapse_guard_decision *decision);
-/* The same by this grant alone, whose uses aren't counted here. Under the lock, with the cache of this moment. */
+/* Like guard_decide, but considers only `grant` and counts no use. Call it under the lock, with the current cache. */
 const struct guard_entry *guard_decide_under(const struct guard_view *view, const struct lapse_guard_query *query,
                                              struct grant_id grant, int64_t now_us, struct guard_question *question,
                                              struct lapse_guard_decision *decision);
-/* Counts it, and keeps a refusal for the cluster to know. */
+/* Counts the decision, and records a denial for a later report to the cluster. */
 void guard_decided(struct lapse_guard *guard, const struct lapse_guard_query *query,
                    const struct lapse_guard_decision *decision);
-/* A use of which it isn't known whether it was spent: not permitted, and nobody's refusal. */
+/* Counts a decision without recording a denial, for example for a use whose outcome is unknown. */
 void guard_count_decision(struct lapse_guard *guard, bool permit);
 static inline const struct guard_view *guard_view(const struct lapse_guard *guard)
 {
     return atomic_load_explicit(&guard->view, memory_order_acquire);
 }
 
-/* ---- guard.c: the guard's thread */
+/* --- guard.c: the guard's thread ---------------------------------------------------------------------------------- */
 
-/* Checks that begin from now on see the present state and cache. */
+/* Publishes a new view. Checks that start afterwards see the current state and cache. */
 void guard_publish(struct lapse_guard *guard);
-/* Names are read by this list from now on. What is in the cache keeps its names: none is under a new domain. */
+/* Publishes a new list of local domains. The names in the cache stay valid, because none of them is in a new domain. */
 void guard_publish_domains(struct lapse_guard *guard, const char *domains);
 /* Replaces the cache and the locks with the staged snapshot. `missing_since` is the first revision that was not received
  * as an event, and 1 for a new instance. */
 void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since);
-/* Drops a cache that the application was told of: the next whole snapshot shows what of it is gone. Accepts NULL. */
+/* Discards a cache whose grants were passed to on_grant. If on_grant_removed is set, the cache is kept for comparison
+ * with the next complete snapshot. Accepts NULL. */
 void guard_drop_told(struct lapse_guard *guard, struct guard_cache *told);
-/* `locks` have changed at that revision: checks that begin from now on see it, and sessions that are denied are ended,
- * with the lock's reason. */
+/* Publishes `locks` after `event` has changed them, and terminates the sessions that they deny with the lock's
+ * reason. */
 void guard_publish_locks(struct lapse_guard *guard, const struct lapse_event *event);
-/* Reads a SignedHead; false: it is malformed. */
+/* Parses a SignedHead. Returns false if it is malformed. */
 bool guard_head_read(struct slice bytes, struct guard_head *head);
-/* A new instance (or none, when it is fenced): denies everything from here on. */
+/* Empties the cache and starts a new instance, unless `fenced` is true. All checks are denied from now on. */
 void guard_begin_anew(struct lapse_guard *guard, bool fenced);
 void guard_set_message(struct lapse_guard *guard, const char *message);
-/* The last stream after lapse_guard_close is gone. */
+/* Completes lapse_guard_close after the last stream has closed. */
 void guard_finish(struct lapse_guard *guard);
-/* As lapse_guard_open, on a thread that may have other guards; NULL: on one of its own. */
+/* Like lapse_guard_open, but runs the guard on `thread`, which other guards may share. With NULL it starts a thread. */
 lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guard_options *options,
                            const struct lapse_guard_callbacks *callbacks, void *arg, struct lapse_guard **guard,
                            struct lapse_error *error) LAPSE_MUST_USE;
-/* This moment, by what any instance of this guard has heard; the cluster's time is 0 before that, when no session can
- * be. Any thread, under the lock. */
+/* Returns the current time, based on the latest cluster time that any instance of this guard has received. The cluster
+ * time is 0 until then, and no session can exist yet. Any thread may call it under the lock. */
 struct session_time guard_session_time(const struct lapse_guard *guard);
-/* Any thread, under the lock: sessions whose time is over, by this moment's clock, begin to end. */
+/* Reads the clock, and starts to terminate the sessions whose time has expired. Any thread may call it under the
+ * lock. */
 void guard_end_overdue(struct lapse_guard *guard);
-/* Under the lock: requests an exposure report, and with `needs_scan` a scan, as of the current revision. */
+/* Requests an exposure report, and with `needs_scan` a scan, as of the current revision. Call it under the lock. */
 void guard_request_evidence(struct lapse_guard *guard, bool needs_scan);
-/* Something happened: the guard looks after everything in the loop's next turn. Any thread. */
+/* Schedules an iteration of the guard's thread. Any thread may call it. */
 void guard_wake(struct lapse_guard *guard);
 
-/* ---- guard_stream.c: the guard's thread */
+/* --- guard_stream.c: the guard's thread --------------------------------------------------------------------------- */
 
 extern const struct pending_ops guard_pending_ops;
-/* Ends the stream: it contradicts itself, or is no use. */
+/* Cancels the stream, for example after a protocol violation or a timeout. */
 void guard_stream_leave(struct lapse_guard *guard, const char *why);
-/* When a stream that brings nothing is to be left; leaves it if that is now. INT64_MAX without one. */
+/* Cancels the stream if it has timed out. Returns the time of its timeout, or INT64_MAX if no stream remains. */
 int64_t guard_stream_doubt(struct lapse_guard *guard, int64_t now_us);
-/* lapse_client.on_move: leaves the stream, if enough of the lease is left to begin another. */
+/* Implements lapse_client.on_move. Cancels the stream and returns true if enough of the lease remains to open a new
+ * stream. */
 bool guard_stream_on_move(void *guard, int64_t trip_us, const char *why);
 
-/* ---- guard_send.c: the guard's thread */
+/* --- guard_send.c: the guard's thread ----------------------------------------------------------------------------- */
 
-/* The first message of a stream. */
+/* Encodes the registration, which is the first message of a stream. */
 void guard_registration(const struct lapse_guard *guard, struct buf *out);
-/* Says what there is to be said. Returns when there is more; INT64_MAX: when something happens. */
+/* Sends all messages that are due. Returns when the next message is due, or INT64_MAX if none is scheduled. */
 int64_t guard_speak(struct lapse_guard *guard, int64_t now_us);
 void guard_speak_acks(struct lapse_guard *guard, int64_t now_us);
 void guard_deregister(struct lapse_guard *guard, bool leaves_work);
-/* Takes the result of a session or exposure report. Returns false if the result is for something else. */
+/* Handles the result of a session or exposure report. Returns false if the result is for another request. */
 bool guard_reports_result(struct lapse_guard *guard, const struct guard_write_result *result);
 
-/* ---- guard_history.c: the guard's thread */
+/* --- guard_history.c: the guard's thread -------------------------------------------------------------------------- */
 
-/* What an earlier process knew; either may be empty. */
+/* Initializes the known history from the values that an earlier process stored. Either may be empty. */
 void guard_history_begin(struct lapse_guard *guard, const struct lapse_guard_history *history,
                          const struct guard_head *head);
-/* A node has taken the registration. False: its history is not the one that this guard knows, or a new one that begins
- * now; the stream is left. */
+/* Checks the history of a node that has accepted the registration. Returns false and cancels the stream unless the node
+ * continues the history that this guard knows. A signed new epoch also returns false, and starts a new instance. */
 bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struct guard_registered *registered);
-/* A node says that the cluster has lost what this guard knows: deny everything, until one has it. */
+/* Handles a node's report that the cluster lacks the known history. All access is denied until a node has that
+ * history. */
 void guard_history_lost(struct lapse_guard *guard);
-/* Tells the application how far it is. Returns when there is more to be told. */
+/* Calls on_history if the position has changed and a call is due. Returns when the next call is due, or INT64_MAX. */
 int64_t guard_history_tell(struct lapse_guard *guard, int64_t now_us);
 
-/* ---- guard_batches.c: the guard's thread */
+/* --- guard_batches.c: the guard's thread -------------------------------------------------------------------------- */
 
 void guard_batches_init(struct lapse_guard *guard);
-/* Forgets the batch that is not answered. */
+/* Discards the batch that awaits its result. */
 void guard_batches_drop(struct lapse_guard *guard);
-/* When there is something to do; if that is not after `now_us`, then `batches.bytes` is to be sent. */
+/* Returns when there is more work. If that time is not after `now_us`, the caller must send `batches.bytes`. */
 int64_t guard_batches_next(struct lapse_guard *guard, int64_t now_us);
-/* False: it isn't the answer to the batch. */
+/* Handles the result of a batch. Returns false if the result is for another request. */
 bool guard_batches_result(struct lapse_guard *guard, const struct guard_write_result *result);
-/* On the thread that closes the guard: returns when all use is recorded, or after LIMIT_USE_CLOSE_MS. */
+/* Waits until all uses are recorded, for at most LIMIT_USE_CLOSE_MS. It runs on the thread that closes the guard. */
 void guard_batches_send_last(struct lapse_guard *guard);
 
-/* ---- guard_uses.c */
+/* --- guard_uses.c ------------------------------------------------------------------------------------------------- */
 
-/* Under the lock: a grant has left the cache. */
+/* Notifies waiting uses that a grant has left the cache; `by_uses` means that it is exhausted. Call it under the
+ * lock. */
 void guard_uses_ended(struct lapse_guard *guard, struct grant_id grant, bool by_uses);
 void guard_uses_ended_all(struct lapse_guard *guard);
-/* The guard's thread. */
+/* Handles the result of a use, on the guard's thread. */
 void guard_uses_result(struct lapse_guard *guard, const struct guard_write_result *result);
 void guard_uses_new_stream(struct lapse_guard *guard);
 

@@ -1,7 +1,7 @@
-/* Locks by name, and the set that checks look at. See guard_locks.h.
+/* The locks by name, and the set that checks read. See guard_locks.h.
  *
- * Whether a lock denies a query is decided by lock_denies (proto/grant/lock.h) and by nothing else; hashes only choose
- * whom to ask. So what one lock can deny must have its hash: a path is known by itself and by each pattern above it. */
+ * Only lock_denies (proto/grant/lock.h) decides whether a lock denies a query. The hashes merely select the candidates,
+ * so a lookup must try the hash of every lock that could apply: that of the path, and that of each pattern above it. */
 #include "client/lib/guard/guard_locks.h"
 
 #include <stdlib.h>
@@ -12,7 +12,7 @@
 #include "base/check.h"
 #include "client/rpc.h"
 
-/* ---- What is known */
+/* --- Known locks -------------------------------------------------------------------------------------------------- */
 
 struct known_lock {
     enum lock_kind kind;
@@ -33,10 +33,10 @@ static enum quota quota_of(enum lock_kind kind, const char *name)
 }
 
 struct guard_locks {
-    struct known_lock **known; /* sorted by name, like a snapshot */
+    struct known_lock **known; /* Sorted by name, like a snapshot. */
     uint32_t n, capacity, n_targets;
     uint32_t n_in_quota[QUOTAS];
-    size_t text; /* bytes of all targets */
+    size_t text; /* Total size of all targets in bytes. */
 };
 
 struct guard_locks *guard_locks_new(void)
@@ -74,7 +74,7 @@ static bool find_lock(const struct guard_locks *locks, const char *name, uint32_
     return low < locks->n && strcmp(locks->known[low]->name, name) == 0;
 }
 
-static void take_out(struct guard_locks *locks, uint32_t place)
+static void remove_lock(struct guard_locks *locks, uint32_t place)
 {
     struct known_lock *lock = locks->known[place];
     locks->n_targets -= lock->n_targets;
@@ -84,7 +84,7 @@ static void take_out(struct guard_locks *locks, uint32_t place)
     free(lock);
 }
 
-static void put_in(struct guard_locks *locks, uint32_t place, struct known_lock *lock)
+static void insert_lock(struct guard_locks *locks, uint32_t place, struct known_lock *lock)
 {
     ARRAY_GROW(locks->known, locks->n, locks->capacity);
     memmove(locks->known + place + 1, locks->known + place, (locks->n++ - place) * sizeof *locks->known);
@@ -142,8 +142,8 @@ bool guard_locks_put(struct guard_locks *locks, const struct lapse_lock *lock)
     if (is_known && locks->known[place]->revision > lock->revision)
         return true;
     if (is_known)
-        take_out(locks, place);
-    put_in(locks, place, copy_lock(lock));
+        remove_lock(locks, place);
+    insert_lock(locks, place, copy_lock(lock));
     return true;
 }
 
@@ -151,10 +151,10 @@ void guard_locks_lift(struct guard_locks *locks, const char *name, uint64_t revi
 {
     uint32_t place;
     if (find_lock(locks, name, &place) && locks->known[place]->revision <= revision)
-        take_out(locks, place);
+        remove_lock(locks, place);
 }
 
-/* ---- Hashes */
+/* --- Hashes ------------------------------------------------------------------------------------------------------- */
 
 enum { SALT_PRINCIPAL = 1, SALT_PATH, SALT_BELOW };
 
@@ -170,7 +170,7 @@ static uint64_t hash_resource(struct slice resource)
                                 pattern ? SALT_BELOW : SALT_PATH);
 }
 
-/* ---- The set */
+/* --- The set ------------------------------------------------------------------------------------------------------ */
 
 /* One target of a lock. A subject lock has one entry for each of the person's names. */
 struct guard_set_lock {
@@ -189,7 +189,7 @@ static void add_target(struct guard_lock_set *set, enum lock_kind kind, struct s
     set->slots[slot] = set->n;
 }
 
-static void add(struct guard_lock_set *set, const struct known_lock *known, uint8_t **text)
+static void add_known_lock(struct guard_lock_set *set, const struct known_lock *known, uint8_t **text)
 {
     memcpy(*text, known->targets, known->targets_len);
     for (uint32_t i = 0; i < known->n_targets; i++) {
@@ -215,11 +215,11 @@ struct guard_lock_set *guard_locks_set(const struct guard_locks *locks)
     text = (uint8_t *)set->slots + found;
     for (uint32_t i = 0; i < locks->n; i++)
         if (locks->known[i]->kind != LOCK_RESOURCE)
-            add(set, locks->known[i], &text);
+            add_known_lock(set, locks->known[i], &text);
     set->n_named = set->n;
     for (uint32_t i = 0; i < locks->n; i++)
         if (locks->known[i]->kind == LOCK_RESOURCE)
-            add(set, locks->known[i], &text);
+            add_known_lock(set, locks->known[i], &text);
     CHECK(set->n == locks->n_targets);
     return set;
 }
@@ -234,9 +234,9 @@ void guard_lock_set_release(struct guard_garbage *garbage)
     guard_lock_set_free(CONTAINER_OF(garbage, struct guard_lock_set, garbage));
 }
 
-/* ---- Looking */
+/* --- Lookup ------------------------------------------------------------------------------------------------------- */
 
-/* The lock has no end time here, because only an event lifts it. */
+/* The lock has no expiry time here, because only an event lifts it. */
 static bool entry_denies(const struct guard_set_lock *held, const struct grant_query *query)
 {
     return lock_denies(&(struct lock){.kind = held->kind, .target = held->target}, query, 0);
@@ -264,7 +264,7 @@ static bool denied_by_name(const struct guard_lock_set *set, const struct grant_
            (query->requester.len > 0 && denied_at(set, hash_principal(query->requester), query));
 }
 
-/* By a lock on the path itself, or on a pattern above it. */
+/* Returns whether a lock on the path itself, or on a pattern above it, denies the query. */
 static bool denied_by_path(const struct guard_lock_set *set, const struct grant_query *query)
 {
     struct slice path = query->resource;
@@ -275,7 +275,8 @@ static bool denied_by_path(const struct guard_lock_set *set, const struct grant_
     return denied || denied_at(set, XXH3_64bits_withSeed(path.data, 0, SALT_BELOW), query);
 }
 
-/* A subtree may also hold what is locked, anywhere below: all are looked at. No check asks for one. */
+/* A subtree can contain a locked resource at any depth, so this scans all resource locks. No check queries a
+ * subtree. */
 static bool denied_by_subtree(const struct guard_lock_set *set, const struct grant_query *query)
 {
     bool denied = false;

@@ -1,9 +1,9 @@
-/* How long an enforcement point waits for a node before it tries another one. It performs no I/O.
+/* The timeouts after which an enforcement point tries another node, and its reconnect delay. It performs no I/O.
  *
- * A node can be alive and yet be of no use: cut off from the others, it admits nobody and makes no promises. So a point
- * leaves it while a part of its lease is left. But between far regions an admission takes several round trips, and more
- * than a short lease: who leaves too soon is admitted nowhere, and who leaves for a moment without promises has to wait
- * for longer than that moment. Times are microseconds. */
+ * A node that is partitioned from the others is reachable, but admits no points and renews no leases. A point therefore
+ * leaves it before its lease expires. Between distant regions, however, an admission needs several round trips and can
+ * take longer than a short lease. If the timeout is too short, no admission ever completes, and a brief gap in renewals
+ * causes a longer reconnect. All times are in microseconds. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_PATIENCE_H
 #define LAPSE_CLIENT_LIB_GUARD_GUARD_PATIENCE_H
 
@@ -11,16 +11,17 @@
 
 #include "base/minmax.h"
 
-/* For an admission, if the lease isn't longer: no more than with the usual lease, since the node may be useless. */
+/* Maximum admission timeout, unless the lease is longer. It equals the default lease, because the node may be
+ * unusable. */
 #define GUARD_PATIENCE_US_MAX (3 * 1000000ll)
 
-/* Zero at first. */
+/* Initialize it with zeros. */
 struct guard_patience {
-    uint32_t given_up; /* admissions in a row */
-    int64_t took_us;   /* the last admission */
+    uint32_t given_up; /* Number of consecutive admissions that timed out. */
+    int64_t took_us;   /* Duration of the last admission. */
 };
 
-/* From the opening of a stream on. */
+/* Returns the admission timeout, measured from the opening of the stream. */
 static inline int64_t guard_patience_admission_us(const struct guard_patience *patience, int64_t lease_us)
 {
     int64_t wait_us = lease_us > 2 * patience->took_us ? lease_us : 2 * patience->took_us;
@@ -30,20 +31,23 @@ static inline int64_t guard_patience_admission_us(const struct guard_patience *p
     return wait_us > lease_us ? wait_us : lease_us;
 }
 
-/* From the admission, or the newest ping that brought a promise, on. At most the lease: the last admission may have had
- * to wait for a new leader. */
+/* Returns the renewal timeout, measured from the admission or from the latest ping that renewed the lease. It is capped
+ * at the lease, because the last admission may have waited for a leader election. */
 static inline int64_t guard_patience_promise_us(const struct guard_patience *patience, int64_t lease_us)
 {
     int64_t wait_us = patience->took_us < lease_us ? patience->took_us : lease_us;
     return wait_us > lease_us * 2 / 3 ? wait_us : lease_us * 2 / 3;
 }
 
-/* From the loss of a stream until the point connects again. All points of a node lose theirs at once, and share the
- * `window_us` that the node has told (docs/design/network.md#reconnecting-after-a-node-failure). A point pings three
- * times in a lease, so between two thirds and all of it is left: the less, the sooner its turn. A sixteenth is up to
- * `random`, since points may have pinged in step. For getting in it keeps a third of a short lease, a fifth of a long
- * one, or twice what that took last time. With less than two thirds left it has noticed late, at a moment of its own,
- * and doesn't wait. */
+/* Returns the delay between the loss of a stream and the reconnect. All points of a node lose their streams together,
+ * and spread their reconnects over the `window_us` that the node has announced
+ * (docs/design/network.md#reconnecting-after-a-node-failure).
+ *
+ * A point pings three times per lease, so at least two thirds of the lease remain. Points with less time left reconnect
+ * first. `random` determines one sixteenth of the delay, because points may have pinged simultaneously. The point
+ * reserves time for its admission: a third of a short lease, a fifth of a long lease, or twice the duration of the last
+ * admission. If less than two thirds remain, the point has detected the failure late and independently of the others,
+ * so it does not wait. */
 static inline int64_t guard_patience_return_us(const struct guard_patience *patience, int64_t lease_us, int64_t left_us,
                                                int64_t window_us, uint8_t random)
 {

@@ -1,12 +1,13 @@
-/* Read-copy-update, as the guard uses it: checks read without locks, and what a change took out of their sight is freed
- * when no check that might still see it is under way.
+/* Read-copy-update for the guard. Checks read without locks, and unlinked data is freed once every check that might
+ * access it has finished.
  *
  *   any thread            guard_read_begin ... reads ... guard_read_end
- *   the guard's thread    unlinks, then guard_reaper_defer
- *   the reaper's thread   twenty times a second: waits for the checks of that moment to end, frees
+ *   the guard's thread    unlinks the data, then calls guard_reaper_defer
+ *   the reaper's thread   up to 20 times per second: waits for the running checks, then frees the data
  *
- * The flavour is liburcu-bp, whose readers need not register (docs/design/enforcement.md#the-guard). A thread of our
- * own instead of call_rcu's: that one can't be ended, and a library must be able to leave its process. */
+ * The flavour is liburcu-bp, whose readers need not register (docs/design/enforcement.md#the-guard). The guard has its
+ * own reaper thread because the thread of call_rcu cannot be stopped, and a library must be able to shut down
+ * completely. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_RCU_H
 #define LAPSE_CLIENT_LIB_GUARD_GUARD_RCU_H
 
@@ -23,7 +24,7 @@
 #endif
 #endif
 
-/* ThreadSanitizer can't see that a grace period orders a reader's end before what follows it: it is told here. */
+/* These annotations show ThreadSanitizer that a read section happens before the code that follows a grace period. */
 #ifdef GUARD_TSAN
 void __tsan_acquire(void *address);
 void __tsan_release(void *address);
@@ -46,14 +47,15 @@ static inline void guard_read_end(void)
     urcu_bp_read_unlock();
 }
 
-/* Waits until all that were reading have ended. Not while reading. */
+/* Waits until all current read sections have finished. Do not call it inside a read section. */
 static inline void guard_grace_wait(void)
 {
     urcu_bp_synchronize_rcu();
     GUARD_GRACE_AFTER();
 }
 
-/* Forks of this process, counted in their children: what was made under another number belongs to the parent. */
+/* The fork count, which is incremented in each child. An object that was created with another count belongs to an
+ * ancestor. */
 extern _Atomic(uint32_t) guard_forks;
 
 static inline uint32_t guard_process(void)
@@ -61,20 +63,23 @@ static inline uint32_t guard_process(void)
     return atomic_load_explicit(&guard_forks, memory_order_relaxed);
 }
 
-/* Embedded in what is freed later. */
+/* Embedded in each object that is freed after a grace period. */
 struct guard_garbage {
     struct guard_garbage *next;
-    void (*release)(struct guard_garbage *garbage); /* one at a time, on the reaper's thread or in guard_reaper_free */
+    /* Runs on the reaper's thread or in guard_reaper_free, never concurrently. */
+    void (*release)(struct guard_garbage *garbage);
 };
 
 struct guard_reaper;
 
-/* Returns the reaper of this process. Its first user starts the thread, which takes no signals; from then on, forks are
- * counted. RESOURCE_EXHAUSTED. */
+/* Returns the reaper of this process. The first call starts its thread, with signals blocked, and starts to count
+ * forks. Returns RESOURCE_EXHAUSTED if the thread cannot be started. */
 lapse_result guard_reaper_new(struct guard_reaper **reaper, struct lapse_error *error) LAPSE_MUST_USE;
-/* Releases all that was given; the last user ends the thread. Not while reading. Accepts NULL. */
+/* Releases all deferred objects, and stops the thread if this was its last user. Do not call it inside a read section.
+ * Accepts NULL. */
 void guard_reaper_free(struct guard_reaper *reaper);
-/* Nobody finds `garbage` any more who begins to read now. Any thread. */
+/* Calls `release` after a grace period. New readers must no longer be able to reach `garbage`. Any thread may call
+ * it. */
 void guard_reaper_defer(struct guard_reaper *reaper, struct guard_garbage *garbage,
                         void (*release)(struct guard_garbage *garbage));
 

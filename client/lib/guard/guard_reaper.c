@@ -1,8 +1,8 @@
-/* The thread that frees what checks may still have been reading. See guard_rcu.h.
+/* The thread that frees data once no check can be reading it. See guard_rcu.h.
  *
- * It works in batches, PAUSE_MS apart: a grace period interrupts every processor that runs a thread of this process
- * (membarrier), so one for each change would slow the checks down. For the same reason all guards of a process share
- * one thread. */
+ * It works in batches, PAUSE_MS apart. A grace period interrupts every CPU that runs a thread of this process
+ * (membarrier), so one grace period per change would slow down the checks. For the same reason, all guards of a process
+ * share one thread. */
 #include "client/lib/guard/guard_rcu.h"
 
 #include <pthread.h>
@@ -16,8 +16,8 @@
 
 struct guard_reaper {
     pthread_t thread;
-    pthread_mutex_t reaping; /* held from taking a batch until it is released */
-    pthread_mutex_t lock;    /* the three below */
+    pthread_mutex_t reaping; /* Held from the start of a batch until it is released. */
+    pthread_mutex_t lock;    /* Protects the three members below. */
     pthread_cond_t changed;
     struct guard_garbage *waiting;
     bool stop;
@@ -25,7 +25,7 @@ struct guard_reaper {
 
 static struct {
     pthread_mutex_t lock;
-    struct guard_reaper *reaper; /* NULL: it has no users */
+    struct guard_reaper *reaper; /* NULL if it has no users. */
     uint32_t users;
 } shared = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
@@ -33,31 +33,31 @@ static struct {
 char guard_grace;
 #endif
 
-/* ---- Forks */
+/* --- Forks -------------------------------------------------------------------------------------------------------- */
 
 _Atomic(uint32_t) guard_forks;
 
 static void after_fork_child(void)
 {
     urcu_bp_after_fork_child();
-    /* A guard that the child opens needs a thread of the child. */
+    /* A guard that the child opens needs a new reaper thread. */
     CHECK(pthread_mutex_init(&shared.lock, NULL) == 0);
     shared.reaper = NULL;
     shared.users = 0;
     atomic_fetch_add_explicit(&guard_forks, 1, memory_order_relaxed);
 }
 
-/* The child has none of our threads, but it may check: so liburcu's locks are free in it, and it knows of no reading by
- * threads that only the parent has. */
+/* Installs the fork handlers. A child may still run checks, so liburcu's locks must be unlocked there, and liburcu must
+ * forget the read sections of the parent's other threads. */
 static void watch_forks(void)
 {
     CHECK(pthread_atfork(urcu_bp_before_fork, urcu_bp_after_fork_parent, after_fork_child) == 0);
 }
 
-/* ---- The thread */
+/* --- The thread --------------------------------------------------------------------------------------------------- */
 
-/* Releases all that was given before. */
-static void reap(struct guard_reaper *reaper)
+/* Waits for a grace period, and releases all objects that were deferred before this call. */
+static void release_deferred(struct guard_reaper *reaper)
 {
     pthread_mutex_lock(&reaper->reaping);
     pthread_mutex_lock(&reaper->lock);
@@ -84,8 +84,8 @@ static void *reaper_main(void *arg)
             continue;
         }
         pthread_mutex_unlock(&reaper->lock);
-        reap(reaper);
-        /* Lets a batch gather; short when the reaper has to end. */
+        release_deferred(reaper);
+        /* Let the next batch accumulate, unless the reaper must stop. */
         struct timespec until = clock_moment_after(PAUSE_MS);
         pthread_mutex_lock(&reaper->lock);
         int waited = 0;
@@ -136,7 +136,7 @@ void guard_reaper_free(struct guard_reaper *reaper)
 {
     if (reaper == NULL)
         return;
-    reap(reaper);
+    release_deferred(reaper);
     pthread_mutex_lock(&shared.lock);
     bool last = --shared.users == 0;
     if (last)

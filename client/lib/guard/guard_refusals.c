@@ -8,19 +8,20 @@
 #include "client/lib/guard/limits.h"
 #include "proto/grant/hash.h"
 
-/* What is looked at for each refusal lies together; the rows' texts are for the one that is new. */
+/* One set of rows. The members that every denial reads are adjacent, and a row's strings are written only when it is
+ * new. */
 struct set {
     _Alignas(64) pthread_mutex_t lock;
-    _Atomic(uint32_t) n; /* rows that are taken: changed under the lock, looked at without it */
-    uint64_t hashes[LIMIT_GUARD_REFUSALS_PER_SET]; /* 0: the row is free */
+    _Atomic(uint32_t) n; /* Number of used rows. Written under the lock, but read without it. */
+    uint64_t hashes[LIMIT_GUARD_REFUSALS_PER_SET]; /* 0 if the row is free. */
     uint64_t subjects[LIMIT_GUARD_REFUSALS_PER_SET];
-    struct guard_refusal *rows; /* as many */
+    struct guard_refusal *rows; /* LIMIT_GUARD_REFUSALS_PER_SET rows. */
 };
 
 struct guard_refusals {
     struct set sets[LIMIT_GUARD_REFUSAL_SETS];
     struct guard_refusal rows[LIMIT_GUARD_REFUSAL_SETS]
-                             [LIMIT_GUARD_REFUSALS_PER_SET]; /* untouched until they are taken */
+                             [LIMIT_GUARD_REFUSALS_PER_SET]; /* Uninitialized until they are used. */
 };
 
 struct guard_refusals *guard_refusals_new(void)
@@ -42,7 +43,7 @@ void guard_refusals_free(struct guard_refusals *refusals)
     free(refusals);
 }
 
-/* ---- One set, under its lock */
+/* --- One set, under its lock -------------------------------------------------------------------------------------- */
 
 static uint32_t rows_of(const struct set *set, uint64_t subject)
 {
@@ -52,7 +53,8 @@ static uint32_t rows_of(const struct set *set, uint64_t subject)
     return n;
 }
 
-/* The row of this refusal, or a free one, or the least recent of who has most. */
+/* Returns the row of this denial, or else a free row, or else the least recent row of the subject with the most
+ * rows. */
 static uint32_t row_for(const struct set *set, uint64_t hash)
 {
     uint32_t chosen = 0, most = 0;
@@ -71,20 +73,20 @@ static uint32_t row_for(const struct set *set, uint64_t hash)
     return chosen;
 }
 
-/* As much of it as there is room for, in whole characters. */
-static void keep(struct slice text, char *room, size_t size)
+/* Copies a string, and truncates it at a character boundary if it does not fit. */
+static void copy_truncated(struct slice text, char *out, size_t size)
 {
     size_t len = text.len < size ? text.len : size - 1;
     while (len > 0 && len < text.len && (text.data[len] & 0xC0) == 0x80)
         len--;
     if (len > 0)
-        memcpy(room, text.data, len);
-    room[len] = '\0';
+        memcpy(out, text.data, len);
+    out[len] = '\0';
 }
 
-/* ---- All of them */
+/* --- All sets ----------------------------------------------------------------------------------------------------- */
 
-/* Reasons are static: each has one address. */
+/* Hashes a denial. The verdict is a static string, so its address identifies it. */
 static uint64_t hash_of(uint64_t subject, const struct grant_query *question,
                         const struct lapse_guard_decision *decision)
 {
@@ -107,17 +109,17 @@ void guard_refusals_count(struct guard_refusals *refusals, const struct grant_qu
         set->rows[i].count = 0;
         set->rows[i].first_us = now_us;
         set->rows[i].reason = decision->verdict;
-        keep(slice_str(decision->grant), set->rows[i].grant, sizeof set->rows[i].grant);
-        keep(question->subject, set->rows[i].subject, sizeof set->rows[i].subject);
-        keep(question->resource, set->rows[i].resource, sizeof set->rows[i].resource);
-        keep(question->action, set->rows[i].action, sizeof set->rows[i].action);
+        copy_truncated(slice_str(decision->grant), set->rows[i].grant, sizeof set->rows[i].grant);
+        copy_truncated(question->subject, set->rows[i].subject, sizeof set->rows[i].subject);
+        copy_truncated(question->resource, set->rows[i].resource, sizeof set->rows[i].resource);
+        copy_truncated(question->action, set->rows[i].action, sizeof set->rows[i].action);
     }
     set->rows[i].count++;
     set->rows[i].last_us = now_us;
     CHECK(pthread_mutex_unlock(&set->lock) == 0);
 }
 
-/* Only one thread takes: what it has seen stays until it comes. */
+/* Only one thread removes rows, so a set that is not empty before locking is not empty afterwards. */
 bool guard_refusals_take(struct guard_refusals *refusals, uint32_t set_index, struct guard_refusal *refusal)
 {
     struct set *set = &refusals->sets[set_index];

@@ -91,7 +91,7 @@ const struct session_report *session_reports_take(struct guard_sessions *session
     return report;
 }
 
-/* The report is in no list. */
+/* Frees a report that is in no list, and queues its successor. */
 static void free_report(struct guard_sessions *sessions, struct session_report *report)
 {
     if (report->successor != NULL)

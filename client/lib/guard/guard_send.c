@@ -16,11 +16,11 @@
 
 #define TOKENS_MAX (LIMIT_GUARD_MESSAGES_PER_SECOND / 10)
 #define TOKENS_LEFT_TO_ACKS 100
-#define PING_GAP_US 60000 /* a node takes 20 a second */
+#define PING_GAP_US 60000 /* A node accepts 20 pings per second. */
 #define REPORT_RETRY_US 100000
 #define REFUSALS_PAUSE_US 900000
 
-/* ---- Messages */
+/* --- Messages ----------------------------------------------------------------------------------------------------- */
 
 void guard_registration(const struct lapse_guard *guard, struct buf *out)
 {
@@ -38,7 +38,7 @@ void guard_registration(const struct lapse_guard *guard, struct buf *out)
     }
     wire_put_bytes(&writer, lapse_v1_Registration_head_tag, slice_of(guard->head.bytes, guard->head.len));
     wire_put_uint(&writer, lapse_v1_Registration_termination_tag, settings->termination);
-    /* How much longer than its lease a revocation has to wait for this point when it is silent. */
+    /* The grace period is how long a revocation must wait beyond the lease if this point is unreachable. */
     wire_put_uint(&writer, lapse_v1_Registration_grace_ms_tag,
                   settings->pause_ms +
                       (settings->termination == LAPSE_TERMINATION_ALWAYS ? settings->terminate_timeout_ms : 0));
@@ -80,20 +80,20 @@ static void send_begin(struct message *message, uint32_t tag)
 static void send_end(struct lapse_guard *guard, struct message *message)
 {
     wire_end(&message->writer, message->mark);
-    CHECK(!message->writer.failed); /* all members have limits below the message's */
+    CHECK(!message->writer.failed); /* The limits of all members are below that of the message. */
     if (!grpc_request_send(guard->stream.request, buf_slice(&message->bytes)))
         guard->stream.full = true;
     buf_free(&message->bytes);
     guard->tokens--;
 }
 
-/* For what can wait. */
+/* Returns whether a message that is not urgent may be sent. */
 static bool may_send(const struct lapse_guard *guard)
 {
     return guard->tokens > TOKENS_LEFT_TO_ACKS && !guard->stream.full;
 }
 
-/* ---- Acks */
+/* --- Acks --------------------------------------------------------------------------------------------------------- */
 
 static void send_ack(struct lapse_guard *guard, uint64_t received, uint64_t enforced)
 {
@@ -110,7 +110,7 @@ static void send_ack(struct lapse_guard *guard, uint64_t received, uint64_t enfo
     }
 }
 
-/* All that is not confirmed yet are marks of pongs: the next ping does that. */
+/* Returns true if all unconfirmed revisions came from pongs. The next ping confirms those. */
 static bool is_quiet(const struct lapse_guard *guard)
 {
     const struct guard_stream *stream = &guard->stream;
@@ -123,13 +123,14 @@ static bool acks_due(const struct lapse_guard *guard)
            (guard->state.received != guard->stream.received || guard->state.enforced != guard->stream.enforced);
 }
 
-static bool can_speak(const struct lapse_guard *guard)
+static bool is_stream_usable(const struct lapse_guard *guard)
 {
     const struct guard_stream *stream = &guard->stream;
     return stream->request != NULL && stream->admitted && !stream->half_closed && stream->fault.code == LAPSE_OK;
 }
 
-/* What the cache holds means nothing to a node that is about to send another history. */
+/* Returns whether the cache's revisions may be confirmed. They are meaningless to a node that is about to send a
+ * snapshot. */
 static bool can_confirm(const struct lapse_guard *guard)
 {
     return guard->stream.settled && guard->state.complete && !guard->state.resyncing;
@@ -142,15 +143,15 @@ void guard_speak_acks(struct lapse_guard *guard, int64_t now_us)
         guard->tokens_us = now_us;
         guard->tokens = guard->tokens + gained < TOKENS_MAX ? guard->tokens + gained : TOKENS_MAX;
     }
-    if (!can_speak(guard) || !can_confirm(guard) || guard->tokens <= 0)
+    if (!is_stream_usable(guard) || !can_confirm(guard) || guard->tokens <= 0)
         return;
     if (acks_due(guard))
         send_ack(guard, guard->state.received, guard->state.enforced);
 }
 
-/* ---- Pings */
+/* --- Pings -------------------------------------------------------------------------------------------------------- */
 
-static int64_t ping(struct lapse_guard *guard, int64_t now_us)
+static int64_t send_ping(struct lapse_guard *guard, int64_t now_us)
 {
     struct guard_stream *stream = &guard->stream;
     int64_t due_us = stream->ping_due_us;
@@ -168,16 +169,16 @@ static int64_t ping(struct lapse_guard *guard, int64_t now_us)
     wire_put_uint(&message.writer, lapse_v1_Ping_confirmed_tag, confirmed);
     send_end(guard, &message);
     stream->pinged_us = sent_us;
-    /* A tenth early or late, so that points don't ping in step. */
+    /* Add a jitter of 10% in either direction, so that points do not ping simultaneously. */
     int64_t third = (int64_t)guard->lease_ms * 1000 / 3;
     uint32_t spread = (uint32_t)(guard->state.next_ping * 2654435761u ^ (uint32_t)guard->stream.opened_us);
     stream->ping_due_us = sent_us + third - third / 10 + spread % (third / 5);
     return stream->ping_due_us;
 }
 
-/* ---- Sessions */
+/* --- Sessions ----------------------------------------------------------------------------------------------------- */
 
-/* Returns when a report is due. Under the lock. */
+/* Sends an exposure report if one is due. Returns when to try again. Call it under the lock. */
 static int64_t send_exposures(struct lapse_guard *guard, int64_t now_us)
 {
     struct guard_exposures *exposures = &guard->sessions.exposures;
@@ -192,7 +193,7 @@ static int64_t send_exposures(struct lapse_guard *guard, int64_t now_us)
     return INT64_MAX;
 }
 
-/* Returns when more reports can be sent. Under the lock. */
+/* Sends the queued session reports. Returns when more can be sent. Call it under the lock. */
 static int64_t send_reports(struct lapse_guard *guard, int64_t now_us)
 {
     struct guard_sessions *sessions = &guard->sessions;
@@ -252,7 +253,7 @@ bool guard_reports_result(struct lapse_guard *guard, const struct guard_write_re
     return true;
 }
 
-/* ---- Uses */
+/* --- Uses --------------------------------------------------------------------------------------------------------- */
 
 static void send_uses(struct lapse_guard *guard, int64_t now_us)
 {
@@ -271,7 +272,7 @@ static void send_uses(struct lapse_guard *guard, int64_t now_us)
         }
 }
 
-/* Returns when there is more to do about it. */
+/* Sends a batch of uses if one is ready. Returns when to try again. */
 static int64_t send_batch(struct lapse_guard *guard, int64_t now_us)
 {
     struct message message;
@@ -287,17 +288,18 @@ static int64_t send_batch(struct lapse_guard *guard, int64_t now_us)
     return INT64_MAX;
 }
 
-/* ---- Refusals */
+/* --- Refusals ----------------------------------------------------------------------------------------------------- */
 
-/* Cluster time, as far as it is known; 0: it isn't. */
+/* Converts the local time `at_us` to cluster time. Returns 0 if cluster time is unknown. */
 static uint64_t moment_ms(const struct lapse_guard *guard, int64_t at_us, int64_t now_us)
 {
     int64_t now_ms = guard_state_time_ms(&guard->state, now_us), past_ms = (now_us - at_us) / 1000;
     return now_ms == INT64_MAX || now_ms < past_ms ? 0 : (uint64_t)(now_ms - past_ms);
 }
 
-/* With a ping, so that nothing is woken for them; one of each set, so that a flood of different ones is told no faster
- * than nodes take them, and holds up nobody else's. They have no answer: those that a node dies with are forgotten. */
+/* Sends recorded denials. They accompany a ping, so they cause no extra wakeup. Each set contributes at most one, so a
+ * flood of distinct denials neither exceeds the nodes' rate limit nor delays those of other subjects. Denials are not
+ * acknowledged, and are lost if the node fails. */
 static void send_refusals(struct lapse_guard *guard, int64_t now_us)
 {
     struct guard_refusal refusal;
@@ -320,12 +322,12 @@ static void send_refusals(struct lapse_guard *guard, int64_t now_us)
         }
 }
 
-/* ---- All of it */
+/* --- Entry points ------------------------------------------------------------------------------------------------- */
 
 void guard_deregister(struct lapse_guard *guard, bool leaves_work)
 {
     struct message message;
-    guard->refusals_due_us = 0; /* the last word */
+    guard->refusals_due_us = 0; /* This is the last opportunity to send them. */
     send_refusals(guard, guard_now_us(guard));
     send_begin(&message, lapse_v1_SubscribeRequest_goodbye_tag);
     wire_put_uint(&message.writer, lapse_v1_Goodbye_not_ended_tag, leaves_work);
@@ -337,10 +339,10 @@ void guard_deregister(struct lapse_guard *guard, bool leaves_work)
 int64_t guard_speak(struct lapse_guard *guard, int64_t now_us)
 {
     const struct guard_stream *stream = &guard->stream;
-    if (!can_speak(guard))
+    if (!is_stream_usable(guard))
         return INT64_MAX;
     guard_speak_acks(guard, now_us);
-    int64_t pinged_us = stream->pinged_us, due_us = ping(guard, now_us);
+    int64_t pinged_us = stream->pinged_us, due_us = send_ping(guard, now_us);
     if (stream->pinged_us != pinged_us)
         send_refusals(guard, now_us);
     pthread_mutex_lock(&guard->lock);
@@ -355,6 +357,6 @@ int64_t guard_speak(struct lapse_guard *guard, int64_t now_us)
     if (stream->ping_due_us < due_us)
         due_us = stream->pinged_us + PING_GAP_US;
     if ((waits || (acks_due(guard) && can_confirm(guard))) && now_us + 1000 < due_us)
-        due_us = now_us + 1000; /* tokens come back */
+        due_us = now_us + 1000; /* Wait for new tokens. */
     return min_i64(due_us, send_batch(guard, now_us));
 }

@@ -1,10 +1,10 @@
-/* Sessions of one grant, and when there is something to do for them. See guard_sessions.h. */
+/* Groups the sessions by grant, and orders the groups by their next deadline or warning. See guard_sessions.h. */
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "client/lib/guard/guard_sessions.h"
 
-/* ---- The heap: the group at [i] is not due after those at [2i] and [2i + 1] */
+/* --- The heap: the group at [i] is due no later than those at [2i] and [2i + 1] ----------------------------------- */
 
 static void heap_put(struct guard_sessions *sessions, size_t place, struct session_group *group)
 {
@@ -35,8 +35,8 @@ static void sift_down(struct guard_sessions *sessions, size_t place, struct sess
     heap_put(sessions, place, group);
 }
 
-/* The one that belongs at that place, or near it. */
-static void sift(struct guard_sessions *sessions, size_t place, struct session_group *group)
+/* Stores `group` at index `place`, and moves it up or down to restore the heap order. */
+static void restore_heap_order(struct guard_sessions *sessions, size_t place, struct session_group *group)
 {
     if (place > 1 && sessions->heap[place / 2]->due_ms > group->due_ms)
         sift_up(sessions, place, group);
@@ -54,7 +54,7 @@ void session_group_set_due(struct guard_sessions *sessions, struct session_group
         }
         sift_up(sessions, ++sessions->heap_n, group);
     } else {
-        sift(sessions, group->place, group);
+        restore_heap_order(sessions, group->place, group);
     }
 }
 
@@ -66,7 +66,7 @@ void session_group_rest(struct guard_sessions *sessions, struct session_group *g
     struct session_group *last = sessions->heap[sessions->heap_n--];
     group->place = 0;
     if (last != group)
-        sift(sessions, place, last);
+        restore_heap_order(sessions, place, last);
 }
 
 int64_t guard_sessions_due_ms(const struct guard_sessions *sessions)
@@ -74,11 +74,11 @@ int64_t guard_sessions_due_ms(const struct guard_sessions *sessions)
     return sessions->heap_n == 0 ? INT64_MAX : sessions->heap[1]->due_ms;
 }
 
-/* ---- Groups */
+/* --- Groups ------------------------------------------------------------------------------------------------------- */
 
-static struct session_group **place_of(struct guard_sessions *sessions, struct grant_id grant)
+static struct session_group **find_slot(struct guard_sessions *sessions, struct grant_id grant)
 {
-    uint64_t tail; /* random, whoever made the id */
+    uint64_t tail; /* These bytes are random in every grant ID. */
     memcpy(&tail, grant.bytes + 8, sizeof tail);
     struct session_group **place = &sessions->buckets[tail % SESSION_BUCKETS];
     while (*place != NULL && grant_id_compare((*place)->grant, grant) != 0)
@@ -88,13 +88,13 @@ static struct session_group **place_of(struct guard_sessions *sessions, struct g
 
 struct session_group *session_group_find(struct guard_sessions *sessions, struct grant_id grant)
 {
-    return *place_of(sessions, grant);
+    return *find_slot(sessions, grant);
 }
 
 void session_group_enter(struct guard_sessions *sessions, const struct session_grant *grant,
                          struct lapse_guard_session *session)
 {
-    struct session_group **place = place_of(sessions, grant->id);
+    struct session_group **place = find_slot(sessions, grant->id);
     if (*place == NULL) {
         *place = mem_calloc(1, sizeof **place);
         (*place)->grant = grant->id;
@@ -115,14 +115,14 @@ void session_group_drop(struct guard_sessions *sessions, struct session_group *g
 {
     if (!TAILQ_EMPTY(&group->sessions) || !LIST_EMPTY(&group->ties))
         return;
-    struct session_group **place = place_of(sessions, group->grant);
+    struct session_group **place = find_slot(sessions, group->grant);
     CHECK(*place == group && group->n_open == 0);
     session_group_rest(sessions, group);
     *place = group->next;
     free(group);
 }
 
-/* ---- Ties */
+/* --- Ties --------------------------------------------------------------------------------------------------------- */
 
 void session_tie_add(struct lapse_guard_session *session, struct session_group *group)
 {

@@ -1,4 +1,4 @@
-/* Sessions, their groups, and how they end. See guard_sessions.h. */
+/* Starts, moves and terminates sessions. See guard_sessions.h. */
 #include "client/lib/guard/guard_sessions.h"
 
 #include <openssl/rand.h>
@@ -9,7 +9,7 @@
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 
-#define FOLLOWERS_MAX 16 /* grants, each after the other, that a warning looks ahead */
+#define FOLLOWERS_MAX 16 /* Maximum number of successive grants considered for a session's last deadline. */
 
 void guard_sessions_init(struct guard_sessions *sessions, const struct session_options *options)
 {
@@ -29,7 +29,7 @@ void guard_sessions_free(struct guard_sessions *sessions)
 {
     for (uint32_t i = 0; i < SESSION_BUCKETS; i++)
         while (sessions->buckets[i] != NULL) {
-            /* One that is in it, or was. */
+            /* Take a member of the group, or else a session that is tied to it. */
             struct lapse_guard_session *session = TAILQ_FIRST(&sessions->buckets[i]->sessions);
             free_session(sessions, session != NULL ? session : LIST_FIRST(&sessions->buckets[i]->ties)->session);
         }
@@ -38,23 +38,23 @@ void guard_sessions_free(struct guard_sessions *sessions)
     free(sessions->heap);
 }
 
-/* ---- What the application is told */
+/* --- Callbacks ---------------------------------------------------------------------------------------------------- */
 
-static void call_for(struct guard_sessions *sessions, struct lapse_guard_session *session, enum session_call call)
+static void queue_callback(struct guard_sessions *sessions, struct lapse_guard_session *session, enum session_call call)
 {
     if (session->calls == 0)
         TAILQ_INSERT_TAIL(&sessions->calls, session, in_calls);
     session->calls |= call;
 }
 
-static void forget_calls(struct guard_sessions *sessions, struct lapse_guard_session *session)
+static void cancel_callbacks(struct guard_sessions *sessions, struct lapse_guard_session *session)
 {
     if (session->calls != 0)
         TAILQ_REMOVE(&sessions->calls, session, in_calls);
     session->calls = 0;
 }
 
-/* Takes the next session that the application has to hear of. One that has to end hears nothing else. */
+/* A pending termination supersedes the session's other callbacks. */
 struct lapse_guard_session *guard_sessions_take_call(struct guard_sessions *sessions, enum session_call *call)
 {
     struct lapse_guard_session *session;
@@ -66,21 +66,21 @@ struct lapse_guard_session *guard_sessions_take_call(struct guard_sessions *sess
     if (session == NULL)
         return NULL;
     unsigned calls = session->calls;
-    forget_calls(sessions, session);
+    cancel_callbacks(sessions, session);
     *call = (calls & SESSION_TOOL_CALL_OUTCOME) != 0 ? SESSION_TOOL_CALL_OUTCOME
             : (calls & SESSION_CALL_MOVE) != 0       ? SESSION_CALL_MOVE
                                                      : SESSION_CALL_WARN;
     if (*call == SESSION_CALL_MOVE && (calls & SESSION_CALL_WARN) != 0)
-        call_for(sessions, session, SESSION_CALL_WARN);
+        queue_callback(sessions, session, SESSION_CALL_WARN);
     return session;
 }
 
-/* ---- Warnings */
+/* --- Warnings ----------------------------------------------------------------------------------------------------- */
 
-/* How long before the end; none for whoever comes later than that. */
+/* The times before the deadline at which warnings are sent. A session that starts later skips that warning. */
 static const int64_t warnings_ms[] = {5 * 60 * 1000, 60 * 1000};
 
-/* When the next warning after `time_ms` is due. */
+/* Returns the time of the next warning after `time_ms`, or INT64_MAX. */
 static int64_t next_warning_ms(const struct guard_sessions *sessions, int64_t end_ms, int64_t time_ms)
 {
     for (size_t i = 0; i < ARRAY_LEN(warnings_ms) && sessions->options.warned; i++)
@@ -108,7 +108,7 @@ static void warn_group(struct guard_sessions *sessions, struct session_group *gr
             session->end_ms = guard_sessions_last_deadline_ms(sessions, session);
             session->warn_ms = next_warning_ms(sessions, session->end_ms, time_ms);
             if (session->end_ms - time_ms <= warnings_ms[0])
-                call_for(sessions, session, SESSION_CALL_WARN);
+                queue_callback(sessions, session, SESSION_CALL_WARN);
         }
         if (session->phase == SESSION_OPEN && session->warn_ms < due_ms)
             due_ms = session->warn_ms;
@@ -116,10 +116,10 @@ static void warn_group(struct guard_sessions *sessions, struct session_group *gr
     session_group_set_due(sessions, group, due_ms);
 }
 
-/* ---- Ending */
+/* --- Termination -------------------------------------------------------------------------------------------------- */
 
-/* One open session fewer. When a group has none left, nothing waits for its deadline. */
-static void count_out(struct guard_sessions *sessions, struct session_group *group)
+/* Decrements the group's count of open sessions. The deadline of a group without any is no longer tracked. */
+static void decrement_open(struct guard_sessions *sessions, struct session_group *group)
 {
     if (--group->n_open == 0)
         session_group_rest(sessions, group);
@@ -137,7 +137,7 @@ static void end_session(struct guard_sessions *sessions, struct lapse_guard_sess
         session->reason = end->reason;
     if (!sessions->options.awaited || session->phase != SESSION_OPEN)
         return;
-    count_out(sessions, session->group);
+    decrement_open(sessions, session->group);
     session->detail = mem_strdup(end->detail);
     session->ended_grant = grant;
     session->ending_us = now->us;
@@ -145,7 +145,7 @@ static void end_session(struct guard_sessions *sessions, struct lapse_guard_sess
     session->settled = sessions->received;
     session->phase = SESSION_ENDING;
     TAILQ_INSERT_TAIL(&sessions->ending, session, in_ending);
-    call_for(sessions, session, SESSION_TOOL_CALL_OUTCOME);
+    queue_callback(sessions, session, SESSION_TOOL_CALL_OUTCOME);
 }
 
 /* Puts a session that is not OPEN into the set, or updates its entry. */
@@ -169,7 +169,7 @@ static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_
     /* A query that only identifies its subject has an unchecked resource, which must not invalidate the report. */
     const bool has_resource = lapse_is_ok(printable_validate(query->resource, LIMIT_PATH, "resource", NULL));
     struct unverified_session unverified = {
-        .grants = tie == NULL ? buf_slice(&grants) : (struct slice){0}, /* too many count as unknown */
+        .grants = tie == NULL ? buf_slice(&grants) : (struct slice){0}, /* Too many grants count as unknown. */
         .subject = query->subject,
         .resource = has_resource ? query->resource : (struct slice){0},
         .presenter = query->spiffe_id,
@@ -185,7 +185,7 @@ static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_
     buf_free(&grants);
 }
 
-/* Returns true if the reason is new. */
+/* Stores the reason for a failed termination. Returns true if the reason has changed. */
 static bool set_failure(struct lapse_guard_session *session, const char *reason)
 {
     struct slice text = session_text(reason, LIMIT_RECEIPT_REASON, false);
@@ -204,10 +204,10 @@ void guard_sessions_fail(struct guard_sessions *sessions, struct lapse_guard_ses
         mark_unverified(sessions, session);
 }
 
-/* ---- Moving */
+/* --- Moving ------------------------------------------------------------------------------------------------------- */
 
-static bool move(struct guard_sessions *sessions, struct lapse_guard_session *session, const struct session_end *end,
-                 int64_t time_ms)
+static bool move_session(struct guard_sessions *sessions, struct lapse_guard_session *session,
+                         const struct session_end *end, int64_t time_ms)
 {
     struct session_group *left = session->group;
     struct session_grant grant;
@@ -217,7 +217,7 @@ static bool move(struct guard_sessions *sessions, struct lapse_guard_session *se
     CHECK(grant_id_compare(grant.id, left->grant) != 0);
     if (end->revision == 0)
         session_tie_add(session, left);
-    count_out(sessions, left);
+    decrement_open(sessions, left);
     TAILQ_REMOVE(&left->sessions, session, in_group);
     if (session->warn_ms == INT64_MAX)
         session->warn_ms = next_warning_ms(sessions, grant.deadline_ms, time_ms);
@@ -227,18 +227,18 @@ static bool move(struct guard_sessions *sessions, struct lapse_guard_session *se
         sessions->options.moved(sessions->options.arg, grant.id, time_ms);
     atomic_store(&session->until_ms, grant.deadline_ms);
     session_report_begin(sessions, session);
-    call_for(sessions, session, SESSION_CALL_MOVE);
+    queue_callback(sessions, session, SESSION_CALL_MOVE);
     return true;
 }
 
-/* Moves the group's sessions to other grants, or ends them. The group may be gone afterwards. */
+/* Moves the group's sessions to other grants, or terminates them. This may free the group. */
 static void end_group(struct guard_sessions *sessions, struct session_group *group, const struct session_end *end,
                       const struct session_time *now)
 {
     struct lapse_guard_session *session, *next;
     for (session = TAILQ_FIRST(&group->sessions); session != NULL; session = next) {
         next = TAILQ_NEXT(session, in_group);
-        if (!move(sessions, session, end, now->ms))
+        if (!move_session(sessions, session, end, now->ms))
             end_session(sessions, session, end, group->grant, now);
     }
     session_group_rest(sessions, group);
@@ -251,7 +251,7 @@ void guard_sessions_end_grant(struct guard_sessions *sessions, struct grant_id g
     struct session_group *group = session_group_find(sessions, grant);
     if (group == NULL)
         return;
-    /* The event of the grant's end has come: it decides about those that have moved away from it. */
+    /* The grant's final event also determines whether the sessions that have moved away from it may continue. */
     struct session_tie *tie;
     while ((tie = LIST_FIRST(&group->ties)) != NULL) {
         if (!end->moves)
@@ -325,9 +325,9 @@ void guard_sessions_reset(struct guard_sessions *sessions)
     guard_exposures_reset(&sessions->exposures);
 }
 
-/* ---- Beginning and leaving */
+/* --- Starting and closing ----------------------------------------------------------------------------------------- */
 
-static size_t texts_size(const struct session_terms *terms)
+static size_t strings_size(const struct session_terms *terms)
 {
     const struct grant_query *query = terms->query;
     return strlen(terms->description) + 1 + query->subject.len + query->resource.len + query->action.len +
@@ -335,7 +335,7 @@ static size_t texts_size(const struct session_terms *terms)
            query->key.len + query->requester.len;
 }
 
-static struct slice keep_text(char **at, struct slice text)
+static struct slice copy_string(char **at, struct slice text)
 {
     struct slice kept = slice_of(*at, text.len);
     if (text.len > 0)
@@ -344,19 +344,19 @@ static struct slice keep_text(char **at, struct slice text)
     return kept;
 }
 
-static void keep_texts(struct lapse_guard_session *session, const struct session_terms *terms)
+static void copy_strings(struct lapse_guard_session *session, const struct session_terms *terms)
 {
     const struct grant_query *query = terms->query;
     char *at = session->strings;
-    session->query = (struct grant_query){.subject = keep_text(&at, query->subject),
-                                          .resource = keep_text(&at, query->resource),
-                                          .action = keep_text(&at, query->action),
-                                          .spiffe_id = keep_text(&at, query->spiffe_id),
-                                          .certificate_sha256 = keep_text(&at, query->certificate_sha256),
-                                          .address = keep_text(&at, query->address),
-                                          .token_sha256 = keep_text(&at, query->token_sha256),
-                                          .key = keep_text(&at, query->key),
-                                          .requester = keep_text(&at, query->requester)};
+    session->query = (struct grant_query){.subject = copy_string(&at, query->subject),
+                                          .resource = copy_string(&at, query->resource),
+                                          .action = copy_string(&at, query->action),
+                                          .spiffe_id = copy_string(&at, query->spiffe_id),
+                                          .certificate_sha256 = copy_string(&at, query->certificate_sha256),
+                                          .address = copy_string(&at, query->address),
+                                          .token_sha256 = copy_string(&at, query->token_sha256),
+                                          .key = copy_string(&at, query->key),
+                                          .requester = copy_string(&at, query->requester)};
     session->description = strcpy(at, terms->description);
 }
 
@@ -367,9 +367,9 @@ struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions
         (!terms->unrecorded &&
          (sessions->n_recorded >= LIMIT_SESSIONS_PER_POINT || sessions->n_reports >= LIMIT_SESSIONS_PER_POINT)))
         return NULL;
-    struct lapse_guard_session *session = mem_calloc(1, sizeof *session + texts_size(terms));
+    struct lapse_guard_session *session = mem_calloc(1, sizeof *session + strings_size(terms));
     CHECK(RAND_bytes(session->id, sizeof session->id) == 1);
-    keep_texts(session, terms);
+    copy_strings(session, terms);
     session->data = terms->data;
     session->pinned = terms->pinned;
     session->login_signer = terms->login_signer;
@@ -389,12 +389,12 @@ static void free_session(struct guard_sessions *sessions, struct lapse_guard_ses
 {
     struct session_group *group = session->group;
     if (session->phase == SESSION_OPEN)
-        count_out(sessions, group);
+        decrement_open(sessions, group);
     else if (session->phase == SESSION_ENDING)
         TAILQ_REMOVE(&sessions->ending, session, in_ending);
     if (session->unverified != NULL)
         guard_exposures_remove(&sessions->exposures, session->unverified);
-    forget_calls(sessions, session);
+    cancel_callbacks(sessions, session);
     session_report_unlink(session);
     session_ties_drop(sessions, session);
     TAILQ_REMOVE(&group->sessions, session, in_group);
@@ -405,7 +405,7 @@ static void free_session(struct guard_sessions *sessions, struct lapse_guard_ses
     free(session);
 }
 
-/* Returns true if another abandoned session of the same grant ends whenever this one would. */
+/* Returns true if another abandoned session of the same grant loses access whenever this session would. */
 static bool is_represented(struct lapse_guard_session *session)
 {
     const struct grant_query *own = &session->query;
@@ -445,7 +445,7 @@ void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_s
     if (session->is_abandoned && session->phase != SESSION_OPEN) {
         mark_unverified(sessions, session);
     } else if (session->is_abandoned && !is_represented(session)) {
-        forget_calls(sessions, session);
+        cancel_callbacks(sessions, session);
         session->data = NULL;
         session->pinned = session->unrecorded = true;
         session->warn_ms = INT64_MAX;

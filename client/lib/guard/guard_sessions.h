@@ -1,22 +1,23 @@
 /* The sessions of a guard: which are open, which must be terminated, and their reports to the cluster.
  *
- *   OPEN --the grant ends, a lock, the lease expires--> ENDING --session_ended--> freed
- *    | ^ \                                                | a timeout, or session_failed
- *    '-'  '--session_ended--> freed                       '--> UNVERIFIED --session_ended--> freed
- *   its grant expires or is completed, and another grant allows the same: the session *moves* there
+ *   OPEN --revocation, expiry, lock or lease expiry--> ENDING --closed--> freed
+ *    | ^ \                                               | a timeout, or lapse_guard_session_failed
+ *    '-'  '--closed--> freed                             '--> UNVERIFIED --closed--> freed
+ *   the session *moves* if its grant expires or is completed, and another grant allows the same query
  *
- * A session that moves at its deadline, by our clock, is *tied* to the grant that it leaves: a revocation may have been
- * committed just before, and its event be still to come. The event of that grant's end decides: REVOKED ends the
- * session, and a snapshot without the event, too.
+ * A session that moves because the local clock has reached its deadline stays *tied* to its previous grant. A
+ * revocation may have been committed just before the deadline, and its event may still arrive. The session is
+ * terminated if the grant's final event is REVOKED, or if a snapshot arrives instead of that event.
  *
- * An ENDING session holds back the confirmation of all revisions that arrive after it has started to end. An UNVERIFIED
- * session is in the set that the guard reports (guard_exposures.h). Neither depends on what a command covers.
+ * An ENDING session delays the confirmation of all revisions that arrive after its termination has started. An
+ * UNVERIFIED session is in the set that the guard reports (guard_exposures.h). Neither depends on what a command
+ * covers.
  *
- * A session that the application releases with a failure is *abandoned*. If it is still allowed, it stays OPEN without
- * an owner, and enters the set when its access ends.
+ * A session that the application closes with a failure is *abandoned*. If it is still allowed, it stays OPEN without an
+ * owner, and enters the set when its access ends.
  *
  * The sessions of one grant form a group, and a heap orders the groups by their next deadline or warning. All functions
- * run under the guard's lock. None calls the application. */
+ * run under the guard's lock, and none of them calls the application. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_SESSIONS_H
 #define LAPSE_CLIENT_LIB_GUARD_GUARD_SESSIONS_H
 
@@ -32,14 +33,14 @@
 enum session_phase { SESSION_OPEN, SESSION_ENDING, SESSION_UNVERIFIED };
 
 struct session_group {
-    struct session_group *next; /* in its bucket */
+    struct session_group *next; /* Next group in the hash bucket. */
     struct grant_id grant;
     int64_t deadline_ms;
-    int64_t due_ms; /* cluster time: its deadline, or a warning before it */
-    size_t place;   /* in the heap, from 1; 0: not there, since nothing of it is open */
+    int64_t due_ms; /* Cluster time of the deadline, or of the next warning before it. */
+    size_t place;   /* Index in the heap, from 1; 0 if the group has no open session. */
     uint32_t n_open;
     TAILQ_HEAD(, lapse_guard_session) sessions;
-    LIST_HEAD(, session_tie) ties; /* sessions that have moved away */
+    LIST_HEAD(, session_tie) ties; /* Sessions that have moved to another grant. */
 };
 
 struct session_tie {
@@ -49,61 +50,62 @@ struct session_tie {
     SLIST_ENTRY(session_tie) in_session;
 };
 
-/* Why sessions end. */
+/* The cause of a termination. */
 struct session_end {
-    const char *reason; /* static */
-    const char *detail; /* copied */
-    uint64_t revision;  /* at which the cluster said so; 0: it has not (a deadline, or stale) */
-    uint64_t barrier;   /* that the event names; 0: none */
-    bool moves;         /* the grant's time is over, nobody has taken it away: another may carry its sessions on */
+    const char *reason; /* A static string. */
+    const char *detail; /* It is copied. */
+    uint64_t revision;  /* Revision of the cause; 0 for a deadline or an expired lease. */
+    uint64_t barrier;   /* The event's barrier; 0 if there is none. */
+    bool moves;         /* The grant was not revoked, so its sessions may move to another grant. */
 };
 
-/* A moment on both clocks. */
+/* A point in time on both clocks. */
 struct session_time {
-    int64_t us; /* ours */
-    int64_t ms; /* the cluster's, which has not passed this */
+    int64_t us; /* The local clock. */
+    int64_t ms; /* An upper bound of cluster time. */
 };
 
 struct session_grant {
     struct grant_id id;
     int64_t deadline_ms;
 };
-/* Finds a grant that allows the question at that cluster time, and doesn't count its uses. */
+/* Finds a grant without `max_uses` that allows the query at cluster time `time_ms`. Returns false if there is none. */
 typedef bool (*session_find)(void *arg, const struct grant_query *query, int64_t time_ms, struct session_grant *grant);
 
-/* What the application is to be told of a session; bits. */
+/* Bit flags for the pending callbacks of a session. SESSION_TOOL_CALL_OUTCOME stands for on_terminate_session. */
 enum session_call { SESSION_TOOL_CALL_OUTCOME = 1, SESSION_CALL_MOVE = 2, SESSION_CALL_WARN = 4 };
 
 struct lapse_guard_session {
     struct lapse_guard *guard;
     void *data;
     uint8_t id[SESSION_ID_SIZE];
-    bool pinned;               /* it doesn't move */
-    bool unrecorded;           /* the cluster isn't told of it */
-    _Atomic(int64_t) until_ms; /* its grant's deadline; 0: it has to end. Read without the lock */
-    struct grant_query query;  /* The query that admitted the session; points into `strings` */
-    const char *description;   /* likewise */
+    bool pinned;               /* The session never moves to another grant. */
+    bool unrecorded;           /* The session is not reported to the cluster. */
+    _Atomic(int64_t) until_ms; /* The grant's deadline; 0 if the session must be terminated. Read without the lock. */
+    struct grant_query query;  /* The query that admitted the session. It points into `strings`. */
+    const char *description;   /* Points into `strings`. */
     uint64_t login_signer;     /* As in lapse_guard_query. */
     struct session_group *group;
     TAILQ_ENTRY(lapse_guard_session) in_group;
     SLIST_HEAD(, session_tie) ties;
-    int64_t started_ms; /* cluster time at which it came under its grant */
-    int64_t warn_ms;    /* when to look whether a warning is due; INT64_MAX: not any more */
-    int64_t end_ms;     /* what it is warned of */
+    int64_t started_ms; /* Cluster time at which the session started under its current grant. */
+    int64_t warn_ms;    /* Cluster time of the next check for a warning; INT64_MAX if there is none. */
+    int64_t end_ms;     /* The termination time that a warning announces. */
     enum session_phase phase;
-    struct grant_id ended_grant; /* whose end it is, from ENDING on */
+    struct grant_id ended_grant; /* From ENDING on, the grant that caused the termination. */
     const char *reason;
-    char *detail;      /* NULL until it is ENDING */
-    int64_t ending_us; /* since when it is ENDING */
-    uint64_t revision; /* that ended its grant, or locked it; 0: none yet (its deadline, or stale) */
-    uint64_t barrier;  /* of that revision; 0: none is known */
-    uint64_t settled;  /* ENDING: the revision that the guard had received before */
-    int64_t ending_ms; /* the cluster time of `ending_us` */
-    char *failure;     /* why its termination is not verified; NULL: no reason is known */
+    char *detail;      /* NULL until the session is ENDING. */
+    int64_t ending_us; /* When the session became ENDING. */
+    /* Revision that caused the termination; 0 if there is none yet (a deadline or an expired lease). */
+    uint64_t revision;
+    uint64_t barrier;  /* The barrier of that revision; 0 if none is known. */
+    uint64_t settled;  /* The last revision that was received before the session became ENDING. */
+    int64_t ending_ms; /* The cluster time of `ending_us`. */
+    char *failure;     /* Why the termination is not verified; NULL if no reason is known. */
     bool is_abandoned;
-    struct unverified_entry *unverified; /* NULL: it is not in the set */
-    struct session_report *last_report;  /* NULL: all of its reports are committed */
-    unsigned calls;                      /* enum session_call: in `calls` */
+    struct unverified_entry *unverified; /* NULL if the session is not in the unverified set. */
+    struct session_report *last_report;  /* NULL if all of its reports are committed. */
+    unsigned calls;                      /* Pending callbacks (enum session_call); nonzero while in the list `calls`. */
     TAILQ_ENTRY(lapse_guard_session) in_calls;
     TAILQ_ENTRY(lapse_guard_session) in_ending;
     char strings[];
@@ -112,43 +114,43 @@ struct lapse_guard_session {
 /* A lapse.v1.SessionStarted or SessionEnded. It is kept until the cluster has committed or rejected it. */
 struct session_report {
     STAILQ_ENTRY(session_report) entry;
-    struct session_report *successor;  /* the same session's next report, which is in no list yet */
-    struct lapse_guard_session *owner; /* the session whose `last_report` this is, or NULL */
+    struct session_report *successor;  /* The same session's next report, which is in no list yet. */
+    struct lapse_guard_session *owner; /* The session whose `last_report` this is, or NULL. */
     uint64_t sequence;
     bool ended;
-    int64_t started_ms, ended_ms; /* cluster time; 0: now */
+    int64_t started_ms, ended_ms; /* Cluster times; 0 means now. */
     uint8_t session[SESSION_ID_SIZE];
     char grant[GRANT_ID_TEXT_SIZE];
     enum lapse_tool_call_outcome tool_call_outcome;
     uint64_t barrier;
-    const char *description, *record, *advisory, *failure; /* point into `strings` */
+    const char *description, *record, *advisory, *failure; /* These point into `strings`. */
     char strings[];
 };
 STAILQ_HEAD(session_reports, session_report);
 
 #define SESSION_BUCKETS 4096u
 
-/* What they do differs with the application. */
+/* The behaviour that depends on the application. */
 struct session_options {
-    bool awaited;           /* somebody ends sessions; otherwise they count as ended at once */
-    bool warned;            /* somebody wants to hear before */
-    bool reports_exposures; /* false for a check-only point */
-    const char *advisory;   /* of calls that have none of their own; borrowed; "": none */
-    int64_t end_us;         /* how long an end may take */
+    bool awaited;           /* The application terminates sessions; otherwise they count as terminated immediately. */
+    bool warned;            /* The application wants warnings before a deadline. */
+    bool reports_exposures; /* False for a check-only point. */
+    const char *advisory;   /* Default advisory for tool calls; borrowed; "" if there is none. */
+    int64_t end_us;         /* Termination timeout. */
     session_find find;
-    void (*moved)(void *arg, struct grant_id grant, int64_t time_ms); /* a session has; may be NULL */
-    void *arg;                                                        /* of both */
+    void (*moved)(void *arg, struct grant_id grant, int64_t time_ms); /* Runs after a session has moved; may be NULL. */
+    void *arg;                                                        /* The argument of `find` and `moved`. */
 };
 
 struct guard_sessions {
     struct session_options options;
     uint32_t n, n_recorded;
     struct session_group *buckets[SESSION_BUCKETS];
-    struct session_group **heap; /* 1-based */
+    struct session_group **heap; /* Indexed from 1. */
     size_t heap_n, heap_capacity;
     TAILQ_HEAD(, lapse_guard_session) calls;
-    TAILQ_HEAD(, lapse_guard_session) ending; /* oldest first */
-    uint64_t received;                        /* as in guard_state */
+    TAILQ_HEAD(, lapse_guard_session) ending; /* Oldest first. */
+    uint64_t received;                        /* As in guard_state. */
     struct guard_exposures exposures;
     struct session_reports reports, reports_in_flight;
     uint32_t n_reports, n_in_flight;
@@ -156,40 +158,40 @@ struct guard_sessions {
 };
 
 void guard_sessions_init(struct guard_sessions *sessions, const struct session_options *options);
-/* Frees all sessions, too. */
+/* Frees the contents of `sessions`, including all remaining sessions. */
 void guard_sessions_free(struct guard_sessions *sessions);
 
 struct session_terms {
-    const struct grant_query *query; /* copied */
-    const char *description;         /* copied */
+    const struct grant_query *query; /* It is copied. */
+    const char *description;         /* It is copied. */
     void *data;
     uint64_t login_signer;
     bool pinned, unrecorded;
 };
-/* NULL when there are too many, or too many to be told of. */
+/* Starts a session. Returns NULL if too many sessions are open, or too many reports are pending. */
 struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions, const struct session_grant *grant,
                                                  const struct session_terms *terms, int64_t time_ms);
 /* Starts the termination of one session. `reason` is static. */
 void guard_sessions_end_one(struct guard_sessions *sessions, struct lapse_guard_session *session, const char *reason,
                             const struct session_time *now);
-/* The application releases the session. `end` may be NULL. */
+/* Handles lapse_guard_session_close. `end` may be NULL. */
 void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_session *session,
                            const struct lapse_guard_session_result *end, int64_t time_ms);
-/* An attempt to terminate the session has failed. Does nothing for an OPEN session. */
+/* Records that an attempt to terminate the session has failed. Does nothing for an OPEN session. */
 void guard_sessions_fail(struct guard_sessions *sessions, struct lapse_guard_session *session, const char *reason);
 
-/* The cluster says that a grant has ended: those under it, and those that were. */
+/* Handles a grant's final event: moves or terminates its sessions, and resolves the ties of its former sessions. */
 void guard_sessions_end_grant(struct guard_sessions *sessions, struct grant_id grant, const struct session_end *end,
                               const struct session_time *now);
-/* Those that `ends` is true of. */
+/* Starts the termination of all sessions for which `ends` returns true. */
 void guard_sessions_end_those(struct guard_sessions *sessions,
                               bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
                               const struct session_end *end, const struct session_time *now);
 void guard_sessions_end_all(struct guard_sessions *sessions, const struct session_end *end,
                             const struct session_time *now);
-/* Deadlines, and warnings before them. */
+/* Handles the deadlines and warnings that are due. */
 void guard_sessions_end_due(struct guard_sessions *sessions, const struct session_time *now);
-/* The cluster time at which the next of those comes; INT64_MAX: none. */
+/* Returns the cluster time of the next deadline or warning, or INT64_MAX if there is none. */
 int64_t guard_sessions_due_ms(const struct guard_sessions *sessions);
 /* Returns the deadline of the last known grant to which the session will move, or that of its own grant. */
 int64_t guard_sessions_last_deadline_ms(const struct guard_sessions *sessions,
@@ -199,28 +201,27 @@ int64_t guard_sessions_last_deadline_ms(const struct guard_sessions *sessions,
 int64_t guard_sessions_look(struct guard_sessions *sessions, int64_t now_us);
 /* Returns the newest revision at whose arrival all closing sessions are now terminated or UNVERIFIED. */
 uint64_t guard_sessions_settled(const struct guard_sessions *sessions);
-/* Call it for a new instance, whose history may have lower revisions. */
+/* Resets the revisions for a new instance, whose history may have lower revisions. */
 void guard_sessions_reset(struct guard_sessions *sessions);
-/* The next session of which the application is to be told something, and what (not any more when this returns it); or
- * NULL. */
+/* Dequeues the next pending callback. Returns its session and sets `*call`, or returns NULL if none is pending. */
 struct lapse_guard_session *guard_sessions_take_call(struct guard_sessions *sessions, enum session_call *call);
 
-/* ---- Groups and their heap (guard_session_groups.c) */
+/* --- Groups and their heap (guard_session_groups.c) --------------------------------------------------------------- */
 
-/* NULL: there is none. */
+/* Returns the group of `grant`, or NULL. */
 struct session_group *session_group_find(struct guard_sessions *sessions, struct grant_id grant);
 void session_group_enter(struct guard_sessions *sessions, const struct session_grant *grant,
                          struct lapse_guard_session *session);
-/* Frees it when nothing needs it any more. */
+/* Frees the group if it has no sessions and no ties. */
 void session_group_drop(struct guard_sessions *sessions, struct session_group *group);
 void session_group_set_due(struct guard_sessions *sessions, struct session_group *group, int64_t due_ms);
-/* Out of the heap: no deadline of it is waited for. */
+/* Removes the group from the heap, so that its deadline is no longer tracked. */
 void session_group_rest(struct guard_sessions *sessions, struct session_group *group);
 void session_tie_add(struct lapse_guard_session *session, struct session_group *group);
 void session_tie_drop(struct session_tie *tie);
 void session_ties_drop(struct guard_sessions *sessions, struct lapse_guard_session *session);
 
-/* ---- Reports (guard_reports.c) */
+/* --- Reports (guard_reports.c) ------------------------------------------------------------------------------------ */
 
 /* Returns the longest prefix of `text` that a node accepts, with at most `max` bytes. `text` may be NULL. */
 struct slice session_text(const char *text, size_t max, bool is_prose);
@@ -228,15 +229,16 @@ struct slice session_text(const char *text, size_t max, bool is_prose);
 void session_report_begin(struct guard_sessions *sessions, struct lapse_guard_session *session);
 void session_report_end(struct guard_sessions *sessions, struct lapse_guard_session *session,
                         const struct lapse_guard_session_result *end, struct slice failure, int64_t time_ms);
-/* Lets the session's reports outlive the session. */
+/* Detaches the session's reports, so that they can outlive the session. */
 void session_report_unlink(struct lapse_guard_session *session);
 /* Returns the first of `reports`, which must exist, and marks it as in flight. */
 const struct session_report *session_reports_take(struct guard_sessions *sessions);
 /* Frees the report in flight with this sequence number, or queues it again. */
 void session_reports_conclude(struct guard_sessions *sessions, uint64_t sequence, bool must_retry);
-/* Call it for a new stream: queues the reports in flight again. */
+/* Queues the reports in flight again. Call it for a new stream. */
 void session_reports_requeue(struct guard_sessions *sessions);
-/* Call it for a new instance: reports the open sessions again, because the cluster forgets them with their instance. */
+/* Reports the open sessions again. Call it for a new instance, because the cluster removes sessions with their
+ * instance. */
 void session_reports_repeat_starts(struct guard_sessions *sessions);
 void session_reports_free(struct guard_sessions *sessions);
 

@@ -1,8 +1,10 @@
-/* The right to decide: what a promise, a pong and a revision are worth.
+/* The rules for leases, cluster time and revisions. See guard_state.h.
  *
- * Each rule errs to one side only. A promise counts from the ping, so a delay anywhere shortens it. Revisions move up
- * only, so a node that lags, a snapshot from one, or a cluster that was put back, can't bring a grant back. Cluster
- * time is assumed to run as fast as it can, so a deadline is met early, by a round trip at most, and never late. */
+ * Each rule errs only on the safe side:
+ * - A lease is measured from the ping, so any delay shortens it.
+ * - Revisions only increase, so a lagging node, its snapshot or a rolled-back cluster cannot bring a grant back.
+ * - Cluster time is assumed to advance as fast as possible, so a grant expires up to one round trip early, but never
+ *   late. */
 #include "client/lib/guard/guard_state.h"
 
 #include <string.h>
@@ -35,7 +37,7 @@ void guard_state_ended(struct guard_state *state, bool fenced)
         (struct guard_state){.next_ping = state->next_ping, .fenced = fenced || state->fenced, .known = state->known};
 }
 
-/* --- promises and time -------------------------------------------------------------------------------------------- */
+/* --- Leases and time ---------------------------------------------------------------------------------------------- */
 
 uint64_t guard_state_ping(struct guard_state *state, int64_t now_us)
 {
@@ -45,13 +47,13 @@ uint64_t guard_state_ping(struct guard_state *state, int64_t now_us)
     return sequence;
 }
 
-/* The newest word counts, not the smallest bound: cluster time may be set forward when a whole cluster starts again,
- * and then what was known before is too low. But without a promise it never gets earlier: that cluster may not know yet
- * what time it is, while an older promise still holds. */
-static void take_time(struct guard_state *state, int64_t time_us, int64_t sent_us, bool promised)
+/* Updates cluster time from a pong. The latest value wins, not the lowest bound, because cluster time can jump forward
+ * when the whole cluster restarts. A pong that does not renew the lease never sets the time back, because that cluster
+ * may not have established its time yet while an older lease is still valid. */
+static void update_cluster_time(struct guard_state *state, int64_t time_us, int64_t sent_us, bool is_renewed)
 {
     if (time_us <= 0 || (state->time_us != 0 && sent_us < state->time_at_us) ||
-        (!promised && state->time_us != 0 && time_us < state->time_us + sent_us - state->time_at_us))
+        (!is_renewed && state->time_us != 0 && time_us < state->time_us + sent_us - state->time_at_us))
         return;
     state->time_us = time_us;
     state->time_at_us = sent_us;
@@ -59,21 +61,21 @@ static void take_time(struct guard_state *state, int64_t time_us, int64_t sent_u
 
 void guard_state_pong(struct guard_state *state, uint64_t sequence, uint32_t ttl_ms, int64_t time_us)
 {
-    const uint32_t place = (uint32_t)(sequence % GUARD_PINGS);
-    if (sequence == 0 || state->pings[place].sequence != sequence)
+    const uint32_t slot = (uint32_t)(sequence % GUARD_PINGS);
+    if (sequence == 0 || state->pings[slot].sequence != sequence)
         return;
-    state->pings[place].sequence = 0;
-    take_time(state, time_us, state->pings[place].sent_us, ttl_ms > 0);
+    state->pings[slot].sequence = 0;
+    update_cluster_time(state, time_us, state->pings[slot].sent_us, ttl_ms > 0);
     if (ttl_ms > 0) {
-        const int64_t until_us = state->pings[place].sent_us + (int64_t)ttl_ms * 1000;
+        const int64_t until_us = state->pings[slot].sent_us + (int64_t)ttl_ms * 1000;
         if (until_us > state->valid_until_us)
             state->valid_until_us = until_us;
-        if (state->pings[place].sent_us > state->heard_us)
-            state->heard_us = state->pings[place].sent_us;
+        if (state->pings[slot].sent_us > state->heard_us)
+            state->heard_us = state->pings[slot].sent_us;
     }
 }
 
-/* --- revisions ---------------------------------------------------------------------------------------------------- */
+/* --- Revisions ---------------------------------------------------------------------------------------------------- */
 
 enum guard_history guard_state_epoch(struct guard_state *state, uint64_t epoch, bool is_signed)
 {
@@ -106,15 +108,15 @@ void guard_state_hash(struct guard_state *state, uint64_t epoch, uint64_t revisi
     known->has_hash = true;
 }
 
-/* Events and progress come after a snapshot, in its epoch. */
-static bool follows(const struct guard_state *state, uint64_t epoch)
+/* Returns whether an event or progress mark is valid here. It must follow a complete snapshot of the same epoch. */
+static bool follows_snapshot(const struct guard_state *state, uint64_t epoch)
 {
     return state->complete && !state->resyncing && epoch == state->epoch;
 }
 
 bool guard_state_event(struct guard_state *state, uint64_t epoch, uint64_t revision)
 {
-    if (!follows(state, epoch) || revision <= state->revision)
+    if (!follows_snapshot(state, epoch) || revision <= state->revision)
         return false;
     move_to(state, epoch, revision);
     return true;
@@ -122,7 +124,7 @@ bool guard_state_event(struct guard_state *state, uint64_t epoch, uint64_t revis
 
 bool guard_state_progress(struct guard_state *state, uint64_t epoch, uint64_t revision)
 {
-    if (!follows(state, epoch) || revision < state->revision)
+    if (!follows_snapshot(state, epoch) || revision < state->revision)
         return false;
     move_to(state, epoch, revision);
     return true;
@@ -133,8 +135,8 @@ void guard_state_resync(struct guard_state *state)
     state->resyncing = state->complete;
 }
 
-/* Not behind what was ever seen, whichever instance saw it. */
-static bool connects(const struct guard_state *state, uint64_t epoch, uint64_t revision)
+/* Returns whether the position is at or after the latest position that any instance has received. */
+static bool continues_history(const struct guard_state *state, uint64_t epoch, uint64_t revision)
 {
     const struct guard_known *known = &state->known;
     return known->epoch == 0 || (epoch == known->epoch && revision >= known->revision);
@@ -142,7 +144,7 @@ static bool connects(const struct guard_state *state, uint64_t epoch, uint64_t r
 
 bool guard_state_snapshot_end(struct guard_state *state, uint64_t epoch, uint64_t revision)
 {
-    if ((state->complete && !state->resyncing) || !connects(state, epoch, revision))
+    if ((state->complete && !state->resyncing) || !continues_history(state, epoch, revision))
         return false;
     move_to(state, epoch, revision);
     state->complete = true;
@@ -164,7 +166,7 @@ void guard_state_enforce(struct guard_state *state, uint64_t revision)
         state->enforced = revision;
 }
 
-/* --- questions ---------------------------------------------------------------------------------------------------- */
+/* --- Queries ------------------------------------------------------------------------------------------------------ */
 
 enum guard_phase guard_state_phase(const struct guard_state *state, int64_t now_us)
 {

@@ -1,19 +1,20 @@
-/* What an enforcement point knows about its own right to decide: lease, revisions, cluster time. Pure: no I/O, no
- * clock, no cache; used by the guard (client/lib/guard/guard.c).
+/* The state that determines whether an enforcement point may decide: its lease, revisions and cluster time. This module
+ * performs no I/O, reads no clock and has no cache. The guard (client/lib/guard/guard.c) uses it.
  *
- *            registered, snapshot complete, a promise
+ *            registered, snapshot complete, lease granted
  *   STARTING ---------------------------------------> DECIDING <--------------------------+
- *      ^                                                | the promise runs out             | a promise again
+ *      ^                                                | the lease expires                | the lease is renewed
  *      |                                                v                                  |
  *      |                                              STALE (denies everything) -----------+
- *      |  new instance: LEASE_EXPIRED, UNKNOWN                  |
- *      '------------------------------------------------+--FENCED--> FENCED (for good)
+ *      |  new instance: LEASE_EXPIRED, UNKNOWN          |
+ *      '------------------------------------------------+--FENCED--> FENCED (permanent)
  *
- * Times are microseconds of this machine's boot clock. The rules (docs/design/leases.md): a promise
- * counts from the sending of the ping; what was seen is never gone back behind (an older event, snapshot or epoch is
- * refused), also not by a new instance, and a later epoch is taken only when it is signed
- * (docs/design/recovery.md#rollback-detection); cluster time is taken from pongs by its upper bound, and runs on faster
- * than this clock by what two clocks may differ. */
+ * Times are in microseconds of this machine's boot clock. The rules are (docs/design/leases.md):
+ * - A lease is measured from the time at which the ping was sent.
+ * - The position in the history never moves back, even for a new instance. An older event, snapshot or epoch is
+ *   rejected.
+ * - A later epoch is accepted only if it is signed (docs/design/recovery.md#rollback-detection).
+ * - Cluster time is an upper bound derived from pongs. It advances faster than the local clock by the maximum drift. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_STATE_H
 #define LAPSE_CLIENT_LIB_GUARD_GUARD_STATE_H
 
@@ -22,80 +23,84 @@
 
 enum guard_phase { GUARD_STARTING, GUARD_DECIDING, GUARD_STALE, GUARD_FENCED };
 
-/* How far the cluster's history goes that was seen, by this or an earlier process. */
+/* The latest position in the cluster's history that this or an earlier process has received. */
 struct guard_known {
-    uint64_t epoch, revision; /* epoch 0: nothing is known, and whatever comes is taken */
-    bool has_hash;            /* of the audit chain behind `revision`: it tells two histories apart */
+    uint64_t epoch, revision; /* With epoch 0, nothing is known and any history is accepted. */
+    bool has_hash;            /* `hash` is the audit chain's hash at `revision`, which distinguishes two histories. */
     uint8_t hash[32];
 };
 
 enum guard_history {
-    GUARD_HISTORY_GOES_ON, /* as far as an epoch can tell: what the stream brings is compared, too */
-    GUARD_HISTORY_ANEW,    /* a later epoch, signed: this instance and its cache are over, and a new one may begin */
-    GUARD_HISTORY_EARLIER, /* the known one is later */
-    GUARD_HISTORY_UNSIGNED /* a later epoch that nobody has signed, or somebody else */
+    GUARD_HISTORY_GOES_ON, /* The epoch matches. The stream's revisions are checked separately. */
+    GUARD_HISTORY_ANEW,    /* A later, signed epoch. This instance and its cache must be replaced. */
+    GUARD_HISTORY_EARLIER, /* The epoch is earlier than the known epoch. */
+    GUARD_HISTORY_UNSIGNED /* A later epoch without a valid signature. */
 };
 
-#define GUARD_PINGS 8u /* under way; a pong to an older one says nothing any more */
+#define GUARD_PINGS 8u /* Maximum number of pings in flight. A pong for an older ping is ignored. */
 
-/* Readable by anyone, written only here. */
+/* Any module may read this struct, but only guard_state.c writes it. */
 struct guard_state {
-    bool connected; /* a stream is admitted */
-    bool complete;  /* the cache holds a whole snapshot and everything after it up to `revision` */
-    bool resyncing; /* the cache is complete, and the snapshot that will replace it is being received */
+    bool connected; /* A stream is admitted. */
+    bool complete;  /* The cache contains a complete snapshot and all later events up to `revision`. */
+    bool resyncing; /* The cache is complete, and the snapshot that will replace it is being received. */
     bool fenced;
-    uint64_t epoch, revision;    /* of the cache; where a new stream resumes */
-    uint64_t received, enforced; /* may be acknowledged, on this stream and on later ones */
-    struct guard_known known;    /* outlives the instance */
-    int64_t valid_until_us;      /* the promise: decides before it, not at it; 0: none */
-    int64_t heard_us;            /* the sending of the newest ping that was answered by a promise; 0: never */
-    int64_t time_us, time_at_us; /* cluster time had not passed time_us at time_at_us; 0: not known */
+    uint64_t epoch, revision;    /* The position of the cache, at which a new stream resumes. */
+    uint64_t received, enforced; /* The revisions that may be acknowledged, on this and later streams. */
+    struct guard_known known;    /* Kept across instances. */
+    int64_t valid_until_us;      /* Expiry of the lease (exclusive); 0 if there is no lease. */
+    int64_t heard_us;            /* Send time of the latest ping that renewed the lease; 0 if there was none. */
+    int64_t time_us, time_at_us; /* At `time_at_us`, cluster time was at most `time_us`; 0 if unknown. */
     uint64_t next_ping;
     struct {
-        uint64_t sequence; /* 0: answered, or of a stream that is lost */
+        uint64_t sequence; /* 0 if the pong has arrived or the stream was lost. */
         int64_t sent_us;
     } pings[GUARD_PINGS];
 };
 
 void guard_state_init(struct guard_state *state);
-/* A stream was admitted, or is lost: a snapshot that was under way counts for nothing, and so do pongs that are still
- * to come; the promise goes on until it runs out. Losing it twice is harmless. */
+/* Records that a stream was admitted. An incomplete snapshot and all outstanding pings are discarded. The lease stays
+ * valid until it expires. */
 void guard_state_connected(struct guard_state *state);
-/* Before that: what a node that has taken the registration says of its epoch. Changes something only when the answer is
- * GUARD_HISTORY_ANEW: call guard_state_ended then, with an emptied cache, and register as a new instance. */
+/* Checks the epoch of a node that has accepted the registration; call it before guard_state_connected. The state
+ * changes only if the result is GUARD_HISTORY_ANEW. The caller must then empty the cache, call guard_state_ended, and
+ * register as a new instance. */
 enum guard_history guard_state_epoch(struct guard_state *state, uint64_t epoch, bool is_signed);
+/* Records the loss of the stream, and discards the same state as guard_state_connected. It is idempotent. */
 void guard_state_disconnected(struct guard_state *state);
-/* This instance is over: a new one begins with an empty cache, a fenced one never. What is known of the history stays.
- */
+/* Terminates this instance. A new instance starts with an empty cache, unless the point is fenced. The known history is
+ * kept. */
 void guard_state_ended(struct guard_state *state, bool fenced);
 
-/* Returns the sequence for a ping; the clock was read before it is handed to the network. */
+/* Records a ping and returns its sequence number. `now_us` must have been read before the ping is sent. */
 uint64_t guard_state_ping(struct guard_state *state, int64_t now_us);
-/* `ttl_ms` and `time_us` as the pong says. Unknown and repeated sequences are ignored. */
+/* Applies a pong with its `ttl_ms` and `time_us`. Unknown and duplicate sequence numbers are ignored. */
 void guard_state_pong(struct guard_state *state, uint64_t sequence, uint32_t ttl_ms, int64_t time_us);
 
-/* What the stream brings. False: it contradicts what was seen (an older revision, a snapshot that nobody announced, an
- * event within one, another epoch without a resync): nothing has changed; end the stream. */
+/* guard_state_event, _progress and _snapshot_end apply a message of the stream. They return false and change nothing if
+ * it is inconsistent: an older revision, an unannounced snapshot, an event within a snapshot, or another epoch without
+ * a resync. The caller must then close the stream. */
 bool guard_state_event(struct guard_state *state, uint64_t epoch, uint64_t revision);
 bool guard_state_progress(struct guard_state *state, uint64_t epoch, uint64_t revision);
-/* Checks keep using the old cache until the snapshot is complete; then the new cache replaces it. */
+/* Starts a resync. Checks use the old cache until the snapshot is complete and replaces it. */
 void guard_state_resync(struct guard_state *state);
 bool guard_state_snapshot_end(struct guard_state *state, uint64_t epoch, uint64_t revision);
-/* The audit chain's hash behind a revision, 32 bytes: kept if that is what is known. */
+/* Stores the audit chain's hash (32 bytes) if `epoch` and `revision` are the known position. */
 void guard_state_hash(struct guard_state *state, uint64_t epoch, uint64_t revision, const uint8_t *hash);
 
-/* The cache has been changed by all that guard_state_event, _progress and _snapshot_end have taken, and every thread
- * that decides sees it: `received` follows `revision`. Does nothing while there is no complete cache. */
+/* Advances `received` to `revision`. Call it once all accepted messages are applied to the cache and visible to all
+ * threads. Does nothing while the cache is incomplete. */
 void guard_state_receive(struct guard_state *state);
-/* All sessions under grants that ended up to `revision` are ended. Never beyond `received`, never back. */
+/* Records that all sessions whose access ended up to `revision` are terminated. `enforced` never exceeds `received` and
+ * never decreases. */
 void guard_state_enforce(struct guard_state *state, uint64_t revision);
 
-/* Where a decision stands at `now_us`, which was read when the check had begun. */
+/* Returns the phase at `now_us`, which must have been read after the check started. */
 enum guard_phase guard_state_phase(const struct guard_state *state, int64_t now_us);
-/* Cluster time is not past this at `now_us`, in milliseconds, rounded up; INT64_MAX when not known (so every deadline
- * has passed). */
+/* Returns an upper bound of cluster time at `now_us`, rounded up to milliseconds. Returns INT64_MAX if cluster time is
+ * unknown, so that every deadline counts as passed. */
 int64_t guard_state_time_ms(const struct guard_state *state, int64_t now_us);
-int64_t guard_state_staleness_ms(const struct guard_state *state, int64_t now_us); /* since heard_us; -1: never */
-int64_t guard_state_valid_for_ms(const struct guard_state *state, int64_t now_us); /* 0: may not decide */
+int64_t guard_state_staleness_ms(const struct guard_state *state, int64_t now_us); /* Since `heard_us`, or -1. */
+int64_t guard_state_valid_for_ms(const struct guard_state *state, int64_t now_us); /* 0 unless DECIDING. */
 
 #endif

@@ -1,14 +1,14 @@
-/* The guard's stream: one after another, and what they bring.
+/* Opens the guard's stream, handles its messages, and reconnects.
  *
  *   WAITING --link ready--> REGISTERING --registered--> ADMITTED
  *      ^                        |                           |
- *      +--- pause --------------+---------------------------+   ended, silent, without promises, or against the rules
- *      +--- its turn ---------------------------------------+   its node has failed: guard_patience_return_us
- *      +--- 5 s ----------------+   what waiting won't mend: FAILED
+ *      +--- backoff ------------+---------------------------+   closed, timed out, no renewals, or a protocol violation
+ *      +--- reconnect delay --------------------------------+   the node has failed: guard_patience_return_us
+ *      +--- 5 s ----------------+   an error that needs an operator: FAILED
  *
- * A new stream of the same instance goes on behind what the cache has; the promise of the old one goes on until it runs
- * out. A stream that contradicts what was seen before (an older revision, another epoch) is left, and nothing of it is
- * taken. */
+ * A new stream of the same instance resumes after the cache's revision, and the old lease stays valid until it expires.
+ * If a message contradicts the known history (an older revision or another epoch), the guard ignores it and closes the
+ * stream. */
 #include <openssl/rand.h>
 
 #include "base/check.h"
@@ -20,10 +20,12 @@
  * respond to it with this error. */
 #define PREVIEW_NODE_ERROR "the first message must be the point's registration"
 #define FAILED_PAUSE_MS 5000
-#define MOVE_TRIPS 6         /* to the far node: a move is given half of the lease that is left, and must fit in */
-#define FULL_REFUSALS 8      /* in a row, within some seconds: the node is not just busy for a moment */
-#define PING_AGAIN_US 100000 /* after an answer without a promise, */
-#define PING_AGAIN_PART 12   /* or this part of the lease that is left */
+/* Round trips to the distant node that the remaining lease must cover. A move gets half of that time. */
+#define MOVE_TRIPS 6
+/* Consecutive RESOURCE_EXHAUSTED errors, over a few seconds, after which the node counts as overloaded. */
+#define FULL_REFUSALS 8
+#define PING_RETRY_US 100000  /* Minimum delay of the next ping after a pong without a renewal. */
+#define PING_RETRY_DIVISOR 12 /* That delay is otherwise the remaining lease divided by this number. */
 
 static int64_t lease_us(const struct lapse_guard *guard)
 {
@@ -39,9 +41,9 @@ void guard_stream_leave(struct lapse_guard *guard, const char *why)
     grpc_request_cancel(stream->request);
 }
 
-/* ---- Registration */
+/* --- Registration ------------------------------------------------------------------------------------------------- */
 
-static void take_registered(struct lapse_guard *guard, uint64_t epoch, const struct guard_registered *registered)
+static void handle_registered(struct lapse_guard *guard, uint64_t epoch, const struct guard_registered *registered)
 {
     struct guard_stream *stream = &guard->stream;
     if (stream->admitted || !guard_history_accept(guard, epoch, registered))
@@ -65,17 +67,18 @@ static void take_registered(struct lapse_guard *guard, uint64_t epoch, const str
     pthread_mutex_unlock(&guard->lock);
 }
 
-/* ---- Grants */
+/* --- Grants ------------------------------------------------------------------------------------------------------- */
 
 struct ending {
     struct lapse_guard *guard;
-    const struct lapse_grant *grant; /* that ended, perhaps with others below it */
+    const struct lapse_grant *grant; /* The grant of the event. Its descendants are removed with it. */
     struct grant_id id;
     uint64_t revision, barrier;
     struct session_time now;
 };
 
-/* Ends the sessions of one grant. Grants below an expired one have expired, too: none has a later deadline. */
+/* Moves or terminates the sessions of one removed grant. The descendants of an expired grant have expired too, because
+ * none has a later deadline. */
 static void on_ended(void *arg, struct grant_id id)
 {
     const struct ending *ending = arg;
@@ -90,16 +93,18 @@ static void on_ended(void *arg, struct grant_id id)
     guard_uses_ended(ending->guard, id, itself && ending->grant->state == LAPSE_STATE_EXHAUSTED);
 }
 
-/* An event that can't be taken must not count as received. So the guard denies everything until a snapshot has come. */
+/* An event that cannot be applied must not count as received, so the guard denies all access until it has a new
+ * snapshot. */
 static void refuse_event(struct lapse_guard *guard, const char *why)
 {
     guard_begin_anew(guard, false);
     guard_stream_leave(guard, why);
 }
 
-/* A grant that has ended leaves the cache, with all that were derived from it, and their sessions begin to end.
- * Sessions are looked for also when the cache doesn't have the grant: it may have left with its parent. */
-static void take_grant_event(struct lapse_guard *guard, const struct lapse_event *event)
+/* Applies a grant's event. An inactive grant is removed with its descendants, and their sessions move or are
+ * terminated. Sessions are handled even if the grant is not cached, because it may have been removed with its
+ * parent. */
+static void handle_grant_event(struct lapse_guard *guard, const struct lapse_event *event)
 {
     const struct lapse_grant *grant = &event->grant;
     struct ending ending = {.guard = guard, .grant = grant, .revision = event->revision, .barrier = event->barrier_id};
@@ -117,14 +122,14 @@ static void take_grant_event(struct lapse_guard *guard, const struct lapse_event
 }
 
 /* A node sends these events only if a report of this guard may resolve an exposure. */
-static void take_exposure_event(struct lapse_guard *guard, const struct lapse_event *event)
+static void handle_exposure_event(struct lapse_guard *guard, const struct lapse_event *event)
 {
     pthread_mutex_lock(&guard->lock);
     guard_request_evidence(guard, event->type == LAPSE_EVENT_POINT_ENDED);
     pthread_mutex_unlock(&guard->lock);
 }
 
-static void take_lock_event(struct lapse_guard *guard, const struct lapse_event *event)
+static void handle_lock_event(struct lapse_guard *guard, const struct lapse_event *event)
 {
     if (event->type == LAPSE_EVENT_UNLOCKED) {
         guard_locks_lift(guard->locks, event->lock.name, event->revision);
@@ -141,8 +146,8 @@ static bool has_id(void *arg, const struct lapse_guard_session *session)
     return id->len == sizeof session->id && memcmp(id->data, session->id, sizeof session->id) == 0;
 }
 
-/* The cluster ends one session, and its grant goes on. No revocation waits for this end, so it has no revision. */
-static void take_session_ending(struct lapse_guard *guard, const struct lapse_session *session)
+/* Terminates one session, whose grant stays active. No revocation waits for this termination, so it has no revision. */
+static void handle_session_ending(struct lapse_guard *guard, const struct lapse_session *session)
 {
     const struct session_end end = {.reason = "ENDED", .detail = session->reason};
     struct lapse_bytes id = session->id;
@@ -152,33 +157,33 @@ static void take_session_ending(struct lapse_guard *guard, const struct lapse_se
     pthread_mutex_unlock(&guard->lock);
 }
 
-static void take_hash(struct lapse_guard *guard, const struct guard_message *message, uint64_t revision)
+static void store_hash(struct lapse_guard *guard, const struct guard_message *message, uint64_t revision)
 {
     if (message->hash.len == sizeof guard->state.known.hash)
         guard_state_hash(&guard->state, message->epoch, revision, message->hash.data);
 }
 
-static void take_event(struct lapse_guard *guard, const struct guard_message *message)
+static void handle_event(struct lapse_guard *guard, const struct guard_message *message)
 {
     const struct lapse_event *event = &message->event;
     bool follows = guard_state_event(&guard->state, message->epoch, event->revision);
-    take_hash(guard, message, event->revision);
+    store_hash(guard, message, event->revision);
     guard->stream.event_us = guard->stream.heard_us;
     if (guard->stream.unconfirmed_us == 0)
         guard->stream.unconfirmed_us = guard_now_us(guard);
     if (!follows)
         guard_stream_leave(guard, "an event that doesn't connect to what was seen before");
     else if (event->type == LAPSE_EVENT_LOCKED || event->type == LAPSE_EVENT_UNLOCKED)
-        take_lock_event(guard, event);
+        handle_lock_event(guard, event);
     else if (event->type == LAPSE_EVENT_SESSION_ENDING)
-        take_session_ending(guard, &event->session);
+        handle_session_ending(guard, &event->session);
     else if (event->type == LAPSE_EVENT_POINT_ENDED || event->type == LAPSE_EVENT_EXPOSURE_OPENED)
-        take_exposure_event(guard, event);
+        handle_exposure_event(guard, event);
     else if (*event->grant.id != '\0')
-        take_grant_event(guard, event);
+        handle_grant_event(guard, event);
 }
 
-/* ---- Snapshots */
+/* --- Snapshots ---------------------------------------------------------------------------------------------------- */
 
 static void drop_staging(struct lapse_guard *guard)
 {
@@ -188,7 +193,7 @@ static void drop_staging(struct lapse_guard *guard)
     guard->staging_locks = NULL;
 }
 
-/* False: nobody asked for a snapshot. */
+/* Prepares the staging cache. Returns false and closes the stream if no snapshot is expected. */
 static bool begin_staging(struct lapse_guard *guard)
 {
     if (guard->state.complete && !guard->state.resyncing) {
@@ -202,7 +207,7 @@ static bool begin_staging(struct lapse_guard *guard)
     return true;
 }
 
-static void take_resync(struct lapse_guard *guard, const char *reason)
+static void handle_resync(struct lapse_guard *guard, const char *reason)
 {
     drop_staging(guard);
     guard_state_resync(&guard->state);
@@ -212,7 +217,7 @@ static void take_resync(struct lapse_guard *guard, const char *reason)
     pthread_mutex_unlock(&guard->lock);
 }
 
-static void take_snapshot_grant(struct lapse_guard *guard, const struct lapse_grant *grant)
+static void handle_snapshot_grant(struct lapse_guard *guard, const struct lapse_grant *grant)
 {
     if (!begin_staging(guard))
         return;
@@ -222,13 +227,13 @@ static void take_snapshot_grant(struct lapse_guard *guard, const struct lapse_gr
         guard->callbacks.on_grant(guard->arg, grant);
 }
 
-static void take_snapshot_lock(struct lapse_guard *guard, const struct lapse_lock *lock)
+static void handle_snapshot_lock(struct lapse_guard *guard, const struct lapse_lock *lock)
 {
     if (begin_staging(guard) && !guard_locks_put(guard->staging_locks, lock))
         guard_stream_leave(guard, "a snapshot with a lock that can't be");
 }
 
-static void take_snapshot_end(struct lapse_guard *guard, const struct guard_message *message)
+static void handle_snapshot_end(struct lapse_guard *guard, const struct guard_message *message)
 {
     uint64_t before = guard->state.revision;
     if (!begin_staging(guard))
@@ -237,33 +242,34 @@ static void take_snapshot_end(struct lapse_guard *guard, const struct guard_mess
         guard_stream_leave(guard, "a snapshot that is older than what was seen before");
         return;
     }
-    take_hash(guard, message, message->snapshot_end.revision);
+    store_hash(guard, message, message->snapshot_end.revision);
     guard_swap_cache(guard, before + 1);
     guard_set_message(guard, "");
     guard->stream.promised_us = guard_now_us(guard);
 }
 
-/* A mark within a snapshot is a sign of life, no more. */
-static void take_progress(struct lapse_guard *guard, const struct guard_message *message, uint64_t revision)
+/* Applies a progress mark. During a snapshot, a mark only shows that the node is alive. */
+static void handle_progress(struct lapse_guard *guard, const struct guard_message *message, uint64_t revision)
 {
     if (!guard->state.complete || guard->state.resyncing)
         return;
     if (!guard_state_progress(&guard->state, message->epoch, revision))
         guard_stream_leave(guard, "a mark below what was seen before, or of another epoch");
-    take_hash(guard, message, revision);
+    store_hash(guard, message, revision);
 }
 
-/* ---- Promises, and their end */
+/* --- Lease renewal and termination -------------------------------------------------------------------------------- */
 
-static void take_pong(struct lapse_guard *guard, const struct guard_message *message)
+static void handle_pong(struct lapse_guard *guard, const struct guard_message *message)
 {
     const struct guard_pong *pong = &message->pong;
     struct guard_stream *stream = &guard->stream;
     if (pong->revision != 0)
-        take_progress(guard, message, pong->revision);
+        handle_progress(guard, message, pong->revision);
     if (stream->fault.code != LAPSE_OK)
         return;
-    /* Cluster time may go on unseen for so long, while this machine is moved: deadlines come early, and never late. */
+    /* Cluster time can advance by `pause_ms` unnoticed while this machine is migrated. Add it, so that grants never
+     * expire late. */
     int64_t unseen_us = pong->time_us == 0 ? 0 : guard->settings.pause_ms * 1000ll;
     guard_state_pong(&guard->state, pong->sequence, pong->ttl_ms, pong->time_us + unseen_us);
     stream->reconnect_window_ms = pong->reconnect_window_ms;
@@ -273,9 +279,10 @@ static void take_pong(struct lapse_guard *guard, const struct guard_message *mes
             stream->promised_us = guard->state.heard_us;
         stream->promise_by_us = stream->late_us = 0;
     } else {
-        /* All points of a node hear this at once, when it is busiest: those that have time ask seldom. */
-        int64_t now_us = guard_now_us(guard), part_us = (guard->state.valid_until_us - now_us) / PING_AGAIN_PART;
-        stream->ping_due_us = min_i64(stream->ping_due_us, now_us + max_i64(part_us, PING_AGAIN_US));
+        /* All points of a node get such a pong when the node is busiest, so points with a long remaining lease retry
+         * less often. */
+        int64_t now_us = guard_now_us(guard), part_us = (guard->state.valid_until_us - now_us) / PING_RETRY_DIVISOR;
+        stream->ping_due_us = min_i64(stream->ping_due_us, now_us + max_i64(part_us, PING_RETRY_US));
     }
     pthread_mutex_lock(&guard->lock);
     if (guard->state.time_us != 0) {
@@ -285,7 +292,7 @@ static void take_pong(struct lapse_guard *guard, const struct guard_message *mes
     pthread_mutex_unlock(&guard->lock);
 }
 
-static void take_ended(struct lapse_guard *guard, const struct guard_ended *ended)
+static void handle_ended(struct lapse_guard *guard, const struct guard_ended *ended)
 {
     const bool is_locked = ended->cause == GUARD_END_LOCKED, fenced = ended->cause == GUARD_END_FENCED;
     pthread_mutex_lock(&guard->lock);
@@ -297,7 +304,7 @@ static void take_ended(struct lapse_guard *guard, const struct guard_ended *ende
         guard_set_message(guard, "another process has registered under this id: give each its own, and restart");
 }
 
-/* ---- Heads of the audit log */
+/* --- Heads of the audit log --------------------------------------------------------------------------------------- */
 
 bool guard_head_read(struct slice bytes, struct guard_head *head)
 {
@@ -319,7 +326,7 @@ static bool is_newer(const struct guard_head *head, const struct guard_head *tha
     return head->epoch != than->epoch ? head->epoch > than->epoch : head->revision > than->revision;
 }
 
-static void take_head(struct lapse_guard *guard, struct lapse_bytes bytes)
+static void handle_head(struct lapse_guard *guard, struct lapse_bytes bytes)
 {
     struct guard_head head;
     if (!guard_head_read(slice_of(bytes.data, bytes.len), &head)) {
@@ -331,43 +338,43 @@ static void take_head(struct lapse_guard *guard, struct lapse_bytes bytes)
     }
 }
 
-/* ---- Messages */
+/* --- Messages ----------------------------------------------------------------------------------------------------- */
 
-static void take_membership(struct lapse_guard *guard, struct lapse_bytes bytes)
+static void handle_membership(struct lapse_guard *guard, struct lapse_bytes bytes)
 {
     if (!link_take_membership(guard->stream.connection, slice_of(bytes.data, bytes.len)))
         guard_stream_leave(guard, "the node is not a member of the cluster");
 }
 
-static void take(struct lapse_guard *guard, const struct guard_message *message)
+static void handle_message(struct lapse_guard *guard, const struct guard_message *message)
 {
     /* The membership follows the registration at once, before a resync may have arrived. */
     if (message->membership.len == 0)
         guard->stream.settled = guard->stream.admitted;
     if (message->has_ended)
-        take_ended(guard, &message->ended);
+        handle_ended(guard, &message->ended);
     else if (message->has_registered)
-        take_registered(guard, message->epoch, &message->registered);
+        handle_registered(guard, message->epoch, &message->registered);
     else if (!guard->stream.admitted)
         guard_stream_leave(guard, "it spoke before it had registered this point");
     else if (message->has_event)
-        take_event(guard, message);
+        handle_event(guard, message);
     else if (message->has_progress)
-        take_progress(guard, message, message->progress.revision);
+        handle_progress(guard, message, message->progress.revision);
     else if (message->has_resync)
-        take_resync(guard, message->resync.reason);
+        handle_resync(guard, message->resync.reason);
     else if (message->has_snapshot_grant)
-        take_snapshot_grant(guard, &message->snapshot_grant);
+        handle_snapshot_grant(guard, &message->snapshot_grant);
     else if (message->has_snapshot_lock)
-        take_snapshot_lock(guard, &message->snapshot_lock);
+        handle_snapshot_lock(guard, &message->snapshot_lock);
     else if (message->has_snapshot_end)
-        take_snapshot_end(guard, message);
+        handle_snapshot_end(guard, message);
     else if (message->head.len > 0)
-        take_head(guard, message->head);
+        handle_head(guard, message->head);
     else if (message->membership.len > 0)
-        take_membership(guard, message->membership);
+        handle_membership(guard, message->membership);
     else if (message->has_pong)
-        take_pong(guard, message);
+        handle_pong(guard, message);
     else if (message->has_write_result && !guard_batches_result(guard, &message->write_result) &&
              !guard_reports_result(guard, &message->write_result))
         guard_uses_result(guard, &message->write_result);
@@ -384,7 +391,7 @@ static void on_message(struct grpc_request *request, struct slice bytes)
         return;
     guard->stream.heard_us = guard_now_us(guard);
     if (lapse_is_ok(codec_decode(&schema_guard_message, bytes, &message, &error))) {
-        take(guard, &message);
+        handle_message(guard, &message);
         codec_release(&schema_guard_message, &message);
     } else {
         guard_stream_leave(guard, error.message);
@@ -400,7 +407,7 @@ static void on_writable(struct grpc_request *request)
     guard_wake(guard);
 }
 
-/* ---- Beginning and end of a stream */
+/* --- Opening and closing a stream --------------------------------------------------------------------------------- */
 
 static bool is_final(enum lapse_code code)
 {
@@ -408,7 +415,7 @@ static bool is_final(enum lapse_code code)
            code == LAPSE_UNIMPLEMENTED;
 }
 
-static void wait_long(struct lapse_guard *guard)
+static void retry_slowly(struct lapse_guard *guard)
 {
     uint8_t random;
     CHECK(RAND_bytes(&random, 1) == 1);
@@ -417,8 +424,9 @@ static void wait_long(struct lapse_guard *guard)
     client_wait(guard->client, &guard->pending);
 }
 
-/* Its node has failed, it seems: all of that node's points come to the others now. */
-static void wait_for_turn(struct lapse_guard *guard, uint32_t reconnect_window_ms)
+/* Delays the reconnect after a probable node failure, because all points of that node now connect to the other
+ * nodes. */
+static void delay_reconnect(struct lapse_guard *guard, uint32_t reconnect_window_ms)
 {
     uint8_t random;
     CHECK(RAND_bytes(&random, 1) == 1);
@@ -428,8 +436,10 @@ static void wait_for_turn(struct lapse_guard *guard, uint32_t reconnect_window_m
     client_wait_idle(guard->client, &guard->pending, wait_us / 1000);
 }
 
-/* What was refused while it registered: the way in is closed, or this instance's history is not the cluster's. */
-static void try_again(struct lapse_guard *guard, bool was_admitted, uint32_t reconnect_window_ms, enum lapse_code code)
+/* Schedules the next stream. A rejected registration can mean that the point is denied, or that this instance's history
+ * differs from the cluster's. */
+static void schedule_reconnect(struct lapse_guard *guard, bool was_admitted, uint32_t reconnect_window_ms,
+                               enum lapse_code code)
 {
     guard->is_denied = !was_admitted && code == LAPSE_PERMISSION_DENIED;
     if (code == LAPSE_DATA_LOSS)
@@ -439,19 +449,19 @@ static void try_again(struct lapse_guard *guard, bool was_admitted, uint32_t rec
     if (!was_admitted && code == LAPSE_FAILED_PRECONDITION)
         guard_begin_anew(guard, false);
     if (!was_admitted && is_final(code))
-        wait_long(guard);
+        retry_slowly(guard);
     else if (reconnect_window_ms > 0 && client_is_transient(code))
-        wait_for_turn(guard, reconnect_window_ms);
+        delay_reconnect(guard, reconnect_window_ms);
     else
         client_wait_again(guard->client, &guard->pending);
 }
 
-static void log_why(struct lapse_guard *guard, enum lapse_code code, const char *message)
+static void record_close_reason(struct lapse_guard *guard, enum lapse_code code, const char *message)
 {
     const struct guard_stream *stream = &guard->stream;
     struct lapse_error why;
     if (guard->state.fenced)
-        return; /* said already */
+        return; /* The message is already set. */
     if (code == LAPSE_INVALID_ARGUMENT && strcmp(message, PREVIEW_NODE_ERROR) == 0)
         message = "the node runs " PREVIEW_RELEASE ": " PREVIEW_MIGRATION;
     if (stream->fault.code != LAPSE_OK)
@@ -469,14 +479,14 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     bool left = guard->stream.fault.code != LAPSE_OK, was_admitted = guard->stream.admitted;
     uint32_t reconnect_window_ms = guard->stream.reconnect_window_ms;
     (void)sent;
-    log_why(guard, code, message);
+    record_close_reason(guard, code, message);
     guard->stream = (struct guard_stream){0};
     drop_staging(guard);
     guard_state_disconnected(&guard->state);
     pthread_mutex_lock(&guard->lock);
     guard->reconnects += was_admitted;
     pthread_mutex_unlock(&guard->lock);
-    /* A node that refuses this guard because of its own state can't serve it; another one may. */
+    /* If a node rejects this guard because of the node's own state, another node may accept it. */
     bool is_full = code == LAPSE_RESOURCE_EXHAUSTED && guard->pending.attempts % FULL_REFUSALS == FULL_REFUSALS - 1;
     link_call_ended(connection, (code != LAPSE_UNAVAILABLE && code != LAPSE_DATA_LOSS && !is_full &&
                                  (was_admitted || code != LAPSE_FAILED_PRECONDITION)) &&
@@ -484,7 +494,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     if (guard->closing)
         guard_finish(guard);
     else
-        try_again(guard, was_admitted, reconnect_window_ms, left ? LAPSE_INTERNAL : code);
+        schedule_reconnect(guard, was_admitted, reconnect_window_ms, left ? LAPSE_INTERNAL : code);
     guard->changed_view = true;
     if (!guard->closing)
         guard_wake(guard);
@@ -493,7 +503,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
 
 static const struct grpc_request_handler request_handler = {on_message, on_end, on_writable};
 
-static void start(struct pending *pending)
+static void open_stream(struct pending *pending)
 {
     struct lapse_guard *guard = CONTAINER_OF(pending, struct lapse_guard, pending);
     struct guard_stream *stream = &guard->stream;
@@ -522,42 +532,42 @@ static void on_failure(struct pending *pending, const struct lapse_error *why)
     guard_set_message(CONTAINER_OF(pending, struct lapse_guard, pending), why->message);
 }
 
-/* No endpoint takes this certificate. It may be renewed. */
+/* Runs when no endpoint accepts the certificate. The guard retries slowly, because the certificate may be renewed. */
 static void give_up(struct pending *pending, const struct lapse_error *why)
 {
     struct lapse_guard *guard = CONTAINER_OF(pending, struct lapse_guard, pending);
     guard_set_message(guard, why->message);
     guard->changed_view = true;
-    wait_long(guard);
+    retry_slowly(guard);
     guard_wake(guard);
 }
 
-const struct pending_ops guard_pending_ops = {start, give_up, on_failure};
+const struct pending_ops guard_pending_ops = {open_stream, give_up, on_failure};
 
-/* ---- Moving to another node */
+/* --- Moving to another node --------------------------------------------------------------------------------------- */
 
 bool guard_stream_on_move(void *arg, int64_t trip_us, const char *why)
 {
     struct lapse_guard *guard = arg;
     int64_t now_us = guard_now_us(guard), left_us = 1000 * guard_state_valid_for_ms(&guard->state, now_us);
-    /* Without a promise there is nothing to lose. */
+    /* Without a valid lease, a move risks nothing. */
     if (guard->closing || guard->state.resyncing || guard->staging != NULL ||
         (left_us > 0 && left_us < MOVE_TRIPS * trip_us))
         return false;
     guard->move_until_us = left_us > 0 ? now_us + left_us / 2 : 0;
     guard_stream_leave(guard, why);
-    /* A guard that has lost its stream need not wait for its turn, because a move requires no handshake. */
+    /* A guard that has lost its stream can skip the reconnect delay, because a move requires no handshake. */
     if (guard->pending.waiting && guard->pending.is_idle)
         guard->pending.not_before_ms = 0;
     return true;
 }
 
-/* ---- Doubt */
+/* --- Timeouts ----------------------------------------------------------------------------------------------------- */
 
-static int64_t doubt_at(const struct lapse_guard *guard, const char **why)
+static int64_t compute_timeout(const struct lapse_guard *guard, const char **why)
 {
     const struct guard_stream *stream = &guard->stream;
-    /* The other half is for the way back. */
+    /* A move gets half of the remaining lease. The other half is reserved for returning to the previous node. */
     if (stream->promise_by_us != 0) {
         *why = "it did not renew the lease in time after a move";
         return stream->promise_by_us;
@@ -572,7 +582,8 @@ static int64_t doubt_at(const struct lapse_guard *guard, const char **why)
     }
     *why = "it makes no promises";
     int64_t at_us = stream->promised_us + guard_patience_promise_us(&guard->patience, lease_us(guard));
-    /* A crowded node that has just told of a revocation is busy with its points' answers, not useless. */
+    /* Allow extra time after an event. A node with many points is then busy with their acknowledgements, but still
+     * healthy. */
     if (stream->event_us > stream->promised_us)
         at_us += min_i64(stream->reconnect_window_ms * 1000ll, lease_us(guard) / 6);
     return at_us + min_i64(stream->late_us, lease_us(guard));
@@ -583,7 +594,7 @@ int64_t guard_stream_doubt(struct lapse_guard *guard, int64_t now_us)
     const char *why;
     if (guard->stream.request == NULL || guard->stream.fault.code != LAPSE_OK)
         return INT64_MAX;
-    int64_t at_us = doubt_at(guard, &why);
+    int64_t at_us = compute_timeout(guard, &why);
     if (now_us < at_us)
         return at_us;
     guard->patience.given_up += !guard->stream.admitted;

@@ -1,5 +1,4 @@
-/* Inside of the cache: what its reader (guard_find.c) and its writer (guard_cache.c) share. Nobody else includes this.
- */
+/* The internals of the cache. Only its reader (guard_find.c) and its writer (guard_cache.c) include this header. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_TABLE_H
 #define LAPSE_CLIENT_LIB_GUARD_GUARD_TABLE_H
 
@@ -8,16 +7,16 @@
 
 #include "client/lib/guard/guard_cache.h"
 
-/* 16 bytes, so that none lies across two cache lines. */
+/* A bucket has 16 bytes, so it never spans two cache lines. */
 struct guard_bucket {
-    _Atomic(uint64_t) filter; /* a bit for each hash that may be chained here; bits of former ones stay */
+    _Atomic(uint64_t) filter; /* One bit for each hash that may be in the chain. Bits of removed entries stay set. */
     _Atomic(struct guard_entry *) head;
 };
 
 struct guard_table {
     struct guard_garbage garbage;
     uint64_t mask;
-    uint32_t links; /* which of an entry's links chain it here */
+    uint32_t links; /* The index of the entries' link that this table uses. */
     struct guard_bucket buckets[];
 };
 
@@ -26,12 +25,12 @@ struct guard_record;
 struct guard_cache {
     uint64_t seed;
     _Atomic(struct guard_table *) table;
-    /* The writer's. */
+    /* Only the writer uses the remaining members. */
     struct guard_reaper *reaper;
     bool shared;
-    struct guard_record **by_id; /* chains */
+    struct guard_record **by_id; /* Hash table with chaining. */
     uint32_t id_mask;
-    uint32_t n_records; /* names of absent parents included */
+    uint32_t n_records; /* Includes the placeholders of missing parents. */
     uint32_t n_known, n_seen, grants_max;
     uint64_t refused;
     struct guard_garbage garbage;
@@ -42,12 +41,13 @@ static inline uint64_t guard_hash_subject(uint64_t seed, struct slice subject)
     return XXH3_64bits_withSeed(subject.data, subject.len, seed);
 }
 
-/* A resource that is a path, and one that is a pattern: the prefix up to its last slash, which may be empty. */
+/* Hashes a resource that is a path. */
 static inline uint64_t guard_hash_path(uint64_t subject, struct slice path)
 {
     return XXH3_64bits_withSeed(path.data, path.len, subject);
 }
 
+/* Hashes a subtree pattern. `prefix` is the pattern up to and including its last slash, and may be empty. */
 static inline uint64_t guard_hash_below(uint64_t subject, struct slice prefix)
 {
     return XXH3_64bits_withSeed(prefix.data, prefix.len, ~subject);

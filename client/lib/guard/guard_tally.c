@@ -10,7 +10,7 @@
 struct guard_tally *guard_tally_new(void)
 {
     struct guard_tally *tally = aligned_alloc(GUARD_LINE, sizeof *tally);
-    CHECK(tally != NULL); /* as mem_alloc */
+    CHECK(tally != NULL); /* Abort like mem_alloc. */
     memset(tally, 0, sizeof *tally);
     CHECK(pthread_mutex_init(&tally->lock, NULL) == 0);
     tally->ledger = use_ledger_new();
@@ -27,22 +27,22 @@ void guard_tally_free(struct guard_tally *tally)
     free(tally);
 }
 
-/* ---- Counting */
+/* --- Counting ----------------------------------------------------------------------------------------------------- */
 
 uint32_t guard_place(void)
 {
-    static _Atomic(uint32_t) places;
-    static _Thread_local uint32_t place; /* + 1; 0: none yet */
-    if (place == 0)
-        place = atomic_fetch_add_explicit(&places, 1, memory_order_relaxed) % GUARD_PLACES + 1;
-    return place - 1;
+    static _Atomic(uint32_t) n_slots;
+    static _Thread_local uint32_t slot; /* The slot plus 1; 0 until it is assigned. */
+    if (slot == 0)
+        slot = atomic_fetch_add_explicit(&n_slots, 1, memory_order_relaxed) % GUARD_PLACES + 1;
+    return slot - 1;
 }
 
 void guard_tally_list(struct guard_tally *tally, struct guard_entry *entry, int64_t time_ms)
 {
     struct guard_back *back = guard_back(entry);
     if (atomic_exchange(&entry->is_listed, true))
-        return; /* another thread was first */
+        return; /* Another thread has listed the entry. */
     _Atomic(struct guard_entry *) *first = &tally->lists[guard_place()].first;
     struct guard_entry *next = atomic_load_explicit(first, memory_order_relaxed);
     back->tally = tally;
@@ -52,8 +52,9 @@ void guard_tally_list(struct guard_tally *tally, struct guard_entry *entry, int6
     while (!atomic_compare_exchange_weak(first, &next, entry));
 }
 
-/* Under the lock. */
-static void add(struct guard_tally *tally, struct grant_id grant, uint64_t count, int64_t first_ms, int64_t last_ms)
+/* Adds uses to the ledger, or records their loss. Call it under the lock. */
+static void add_to_ledger(struct guard_tally *tally, struct grant_id grant, uint64_t count, int64_t first_ms,
+                          int64_t last_ms)
 {
     if (!use_ledger_add(tally->ledger, grant, count, first_ms, last_ms))
         tally->lost_ms = max_i64(tally->lost_ms, last_ms);
@@ -62,12 +63,12 @@ static void add(struct guard_tally *tally, struct grant_id grant, uint64_t count
 void guard_tally_add(struct guard_tally *tally, struct grant_id grant, int64_t time_ms)
 {
     pthread_mutex_lock(&tally->lock);
-    add(tally, grant, 1, time_ms, time_ms);
+    add_to_ledger(tally, grant, 1, time_ms, time_ms);
     use_ledger_finish(tally->ledger, grant);
     pthread_mutex_unlock(&tally->lock);
 }
 
-/* ---- Collecting */
+/* --- Collecting --------------------------------------------------------------------------------------------------- */
 
 static struct grant_id id_of(const struct guard_entry *entry)
 {
@@ -84,8 +85,9 @@ static void empty_cell(struct guard_use_cell *cell, uint64_t *count, int64_t *la
     *last_ms = max_i64(*last_ms, atomic_load_explicit(&cell->last_ms, memory_order_relaxed));
 }
 
-/* It keeps its column until it is freed. When all are taken, further grants count in their entries. */
-static void make_busy(struct guard_tally *tally, struct guard_entry *entry)
+/* Assigns a column of per-thread cells to the entry, until the entry is freed. Does nothing if all columns are in
+ * use. */
+static void assign_column(struct guard_tally *tally, struct guard_entry *entry)
 {
     uint32_t column = 0;
     if (tally->n_taken == LIMIT_GUARD_BUSY_GRANTS)
@@ -106,23 +108,24 @@ static void collect_entry(struct guard_tally *tally, struct guard_entry *entry)
     uint64_t count = 0;
     atomic_store(&entry->is_listed, false);
     empty_cell(&entry->use, &count, &last_ms);
-    for (uint32_t place = 0; busy != 0 && place < GUARD_PLACES; place++)
-        empty_cell(&tally->cells[place * LIMIT_GUARD_BUSY_GRANTS + busy - 1], &count, &last_ms);
-    if (count == 0) /* the collection before took the use that has listed it */
+    for (uint32_t slot = 0; busy != 0 && slot < GUARD_PLACES; slot++)
+        empty_cell(&tally->cells[slot * LIMIT_GUARD_BUSY_GRANTS + busy - 1], &count, &last_ms);
+    if (count == 0) /* The previous collection took the use that listed the entry. */
         return;
     if (busy == 0 && count >= LIMIT_GUARD_BUSY_USES)
-        make_busy(tally, entry);
+        assign_column(tally, entry);
     pthread_mutex_lock(&tally->lock);
-    add(tally, id_of(entry), count, first_ms, last_ms);
+    add_to_ledger(tally, id_of(entry), count, first_ms, last_ms);
     pthread_mutex_unlock(&tally->lock);
 }
 
 static void collect_all(struct guard_tally *tally)
 {
-    for (uint32_t place = 0; place < GUARD_PLACES; place++)
-        for (struct guard_entry *entry = atomic_exchange(&tally->lists[place].first, NULL), *next; entry != NULL;
+    for (uint32_t slot = 0; slot < GUARD_PLACES; slot++)
+        for (struct guard_entry *entry = atomic_exchange(&tally->lists[slot].first, NULL), *next; entry != NULL;
              entry = next) {
-            next = guard_back(entry)->next_listed; /* a check may list it again from the next line on */
+            /* Read it first, because a check can list the entry again once it is collected. */
+            next = guard_back(entry)->next_listed;
             collect_entry(tally, entry);
         }
 }
@@ -141,7 +144,7 @@ void guard_tally_release(struct guard_tally *tally, struct guard_entry *entry)
     pthread_mutex_unlock(&tally->lock);
 }
 
-/* After a grace period: the checks that were under way at `asked_ms` have been counted. */
+/* Runs after a grace period, so the checks that were in progress at `asked_ms` have been counted. */
 static void run_collection(struct guard_garbage *garbage)
 {
     struct guard_tally *tally = CONTAINER_OF(garbage, struct guard_tally, collection);
@@ -160,12 +163,12 @@ void guard_tally_collect(struct guard_tally *tally, struct guard_reaper *reaper,
     guard_reaper_defer(reaper, &tally->collection, run_collection);
 }
 
-/* ---- Batches */
+/* --- Batches ------------------------------------------------------------------------------------------------------ */
 
 bool guard_tally_has_work(struct guard_tally *tally, int64_t now_ms)
 {
-    for (uint32_t place = 0; place < GUARD_PLACES; place++)
-        if (atomic_load_explicit(&tally->lists[place].first, memory_order_relaxed) != NULL)
+    for (uint32_t slot = 0; slot < GUARD_PLACES; slot++)
+        if (atomic_load_explicit(&tally->lists[slot].first, memory_order_relaxed) != NULL)
             return true;
     if (pthread_mutex_trylock(&tally->lock) != 0)
         return true;

@@ -1,11 +1,11 @@
-/* Grants that count their uses: the store decides (max_uses), so each use, or a share of several, costs a round trip.
+/* Grants with `max_uses`. The store counts their uses, so each use, or each share of several uses, costs a round trip.
  *
- *   lapse_guard_use: a share left? take one of it
- *                    none: wait in `uses` --> guard_speak sends it --> WriteResult --> the caller resumes
+ *   lapse_guard_use: a share remains --> take one use from it
+ *                    none remains    --> wait in `uses` --> guard_speak sends it --> WriteResult --> the caller resumes
  *
- * A share lies in the cache's entry, where callers take from it without the lock. A use that was spent is permitted
- * although the grant may have ended meanwhile, if it ended of its uses: this was one of them. After any other end it
- * isn't. */
+ * A share is stored in the cache entry, where callers decrement it without the lock. A consumed use is still permitted
+ * if the grant has become exhausted meanwhile, because it was one of the grant's uses. It is denied if the grant was
+ * removed for any other reason. */
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/minmax.h"
@@ -13,9 +13,9 @@
 #include "client/lib/guard/limits.h"
 
 #define USE_TIMEOUT_DEFAULT_MS 10000
-#define AGAIN_US 50000 /* after the cluster could not say */
+#define RETRY_US 50000 /* Retry delay after a transient error. */
 
-/* ---- The caller's side */
+/* --- The caller's thread ------------------------------------------------------------------------------------------ */
 
 static bool share_take(const struct guard_entry *entry)
 {
@@ -27,11 +27,11 @@ static bool share_take(const struct guard_entry *entry)
     return false;
 }
 
-/* The grant's data that is still needed after the read has ended. */
+/* The data of the grant that is still needed after the read section. */
 struct wanted {
     struct grant_id grant;
     int64_t deadline_ms;
-    char requester[LIMIT_PRINCIPAL + 1]; /* as in struct grant_query */
+    char requester[LIMIT_PRINCIPAL + 1]; /* As in struct grant_query. */
 };
 
 static void permit(const struct guard_view *view, int64_t deadline_ms, int64_t now_us,
@@ -43,9 +43,10 @@ static void permit(const struct guard_view *view, int64_t deadline_ms, int64_t n
     decision->valid_for_ms = min_i64(left_ms, guard_state_valid_for_ms(&view->state, now_us));
 }
 
-/* True when the decision stands; else a use of `wanted` has to be spent first. */
-static bool decide_here(struct lapse_guard *guard, const struct lapse_guard_query *query,
-                        struct lapse_guard_decision *decision, struct wanted *wanted)
+/* Decides from the cache. Returns true if the decision is final, and false if a use of `wanted` must be consumed
+ * first. */
+static bool decide_locally(struct lapse_guard *guard, const struct lapse_guard_query *query,
+                           struct lapse_guard_decision *decision, struct wanted *wanted)
 {
     int64_t now_us = guard_now_us(guard);
     struct guard_question question;
@@ -67,7 +68,7 @@ static bool decide_here(struct lapse_guard *guard, const struct lapse_guard_quer
     return !counted;
 }
 
-/* The use is spent. Is there still the right to decide? */
+/* Completes the decision after the use was consumed. It checks the guard's state, the locks and the grant again. */
 static void decide_after(struct lapse_guard *guard, const struct guard_use *use, const struct lapse_guard_query *query,
                          const struct wanted *wanted, struct lapse_guard_decision *decision)
 {
@@ -116,9 +117,10 @@ static void wait_done(struct lapse_guard *guard, struct guard_use *use, const st
                          guard->message[0] == '\0' ? "" : ": ", guard->message);
 }
 
-/* Spends `count` uses, or learns why not: OK, FAILED_PRECONDITION (the store says no), or that it isn't known. */
-static lapse_result spend(struct lapse_guard *guard, struct guard_use *use, const struct timespec *until,
-                          struct lapse_error *error)
+/* Consumes `use->count` uses at the cluster. Returns OK, the store's rejection, or an error that leaves the outcome
+ * unknown. */
+static lapse_result consume_uses(struct lapse_guard *guard, struct guard_use *use, const struct timespec *until,
+                                 struct lapse_error *error)
 {
     lapse_request_id_generate(use->request_id);
     clock_condition_init(&use->changed);
@@ -151,14 +153,14 @@ static lapse_result use_counted(struct lapse_guard *guard, const struct lapse_gu
 {
     struct timespec until = clock_moment_after(timeout_ms == 0 ? USE_TIMEOUT_DEFAULT_MS : timeout_ms);
     struct guard_use use = {.grant = wanted->grant, .count = guard->settings.use_share};
-    lapse_result result = spend(guard, &use, &until, error);
-    /* Fewer may be left than a share. Then the store gives nothing, and says RESOURCE_EXHAUSTED. */
+    lapse_result result = consume_uses(guard, &use, &until, error);
+    /* If fewer uses remain than a share, the store consumes none and returns RESOURCE_EXHAUSTED. Retry with one use. */
     if (use.count > 1 && (result.code == LAPSE_RESOURCE_EXHAUSTED || result.code == LAPSE_FAILED_PRECONDITION)) {
         use = (struct guard_use){.grant = wanted->grant, .count = 1};
-        result = spend(guard, &use, &until, error);
+        result = consume_uses(guard, &use, &until, error);
     }
     if (!lapse_is_ok(result)) {
-        /* The store's refusal is a decision; other failures stay failures. */
+        /* A rejection by the store is a denial. Other errors are returned to the caller. */
         if (result.code != LAPSE_FAILED_PRECONDITION && result.code != LAPSE_NOT_FOUND)
             return result;
         decision->verdict = result.code == LAPSE_NOT_FOUND ? "NO_GRANT" : grant_verdict_name(GRANT_USED_UP);
@@ -176,7 +178,7 @@ lapse_result lapse_guard_use(struct lapse_guard *guard, const struct lapse_guard
     lapse_result result = guard_may_call(guard, true, error);
     if (!lapse_is_ok(result))
         return result;
-    if (!decide_here(guard, query, &decided, &wanted))
+    if (!decide_locally(guard, query, &decided, &wanted))
         result = use_counted(guard, query, &wanted, timeout_ms, &decided, error);
     if (!lapse_is_ok(result)) {
         guard_count_decision(guard, false);
@@ -187,7 +189,7 @@ lapse_result lapse_guard_use(struct lapse_guard *guard, const struct lapse_guard
     return result;
 }
 
-/* ---- The guard's side */
+/* --- The guard's thread ------------------------------------------------------------------------------------------- */
 
 void guard_uses_ended(struct lapse_guard *guard, struct grant_id grant, bool by_uses)
 {
@@ -211,15 +213,15 @@ void guard_uses_new_stream(struct lapse_guard *guard)
         use->sent = false;
 }
 
-static void take_result(struct lapse_guard *guard, struct guard_use *use, const struct guard_write_result *result)
+static void apply_result(struct lapse_guard *guard, struct guard_use *use, const struct guard_write_result *result)
 {
     if (client_is_transient((enum lapse_code)result->code)) {
-        use->sent = false; /* the same request_id: spent at most once */
-        use->again_us = guard_now_us(guard) + AGAIN_US;
+        use->sent = false; /* The retry has the same request_id, so the use is consumed at most once. */
+        use->again_us = guard_now_us(guard) + RETRY_US;
         return;
     }
     if (result->code == LAPSE_OK) {
-        /* The caller takes one use of the share; the others are for whoever comes next. */
+        /* The caller gets one use of the share, and the rest remains for later callers. */
         struct guard_entry *entry = guard_cache_get(guard->cache, use->grant);
         if (entry != NULL)
             atomic_fetch_add_explicit(guard_entry_share(entry), use->count - 1, memory_order_relaxed);
@@ -239,6 +241,6 @@ void guard_uses_result(struct lapse_guard *guard, const struct guard_write_resul
     while (use != NULL && strcmp(use->request_id, result->request_id) != 0)
         use = TAILQ_NEXT(use, entry);
     if (use != NULL && use->sent && !use->done)
-        take_result(guard, use, result);
+        apply_result(guard, use, result);
     pthread_mutex_unlock(&guard->lock);
 }
