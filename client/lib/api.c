@@ -14,7 +14,8 @@
 static const struct call_method follow_method = {"/lapse.v1.Grants/RevokeAndFollow", &schema_follow_args,
                                                  &schema_revoke_progress, CALL_NO_REQUEST_ID, true};
 
-/* Its request_id lies in whichever of the two is filled. */
+/* Returns a copy of `args` in which the selected revocation (single or bulk) has a request ID. A new ID is stored in
+ * `id`. */
 static struct lapse_follow_args follow_with_request_id(const struct lapse_follow_args *args,
                                                        char id[LAPSE_REQUEST_ID_SIZE])
 {
@@ -64,8 +65,8 @@ void lapse_request_id_generate(char id[LAPSE_REQUEST_ID_SIZE])
     static const char digits[] = "0123456789abcdef";
     unsigned char b[16];
     random_bytes(b, sizeof b);
-    b[6] = (b[6] & 0x0F) | 0x40; /* version 4 */
-    b[8] = (b[8] & 0x3F) | 0x80; /* the RFC's variant */
+    b[6] = (b[6] & 0x0F) | 0x40; /* UUID version 4. */
+    b[8] = (b[8] & 0x3F) | 0x80; /* The RFC's variant bits. */
     for (size_t i = 0; i < sizeof b; i++) {
         if (i == 4 || i == 6 || i == 8 || i == 10)
             *id++ = '-';
@@ -75,11 +76,11 @@ void lapse_request_id_generate(char id[LAPSE_REQUEST_ID_SIZE])
     *id = '\0';
 }
 
-/* ---- Tokens */
+/* --- Tokens ------------------------------------------------------------------------------------------------------- */
 
 static const char token_prefix[] = TOKEN_PREFIX;
 #define TOKEN_BYTES 32
-#define TOKEN_TEXT 43 /* of them, without padding */
+#define TOKEN_TEXT 43 /* Length of TOKEN_BYTES in base64url without padding. */
 _Static_assert(sizeof token_prefix - 1 + TOKEN_TEXT + 1 == LAPSE_TOKEN_SIZE, "as the header says");
 
 void lapse_token_make(char token[LAPSE_TOKEN_SIZE])
@@ -101,17 +102,17 @@ lapse_result lapse_token_hash(const char *token, uint8_t sha256[32], struct laps
     return lapse_ok();
 }
 
-/* ---- Backups: a piece for each call, so that whoever takes them may take as long as they like */
+/* --- Backups: one call per chunk, so that the consumer can be arbitrarily slow ------------------------------------ */
 
-/* When a node is lost, another one begins anew: so often at most. */
-#define BEGINNINGS_MAX 4
+/* Maximum number of attempts. If a node fails, the backup restarts at another node. */
+#define BACKUP_ATTEMPTS_MAX 4
 
 static const struct call_method backup_method = {"/lapse.v1.Cluster/Backup", &schema_backup_place, &schema_backup_chunk,
                                                  CALL_NO_REQUEST_ID};
 
-/* Takes the next piece, and moves on behind it. */
-static lapse_result take_piece(struct lapse_client *client, uint32_t timeout_ms, struct backup_place *place,
-                               bool *whole, lapse_backup_cb on_chunk, void *arg, struct lapse_error *error)
+/* Fetches the next chunk, passes it to `on_chunk`, and advances the offset. */
+static lapse_result fetch_chunk(struct lapse_client *client, uint32_t timeout_ms, struct backup_place *place,
+                                bool *is_complete, lapse_backup_cb on_chunk, void *arg, struct lapse_error *error)
 {
     struct lapse_backup_chunk chunk;
     lapse_result result = call_blocking(client, &backup_method, place, timeout_ms, &chunk, error);
@@ -121,7 +122,7 @@ static lapse_result take_piece(struct lapse_client *client, uint32_t timeout_ms,
     if (chunk.data.len > 0 && !on_chunk(arg, &chunk))
         result = lapse_fail(error, LAPSE_CANCELLED, "no more was wanted");
     place->offset += chunk.data.len;
-    *whole = chunk.size > 0 && place->offset >= chunk.size;
+    *is_complete = chunk.size > 0 && place->offset >= chunk.size;
     codec_release(&schema_backup_chunk, &chunk);
     return result;
 }
@@ -131,11 +132,11 @@ lapse_result lapse_backup(struct lapse_client *client, uint32_t timeout_ms, laps
 {
     struct backup_place place = {0};
     lapse_result result = lapse_ok();
-    int beginnings = 1;
+    int attempts = 1;
     atomic_fetch_add(&client->backups, 1);
-    for (bool whole = false; !whole && lapse_is_ok(result);) {
-        result = take_piece(client, timeout_ms, &place, &whole, on_chunk, arg, error);
-        if (result.code == LAPSE_NOT_FOUND && place.backup_id != 0 && beginnings++ < BEGINNINGS_MAX) {
+    for (bool is_complete = false; !is_complete && lapse_is_ok(result);) {
+        result = fetch_chunk(client, timeout_ms, &place, &is_complete, on_chunk, arg, error);
+        if (result.code == LAPSE_NOT_FOUND && place.backup_id != 0 && attempts++ < BACKUP_ATTEMPTS_MAX) {
             place = (struct backup_place){0};
             result = lapse_ok();
         }

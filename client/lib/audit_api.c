@@ -1,7 +1,7 @@
 /* The streaming calls of the audit log (api.h).
  *
- * A stream that breaks is begun anew by the core, from its first record: what the application has seen already is
- * passed over here, by revision, so that it sees each record once. */
+ * call.c restarts a broken stream from its first record. This file skips the revisions that were already delivered, so
+ * that the application receives each record once. */
 #include "base/check.h"
 #include "client/lib/api.h"
 #include "client/lib/call.h"
@@ -16,7 +16,7 @@ static const struct call_method evidence_method = {AUDIT "Evidence", &schema_evi
 struct reading {
     const struct lapse_audit_callbacks *callbacks;
     void *arg;
-    uint64_t seen, head_seen; /* the last revisions that were told */
+    uint64_t seen, head_seen; /* The last revisions that were delivered. */
 };
 
 static void on_message(void (*each)(void), void *arg, const void *message)
@@ -34,9 +34,9 @@ static void on_message(void (*each)(void), void *arg, const void *message)
     }
 }
 
-static lapse_result stream(struct lapse_client *client, const struct call_method *method, const void *args,
-                           uint32_t timeout_ms, const struct lapse_audit_callbacks *callbacks, void *arg,
-                           struct lapse_error *error)
+static lapse_result read_audit_stream(struct lapse_client *client, const struct call_method *method, const void *args,
+                                      uint32_t timeout_ms, const struct lapse_audit_callbacks *callbacks, void *arg,
+                                      struct lapse_error *error)
 {
     struct reading reading = {.callbacks = callbacks, .arg = arg};
     return call_blocking_stream(client, method, args, timeout_ms, on_message, NULL, &reading, error);
@@ -46,12 +46,12 @@ lapse_result lapse_audit_tail(struct lapse_client *client, const struct lapse_au
                               uint32_t timeout_ms, const struct lapse_audit_callbacks *callbacks, void *arg,
                               struct lapse_error *error)
 {
-    return stream(client, &tail_method, args, timeout_ms, callbacks, arg, error);
+    return read_audit_stream(client, &tail_method, args, timeout_ms, callbacks, arg, error);
 }
 
 lapse_result lapse_audit_evidence(struct lapse_client *client, const struct lapse_evidence_args *args,
                                   uint32_t timeout_ms, const struct lapse_audit_callbacks *callbacks, void *arg,
                                   struct lapse_error *error)
 {
-    return stream(client, &evidence_method, args, timeout_ms, callbacks, arg, error);
+    return read_audit_stream(client, &evidence_method, args, timeout_ms, callbacks, arg, error);
 }

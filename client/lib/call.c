@@ -1,15 +1,15 @@
-/* One call, from its arguments to its outcome, across as many attempts as it takes.
+/* Runs one call, including all its retries.
  *
- *   POSTED --> WAITING --link ready--> RUNNING --OK, or an error that stands--> DONE
+ *   POSTED --> WAITING --link ready--> RUNNING --OK, or a permanent error--> DONE
  *                 ^  \                    |
- *                 |   \ deadline           \ UNAVAILABLE, UNKNOWN, connection lost: pause
+ *                 |   \ deadline           \ UNAVAILABLE, UNKNOWN, connection lost: backoff
  *                 +----\--------------------+
  *                       +--> DONE
  *
- * The arguments are encoded once, with their request_id, so every attempt is the same call to the cluster. Its deadline
- * spans all attempts. While others could be asked, one attempt gets half of what is left: a node that takes calls and
- * does not answer them must not cost all of it. Calls that take their time (call.h) rely on the connection's signs of
- * life instead (client/lib/link.h). */
+ * The arguments are encoded once, with their request_id, so the cluster recognizes every attempt as the same call. The
+ * deadline covers all attempts. If there are other endpoints, an attempt gets half of the remaining time, so that a
+ * node that accepts calls without responding cannot consume all of it. Streams and calls with `takes_time` (call.h)
+ * rely on the connection's keepalive instead (client/lib/link.h). */
 #include "client/lib/call.h"
 
 #include <inttypes.h>
@@ -22,7 +22,7 @@
 #include "net/grpc/grpc_trace.h"
 
 #define TIMEOUT_DEFAULT_MS 10000
-/* Less than this is not divided any further. */
+/* Minimum timeout of an attempt that gets half of the remaining time. */
 #define SHARE_MS_MIN 500
 
 const struct codec_message call_message_codec = {
@@ -30,25 +30,25 @@ const struct codec_message call_message_codec = {
 
 struct lapse_call {
     struct client_task start_task, cancel_task;
-    _Atomic uint32_t refs; /* one of the client until DONE, one of the handle */
+    _Atomic uint32_t refs; /* The client holds one until DONE, and the handle holds one. */
     _Atomic bool done;
     struct lapse_client *client;
     const struct call_method *method;
     struct buf request;
     struct call_callback callback;
-    char id[LIMIT_REQUEST_ID + 1]; /* its request_id, or that of a trace; from the first answer on what the node says */
+    char id[LIMIT_REQUEST_ID + 1]; /* The request ID or a trace ID; after a response, the ID that the node returned. */
 
-    /* The client's thread. */
+    /* The remaining members belong to the client's thread. */
     struct pending pending;
-    TAILQ_ENTRY(lapse_call) entry; /* in client->running */
+    TAILQ_ENTRY(lapse_call) entry; /* In client->running. */
     struct grpc_request *running;
     struct link_connection *connection;
     bool cancelled;
-    bool has_share;    /* this attempt, of the time that is left */
-    bool perhaps_sent; /* an attempt may have reached a node and had no outcome */
+    bool has_share;    /* This attempt has only half of the remaining time. */
+    bool perhaps_sent; /* An attempt may have reached a node, and its outcome is unknown. */
     uint32_t timeout_ms;
-    void *result;               /* decoded output, or NULL */
-    struct lapse_error trouble; /* the latest transient failure, or a malformed answer */
+    void *result;               /* The decoded output, or NULL. */
+    struct lapse_error trouble; /* The latest transient failure or decoding error. */
 };
 
 static void call_unref(struct lapse_call *call)
@@ -59,7 +59,7 @@ static void call_unref(struct lapse_call *call)
     free(call);
 }
 
-/* ---- Outcomes */
+/* --- Outcomes ----------------------------------------------------------------------------------------------------- */
 
 static void result_free(struct lapse_call *call)
 {
@@ -69,7 +69,7 @@ static void result_free(struct lapse_call *call)
     call->result = NULL;
 }
 
-static void tell_end(const struct lapse_call *call, enum lapse_code code)
+static void notify_observer(const struct lapse_call *call, enum lapse_code code)
 {
     const struct lapse_client *client = call->client;
     int64_t begun_ms = call->pending.deadline_ms - call->timeout_ms;
@@ -81,10 +81,10 @@ static void tell_end(const struct lapse_call *call, enum lapse_code code)
         client->on_call_end(client->on_call_end_arg, &end);
 }
 
-static void finish(struct lapse_call *call, const struct lapse_error *error)
+static void finish_call(struct lapse_call *call, const struct lapse_error *error)
 {
     struct lapse_client *client = call->client;
-    tell_end(call, error->code);
+    notify_observer(call, error->code);
     CHECK(!call->pending.waiting && call->running == NULL && !atomic_load(&call->done));
     atomic_store(&call->done, true);
     atomic_fetch_sub(&client->calls_open, 1);
@@ -100,10 +100,10 @@ static void finish_with(struct lapse_call *call, enum lapse_code code, const cha
     struct lapse_error error = {.code = code};
     if (code != LAPSE_OK)
         (void)lapse_fail(&error, code, "%s", message);
-    finish(call, &error);
+    finish_call(call, &error);
 }
 
-/* What "too late" means depends on whether a node may have done it. */
+/* Fails the call with DEADLINE_EXCEEDED. The message warns if a node may have executed a write. */
 static void finish_late(struct lapse_call *call)
 {
     struct lapse_error error;
@@ -115,10 +115,10 @@ static void finish_late(struct lapse_call *call)
                      call->trouble.message[0] != '\0' ? ")" : "");
     size_t len = strlen(error.message);
     snprintf(error.message + len, sizeof error.message - len, "%s", advice);
-    finish(call, &error);
+    finish_call(call, &error);
 }
 
-/* ---- Attempts */
+/* --- Attempts ----------------------------------------------------------------------------------------------------- */
 
 static struct lapse_call *call_of(struct pending *pending)
 {
@@ -139,8 +139,9 @@ static void on_message(struct grpc_request *request, struct slice message)
         call->callback.deliver_message(call->callback.each, call->callback.arg, result);
 }
 
-/* Not too late, but the answer of a revocation that waits: who has not confirmed (grants.proto). */
-static bool says_pending(enum lapse_code code, const char *message)
+/* Returns true if the error is not a timeout of the call, but the response of a waiting revocation that lists the
+ * unconfirmed points (grants.proto). */
+static bool is_pending_revocation(enum lapse_code code, const char *message)
 {
     static const char pending[] = "PENDING: ";
     return code == LAPSE_DEADLINE_EXCEEDED && strncmp(message, pending, sizeof pending - 1) == 0;
@@ -150,12 +151,13 @@ static void finish_attempt(struct lapse_call *call, enum lapse_code code, const 
 {
     if (call->client->ending)
         finish_with(call, LAPSE_CANCELLED, "the client was freed");
+    /* An empty stream is valid. */
     else if (code == LAPSE_OK && call->result == NULL &&
-             (call->callback.deliver_message == NULL || call->trouble.code == LAPSE_INTERNAL)) /* an empty stream */
+             (call->callback.deliver_message == NULL || call->trouble.code == LAPSE_INTERNAL))
         finish_with(call, LAPSE_INTERNAL,
                     call->trouble.code == LAPSE_INTERNAL ? call->trouble.message
                                                          : "the node answered without a result");
-    else if (code == LAPSE_DEADLINE_EXCEEDED && !says_pending(code, message))
+    else if (code == LAPSE_DEADLINE_EXCEEDED && !is_pending_revocation(code, message))
         finish_late(call);
     else
         finish_with(call, code, message);
@@ -182,7 +184,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     if (grpc_request_id(request) != NULL)
         (void)snprintf(call->id, sizeof call->id, "%s", grpc_request_id(request));
     if (code == LAPSE_DEADLINE_EXCEEDED && call->has_share)
-        code = LAPSE_UNAVAILABLE; /* there is time for others */
+        code = LAPSE_UNAVAILABLE; /* Time remains to try another node. */
 
     call->running = NULL;
     TAILQ_REMOVE(&client->running, call, entry);
@@ -190,20 +192,19 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     if (!client_is_transient(code))
         link_succeeded(client->link);
     call->perhaps_sent = call->perhaps_sent || (sent && code != LAPSE_OK);
-    /* Every call can be repeated: reads, writes with their request_id, and changes of the cluster, which say what the
-     * result has to be. */
+    /* Every call is idempotent: writes have a request_id, and membership changes specify their desired result. */
     if (!call->cancelled && !call->client->ending && !is_partial_stream(call) && client_is_transient(code)) {
         (void)lapse_fail(&call->trouble, code, "%s: %s", link_connection_endpoint(call->connection), message);
         client_wait_again(client, &call->pending);
     } else {
         finish_attempt(call, code, message);
     }
-    client_look(client); /* a place on the connection is free */
+    client_look(client); /* The connection has capacity for another call. */
 }
 
 static const struct grpc_request_handler request_handler = {on_message, on_end, NULL};
 
-static void start(struct pending *pending)
+static void start_attempt(struct pending *pending)
 {
     struct lapse_call *call = call_of(pending);
     struct lapse_client *client = call->client;
@@ -232,12 +233,12 @@ static void give_up(struct pending *pending, const struct lapse_error *why)
     if (why->code == LAPSE_DEADLINE_EXCEEDED)
         finish_late(call);
     else
-        finish(call, why);
+        finish_call(call, why);
 }
 
-static const struct pending_ops pending_ops = {start, give_up, on_failure};
+static const struct pending_ops pending_ops = {start_attempt, give_up, on_failure};
 
-/* ---- Starting and cancelling */
+/* --- Starting and cancelling -------------------------------------------------------------------------------------- */
 
 static void run_start(struct client_task *task)
 {
@@ -250,7 +251,7 @@ static void run_start(struct client_task *task)
         client_wait(call->client, &call->pending);
 }
 
-/* Holds a reference of its own, so that the handle may be released right after lapse_call_cancel. */
+/* The task holds its own reference, so that the handle may be released right after lapse_call_cancel. */
 static void run_cancel(struct client_task *task)
 {
     struct lapse_call *call = CONTAINER_OF(task, struct lapse_call, cancel_task);
@@ -273,8 +274,8 @@ void call_end_all(struct lapse_client *client)
         grpc_request_cancel(call->running);
 }
 
-/* The arguments with a request_id of our own, if they have none: `copy` receives them, and `id` is what it points to.
- */
+/* Returns the arguments with a request ID, and stores the call's ID in `id`. If `args` lacks a required ID, the result
+ * is `copy`, which points to a new ID in `id`. */
 static const void *with_request_id(const struct call_method *method, const void *args, void *copy,
                                    char id[LIMIT_REQUEST_ID + 1])
 {
@@ -284,7 +285,7 @@ static const void *with_request_id(const struct call_method *method, const void 
     }
     const char *given = *(const char *const *)((const char *)args + method->request_id_offset);
     if (given != NULL && *given != '\0') {
-        (void)snprintf(id, LIMIT_REQUEST_ID + 1, "%s", given); /* a longer one is refused */
+        (void)snprintf(id, LIMIT_REQUEST_ID + 1, "%s", given); /* The node rejects a longer ID. */
         return args;
     }
     memcpy(copy, args, method->input->size);
@@ -307,7 +308,7 @@ static lapse_result request_encode(struct lapse_call *call, const struct call_me
     return result;
 }
 
-static lapse_result place_take(struct lapse_client *client, struct lapse_error *error)
+static lapse_result reserve_call_slot(struct lapse_client *client, struct lapse_error *error)
 {
     if (atomic_load(&client->ending))
         return lapse_fail(error, LAPSE_CANCELLED, "the client is being freed");
@@ -323,7 +324,7 @@ static lapse_result call_new(struct lapse_client *client, const struct call_meth
 {
     if (timeout_ms > LIMIT_CALL_MS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "timeout_ms is above %u", LIMIT_CALL_MS);
-    lapse_result result = place_take(client, error);
+    lapse_result result = reserve_call_slot(client, error);
     if (!lapse_is_ok(result))
         return result;
     struct lapse_call *call = mem_calloc(1, sizeof *call);
@@ -377,21 +378,21 @@ void lapse_call_free(struct lapse_call *call)
         call_unref(call);
 }
 
-/* ---- Blocking */
+/* --- Blocking calls ----------------------------------------------------------------------------------------------- */
 
 struct waiter {
     pthread_mutex_t lock;
     pthread_cond_t changed;
     bool done;
     const struct codec_message *output;
-    void *result; /* NULL: not wanted */
+    void *result; /* NULL if the caller does not need the output. */
     struct lapse_error error;
-    /* Of a stream. */
+    /* The next two members are for streams. */
     call_deliver_message deliver_message;
     void *arg;
 };
 
-/* Moves the result out of the call: what it owned, the waiter owns now. */
+/* Moves the result out of the call, and transfers the ownership of its memory to the waiter. */
 static void deliver_to_waiter(void (*callback)(void), void *arg, const void *result, const struct lapse_error *error)
 {
     struct waiter *waiter = arg;

@@ -10,45 +10,47 @@
 struct call_method {
     const char *path;
     const struct codec_message *input, *output;
-    size_t request_id_offset; /* in the arguments; CALL_NO_REQUEST_ID for what has none */
-    bool takes_time;          /* what it waits for takes as long as it takes: a node that is silent may be well */
-    bool tells_once;          /* a stream that breaks after its first message ends with that: nothing comes twice */
+    size_t request_id_offset; /* Offset in the arguments; CALL_NO_REQUEST_ID if the method has no request ID. */
+    bool takes_time;          /* The method may block for long, so a slow response does not indicate a failed node. */
+    bool tells_once;          /* The stream is not retried after its first message, so no message is delivered twice. */
 };
 
-/* Tells the application, once, on the client's thread: `result` is the method's output struct, NULL on failure.
- * `callback` is what was given to call_start, cast back by the wrapper that knows its type. */
+/* Delivers the outcome of a call exactly once, on the client's thread. `result` is the method's output struct, or NULL
+ * after a failure. `callback` is the one passed to call_start; the typed wrapper casts it back. */
 typedef void (*call_deliver)(void (*callback)(void), void *arg, const void *result, const struct lapse_error *error);
 
-/* Of a server's stream: each of its messages as it comes, the last one too. */
+/* Delivers each message of a server stream as it arrives, including the last one. */
 typedef void (*call_deliver_message)(void (*each)(void), void *arg, const void *message);
 
 struct call_callback {
     call_deliver deliver;
     void (*callback)(void);
     void *arg;
-    call_deliver_message deliver_message; /* NULL for all but streams */
+    call_deliver_message deliver_message; /* NULL unless the method is a stream. */
     void (*each)(void);
 };
 
-/* `args` may be NULL: all defaults. api.h lists the errors of asynchronous calls. */
+/* Starts an asynchronous call. If `args` is NULL, all arguments have their defaults. api.h lists the errors. */
 lapse_result call_start(struct lapse_client *client, const struct call_method *method, const void *args,
                         uint32_t timeout_ms, struct call_callback callback, struct lapse_call **call,
                         struct lapse_error *error) LAPSE_MUST_USE;
-/* Starts, waits for the outcome, and moves the result into `result`. */
+/* Starts a call, waits for its outcome, and moves the output into `result`. */
 lapse_result call_blocking(struct lapse_client *client, const struct call_method *method, const void *args,
                            uint32_t timeout_ms, void *result, struct lapse_error *error) LAPSE_MUST_USE;
-/* The same for a server's stream; its last message is dropped after `each` has seen it. */
+/* Like call_blocking, for a server stream. Each message is passed to `each`, and no output is returned. */
 lapse_result call_blocking_stream(struct lapse_client *client, const struct call_method *method, const void *args,
                                   uint32_t timeout_ms, call_deliver_message deliver_message, void (*each)(void),
                                   void *arg, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* ---- Messages as they are: for who passes calls on without knowing their types */
+/* --- Opaque messages, for callers that forward calls without knowing their types ---------------------------------- */
 
 struct call_message {
     struct lapse_bytes bytes;
-    const char *request_id; /* of the arguments: the one that stands in `bytes`; NULL when the method has none */
+    /* In the arguments, the request ID that is encoded in `bytes`; NULL if the method has none. */
+    const char *request_id;
 };
-/* Input and output of such a method; its request_id_offset is CALL_MESSAGE_REQUEST_ID or CALL_NO_REQUEST_ID. */
+/* The codec for the input and output of an opaque method. Such a method's request_id_offset is CALL_MESSAGE_REQUEST_ID
+ * or CALL_NO_REQUEST_ID. */
 extern const struct codec_message call_message_codec;
 #define CALL_MESSAGE_REQUEST_ID offsetof(struct call_message, request_id)
 

@@ -1,4 +1,4 @@
-/* The client's life, and the queue of what waits for a connection. See client.h. */
+/* The lifecycle of a client, and the queue of operations that wait for a connection. See client.h. */
 #include "client/lib/client.h"
 
 #include <errno.h>
@@ -8,8 +8,8 @@
 #include "base/clock.h"
 
 #define CALLS_MAX_DEFAULT 1024
-#define AGAIN_MIN_MS 10
-#define AGAIN_MAX_MS 500
+#define BACKOFF_MIN_MS 10
+#define BACKOFF_MAX_MS 500
 
 #ifndef LAPSE_VERSION
 #error "the build defines LAPSE_VERSION"
@@ -25,7 +25,7 @@ bool client_is_transient(enum lapse_code code)
     return code == LAPSE_UNAVAILABLE || code == LAPSE_UNKNOWN;
 }
 
-/* ---- Tasks from other threads */
+/* --- Tasks from other threads ------------------------------------------------------------------------------------- */
 
 bool client_post(struct lapse_client *client, struct client_task *task)
 {
@@ -42,7 +42,7 @@ bool client_post(struct lapse_client *client, struct client_task *task)
     return fresh;
 }
 
-static struct client_task *task_take(struct lapse_client *client, bool *stop)
+static struct client_task *dequeue_task(struct lapse_client *client, bool *stop)
 {
     pthread_mutex_lock(&client->lock);
     struct client_task *task = client->tasks;
@@ -82,7 +82,7 @@ void client_renew(struct lapse_client *client)
     (void)client_post(client, &client->renew_task);
 }
 
-/* ---- Waiting */
+/* --- Waiting ------------------------------------------------------------------------------------------------------ */
 
 static void on_timer(uv_timer_t *timer)
 {
@@ -100,9 +100,9 @@ void client_wait(struct lapse_client *client, struct pending *pending)
 void client_wait_again(struct lapse_client *client, struct pending *pending)
 {
     uint32_t shift = pending->attempts < 8 ? pending->attempts : 8;
-    uint32_t delay = AGAIN_MIN_MS << shift;
-    if (delay > AGAIN_MAX_MS)
-        delay = AGAIN_MAX_MS;
+    uint32_t delay = BACKOFF_MIN_MS << shift;
+    if (delay > BACKOFF_MAX_MS)
+        delay = BACKOFF_MAX_MS;
     pending->attempts++;
     pending->not_before_ms = clock_boot_ms() + link_jitter_ms(delay);
     client_wait(client, pending);
@@ -129,8 +129,8 @@ static void give_up(struct lapse_client *client, struct pending *pending, const 
     pending->ops->give_up(pending, why);
 }
 
-/* Gives up, starts, or leaves waiting. Returns when to look again. */
-static int64_t look_at(struct lapse_client *client, struct pending *pending, int64_t now)
+/* Fails or starts one waiting operation, or leaves it in the queue. Returns when it must be checked again. */
+static int64_t check_pending(struct lapse_client *client, struct pending *pending, int64_t now)
 {
     if (now >= pending->deadline_ms) {
         struct lapse_error late = {.code = LAPSE_DEADLINE_EXCEEDED};
@@ -149,13 +149,14 @@ static int64_t look_at(struct lapse_client *client, struct pending *pending, int
     return INT64_MAX;
 }
 
-/* One pass over what waits now; what joins during it is seen in the next. Starting or giving up may end others that
- * wait, so the pass takes the queue's head each time instead of holding a pointer into it, up to a mark at its end. */
+/* Makes one pass over the queue; operations that are added meanwhile wait for the next pass. Starting or failing one
+ * operation may remove others, so the pass holds no pointer into the queue. It rotates the queue until it reaches a
+ * marker. */
 void client_look(struct lapse_client *client)
 {
     struct pending *pending;
     int64_t now = clock_boot_ms(), again = INT64_MAX;
-    struct pending mark = {.waiting = true}; /* the end of this pass */
+    struct pending mark = {.waiting = true}; /* Marks the end of this pass. */
 
     if (client->ending)
         return;
@@ -163,7 +164,7 @@ void client_look(struct lapse_client *client)
     while ((pending = TAILQ_FIRST(&client->waiting)) != &mark) {
         TAILQ_REMOVE(&client->waiting, pending, entry);
         TAILQ_INSERT_TAIL(&client->waiting, pending, entry);
-        int64_t at = look_at(client, pending, now);
+        int64_t at = check_pending(client, pending, now);
         again = at < again ? at : again;
     }
     TAILQ_REMOVE(&client->waiting, &mark, entry);
@@ -171,14 +172,14 @@ void client_look(struct lapse_client *client)
         CHECK(uv_timer_start(&client->timer, on_timer, again > now ? (uint64_t)(again - now) : 0, 0) == 0);
 }
 
-/* ---- What the link tells */
+/* --- Link callbacks ----------------------------------------------------------------------------------------------- */
 
 static void on_link_ready(void *arg)
 {
     client_look(arg);
 }
 
-static int64_t on_link_asks(void *arg)
+static int64_t on_link_wanted_ms(void *arg)
 {
     struct lapse_client *client = arg;
     struct pending *pending;
@@ -228,7 +229,7 @@ static void on_link_membership(void *arg)
 static void run_tasks(struct lapse_client *client, bool *stop)
 {
     struct client_task *task;
-    while ((task = task_take(client, stop)) != NULL)
+    while ((task = dequeue_task(client, stop)) != NULL)
         task->run(task);
 }
 
@@ -239,7 +240,7 @@ static void on_timer_closed(uv_handle_t *handle)
     CHECK(sem_post(&client->closed) == 0);
 }
 
-/* Everything has ended. Tasks posted by the last callbacks find that out. */
+/* The link has closed. Run the tasks that the last callbacks have posted, so that they observe the shutdown. */
 static void on_link_closed(void *arg)
 {
     struct lapse_client *client = arg;
@@ -248,12 +249,12 @@ static void on_link_closed(void *arg)
     uv_close((uv_handle_t *)&client->timer, on_timer_closed);
 }
 
-static const struct link_handler link_handler = {on_link_ready, on_link_failure,    on_link_asks,
+static const struct link_handler link_handler = {on_link_ready, on_link_failure,    on_link_wanted_ms,
                                                  on_link_move,  on_link_membership, on_link_closed};
 
-/* ---- Life */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
-/* What the tasks have begun starts now, not with the next iteration. */
+/* Runs the queued tasks. Operations that they create start immediately, not in the loop's next iteration. */
 static void on_turn(struct client_turn *turn)
 {
     struct lapse_client *client = CONTAINER_OF(turn, struct lapse_client, turn);
@@ -322,7 +323,8 @@ void lapse_client_free(struct lapse_client *client)
     if (client == NULL)
         return;
     CHECK(!client_is_own_thread(client));
-    /* Under the lock, or an earlier turn might end the client before this one is asked for. */
+    /* Schedule the turn under the lock. Otherwise an earlier turn might close the client before this one is
+     * scheduled. */
     pthread_mutex_lock(&client->lock);
     client->stop = true;
     client_thread_ask(client->thread, &client->turn);

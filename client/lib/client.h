@@ -1,10 +1,10 @@
-/* Inside a client: its tasks, and what waits for the link.
+/* The internals of a client: its task queue, and the operations that wait for a connection.
  *
  *   any thread  --client_post(task)-->  the client's thread: calls, watches, link
  *
- * Everything but `tasks` belongs to the client's thread. What wants a connection (a call, a watch) is a `struct
- * pending`: it waits in one queue, in order, until the link is ready and its own pause is over, or its deadline comes.
- */
+ * Everything except the task queue belongs to the client's thread. An operation that needs a connection, such as a call
+ * or a watch, embeds a `struct pending`. It waits in a FIFO queue until the link is ready and its own backoff has
+ * elapsed, or until its deadline. */
 #ifndef LAPSE_CLIENT_LIB_CLIENT_H
 #define LAPSE_CLIENT_LIB_CLIENT_H
 
@@ -18,8 +18,8 @@
 #include "client/lib/link.h"
 #include "client/rpc.h"
 
-/* Work for the client's thread, embedded in what it is about. `queued` keeps one task from being posted twice at once.
- */
+/* A task for the client's thread, embedded in the object that it works on. `queued` prevents it from being queued
+ * twice. */
 struct client_task {
     struct client_task *next;
     void (*run)(struct client_task *task);
@@ -28,23 +28,23 @@ struct client_task {
 
 struct pending;
 struct pending_ops {
-    /* The link is ready: start. */
+    /* Starts the operation, because the link is ready. */
     void (*start)(struct pending *pending);
-    /* Waiting has no sense any more: the deadline came (DEADLINE_EXCEEDED), no endpoint takes this client (its code),
-     * or the client ends (CANCELLED). */
+    /* Abandons the wait because the deadline has passed (DEADLINE_EXCEEDED), all endpoints reject this client (their
+     * error code), or the client is being freed (CANCELLED). */
     void (*give_up)(struct pending *pending, const struct lapse_error *why);
-    /* An attempt to connect failed; there will be more. */
+    /* A connection attempt has failed, and the link will retry. */
     void (*on_failure)(struct pending *pending, const struct lapse_error *why);
 };
 
 struct pending {
     TAILQ_ENTRY(pending) entry;
     const struct pending_ops *ops;
-    int64_t not_before_ms; /* CLOCK_BOOTTIME, as are all local times here */
-    bool is_idle;          /* until then no connection is made for it */
-    int64_t deadline_ms;   /* INT64_MAX: none */
-    bool waiting;          /* in the queue */
-    uint32_t attempts;     /* in a row that ended with a transient failure */
+    int64_t not_before_ms; /* CLOCK_BOOTTIME, like all local times here. */
+    bool is_idle;          /* No connection is opened for it before `not_before_ms`. */
+    int64_t deadline_ms;   /* INT64_MAX if there is no deadline. */
+    bool waiting;          /* It is in the queue. */
+    uint32_t attempts;     /* Number of consecutive transient failures. */
 };
 TAILQ_HEAD(pending_queue, pending);
 
@@ -55,23 +55,23 @@ struct lapse_client {
     struct client_thread *thread;
     struct client_turn turn;
     struct client_task renew_task;
-    uv_timer_t timer; /* for the earliest moment at which something waiting has to be looked at */
+    uv_timer_t timer; /* Fires at the earliest backoff expiry or deadline in `waiting`. */
     struct link *link;
     struct pending_queue waiting;
-    struct watch_list watches; /* all that have not ended */
+    struct watch_list watches; /* All watches that have not finished. */
     TAILQ_HEAD(, lapse_call) running;
-    bool started;        /* it has had its first turn */
-    _Atomic bool ending; /* written here, read anywhere: nothing new begins */
-    sem_t closed;        /* its thread has nothing of it any more */
+    bool started;        /* The first turn has run. */
+    _Atomic bool ending; /* The client is shutting down. Written by its thread, and read by any thread. */
+    sem_t closed;        /* Posted when the thread no longer references the client. */
 
-    pthread_mutex_t lock; /* the three below */
+    pthread_mutex_t lock; /* Protects the three members below. */
     struct client_task *tasks;
     struct client_task **tasks_tail;
     bool stop;
 
-    lapse_call_info_cb on_call_end; /* NULL: nobody wants to know */
+    lapse_call_info_cb on_call_end; /* May be NULL. */
     void *on_call_end_arg;
-    /* As in link_handler, for a guard's stream; NULL: there is none. */
+    /* As in link_handler, for a guard's stream; NULL in other clients. */
     bool (*on_move)(void *arg, int64_t trip_us, const char *why);
     void *on_move_arg;
     void (*on_membership)(void *arg); /* As in link_handler; may be NULL. Set it before the first call. */
@@ -81,39 +81,40 @@ struct lapse_client {
     _Atomic uint32_t backups; /* In progress. The link does not move meanwhile, because a backup would restart. */
 };
 
-/* As lapse_client_new, on a thread that may have other clients; NULL: on one of its own. */
+/* Like lapse_client_new, but runs the client on `thread`, which other clients may share. With NULL it starts a
+ * thread. */
 lapse_result client_new_on(struct client_thread *thread, const struct lapse_client_options *options,
                            struct lapse_client **client, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* From any thread: runs `task` on the client's thread, in order, never on this stack. A task that is already queued is
- * not queued again, and false tells so. */
+/* Queues `task` for the client's thread, which runs tasks in order and never within this call. Returns false if the
+ * task is already queued. Any thread may call it. */
 bool client_post(struct lapse_client *client, struct client_task *task);
 bool client_is_own_thread(const struct lapse_client *client);
 
-/* The certificate files have changed: what is started from now on goes over a new connection. Any thread. */
+/* Sends all further calls over a new connection, after the certificate files have changed. Any thread may call it. */
 void client_renew(struct lapse_client *client);
 
-/* On the client's thread. Queues behind the others; the queue is looked at before the loop sleeps. */
+/* Appends `pending` to the queue, which is processed before the loop sleeps. Call it on the client's thread. */
 void client_wait(struct lapse_client *client, struct pending *pending);
-/* As above after a failure: pauses first, 10 ms doubling to 500 ms, jittered. */
+/* Like client_wait, but after a failure: it applies a jittered backoff that doubles from 10 ms to 500 ms. */
 void client_wait_again(struct lapse_client *client, struct pending *pending);
-/* The same after `ms`, for which it needs no connection. */
+/* Like client_wait, but with a delay of `ms`, during which no connection is opened for `pending`. */
 void client_wait_idle(struct lapse_client *client, struct pending *pending, int64_t ms);
 void client_wait_end(struct lapse_client *client, struct pending *pending);
-/* Something changed for what waits. */
+/* Processes the queue after a change that may affect the waiting operations. */
 void client_look(struct lapse_client *client);
 
-/* call.c and watch.c: the client ends. They end what runs; what waits is given up by the client. */
+/* Cancel the running calls (call.c) and watches (watch.c) at shutdown. The client itself cancels the waiting ones. */
 void call_end_all(struct lapse_client *client);
 void watch_end_all(struct lapse_client *client);
 /* call.c: returns whether a running call has delivered messages and could not be retried at another node. */
 bool call_has_partial_stream(const struct lapse_client *client);
-/* watch.c: whether a watch is in the middle of a snapshot, which another node would begin anew. */
+/* watch.c: returns whether a watch is receiving a snapshot, which would restart at another node. */
 bool watch_has_snapshot(const struct lapse_client *client);
-/* All watches end their streams, and resume on the link's current connection. */
+/* Cancels the streams of all watches, which then resume on the link's current connection. */
 void watch_leave_all(struct lapse_client *client, const char *why);
 
-/* Whether a failed attempt may be repeated elsewhere. */
+/* Returns whether an attempt that failed with `code` may be retried at another node. */
 bool client_is_transient(enum lapse_code code);
 
 #endif

@@ -9,36 +9,36 @@
 
 struct client_thread {
     uv_loop_t loop;
-    struct async_notify wake; /* from other threads */
-    uv_timer_t soon;          /* from this one: no system call */
+    struct async_notify wake; /* Wakes the loop from other threads. */
+    uv_timer_t soon;          /* Wakes the loop from this thread, without a system call. */
     pthread_t id;
-    pthread_mutex_t lock; /* the three below, and the turns' `entry` and `is_due` */
+    pthread_mutex_t lock; /* Protects the three members below, and each turn's `entry` and `is_due`. */
     TAILQ_HEAD(, client_turn) due;
     uint32_t n_due;
     uint32_t refs;
 };
 
-static void take_back(struct client_thread *thread, struct client_turn *turn)
+static void dequeue_turn(struct client_thread *thread, struct client_turn *turn)
 {
     TAILQ_REMOVE(&thread->due, turn, entry);
     thread->n_due--;
     turn->is_due = false;
 }
 
-/* What is asked for meanwhile has woken the loop again. */
+/* Runs the turns that are due now. A turn that is scheduled meanwhile wakes the loop again. */
 static void run_turns(struct client_thread *thread)
 {
     struct client_turn *turn;
     pthread_mutex_lock(&thread->lock);
     for (uint32_t left = thread->n_due; left > 0 && (turn = TAILQ_FIRST(&thread->due)) != NULL; left--) {
-        take_back(thread, turn);
+        dequeue_turn(thread, turn);
         pthread_mutex_unlock(&thread->lock);
         turn->run(turn);
         pthread_mutex_lock(&thread->lock);
     }
-    bool is_over = thread->refs == 0;
+    bool must_stop = thread->refs == 0;
     pthread_mutex_unlock(&thread->lock);
-    if (is_over) {
+    if (must_stop) {
         async_notify_close(&thread->wake, NULL);
         uv_close((uv_handle_t *)&thread->soon, NULL);
     }
@@ -62,7 +62,7 @@ static void *thread_main(void *arg)
     return NULL;
 }
 
-static void release(struct client_thread *thread)
+static void free_thread(struct client_thread *thread)
 {
     CHECK(uv_run(&thread->loop, UV_RUN_DEFAULT) == 0 && uv_loop_close(&thread->loop) == 0);
     pthread_mutex_destroy(&thread->lock);
@@ -81,7 +81,7 @@ lapse_result client_thread_new(struct client_thread **out, struct lapse_error *e
     TAILQ_INIT(&thread->due);
     thread->refs = 1;
     if (!async_notify_init(&thread->wake, &thread->loop, on_wake)) {
-        release(thread);
+        free_thread(thread);
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "can't start an event loop: too many open files");
     }
     CHECK(uv_timer_init(&thread->loop, &thread->soon) == 0);
@@ -89,7 +89,7 @@ lapse_result client_thread_new(struct client_thread **out, struct lapse_error *e
     if (failed != 0) {
         thread->refs = 0;
         run_turns(thread);
-        release(thread);
+        free_thread(thread);
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "can't start a thread: %s", strerror(failed));
     }
     *out = thread;
@@ -110,12 +110,13 @@ void client_thread_unref(struct client_thread *thread)
     pthread_mutex_lock(&thread->lock);
     bool is_last = --thread->refs == 0;
     if (is_last)
-        async_notify_send(&thread->wake); /* under the lock, or the thread might have closed it already */
+        /* Send it under the lock. Otherwise the thread might already have closed the handle. */
+        async_notify_send(&thread->wake);
     pthread_mutex_unlock(&thread->lock);
     if (!is_last)
         return;
     CHECK(pthread_join(thread->id, NULL) == 0);
-    release(thread);
+    free_thread(thread);
 }
 
 uv_loop_t *client_thread_loop(struct client_thread *thread)
@@ -147,6 +148,6 @@ void client_thread_forget(struct client_thread *thread, struct client_turn *turn
 {
     pthread_mutex_lock(&thread->lock);
     if (turn->is_due)
-        take_back(thread, turn);
+        dequeue_turn(thread, turn);
     pthread_mutex_unlock(&thread->lock);
 }

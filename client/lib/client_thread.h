@@ -1,7 +1,8 @@
 /* The thread and event loop on which a client runs.
  *
- * Each client of the public API has its own, so that a slow callback holds up no other client. Thousands of clients in
- * one process, as a benchmark has them, can share a few: a thread for each costs more than all that they do. */
+ * Each client of the public API has its own thread, so that a slow callback delays no other client. Thousands of
+ * clients in one process, as in a benchmark, can share a few threads, because one thread each would cost more than
+ * their work. */
 #ifndef LAPSE_CLIENT_LIB_CLIENT_THREAD_H
 #define LAPSE_CLIENT_LIB_CLIENT_THREAD_H
 
@@ -13,27 +14,29 @@
 
 struct client_thread;
 
-/* A call for the thread, embedded in what it is about. Zero at first, but for `run`. */
+/* A callback to run on the thread, embedded in its owner. Initialize all members except `run` with zeros. */
 struct client_turn {
     void (*run)(struct client_turn *turn);
     TAILQ_ENTRY(client_turn) entry;
     bool is_due;
 };
 
-/* Starts a thread with one reference. RESOURCE_EXHAUSTED. */
+/* Starts a thread with one reference. Returns RESOURCE_EXHAUSTED if the thread or its event loop cannot be created. */
 lapse_result client_thread_new(struct client_thread **thread, struct lapse_error *error) LAPSE_MUST_USE;
-/* Any thread. */
+/* Adds a reference and returns `thread`. Any thread may call it. */
 struct client_thread *client_thread_ref(struct client_thread *thread);
-/* Any other thread. The last reference ends the thread, and waits for that: close all handles of its loop before. */
+/* Releases a reference; do not call it on the thread itself. The last release stops and joins the thread, so close all
+ * handles of its loop first. */
 void client_thread_unref(struct client_thread *thread);
 
-/* Only the thread itself may use it. */
+/* Returns the event loop, which only the thread itself may use. */
 uv_loop_t *client_thread_loop(struct client_thread *thread);
 bool client_thread_is_self(const struct client_thread *thread);
 
-/* Any thread: `turn` runs on the thread, never on this stack; once, however often it is asked for before it begins. */
+/* Schedules `turn` on the thread; it never runs within this call. Several requests before it starts result in one run.
+ * Any thread may call it. */
 void client_thread_ask(struct client_thread *thread, struct client_turn *turn);
-/* On the thread: takes back what was asked. */
+/* Cancels a scheduled turn. Call it on the thread. */
 void client_thread_forget(struct client_thread *thread, struct client_turn *turn);
 
 #endif

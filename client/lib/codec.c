@@ -1,8 +1,8 @@
-/* Tables in, bytes out, and back. See codec.h.
+/* Converts between structs and protobuf with field tables. See codec.h.
  *
- * Four walks over one table: encode, decode, release, copy. What a decoded object owns is only: its non-empty strings
- * and bytes, its arrays, and what those hold. Empty strings are one shared constant, so that most of a grant costs no
- * memory. */
+ * Encoding, decoding, releasing and copying all traverse the same table. A decoded object owns only its non-empty
+ * strings and bytes, its arrays, and their contents. All empty strings share one constant, so most fields of a grant
+ * need no allocation. */
 #include "client/lib/codec.h"
 
 #include <stdlib.h>
@@ -67,7 +67,7 @@ static uint64_t scalar_of(const struct codec_field *field, const void *object)
     }
 }
 
-/* Whether a number that may be left out is there; then it counts, also as 0. */
+/* Returns whether an optional field is present. A present number is encoded even if it is 0. */
 static bool is_given(const struct codec_field *field, const void *object)
 {
     return field->presence_offset != 0 && *(const bool *)member(object, field->presence_offset);
@@ -94,7 +94,7 @@ static void scalar_set(const struct codec_field *field, void *object, uint64_t n
     }
 }
 
-/* ---- Encoding */
+/* --- Encoding ----------------------------------------------------------------------------------------------------- */
 
 static void put_message(struct wire_writer *writer, const struct codec_message *message, const void *object);
 
@@ -110,13 +110,13 @@ static void put_repeated(struct wire_writer *writer, const struct codec_field *f
     const char *array = array_of(field, object);
     size_t n = count_of(field, object);
     if (field->kind == CODEC_ENUMS) {
-        /* proto3 packs numbers: one field has all of them. */
+        /* proto3 packs repeated numbers into one field. */
         const int *values = (const int *)(const void *)array;
         struct buf packed;
         buf_init(&packed, 1024);
         for (size_t i = 0; i < n && !writer->failed; i++) {
             uint8_t byte = (uint8_t)values[i];
-            /* All enumerations of lapse.v1 are below 128: one byte a number. */
+            /* All enum values of lapse.v1 are below 128, so each needs one byte. */
             if (values[i] < 0 || values[i] > 127 || !lapse_is_ok(buf_append(&packed, &byte, 1)))
                 writer->failed = true;
         }
@@ -133,7 +133,7 @@ static void put_repeated(struct wire_writer *writer, const struct codec_field *f
             if (text.len > 0)
                 wire_put_bytes(writer, field->number, text);
             else
-                wire_end(writer, wire_begin(writer, field->number)); /* an element counts, also an empty one */
+                wire_end(writer, wire_begin(writer, field->number)); /* An empty element must be encoded too. */
         }
     }
 }
@@ -213,9 +213,9 @@ bool codec_is_empty(const struct codec_message *message, const void *object)
     return true;
 }
 
-/* ---- Decoding */
+/* --- Decoding ----------------------------------------------------------------------------------------------------- */
 
-/* The shared empty string where a string is. Not in the messages of a oneof: they are large, and all but one stay out. */
+/* Sets all strings to the shared empty string. It skips the messages of a oneof, which are large and mostly absent. */
 static void strings_init(const struct codec_message *message, void *object)
 {
     for (size_t i = 0; i < message->n_fields; i++) {
@@ -263,7 +263,8 @@ static struct lapse_bytes bytes_new(struct slice bytes)
     return (struct lapse_bytes){copy, bytes.len};
 }
 
-/* Room for one more element at the end of an array; NULL past the field's bound. Arrays grow by doubling. */
+/* Appends an uninitialized element and returns it, or returns NULL at the field's limit. The capacity grows by
+ * doubling. */
 static void *array_add(const struct codec_field *field, void *object)
 {
     void **array = member_mutable(object, field->offset);
@@ -271,14 +272,14 @@ static void *array_add(const struct codec_field *field, void *object)
     size_t size = element_size(field);
     if (*count >= field->count_max)
         return NULL;
-    if ((*count & (*count - 1)) == 0) /* 0, 1, 2, 4, 8, ...: full */
+    if ((*count & (*count - 1)) == 0) /* The array is full at 0, 1, 2, 4, 8, ... elements. */
         *array = mem_realloc(*array, size * (*count == 0 ? 1 : *count * 2));
     return (char *)*array + size * (*count)++;
 }
 
-static bool take_message(const struct codec_message *message, struct slice bytes, void *object);
+static bool decode_message(const struct codec_message *message, struct slice bytes, void *object);
 
-static bool take_element(const struct codec_field *field, struct slice bytes, void *object)
+static bool decode_element(const struct codec_field *field, struct slice bytes, void *object)
 {
     if (field->kind == CODEC_STRINGS && bytes.len > 0 && memchr(bytes.data, '\0', bytes.len) != NULL)
         return false;
@@ -290,7 +291,7 @@ static bool take_element(const struct codec_field *field, struct slice bytes, vo
         return true;
     }
     object_init(field->message, element);
-    return take_message(field->message, bytes, element);
+    return decode_message(field->message, bytes, element);
 }
 
 static void note_presence(const struct codec_field *field, void *object)
@@ -299,8 +300,8 @@ static void note_presence(const struct codec_field *field, void *object)
         *(bool *)member_mutable(object, field->presence_offset) = true;
 }
 
-/* A field that comes twice: the last one counts, and messages are merged (proto3). */
-static bool take_bytes(const struct codec_field *field, struct slice bytes, void *object)
+/* Decodes a length-delimited field. As in proto3, a later occurrence replaces a string and is merged into a message. */
+static bool decode_bytes(const struct codec_field *field, struct slice bytes, void *object)
 {
     void *value = member_mutable(object, field->offset);
     switch (field->kind) {
@@ -320,10 +321,10 @@ static bool take_bytes(const struct codec_field *field, struct slice bytes, void
         if (is_left_out(field, object))
             strings_init(field->message, value);
         note_presence(field, object);
-        return take_message(field->message, bytes, value);
+        return decode_message(field->message, bytes, value);
     case CODEC_STRINGS:
     case CODEC_MESSAGES:
-        return take_element(field, bytes, object);
+        return decode_element(field, bytes, object);
     default:
         return false;
     }
@@ -337,7 +338,7 @@ static const struct codec_field *field_find(const struct codec_message *message,
     return NULL;
 }
 
-static bool take_field(const struct codec_field *field, const struct wire_field *in, void *object)
+static bool decode_field(const struct codec_field *field, const struct wire_field *in, void *object)
 {
     if (field->kind == CODEC_ENUMS) {
         if (in->type == WIRE_VARINT) {
@@ -355,7 +356,7 @@ static bool take_field(const struct codec_field *field, const struct wire_field 
         return in->type == WIRE_BYTES;
     }
     if (field->kind >= CODEC_STRING)
-        return in->type == WIRE_BYTES && take_bytes(field, in->bytes, object);
+        return in->type == WIRE_BYTES && decode_bytes(field, in->bytes, object);
     if (in->type != WIRE_VARINT)
         return false;
     note_presence(field, object);
@@ -363,13 +364,13 @@ static bool take_field(const struct codec_field *field, const struct wire_field 
     return true;
 }
 
-static bool take_message(const struct codec_message *message, struct slice bytes, void *object)
+static bool decode_message(const struct codec_message *message, struct slice bytes, void *object)
 {
     struct wire_reader reader = wire_reader(bytes);
     struct wire_field in;
     while (wire_next(&reader, &in)) {
         const struct codec_field *field = field_find(message, in.number);
-        if (field != NULL && !take_field(field, &in, object))
+        if (field != NULL && !decode_field(field, &in, object))
             return false;
     }
     return !reader.failed;
@@ -382,7 +383,7 @@ lapse_result codec_decode(const struct codec_message *message, struct slice byte
     object_init(message, decoded);
     if (message->is_opaque)
         *(struct lapse_bytes *)decoded = bytes_new(bytes);
-    bool ok = message->is_opaque || take_message(message, bytes, decoded);
+    bool ok = message->is_opaque || decode_message(message, bytes, decoded);
     if (ok)
         memcpy(object, decoded, message->size);
     else
@@ -391,7 +392,7 @@ lapse_result codec_decode(const struct codec_message *message, struct slice byte
     return ok ? lapse_ok() : lapse_fail(error, LAPSE_INTERNAL, "the node sent a malformed %s", message->name);
 }
 
-/* ---- Releasing and copying */
+/* --- Releasing and copying ---------------------------------------------------------------------------------------- */
 
 static void release_array(const struct codec_field *field, void *object)
 {

@@ -1,10 +1,10 @@
 /* Table-driven conversion between the client's structs and protobuf.
  *
- * Each message of lapse.v1 has a table with the number, kind and offset of each field. The encoder, the decoder, the deep
- * copy and the destructor all use that table. proto/client_tables.py generates the structs and the tables.
+ * Each message of lapse.v1 has a table with the number, kind and offset of each field. The encoder, the decoder, the
+ * deep copy and the destructor all use that table. proto/client_tables.py generates the structs and the tables.
  *
- * Why not nanopb's structs, as in the nodes: those have fixed bounds, so an older client could not read what a newer
- * cluster admits, and every message would be copied once more, field by field. */
+ * Unlike the nodes, the client does not use nanopb's structs. They have fixed bounds, so an older client could not read
+ * everything that a newer cluster accepts, and every message would need an additional copy, field by field. */
 #ifndef LAPSE_CLIENT_LIB_CODEC_H
 #define LAPSE_CLIENT_LIB_CODEC_H
 
@@ -15,11 +15,11 @@ enum codec_kind {
     CODEC_INT64,
     CODEC_UINT32,
     CODEC_BOOL,
-    CODEC_ENUM,    /* an int-sized enum */
-    CODEC_STRING,  /* const char *; never NULL in a decoded struct */
+    CODEC_ENUM,    /* An enum with the size of an int. */
+    CODEC_STRING,  /* const char *; never NULL in a decoded struct. */
     CODEC_BYTES,   /* struct lapse_bytes */
-    CODEC_MESSAGE, /* a struct inside; written when it has content */
-    CODEC_STRINGS, /* const char *const * and a size_t at count_offset; so are the two below */
+    CODEC_MESSAGE, /* An embedded struct; encoded only if it is not empty. */
+    CODEC_STRINGS, /* const char *const *, with a size_t at count_offset. The next two are arrays too. */
     CODEC_ENUMS,
     CODEC_MESSAGES,
 };
@@ -30,33 +30,35 @@ struct codec_field {
     uint32_t number;
     enum codec_kind kind;
     size_t offset;
-    size_t count_offset; /* repeated fields */
-    uint32_t count_max;  /* repeated fields: more of them make a message malformed */
+    size_t count_offset; /* For repeated fields. */
+    uint32_t count_max;  /* For repeated fields. A message with more elements is malformed. */
     const struct codec_message *message;
-    /* A message or a number in a oneof: offset in the outer struct of a bool that tells whether it was there; 0: none
-     * (never the first member). A message that was not there is all zeros, its strings too. */
+    /* For a message or number in a oneof, the offset of the bool in the outer struct that records its presence. It is 0
+     * for other fields, so that bool is never the first member. An absent message is all zeros, and its strings are
+     * NULL. */
     size_t presence_offset;
 };
 
 struct codec_message {
-    const char *name; /* "lapse.v1.Grant" */
-    size_t size;      /* of the struct */
+    const char *name; /* For example "lapse.v1.Grant". */
+    size_t size;      /* Size of the struct. */
     const struct codec_field *fields;
     size_t n_fields;
-    bool is_opaque; /* instead of fields: the struct begins with a struct lapse_bytes that is the whole message */
+    /* There are no fields. The struct starts with a struct lapse_bytes that holds the encoded message. */
+    bool is_opaque;
 };
 
-/* Appends the bytes of `object`. RESOURCE_EXHAUSTED at the buffer's bound. */
+/* Appends the encoding of `object` to `out`. Returns RESOURCE_EXHAUSTED if it exceeds the buffer's limit. */
 lapse_result codec_encode(const struct codec_message *message, const void *object, struct buf *out) LAPSE_MUST_USE;
-/* Fills `object` (uninitialised before), which then owns memory. INTERNAL on malformed bytes, and nothing is filled.
- * Unknown fields are skipped: a newer cluster. */
+/* Decodes `bytes` into the uninitialized `object`, which the caller must release with codec_release. Returns INTERNAL
+ * and leaves `object` unchanged if the bytes are malformed. Unknown fields from a newer cluster are skipped. */
 lapse_result codec_decode(const struct codec_message *message, struct slice bytes, void *object,
                           struct lapse_error *error) LAPSE_MUST_USE;
-/* Releases what a decoded object owns and zeroes it. Accepts a zeroed one. */
+/* Frees the memory that a decoded object owns, and zeroes the object. Accepts a zeroed object. */
 void codec_release(const struct codec_message *message, void *object);
-/* A deep copy into `copy` (uninitialised before). */
+/* Writes a deep copy of `object` to the uninitialized `copy`. */
 void codec_copy(const struct codec_message *message, const void *object, void *copy);
-/* True when every field has its default. */
+/* Returns true if every field has its default value. */
 bool codec_is_empty(const struct codec_message *message, const void *object);
 
 #endif

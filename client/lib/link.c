@@ -1,4 +1,4 @@
-/* One connection at a time, and where to go when it breaks. See link.h for the states. */
+/* Opens the link's connections, and fails over when the current one breaks. See link.h for the states. */
 #include "client/lib/link_internal.h"
 
 #include <openssl/rand.h>
@@ -16,13 +16,13 @@
 #define HANDSHAKE_TIMEOUT_MS 5000
 #define SHARE_MS_MIN 500
 #define BACKOFF_DOUBLINGS_MAX 30
-/* The kernel's probes find a dead node while no call is open. With a longer keepalive they would also come during calls,
- * and a lost one would end them. */
+/* TCP keepalive probes detect a dead node while no call is open. They are used only up to this keepalive interval. With
+ * a longer interval they would also be sent during calls, and a lost probe would fail those calls. */
 #define PROBES_UP_TO_MS 3000
 
-static void dial(struct link *link);
+static void dial_next_endpoint(struct link *link);
 
-/* ---- Endpoints */
+/* --- Endpoints ---------------------------------------------------------------------------------------------------- */
 
 static lapse_result port_parse(struct slice text, uint16_t *port)
 {
@@ -103,7 +103,7 @@ static lapse_result endpoints_parse(struct link *link, const char *list, struct 
     }
 }
 
-/* ---- Life */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 uint32_t link_random_below(uint32_t bound)
 {
@@ -153,7 +153,7 @@ static lapse_result identity_load(struct link *link, struct lapse_error *error)
     return tls_identity_renew(&files, &link->identity, error);
 }
 
-static lapse_result settings_take(struct link *link, const struct lapse_client_options *options,
+static lapse_result copy_settings(struct link *link, const struct lapse_client_options *options,
                                   struct lapse_error *error)
 {
     if (options->certificate == NULL || options->key == NULL || options->ca_file == NULL)
@@ -180,7 +180,7 @@ lapse_result link_new(const struct lapse_client_options *options, const struct l
                       struct link **out, struct lapse_error *error)
 {
     struct link *link = mem_calloc(1, sizeof *link);
-    lapse_result result = settings_take(link, options, error);
+    lapse_result result = copy_settings(link, options, error);
     if (lapse_is_ok(result))
         result = identity_load(link, error);
     if (!lapse_is_ok(result)) {
@@ -249,7 +249,7 @@ void link_close(struct link *link)
     uv_close((uv_handle_t *)&link->standby.timer, on_timer_closed);
 }
 
-/* ---- Failing and trying again */
+/* --- Failures and retries ----------------------------------------------------------------------------------------- */
 
 static void on_pause_over(uv_timer_t *timer)
 {
@@ -258,7 +258,7 @@ static void on_pause_over(uv_timer_t *timer)
     if (link->current != NULL)
         return;
     if (link->handler.wanted_ms(link->arg) > 0)
-        dial(link);
+        dial_next_endpoint(link);
     else
         link_standby_release(link);
 }
@@ -323,7 +323,8 @@ void link_round_failed(struct link *link, const struct lapse_error *why, bool is
     link->handler.on_failure(link->arg, why, is_hopeless);
 }
 
-/* Two nodes that have lost each other may differ: stale answers come from one. */
+/* With `stale`, the link stays with the first node that responds, because partitioned nodes may return different
+ * data. */
 void link_succeeded(struct link *link)
 {
     if (link->stale && link->only == NULL && link->current != NULL) {
@@ -335,7 +336,7 @@ void link_succeeded(struct link *link)
     link->failures = link->rounds = link->hopeless = 0;
 }
 
-/* ---- Connections */
+/* --- Connections -------------------------------------------------------------------------------------------------- */
 
 void link_retire(struct link_connection *connection)
 {
@@ -451,8 +452,9 @@ bool link_has_others(const struct link *link)
     return link->n_endpoints > 1 && link->only == NULL;
 }
 
-/* At most `part` of the time that whoever is waiting has left, but not so little that a busy machine misses it. */
-static uint32_t share(const struct link *link, uint32_t part, uint32_t usual_ms)
+/* Returns `usual_ms`, limited to 1/`part` of the time that the waiting callers have left if there are other endpoints.
+ * The limit is at least SHARE_MS_MIN, so that a busy machine does not cause a timeout. */
+static uint32_t limit_timeout_ms(const struct link *link, uint32_t part, uint32_t usual_ms)
 {
     int64_t ms = link->handler.wanted_ms(link->arg) / part;
     if (!link_has_others(link) || ms == 0 || ms >= usual_ms)
@@ -463,7 +465,8 @@ static uint32_t share(const struct link *link, uint32_t part, uint32_t usual_ms)
 
 void link_refresh(struct link *link)
 {
-    /* Files that can't be read just now (being replaced) are no reason to stop: the ones read before may still do. */
+    /* The files may be unreadable while they are replaced. Ignore that, because the previous identity may still be
+     * valid. */
     lapse_result reload = identity_load(link, NULL);
     (void)reload;
 }
@@ -474,14 +477,15 @@ lapse_result link_connect(struct link *link, struct endpoint *endpoint, struct l
     struct link_connection *connection = mem_calloc(1, sizeof *connection);
     struct tls_options tls = {.alpn = "h2",
                               .owner_pings = link->keepalive_ms > PROBES_UP_TO_MS,
-                              .connect_timeout_ms = share(link, 2, link->connect_timeout_ms),
-                              .handshake_timeout_ms = share(link, 2, HANDSHAKE_TIMEOUT_MS),
+                              .connect_timeout_ms = limit_timeout_ms(link, 2, link->connect_timeout_ms),
+                              .handshake_timeout_ms = limit_timeout_ms(link, 2, HANDSHAKE_TIMEOUT_MS),
                               .on_connected = link_near_connected,
                               .arg = connection};
     struct grpc_channel_options options = {.authority = endpoint->text,
                                            .flag = link->stale ? METADATA_STALE : NULL,
-                                           .keepalive_ms = share(link, 4, link->keepalive_ms),
-                                           .keepalive_timeout_ms = share(link, 4, link->keepalive_timeout_ms)};
+                                           .keepalive_ms = limit_timeout_ms(link, 4, link->keepalive_ms),
+                                           .keepalive_timeout_ms =
+                                               limit_timeout_ms(link, 4, link->keepalive_timeout_ms)};
     struct stream *stream;
 
     lapse_result result = tls_connect(link->loop, endpoint->host, endpoint->port, link->server, link->identity, &tls,
@@ -499,14 +503,14 @@ lapse_result link_connect(struct link *link, struct endpoint *endpoint, struct l
     return result;
 }
 
-static void dial(struct link *link)
+static void dial_next_endpoint(struct link *link)
 {
     struct lapse_error error, named;
     if (link_needs_poll(link)) {
         link_poll(link);
         return;
     }
-    /* Nobody has waited since: the nearest node may only have closed a connection that was idle. */
+    /* The link has been idle since the last failure, so the nearest node may merely have closed an idle connection. */
     if (clock_boot_ms() - link->failed_ms > 2 * (int64_t)link->backoff_max_ms + SHARE_MS_MIN) {
         begin_round(link);
         link_near_calm(link);
@@ -543,7 +547,7 @@ void link_want(struct link *link)
     CHECK(uv_timer_start(&link->pause, on_pause_over, 0, 0) == 0);
 }
 
-/* ---- Calls */
+/* --- Calls -------------------------------------------------------------------------------------------------------- */
 
 static lapse_result call_on(struct link *link, const char *path, const char *trace, struct slice message, bool more,
                             int64_t timeout_ms, const struct grpc_request_handler *handler, void *owner,

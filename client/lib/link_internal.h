@@ -1,4 +1,4 @@
-/* The inside of a link, shared by link.c (connections, failures, calls), link_members.c (the endpoints), link_near.c
+/* The internals of a link, shared by link.c (connections, failures, calls), link_members.c (the endpoints), link_near.c
  * (the choice among them) and link_standby.c (the standby connection). */
 #ifndef LAPSE_CLIENT_LIB_LINK_INTERNAL_H
 #define LAPSE_CLIENT_LIB_LINK_INTERNAL_H
@@ -15,12 +15,12 @@ struct endpoint {
     bool is_seed;                 /* It is configured. */
     bool is_fallback;             /* It is not the primary endpoint of a member, so it is tried last. */
     uint64_t node;                /* The node that is expected there, or was found there last; 0 if unknown. */
-    bool has_failed;              /* in this round of attempts */
-    bool was_left;                /* since the last calm, whatever has succeeded in between: no scout goes there */
-    int64_t trip_us, measured_ms; /* the last round trip, and when it was measured; 0: never */
-    int64_t barred_until_ms;      /* the link doesn't move to it before */
-    uint32_t bars;                /* moves to it in a row that ended badly */
-    int64_t failed_ms;            /* Boot time at which a connection to it last failed; 0: never. */
+    bool has_failed;              /* It has failed in this round of attempts. */
+    bool was_left;                /* It has failed since the last link_near_calm, so the first scouts skip it. */
+    int64_t trip_us, measured_ms; /* The last round-trip time and when it was measured; 0 if it never was. */
+    int64_t barred_until_ms;      /* The link does not move to it before this time. */
+    uint32_t bars;                /* Number of consecutive moves to it that were followed by an early failure. */
+    int64_t failed_ms;            /* Boot time at which a connection to it last failed; 0 if none has. */
 };
 
 /* Returns false for the second address of a member, and for an address at which a non-member was found. */
@@ -35,15 +35,15 @@ struct link_connection {
     struct endpoint *endpoint;
     struct grpc_channel *channel;
     uint32_t calls;
-    bool retired; /* no new calls; closes with its last. Neither retired, current nor standby: a scout */
+    bool retired; /* It gets no new calls. A connection that is not retired, current, standby or a poll is a scout. */
     bool closing;
     bool is_poll;             /* It only requests the membership, and is never current or a scout. */
     bool is_verified;         /* It is open, and its node may receive calls. */
     uint64_t node;            /* The ID in the node's certificate. */
     struct lapse_error fault; /* Why this side has closed it. */
-    int64_t since_ms;         /* when it opened, or the link moved to it; 0: not yet */
+    int64_t since_ms;         /* When it opened, or when the link moved to it; 0 before that. */
     bool was_moved_to;
-    bool serves; /* on trial: its node has said so, and nothing else */
+    bool serves; /* During a trial, its node has reported only SERVING. */
 };
 
 struct link_vote {
@@ -77,9 +77,9 @@ struct link {
     struct link_handler handler;
     void *arg;
 
-    struct endpoint *endpoints[LINK_ENDPOINTS_MAX + LIMIT_PEERS]; /* in random order */
+    struct endpoint *endpoints[LINK_ENDPOINTS_MAX + LIMIT_PEERS]; /* In random order. */
     uint32_t n_endpoints, n_seeds;
-    uint32_t next; /* endpoint to try next */
+    uint32_t next; /* Index of the next endpoint to try. */
 
     struct membership membership;
     char *membership_file; /* May be NULL. */
@@ -90,39 +90,39 @@ struct link {
     char *certificate, *key, *authorities, *server;
     struct tls_identity *identity;
     bool stale;
-    struct endpoint *only; /* the node that has answered, for a client whose answers may be stale */
+    struct endpoint *only; /* With `stale`, the first endpoint that responded. The link uses no other. */
     uint32_t connect_timeout_ms, keepalive_ms, keepalive_timeout_ms, backoff_min_ms, backoff_max_ms;
 
     TAILQ_HEAD(, link_connection) connections;
-    struct link_connection *current; /* connecting or ready; NULL: idle or pausing */
-    uint32_t failures;               /* attempts in a row that came to nothing */
+    struct link_connection *current; /* Connecting or ready; NULL while idle or in backoff. */
+    uint32_t failures;               /* Number of consecutive failed attempts. */
     uint32_t rounds;                 /* Consecutive rounds in which all endpoints have failed. */
-    uint32_t hopeless;               /* of these, those refused for the certificate */
-    int64_t failed_ms;               /* the last of them */
+    uint32_t hopeless;               /* Number of consecutive attempts in which the certificate was rejected. */
+    int64_t failed_ms;               /* Time of the last failed attempt. */
     uv_timer_t pause;
     bool pausing;
     bool closing;
     uint32_t timers_open;
 
-    uv_timer_t near;             /* until the current connection opens: its head start; then: the next survey */
-    bool resolves;               /* the current connection had no socket at the last look */
-    bool has_scouted;            /* for the current connection */
-    uint32_t survey_ms, surveys; /* the first pause before a survey; how often it was doubled */
+    uv_timer_t near;             /* The current connection's head start while it opens, and then the next survey. */
+    bool resolves;               /* The current connection had no socket at the last check (DNS lookup). */
+    bool has_scouted;            /* Scouts were started for the current connection. */
+    uint32_t survey_ms, surveys; /* The base interval of surveys, and how often it has been doubled. */
 
     struct link_standby standby;
 };
 
 /* --- link.c --- */
 uint32_t link_random_below(uint32_t bound);
-/* Begins a connection, which is not the current one yet. */
+/* Starts a connection, without making it the current one. */
 lapse_result link_connect(struct link *link, struct endpoint *endpoint, struct link_connection **connection,
                           struct lapse_error *error) LAPSE_MUST_USE;
-/* It gets no new calls, and closes with its last. That counts as no failure. */
+/* Gives the connection no new calls, and closes it after its last call. This does not count as a failure. */
 void link_retire(struct link_connection *connection);
-/* Reads the certificate files again, if they can be read. */
+/* Reads the certificate files again. If they are unreadable, the previous identity is kept. */
 void link_refresh(struct link *link);
 
-/* Adds an endpoint at a random position. INVALID_ARGUMENT if it is not "host:port". */
+/* Adds an endpoint at a random position. Returns INVALID_ARGUMENT if it is not "host:port". */
 lapse_result link_endpoint_add(struct link *link, struct slice text, bool is_seed,
                                struct lapse_error *error) LAPSE_MUST_USE;
 /* Makes an open connection available for calls. */
@@ -152,15 +152,15 @@ void link_poll_closed(struct link_connection *connection, const struct lapse_err
 /* Schedules the standby connection. Call it when the endpoints change, and when the current connection is dialled or
  * receives its first open call. */
 void link_standby_schedule(struct link *link);
-/* The standby connection has opened, or another connection has become the current one or has opened. */
+/* Call it when the standby connection has opened, or another connection has opened or become the current one. */
 void link_standby_update(struct link *link);
 /* Makes an open standby connection the current one, if its node has not failed in this round. Returns whether it did. */
 bool link_standby_promote(struct link *link);
-/* The link has no connection and needs none. Closes the standby connection, so that the next call goes to the nearest
- * node. A guard keeps its standby connection, because it only waits for its turn to reconnect. */
+/* Closes the standby connection when the link is idle, so that the next call goes to the nearest node. A guard keeps
+ * its standby connection, because it is only waiting for its reconnect delay. */
 void link_standby_release(struct link *link);
-/* The link has left an open connection without a hint. Closes the standby connection, and makes its endpoint the next
- * one to dial. One partition may have cut off both nodes, and only a new connection detects that quickly. */
+/* Closes the standby connection, and makes its endpoint the next one to dial. Call it after leaving an open connection
+ * without a hint. One partition may have cut off both nodes, and only a new connection detects that quickly. */
 void link_standby_redial(struct link *link);
 /* Forgets the standby connection, which has failed or was retired, and schedules the next with a backoff of at least
  * `least_backoff_ms`. */
@@ -169,15 +169,15 @@ void link_standby_fail(struct link *link, int64_t least_backoff_ms);
 /* --- link_near.c --- */
 /* Returns the connection's round trip in microseconds; 0 if TCP is not connected. */
 int64_t link_round_trip_us(const struct link_connection *connection);
-/* The current connection was just begun. */
+/* Call it when the current connection has just been started. */
 void link_near_dialled(struct link *link);
-/* tls_options.on_connected of every connection. */
+/* Implements tls_options.on_connected for every connection. */
 bool link_near_connected(void *connection);
-/* Any connection has opened. */
+/* Call it when any connection has opened. */
 void link_near_opened(struct link_connection *connection);
-/* The current connection has failed. */
+/* Call it when the current connection has failed. */
 void link_near_failed(struct link_connection *connection);
-/* Nothing has failed for a while: scouts may go to all nodes again. */
+/* Allows scouts to try all endpoints again. Call it after a period without failures. */
 void link_near_calm(struct link *link);
 
 #endif

@@ -1,19 +1,20 @@
-/* Which node: the nearest that serves (docs/design/network.md#choosing-a-node).
+/* Chooses the nearest healthy node (docs/design/network.md#choosing-a-node).
  *
- * The link dials an endpoint at random. If TCP connects within NEAR_US, that node is near enough, and nothing else
- * happens. Otherwise *scouts* connect to the other endpoints, and the kernel tells the round trip of each:
+ * The link dials a random endpoint. If TCP connects within NEAR_US, the link keeps that node. Otherwise it opens
+ * *scout* connections to the other endpoints, and reads the round-trip time of each from the kernel:
  *
- *   scout --connected--> not much nearer:                       closed, before any TLS
- *                        nearer, the current one is not open:   it takes its place at once
+ *   scout --connected--> not much nearer:                       closed before the TLS handshake
+ *                        nearer, the current one is not open:   it replaces the current one immediately
  *                        nearer, the current one is open:       trial --its node serves for TRIAL_MS--> the link moves
  *
  * The first scouts skip endpoints that have failed recently. If the current connection is still not established after
- * STAGGER_MS, these are tried, too (RFC 8305, section 5), so that an address without a host does not cost a timeout.
+ * STAGGER_MS, these are tried too (RFC 8305, section 5), so that an address without a host does not cost a timeout.
  * Endpoints that have failed in this round come last, and only if the current address is unlikely to have a host.
  *
- * A link that is open to a far node sends scouts again from time to time, a *survey*: only to nodes that were much
- * nearer, or that it has not reached within the last hour. The pauses are random and grow, so the clients of a node that
- * returns don't come at once. A node that fails soon after a move is barred for longer each time. */
+ * A link that is connected to a distant node periodically starts scouts again, which is a *survey*. A survey tries only
+ * nodes that were much nearer, or that were not reached within the last hour. Its intervals are random and increasing,
+ * so the clients of a restarted node do not return all at once. A node that fails soon after a move is excluded for
+ * longer each time. */
 #include "client/lib/link_internal.h"
 
 #include "base/check.h"
@@ -21,12 +22,13 @@
 #include "base/minmax.h"
 #include "net/round_trip.h"
 
-/* Round trips within a site, and between the zones of a cloud's region, are shorter. */
+/* Round trips within a site, or between the zones of a cloud region, are shorter than this. */
 #define NEAR_US 5000
 #define STAGGER_MS 250
 #define TRIAL_MS 1000
-#define MEASURE_AGAIN_MS (3600 * 1000)
-/* The pause between surveys doubles so often. A connection that outlives the longest pause has proved itself. */
+#define REMEASURE_INTERVAL_MS (3600 * 1000)
+/* Maximum number of doublings of the survey interval. A connection that outlives the longest interval counts as
+ * stable. */
 #define DOUBLINGS_MAX 3
 #define BARS_MAX 6
 #define HEALTH_PATH "/grpc.health.v1.Health/Watch"
@@ -37,7 +39,7 @@ int64_t link_round_trip_us(const struct link_connection *connection)
     return stream == NULL ? 0 : round_trip_us(tls_stream_socket(stream));
 }
 
-/* The margins keep a link from going back and forth between nodes that are about equally far. */
+/* The margins prevent the link from alternating between nodes at a similar distance. */
 static bool is_much_nearer(int64_t trip_us, int64_t than_us)
 {
     return trip_us + NEAR_US < than_us && 4 * trip_us < 3 * than_us;
@@ -54,18 +56,18 @@ static bool is_scout(const struct link_connection *connection)
     return is_contender(connection) && connection != connection->link->current;
 }
 
-/* Returns whether a new attempt has started. */
+/* Starts a scout unless the endpoint already has a connection. Returns whether a new attempt has started. */
 static bool send_scout(struct link *link, struct endpoint *endpoint)
 {
     struct link_connection *connection;
     TAILQ_FOREACH (connection, &link->connections, entry)
         if (connection->endpoint == endpoint && is_contender(connection))
             return false;
-    /* Its failure is news to nobody: the current connection goes on. */
+    /* A scout's failure is not reported, because the current connection continues. */
     return lapse_is_ok(link_connect(link, endpoint, &connection, NULL));
 }
 
-/* ---- While the current connection opens */
+/* --- While the current connection opens --------------------------------------------------------------------------- */
 
 static void scout_for_current(struct link *link)
 {
@@ -110,8 +112,8 @@ static void on_stagger(uv_timer_t *timer)
     CHECK(uv_timer_start(timer, retry_failed_members, has_started ? STAGGER_MS : 0, 0) == 0);
 }
 
-/* Counts the attempts that a retried member has overtaken as failed, so that the round ends. Otherwise the nearest
- * member would win each retry, and the others would never get their turn. */
+/* Counts the attempts that a retried member has overtaken as failed, so that the round completes. Otherwise the nearest
+ * member would win each retry, and the others would never be used. */
 static void fail_silent_endpoints(struct link *link)
 {
     struct link_connection *connection;
@@ -124,9 +126,10 @@ static void on_head_start_over(uv_timer_t *timer)
 {
     struct link *link = timer->data;
     const struct stream *stream = link->current == NULL ? NULL : grpc_channel_stream(link->current->channel);
-    if (stream == NULL || link_round_trip_us(link->current) != 0) /* this loop was busy: link_near_connected follows */
+    /* If TCP has connected, the loop was busy and link_near_connected follows. */
+    if (stream == NULL || link_round_trip_us(link->current) != 0)
         return;
-    /* A slow name server says nothing about the node. */
+    /* The duration of a DNS lookup does not indicate the node's distance. */
     bool resolved_lately = link->resolves;
     link->resolves = tls_stream_socket(stream) < 0;
     if (link->resolves || resolved_lately) {
@@ -146,7 +149,7 @@ void link_near_dialled(struct link *link)
             link_retire(connection);
     link->has_scouted = false;
     link->resolves = tls_stream_socket(grpc_channel_stream(link->current->channel)) < 0;
-    uv_update_time(link->loop); /* reading the certificate files takes some of the head start otherwise */
+    uv_update_time(link->loop); /* Do not count the reading of the certificate files against the head start. */
     CHECK(uv_timer_start(&link->near, on_head_start_over, NEAR_US / 1000, 0) == 0);
 }
 
@@ -173,7 +176,7 @@ bool link_near_connected(void *arg)
     if (current_us != 0 && !is_much_nearer(trip_us, current_us))
         return false;
     if (current->since_ms == 0) {
-        /* One that has not connected yet goes on as a scout, to learn its distance. */
+        /* If the current connection is not established yet, it continues as a scout to measure its distance. */
         if (current_us != 0)
             link_retire(current);
         if (connection->endpoint->has_failed)
@@ -183,7 +186,7 @@ bool link_near_connected(void *arg)
     return true;
 }
 
-/* ---- Surveys */
+/* --- Surveys ------------------------------------------------------------------------------------------------------ */
 
 void link_survey_after(struct link *link, uint32_t ms)
 {
@@ -209,7 +212,7 @@ static void on_survey(uv_timer_t *timer)
     int64_t current_us = link_round_trip_us(link->current), now_ms = clock_boot_ms();
     for (uint32_t i = 0; i < link->n_endpoints && current_us > NEAR_US && link_has_others(link); i++) {
         struct endpoint *endpoint = link->endpoints[i];
-        bool is_known = endpoint->trip_us != 0 && now_ms - endpoint->measured_ms < MEASURE_AGAIN_MS;
+        bool is_known = endpoint->trip_us != 0 && now_ms - endpoint->measured_ms < REMEASURE_INTERVAL_MS;
         if (endpoint == link->current->endpoint || !endpoint_is_candidate(endpoint) ||
             now_ms < endpoint->barred_until_ms || (is_known && !is_much_nearer(endpoint->trip_us, current_us)))
             continue;
@@ -220,12 +223,12 @@ static void on_survey(uv_timer_t *timer)
     plan_survey(link);
 }
 
-/* ---- Trials. A node without a quorum says NOT_SERVING; a full one sends GOAWAY, which retires the scout. */
+/* --- Trials: a node without a quorum reports NOT_SERVING; a full node sends GOAWAY, which retires the scout ------- */
 
 static void on_health(struct grpc_request *request, struct slice message)
 {
     struct link_connection *scout = grpc_request_owner(request);
-    scout->serves = slice_equal(message, slice_str("\x08\x01")); /* status: SERVING */
+    scout->serves = slice_equal(message, slice_str("\x08\x01")); /* The encoding of `status: SERVING`. */
     if (!scout->serves)
         link_retire(scout);
 }
@@ -283,7 +286,8 @@ void link_near_failed(struct link_connection *connection)
         endpoint->barred_until_ms = now_ms + (proof_ms << endpoint->bars);
         endpoint->bars += endpoint->bars < BARS_MAX;
     }
-    /* Each answer begins a new round. Two near nodes that answer and then fail would take turns for ever. */
+    /* Each response starts a new round. Without this flag, two near nodes that respond and then fail would alternate
+     * forever. */
     endpoint->was_left = true;
     endpoint->failed_ms = now_ms;
 }

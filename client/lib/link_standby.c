@@ -135,7 +135,7 @@ void link_set_standby(struct link *link, uint32_t window_ms, const uint8_t insta
 void link_standby_fail(struct link *link, int64_t least_backoff_ms)
 {
     struct link_connection *connection = link->standby.connection;
-    /* A connection that has lasted is no reason to wait longer. */
+    /* Reset the backoff if the connection was stable. */
     if (connection->since_ms != 0 && clock_boot_ms() - connection->since_ms > link->backoff_max_ms)
         link->standby.failures = 0;
     link->standby.connection = NULL;

@@ -1,22 +1,20 @@
-/* A watch: one stream after another, seen from outside as one.
+/* A watch, which presents a sequence of streams to the application as one stream.
  *
- *   WAITING --link ready--> OPENING --created--> IN PLACE
+ *   WAITING --link ready--> OPENING --created--> ESTABLISHED
  *      ^                       |                    |
- *      +--- pause -------------+--------------------+   stream ended, node fell silent, or broke the rules below
+ *      +--- backoff -----------+--------------------+   the stream closed, timed out, or violated the rules below
  *
- * What makes the streams one is the *position*: the point (epoch, revision) behind which to go on. It is unknown at
- * first (unless the application resumes) and while a snapshot is being received: a snapshot that breaks off is begun
- * anew.
+ * The *position* (epoch, revision) determines where the next stream resumes. It is unknown at the start, unless the
+ * application resumes, and while a snapshot is being received. An interrupted snapshot restarts from its beginning.
  *
- *   created        the stream is in place; sets an unknown position when no snapshot was asked for
- *   event          beyond the position and ascending; moves it. At or below the position: seen on an earlier stream,
- *                  skipped
- *   progress       moves the position
- *   resync         position unknown, a snapshot begins
+ *   created        the stream is established; sets an unknown position unless a snapshot was requested
+ *   event          advances the position; revisions must ascend, and those at or below the position are skipped
+ *   progress       advances the position
+ *   resync         the position becomes unknown, and a snapshot starts
  *   snapshot_end   sets the position
  *
- * A node that sends anything else, or another epoch without a resync, is left, and the next stream goes on from the
- * position. */
+ * If a node violates this order, or sends another epoch without a resync, the watch closes the stream and resumes from
+ * its position. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,21 +27,21 @@
 #define PROGRESS_DEFAULT_MS 5000
 #define PROGRESS_MIN_MS 100
 #define PROGRESS_MAX_MS 60000
-#define SILENCES_MAX 3 /* times progress_ms without a message: the node is left */
+#define SILENCES_MAX 3 /* The stream times out after this many intervals of progress_ms without a message. */
 
 #define WATCH_PATH "/lapse.v1.Grants/Watch"
 
 struct lapse_watch {
     struct client_task start_task, stop_task;
-    TAILQ_ENTRY(lapse_watch) entry; /* in client->watches */
-    _Atomic uint32_t refs;          /* one of the client until the timer is closed, one of the handle */
+    TAILQ_ENTRY(lapse_watch) entry; /* In client->watches. */
+    _Atomic uint32_t refs;          /* The client holds one until the timer is closed, and the handle holds one. */
     _Atomic bool ended;
     struct lapse_client *client;
     struct lapse_watch_callbacks callbacks;
     void *arg;
 
-    /* The client's thread. */
-    /* Owned deep copy; epoch, revision and snapshot say what the next stream asks for. */
+    /* The remaining members belong to the client's thread. */
+    /* An owned deep copy. Its `epoch`, `revision` and `snapshot` are updated for the next stream's request. */
     struct lapse_watch_options options;
     struct pending pending;
     uv_timer_t silence;
@@ -51,13 +49,13 @@ struct lapse_watch {
     struct link_connection *connection;
     char endpoint[LINK_ENDPOINT_SIZE];
     bool stopping;
-    bool was_in_place;        /* of any stream */
-    bool created;             /* of this stream */
-    bool in_snapshot;         /* of this stream: snapshot_end has not come */
+    bool was_in_place;        /* Any stream has been established. */
+    bool created;             /* The current stream is established. */
+    bool in_snapshot;         /* The current stream is in a snapshot and awaits snapshot_end. */
     bool snapshot_partial;    /* Part of an incomplete snapshot was delivered. */
-    uint64_t stream_revision; /* of this stream's latest event */
+    uint64_t stream_revision; /* Revision of the current stream's latest event. */
     int64_t heard_ms;
-    struct lapse_error fault; /* why this side leaves the stream; code OK: it doesn't */
+    struct lapse_error fault; /* Why the watch is closing the stream; its code is OK otherwise. */
 };
 
 static void watch_unref(struct lapse_watch *watch)
@@ -68,21 +66,21 @@ static void watch_unref(struct lapse_watch *watch)
     free(watch);
 }
 
-static void tell_status(struct lapse_watch *watch, bool connected, const char *message)
+static void report_status(struct lapse_watch *watch, bool connected, const char *message)
 {
     struct lapse_watch_status status = {connected, watch->endpoint, message};
     if (watch->callbacks.on_status != NULL)
         watch->callbacks.on_status(watch->arg, &status);
 }
 
-/* ---- The end */
+/* --- Finishing ---------------------------------------------------------------------------------------------------- */
 
 static void on_timer_closed(uv_handle_t *handle)
 {
     watch_unref(handle->data);
 }
 
-static void finish(struct lapse_watch *watch, const struct lapse_error *why)
+static void finish_watch(struct lapse_watch *watch, const struct lapse_error *why)
 {
     CHECK(watch->running == NULL && !watch->pending.waiting && !atomic_load(&watch->ended));
     atomic_store(&watch->ended, true);
@@ -96,13 +94,13 @@ static void finish_stopped(struct lapse_watch *watch)
 {
     struct lapse_error why;
     (void)lapse_fail(&why, LAPSE_CANCELLED, watch->client->ending ? "the client was freed" : "the watch was stopped");
-    finish(watch, &why);
+    finish_watch(watch, &why);
 }
 
-/* ---- Messages */
+/* --- Messages ----------------------------------------------------------------------------------------------------- */
 
-/* Leaves this stream; on_end goes on from there. */
-static void leave(struct lapse_watch *watch, const char *why)
+/* Cancels the current stream. on_end then schedules the next one. */
+static void cancel_stream(struct lapse_watch *watch, const char *why)
 {
     if (watch->fault.code != LAPSE_OK)
         return;
@@ -117,7 +115,7 @@ static void move_to(struct lapse_watch *watch, uint64_t epoch, uint64_t revision
     watch->options.snapshot = false;
 }
 
-static void tell_progress(struct lapse_watch *watch, uint64_t epoch, const struct watch_position *mark)
+static void report_progress(struct lapse_watch *watch, uint64_t epoch, const struct watch_position *mark)
 {
     if (watch->callbacks.on_progress != NULL)
         watch->callbacks.on_progress(watch->arg, epoch, mark->revision, mark->time_ms);
@@ -156,38 +154,38 @@ static void deliver_event(struct lapse_watch *watch, uint64_t epoch, const struc
         watch->callbacks.on_event(watch->arg, epoch, &delivered.summary);
 }
 
-static void take_event(struct lapse_watch *watch, const struct watch_message *message)
+static void handle_event(struct lapse_watch *watch, const struct watch_message *message)
 {
     uint64_t revision = message->event.revision;
     if (watch->in_snapshot || message->epoch != watch->options.epoch) {
-        leave(watch, "an event that doesn't connect to what was seen before");
+        cancel_stream(watch, "an event that doesn't connect to what was seen before");
     } else if (revision <= watch->stream_revision) {
-        leave(watch, "events out of order");
+        cancel_stream(watch, "events out of order");
     } else {
         watch->stream_revision = revision;
         if (revision <= watch->options.revision)
-            return; /* a node that lags behind the one before: seen there */
+            return; /* This node lags behind the previous one, which delivered the event. */
         move_to(watch, message->epoch, revision);
         deliver_event(watch, message->epoch, &message->event);
     }
 }
 
-static void take_progress(struct lapse_watch *watch, const struct watch_message *message)
+static void handle_progress(struct lapse_watch *watch, const struct watch_message *message)
 {
     if (watch->in_snapshot || message->progress.revision < watch->options.revision)
-        return; /* a sign of life, no more */
+        return; /* The mark only shows that the node is alive. */
     if (message->epoch != watch->options.epoch) {
-        leave(watch, "another epoch without a resync");
+        cancel_stream(watch, "another epoch without a resync");
         return;
     }
     move_to(watch, message->epoch, message->progress.revision);
-    tell_progress(watch, message->epoch, &message->progress);
+    report_progress(watch, message->epoch, &message->progress);
 }
 
-static void take_snapshot_item(struct lapse_watch *watch, const struct watch_message *message)
+static void handle_snapshot_item(struct lapse_watch *watch, const struct watch_message *message)
 {
     if (!watch->in_snapshot) {
-        leave(watch, "a snapshot that nobody asked for");
+        cancel_stream(watch, "a snapshot that nobody asked for");
         return;
     }
     watch->snapshot_partial = true;
@@ -197,11 +195,11 @@ static void take_snapshot_item(struct lapse_watch *watch, const struct watch_mes
         watch->callbacks.on_snapshot_lock(watch->arg, &message->snapshot_lock);
 }
 
-static void take_snapshot_end(struct lapse_watch *watch, const struct watch_message *message)
+static void handle_snapshot_end(struct lapse_watch *watch, const struct watch_message *message)
 {
     const struct watch_position *end = &message->snapshot_end;
     if (!watch->in_snapshot) {
-        leave(watch, "the end of a snapshot that never began");
+        cancel_stream(watch, "the end of a snapshot that never began");
         return;
     }
     watch->in_snapshot = watch->snapshot_partial = false;
@@ -211,34 +209,34 @@ static void take_snapshot_end(struct lapse_watch *watch, const struct watch_mess
         watch->callbacks.on_snapshot_end(watch->arg, message->epoch, end->revision, end->time_ms);
 }
 
-static void take(struct lapse_watch *watch, const struct watch_message *message)
+static void handle_message(struct lapse_watch *watch, const struct watch_message *message)
 {
     if (message->has_created) {
         watch->created = true;
         watch->was_in_place = true;
         watch->pending.attempts = 0;
         link_succeeded(watch->client->link);
-        tell_status(watch, true, "");
+        report_status(watch, true, "");
         if (watch->options.snapshot) {
             if (watch->snapshot_partial)
                 begin_snapshot(watch, "the connection was lost during the snapshot");
             watch->in_snapshot = true;
         } else if (watch->options.epoch == 0) {
             move_to(watch, message->epoch, message->created.revision);
-            tell_progress(watch, message->epoch, &message->created);
+            report_progress(watch, message->epoch, &message->created);
         }
     } else if (!watch->created) {
-        leave(watch, "it didn't say first where the stream begins");
+        cancel_stream(watch, "it didn't say first where the stream begins");
     } else if (message->has_event) {
-        take_event(watch, message);
+        handle_event(watch, message);
     } else if (message->has_progress) {
-        take_progress(watch, message);
+        handle_progress(watch, message);
     } else if (message->has_resync) {
         begin_snapshot(watch, message->resync.reason);
     } else if (message->has_snapshot_grant || message->has_snapshot_lock) {
-        take_snapshot_item(watch, message);
+        handle_snapshot_item(watch, message);
     } else if (message->has_snapshot_end) {
-        take_snapshot_end(watch, message);
+        handle_snapshot_end(watch, message);
     }
 }
 
@@ -251,14 +249,14 @@ static void on_message(struct grpc_request *request, struct slice bytes)
     if (watch->stopping || watch->client->ending || watch->fault.code != LAPSE_OK)
         return;
     if (!lapse_is_ok(codec_decode(&schema_watch_message, bytes, &message, &error))) {
-        leave(watch, error.message);
+        cancel_stream(watch, error.message);
         return;
     }
-    take(watch, &message);
+    handle_message(watch, &message);
     codec_release(&schema_watch_message, &message);
 }
 
-/* ---- Streams */
+/* --- Streams ------------------------------------------------------------------------------------------------------ */
 
 static bool is_final(enum lapse_code code)
 {
@@ -291,10 +289,10 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     if (watch->stopping || client->ending) {
         finish_stopped(watch);
     } else if (is_final(why.code)) {
-        finish(watch, &why);
+        finish_watch(watch, &why);
     } else {
         client_wait_again(client, &watch->pending);
-        tell_status(watch, false, why.message);
+        report_status(watch, false, why.message);
     }
     client_look(client);
 }
@@ -312,12 +310,12 @@ static void check_silence(uv_timer_t *timer)
     }
     char reason[64];
     (void)snprintf(reason, sizeof reason, "no message was received for %" PRId64 " ms", timeout_ms);
-    leave(watch, reason);
+    cancel_stream(watch, reason);
 }
 
 static const struct grpc_request_handler request_handler = {on_message, on_end, NULL};
 
-static void start(struct pending *pending)
+static void open_stream(struct pending *pending)
 {
     struct lapse_watch *watch = CONTAINER_OF(pending, struct lapse_watch, pending);
     watch->created = watch->in_snapshot = false;
@@ -327,7 +325,7 @@ static void start(struct pending *pending)
     struct buf request;
     buf_init(&request, LIMIT_MESSAGE_IN);
     lapse_result result = codec_encode(&schema_watch_options, &watch->options, &request);
-    CHECK(lapse_is_ok(result)); /* it was encoded once already, by lapse_watch_start */
+    CHECK(lapse_is_ok(result)); /* lapse_watch_start has already encoded the options successfully. */
     result = link_call(watch->client->link, WATCH_PATH, NULL, buf_slice(&request), -1, &request_handler, watch,
                        &watch->running, &watch->connection);
     buf_free(&request);
@@ -342,24 +340,24 @@ static void start(struct pending *pending)
 
 static void on_failure(struct pending *pending, const struct lapse_error *why)
 {
-    tell_status(CONTAINER_OF(pending, struct lapse_watch, pending), false, why->message);
+    report_status(CONTAINER_OF(pending, struct lapse_watch, pending), false, why->message);
 }
 
-/* A watch that was in place once keeps trying: its certificate may be renewed. */
+/* A watch that was established once keeps retrying, because its certificate may be renewed. */
 static void give_up(struct pending *pending, const struct lapse_error *why)
 {
     struct lapse_watch *watch = CONTAINER_OF(pending, struct lapse_watch, pending);
     if (watch->client->ending || !watch->was_in_place) {
-        finish(watch, why);
+        finish_watch(watch, why);
         return;
     }
     client_wait_again(watch->client, pending);
-    tell_status(watch, false, why->message);
+    report_status(watch, false, why->message);
 }
 
-static const struct pending_ops pending_ops = {start, give_up, on_failure};
+static const struct pending_ops pending_ops = {open_stream, give_up, on_failure};
 
-/* ---- Starting and stopping */
+/* --- Starting and stopping ---------------------------------------------------------------------------------------- */
 
 static void run_start(struct client_task *task)
 {
@@ -411,7 +409,7 @@ void watch_leave_all(struct lapse_client *client, const char *why)
     struct lapse_watch *watch;
     TAILQ_FOREACH (watch, &client->watches, entry)
         if (watch->running != NULL)
-            leave(watch, why);
+            cancel_stream(watch, why);
 }
 
 static lapse_result options_check(const struct lapse_watch_options *options, struct lapse_error *error)

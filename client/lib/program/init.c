@@ -10,7 +10,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 
-/* As TimeoutStopSec of lapse-proxy.service. */
+/* How long process 1 waits for orphans. It equals TimeoutStopSec of lapse-proxy.service. */
 #define ORPHANS_MS 30000
 
 void init_stand_in_front(void)
@@ -19,7 +19,7 @@ void init_stand_in_front(void)
     if (getpid() != 1)
         return;
     CHECK(sigfillset(&all) == 0 && sigprocmask(SIG_SETMASK, &all, &before) == 0);
-    (void)signal(SIGCHLD, SIG_DFL); /* if it is ignored, nobody learns an exit code */
+    (void)signal(SIGCHLD, SIG_DFL); /* If SIGCHLD is ignored, waitpid returns no exit code. */
     pid_t command = fork();
     if (command == 0) {
         CHECK(sigprocmask(SIG_SETMASK, &before, NULL) == 0);
@@ -33,7 +33,7 @@ void init_stand_in_front(void)
     for (int64_t until_ms = INT64_MAX; clock_boot_ms() < until_ms;) {
         siginfo_t info;
         int got = sigtimedwait(&all, &info, &(struct timespec){.tv_sec = 1});
-        /* What a terminal sends has reached the command already. */
+        /* Do not forward signals from the terminal, because the command has already received them. */
         if (got > 0 && got != SIGCHLD && command != 0 && info.si_code != SI_KERNEL)
             (void)kill(command, got);
         pid_t ended;

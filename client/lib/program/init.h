@@ -1,15 +1,17 @@
-/* Process 1 of a container, in front of the command.
+/* A minimal init for a command that runs as process 1 of a container.
  *
- *   signals --> process 1 --> the command --> watchdogs, keepers: orphans of process 1 when the command dies
+ *   signals --> process 1 --> the command --> watchdogs, supervisors: adopted by process 1 when the command exits
  *
- * When process 1 ends, the kernel kills all others. But a proxy's watchdogs begin their work when the proxy has died:
- * they end its sessions at the server. So this process waits for orphans, too, which tini and catatonit don't. */
+ * When process 1 exits, the kernel kills all other processes. A proxy's watchdogs, however, start their work when the
+ * proxy has died: they terminate its sessions at the server. This init therefore also waits for orphans, unlike tini
+ * and catatonit. */
 #ifndef LAPSE_CLIENT_LIB_PROGRAM_INIT_H
 #define LAPSE_CLIENT_LIB_PROGRAM_INIT_H
 
-/* Returns at once unless this is process 1. Then it returns in a child, while process 1 passes signals on to that
- * child and reaps orphans. After the child's end it waits for the other processes, 30 s at most, and exits
- * with the child's code; 128 plus the signal if it was killed. Call it before there are threads. */
+/* Returns immediately unless the caller is process 1. In that case it forks and returns in the child, while process 1
+ * forwards signals to the child and reaps orphans. After the child has exited, process 1 waits at most 30 s for the
+ * other processes. It then exits with the child's exit code, or with 128 plus the signal that killed the child. Call it
+ * before starting any thread. */
 void init_stand_in_front(void);
 
 #endif

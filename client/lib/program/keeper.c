@@ -16,28 +16,29 @@
 #define WAKE SIGUSR1
 #define FRONT_GONE SIGUSR2
 
-static pthread_t main_thread; /* of the keeper */
+static pthread_t main_thread; /* The supervisor's main thread. */
 
-/* ---- The front */
+/* --- The front process -------------------------------------------------------------------------------------------- */
 
-/* The value says whether a key of the terminal sent it: then the program has got it already. */
-static int wait_for_keeper(pid_t keeper, const sigset_t *signals)
+/* Forwards signals to the supervisor until it exits, and returns its wait status. A signal's value is nonzero if the
+ * terminal sent it, in which case the program has already received it. */
+static int wait_for_supervisor(pid_t supervisor, const sigset_t *signals)
 {
     siginfo_t info;
     int status;
     for (;;) {
         int signal = sigwaitinfo(signals, &info);
-        if (signal == SIGCHLD && waitpid(keeper, &status, WNOHANG) == keeper)
+        if (signal == SIGCHLD && waitpid(supervisor, &status, WNOHANG) == supervisor)
             return status;
         if (signal > 0 && signal != SIGCHLD)
-            (void)sigqueue(keeper, signal, (union sigval){.sival_int = info.si_code == SI_KERNEL});
+            (void)sigqueue(supervisor, signal, (union sigval){.sival_int = info.si_code == SI_KERNEL});
     }
 }
 
-/* What the keeper leaves when it is killed comes to the front. */
-static int front_run(pid_t keeper, const sigset_t *signals, const struct keeper_job *job, void *arg)
+/* Runs the front process. If the supervisor is killed, this process adopts its children and cleans up. */
+static int front_run(pid_t supervisor, const sigset_t *signals, const struct keeper_job *job, void *arg)
 {
-    int status = wait_for_keeper(keeper, signals);
+    int status = wait_for_supervisor(supervisor, signals);
     if (WIFEXITED(status))
         return WEXITSTATUS(status);
     (void)program_end_all(0);
@@ -45,9 +46,9 @@ static int front_run(pid_t keeper, const sigset_t *signals, const struct keeper_
     return 128 + WTERMSIG(status);
 }
 
-/* ---- The keeper */
+/* --- The supervisor ----------------------------------------------------------------------------------------------- */
 
-static void keeper_begin(pid_t front)
+static void init_supervisor(pid_t front)
 {
     sigset_t own;
     main_thread = pthread_self();
@@ -56,10 +57,10 @@ static void keeper_begin(pid_t front)
     sigaddset(&own, FRONT_GONE);
     (void)sigprocmask(SIG_BLOCK, &own, NULL);
     (void)setpgid(0, 0);
-    signal(SIGTTOU, SIG_IGN); /* it may say something though the terminal is the program's */
+    signal(SIGTTOU, SIG_IGN); /* Allow writing to the terminal from a background process group. */
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
     (void)prctl(PR_SET_PDEATHSIG, FRONT_GONE);
-    if (getppid() != front) /* it died before that */
+    if (getppid() != front) /* The front process died before PR_SET_PDEATHSIG. */
         (void)raise(FRONT_GONE);
 }
 
@@ -72,23 +73,23 @@ int keeper_run(const struct keeper_job *job, const void *arg)
     memcpy(shared, arg, job->arg_size);
     sigemptyset(&signals);
     sigaddset(&signals, SIGCHLD);
-    /* All signals that end a command, except those that whoever started it has switched off, as nohup does. */
-    static const int ends[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT};
+    /* Handle all termination signals, except those that the parent has set to be ignored, as nohup does. */
+    static const int termination_signals[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT};
     struct sigaction action;
-    for (size_t i = 0; i < sizeof ends / sizeof ends[0]; i++)
-        if (sigaction(ends[i], NULL, &action) == 0 && action.sa_handler != SIG_IGN)
-            sigaddset(&signals, ends[i]);
+    for (size_t i = 0; i < sizeof termination_signals / sizeof termination_signals[0]; i++)
+        if (sigaction(termination_signals[i], NULL, &action) == 0 && action.sa_handler != SIG_IGN)
+            sigaddset(&signals, termination_signals[i]);
     program_remember_signals(&signals);
-    (void)prctl(PR_SET_CHILD_SUBREAPER, 1); /* each of the two adopts orphans */
+    (void)prctl(PR_SET_CHILD_SUBREAPER, 1); /* Both the front process and the supervisor adopt orphans. */
     fflush(NULL);
-    pid_t keeper = fork();
-    if (keeper > 0)
-        return front_run(keeper, &signals, job, shared);
-    if (keeper < 0) {
+    pid_t supervisor = fork();
+    if (supervisor > 0)
+        return front_run(supervisor, &signals, job, shared);
+    if (supervisor < 0) {
         perror("lapse: can't start a process");
         return EXIT_FAILURE;
     }
-    keeper_begin(front);
+    init_supervisor(front);
     int code = job->work(shared);
     fflush(NULL);
     _exit(code);
@@ -110,7 +111,7 @@ struct keeper_news keeper_wait(int64_t at_most_ms)
 
 int keeper_was_stopped(void)
 {
-    /* A wake-up may stand before it. */
+    /* Poll twice, because a wakeup may be queued before the signal. */
     for (int i = 0; i < 2; i++) {
         struct keeper_news news = keeper_wait(0);
         if (news.signal != 0)

@@ -1,12 +1,14 @@
-/* A program that must not outlive its access, nor its access the program, whatever ends first and however.
+/* Supervises a program, so that neither the program nor its access outlives the other.
  *
- *   shell --- front --- keeper --- program --- its children
+ *   shell --- front process --- supervisor ("keeper") --- program --- its children
  *
- * The front is the process that was started. It only waits, and passes signals on. The keeper works: it asks for access,
- * runs the program and ends both. It is a process of its own, in a process group of its own, because nobody can catch
- * SIGKILL: when the front dies the kernel tells the keeper, which cleans up. The program stays in the front's process
- * group, so that the terminal's keys reach it, and dies with the keeper; then the front cleans up. Only who kills
- * both at once leaves access open, until its deadline. */
+ * The front process is the one that the user started. It only waits and forwards signals. The supervisor requests
+ * access, runs the program, and finally terminates both. It is a separate process in its own process group, because
+ * SIGKILL cannot be caught: if the front process dies, the kernel signals the supervisor, which cleans up.
+ *
+ * The program stays in the front's process group, so that it receives the terminal's signals. It is killed if the
+ * supervisor dies, and the front process then cleans up. Access stays open until its deadline only if both processes
+ * are killed at once. */
 #ifndef LAPSE_CLIENT_LIB_PROGRAM_KEEPER_H
 #define LAPSE_CLIENT_LIB_PROGRAM_KEEPER_H
 
@@ -15,23 +17,25 @@
 #include <stdint.h>
 
 struct keeper_job {
-    int (*work)(void *arg);        /* in the keeper; returns the exit code */
-    void (*was_killed)(void *arg); /* in the front, instead of what `work` would have done at its end */
+    int (*work)(void *arg);        /* Runs in the supervisor, and returns the exit code. */
+    void (*was_killed)(void *arg); /* Runs in the front process to clean up if the supervisor was killed. */
     size_t arg_size;
 };
-/* Returns the exit code, in the front. `arg` is copied to memory that both share. No other thread may run yet. */
+/* Runs the job, and returns its exit code in the front process. `arg` is copied to memory that both processes share.
+ * Call it before starting any thread. */
 int keeper_run(const struct keeper_job *job, const void *arg);
 
-/* ---- In the keeper */
+/* --- In the supervisor -------------------------------------------------------------------------------------------- */
 
 struct keeper_news {
-    int signal;  /* 0: the time is over, or keeper_wake was called. SIGTERM also when the front is gone */
-    bool by_key; /* the terminal sent it, and the program has it, too */
+    int signal;  /* 0 after a timeout or keeper_wake. The death of the front process is reported as SIGTERM. */
+    bool by_key; /* The terminal sent the signal, so the program has received it too. */
 };
+/* Waits at most `at_most_ms` for a signal or for keeper_wake. */
 struct keeper_news keeper_wait(int64_t at_most_ms);
-/* From any thread: ends the wait. */
+/* Interrupts keeper_wait. Any thread may call it. */
 void keeper_wake(void);
-/* Whether somebody has ended the command since the last wait: its exit code, or 0. */
+/* Returns 128 plus the number of a signal that has arrived since the last wait, or 0 if there is none. */
 int keeper_was_stopped(void);
 
 #endif

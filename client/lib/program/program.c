@@ -15,7 +15,7 @@
 #include "client/lib/program/keeper.h"
 
 #define PATH_SIZE 64
-/* What can be killed is gone by then, on a busy machine, too. */
+/* How long to wait after SIGKILL. Every process that can be killed has exited by then, even on a busy machine. */
 #define KILL_MS 5000
 
 static sigset_t original_mask;
@@ -27,7 +27,7 @@ void program_remember_signals(const sigset_t *signals)
     front_group = getpgrp();
 }
 
-/* ---- Beginning */
+/* --- Starting ----------------------------------------------------------------------------------------------------- */
 
 bool program_exists(const char *name)
 {
@@ -67,31 +67,32 @@ char **program_environment(const char *const *variables)
     return all;
 }
 
-static void say(const char *text)
+static void write_stderr(const char *text)
 {
     (void)!write(STDERR_FILENO, text, strlen(text));
 }
 
 lapse_result program_start(char *const *argv, const char *const *variables, pid_t *pid, struct lapse_error *error)
 {
-    char **environment = program_environment(variables); /* before the fork: another thread may be allocating then */
-    pid_t keeper = getpid(), child = fork();
+    /* Allocate before the fork, because another thread may hold the allocator's lock at that moment. */
+    char **environment = program_environment(variables);
+    pid_t supervisor = getpid(), child = fork();
     if (child == 0) {
-        /* Between fork and exec: only what is safe there. */
+        /* Only async-signal-safe functions may be called between fork and exec. */
         (void)setpgid(0, front_group);
         (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-        if (getppid() != keeper)
+        if (getppid() != supervisor)
             _exit(PROGRAM_NOT_RUN);
         signal(SIGPIPE, SIG_DFL);
         signal(SIGTTOU, SIG_DFL);
         (void)sigprocmask(SIG_SETMASK, &original_mask, NULL);
         execvpe(argv[0], argv, environment);
         int cause = errno;
-        say("lapse: can't run ");
-        say(argv[0]);
-        say(": ");
-        say(strerrordesc_np(cause));
-        say("\n");
+        write_stderr("lapse: can't run ");
+        write_stderr(argv[0]);
+        write_stderr(": ");
+        write_stderr(strerrordesc_np(cause));
+        write_stderr("\n");
         _exit(cause == ENOENT ? PROGRAM_NOT_FOUND : PROGRAM_NOT_RUN);
     }
     free(environment);
@@ -101,7 +102,7 @@ lapse_result program_start(char *const *argv, const char *const *variables, pid_
     return lapse_ok();
 }
 
-/* ---- End */
+/* --- Terminating -------------------------------------------------------------------------------------------------- */
 
 bool program_has_ended(pid_t pid, int *exit_code)
 {
@@ -115,9 +116,9 @@ bool program_has_ended(pid_t pid, int *exit_code)
     return ended;
 }
 
-static void signal_below(pid_t pid, int signal);
+static void signal_descendants(pid_t pid, int signal);
 
-static void signal_below(pid_t pid, int signal)
+static void signal_descendants(pid_t pid, int signal)
 {
     char path[PATH_SIZE];
     (void)snprintf(path, sizeof path, "/proc/%d/task", pid);
@@ -126,11 +127,11 @@ static void signal_below(pid_t pid, int signal)
         if (thread->d_name[0] == '.')
             continue;
         (void)snprintf(path, sizeof path, "/proc/%d/task/%.16s/children", pid, thread->d_name);
-        /* The children of one of its threads. */
+        /* Signal the children of this thread, and their descendants. */
         int child;
         FILE *file = fopen(path, "re");
         while (file != NULL && fscanf(file, "%d", &child) == 1) {
-            signal_below(child, signal);
+            signal_descendants(child, signal);
             (void)kill(child, signal);
         }
         if (file != NULL)
@@ -142,10 +143,10 @@ static void signal_below(pid_t pid, int signal)
 
 void program_signal_all(int signal)
 {
-    signal_below(getpid(), signal);
+    signal_descendants(getpid(), signal);
 }
 
-/* Whether a child runs; those that have ended are taken away. */
+/* Reaps the children that have exited, and returns whether any child is still running. */
 static bool has_children(void)
 {
     int ignored;
@@ -162,7 +163,7 @@ bool program_end_all(int64_t grace_ms)
     program_signal_all(SIGCONT);
     while (has_children() && clock_boot_ms() < until_ms)
         (void)keeper_wait(until_ms - clock_boot_ms());
-    /* What is killed leaves its own children to the keeper: until there are none. */
+    /* The supervisor adopts the children of each killed process, so repeat until none remains. */
     while (has_children() && clock_boot_ms() < until_ms + KILL_MS) {
         program_signal_all(SIGKILL);
         (void)keeper_wait(10);

@@ -1,5 +1,5 @@
-/* The keeper's program, and all that comes of it: who starts something and leaves it behind, leaves it to the keeper,
- * which adopts orphans. */
+/* Starts and terminates the supervised program and all its descendants. The supervisor (keeper.h) adopts orphans, so
+ * background processes remain its descendants. */
 #ifndef LAPSE_CLIENT_LIB_PROGRAM_PROGRAM_H
 #define LAPSE_CLIENT_LIB_PROGRAM_PROGRAM_H
 
@@ -9,32 +9,34 @@
 
 #include "base/result.h"
 
-/* Shells' codes for a program that can't be run, and for one that isn't there. */
+/* The shell's exit codes for a program that cannot be executed, and for one that does not exist. */
 enum { PROGRAM_NOT_RUN = 126, PROGRAM_NOT_FOUND = 127 };
 
-/* Whether there is a program of this name, found as shells do. */
+/* Returns whether an executable with this name exists. It searches PATH like a shell. */
 bool program_exists(const char *name);
 
-/* This process's environment with `variables` ("NAME=VALUE", ended by NULL), which are borrowed as all of its strings
- * are. To be freed. */
+/* Returns this process's environment with `variables` ("NAME=VALUE", terminated by NULL) added or replaced. The caller
+ * frees the array. The strings are borrowed. */
 char **program_environment(const char *const *variables);
 
-/* Runs argv[0] in the front's process group, with `variables` added to the environment. One that can't be run says so
- * and ends with a code from above. */
+/* Starts argv[0] in the front's process group, with `variables` added to the environment. If it cannot be executed, the
+ * child prints an error and exits with one of the codes above. */
 lapse_result program_start(char *const *argv, const char *const *variables, pid_t *pid,
                            struct lapse_error *error) LAPSE_MUST_USE;
 
-/* After SIGCHLD: whether it has ended, and how: its exit code, or 128 and the signal that ended it. */
+/* Reaps all children that have exited; call it after SIGCHLD. Returns true if `pid` is among them, and sets
+ * `*exit_code` to its exit code, or to 128 plus the signal that terminated it. */
 bool program_has_ended(pid_t pid, int *exit_code);
 
-/* To each process that has come of it and still runs. */
+/* Sends `signal` to all descendants of this process. */
 void program_signal_all(int signal);
 
-/* Ends what still runs: first by SIGTERM, after `grace_ms` by SIGKILL. False when something goes on all the same: what
- * has become another user's (sudo) can't be ended from here. */
+/* Terminates all descendants with SIGTERM, and after `grace_ms` with SIGKILL. Returns false if a process survives, for
+ * example because it runs as another user (sudo). */
 bool program_end_all(int64_t grace_ms);
 
-/* For the keeper: blocks `signals`. The program begins with those that were blocked before. */
+/* Blocks `signals` for the supervisor. It saves the previous signal mask and the process group, with which the program
+ * starts. */
 void program_remember_signals(const sigset_t *signals);
 
 #endif

@@ -1,5 +1,5 @@
-/* Each line is a message, converted by its table. Only "readable" stays JSON: a newer cluster's event may have unknown
- * fields, and its bytes can still be verified. */
+/* Each line is a message that is converted with its codec table. Only "readable" remains JSON, because an event from a
+ * newer cluster may have unknown fields, and its bytes can still be verified. */
 #include "client/lib/text/audit_line.h"
 
 #include <string.h>
@@ -10,7 +10,7 @@
 #include "client/lib/text/message_json.h"
 #include "proto/api/json.h"
 
-/* ---- Writing */
+/* --- Writing ------------------------------------------------------------------------------------------------------ */
 
 static json_t *line_of(const char *kind, json_t *body)
 {
@@ -44,7 +44,7 @@ json_t *audit_key_line(const struct lapse_node_key *key)
     return line_of("key", message_json(&schema_node_key, key));
 }
 
-/* ---- Reading */
+/* --- Reading ------------------------------------------------------------------------------------------------------ */
 
 static bool has_size(struct lapse_bytes bytes, size_t size, const char *name, struct lapse_error *error)
 {
@@ -88,8 +88,8 @@ static const struct kind {
     const char *name;
     enum audit_line_kind kind;
     const struct codec_message *message;
-    size_t offset;                                                           /* in struct audit_line */
-    bool (*check)(const struct audit_line *line, struct lapse_error *error); /* NULL: none */
+    size_t offset;                                                           /* Offset in struct audit_line. */
+    bool (*check)(const struct audit_line *line, struct lapse_error *error); /* May be NULL. */
 } kinds[] = {{"record", AUDIT_LINE_RECORD, &schema_audit_record, offsetof(struct audit_line, record), check_record},
              {"head", AUDIT_LINE_HEAD, &schema_signed_head, offsetof(struct audit_line, head), check_head},
              {"header", AUDIT_LINE_HEADER, &schema_audit_header, offsetof(struct audit_line, header), check_header},

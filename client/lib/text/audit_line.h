@@ -1,14 +1,14 @@
-/* The lines of exports, of stored heads and of keys: each is a lapse.v1.ExportLine as JSON, an object with one
- * member that names its kind.
+/* The line format of exports, stored heads and keys. Each line is a lapse.v1.ExportLine in JSON: an object with one
+ * member, whose name is the kind of line.
  *
- *   {"header":{...}}     first: of which cluster, from which record to which, and the hash of the record before
- *   {"record":{...}}     epoch, revision, the event's bytes, their hash, and "readable": the event once more
- *   {"head":{...}}       what a node has signed
- *   {"trailer":{...}}    last: how many records and heads there are
+ *   {"header":{...}}     the first line: the cluster, the range of records, and the hash of the preceding record
+ *   {"record":{...}}     epoch, revision, the encoded event, its hash, and the same event as JSON in "readable"
+ *   {"head":{...}}       a head that a node has signed
+ *   {"trailer":{...}}    the last line: the numbers of records and heads
  *   {"key":{...}}        a node's public key
  *
- * Documented for other programs in lapse-audit(5). An unknown, repeated or invalid member makes a line invalid: what
- * is not understood can't be verified. */
+ * lapse-audit(5) documents the format for other programs. An unknown, duplicate or invalid member makes a line invalid,
+ * because it cannot be verified. */
 #ifndef LAPSE_CLIENT_LIB_TEXT_AUDIT_LINE_H
 #define LAPSE_CLIENT_LIB_TEXT_AUDIT_LINE_H
 
@@ -27,24 +27,25 @@ enum audit_line_kind {
 };
 
 struct audit_line {
-    enum audit_line_kind kind; /* selects the member below that is filled */
+    enum audit_line_kind kind; /* Selects the member below that is set. */
     struct audit_header header;
     struct lapse_audit_record record;
-    json_t *readable; /* of the record */
+    json_t *readable; /* The record's event as JSON. */
     struct lapse_signed_head head;
     struct audit_trailer trailer;
     struct lapse_node_key key;
 };
 
-/* Fills `line`, which then owns memory. INVALID_ARGUMENT with the fault; `line` is unchanged then. */
+/* Parses a line into `line`, which the caller must release. Returns INVALID_ARGUMENT and leaves `line` unchanged if the
+ * line is invalid. */
 lapse_result audit_line_parse(const char *text, size_t len, struct audit_line *line,
                               struct lapse_error *error) LAPSE_MUST_USE;
-/* Accepts a zeroed struct. */
+/* Frees the memory that `line` owns. Accepts a zeroed struct. */
 void audit_line_release(struct audit_line *line);
 
-/* Return new objects, one for each line. */
+/* The functions below return a new JSON object for one line. */
 json_t *audit_header_line(const struct audit_header *header);
-/* Takes over `readable`. */
+/* Takes ownership of `readable`. */
 json_t *audit_record_line(const struct lapse_audit_record *record, json_t *readable);
 json_t *audit_head_line(const struct lapse_signed_head *head);
 json_t *audit_trailer_line(const struct audit_trailer *trailer);

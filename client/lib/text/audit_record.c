@@ -9,14 +9,14 @@
 #include "proto/api/json.h"
 #include "proto/api/json_text.h"
 
-/* The longest base64 text that is decoded; a line has less. */
+/* Upper bound for the length of a base64 string, which is shorter than its line. */
 #define BYTES_MAX (LIMIT_AUDIT_LINE + 3)
 
 #define EVENT "lapse.v1.Event"
 
-/* ---- Writing */
+/* --- Writing ------------------------------------------------------------------------------------------------------ */
 
-static lapse_result put(struct buf *out, const char *text)
+static lapse_result append_string(struct buf *out, const char *text)
 {
     return buf_append(out, text, strlen(text));
 }
@@ -37,10 +37,10 @@ static lapse_result put_members(const struct lapse_audit_record *record, struct 
 
 static lapse_result put_begin(const struct lapse_audit_record *record, struct buf *out)
 {
-    lapse_result result = put(out, "{\"record\":");
+    lapse_result result = append_string(out, "{\"record\":");
     if (lapse_is_ok(result))
         result = put_members(record, out);
-    return lapse_is_ok(result) ? put(out, ",\"readable\":") : result;
+    return lapse_is_ok(result) ? append_string(out, ",\"readable\":") : result;
 }
 
 lapse_result audit_record_write(const struct lapse_audit_record *record, struct buf *out)
@@ -48,10 +48,10 @@ lapse_result audit_record_write(const struct lapse_audit_record *record, struct 
     lapse_result result = put_begin(record, out);
     if (lapse_is_ok(result))
         result = json_of_message(EVENT, slice_of(record->event.data, record->event.len), out);
-    return lapse_is_ok(result) ? put(out, "}}") : result;
+    return lapse_is_ok(result) ? append_string(out, "}}") : result;
 }
 
-/* ---- Reading */
+/* --- Reading ------------------------------------------------------------------------------------------------------ */
 
 void audit_record_reader_init(struct audit_record_reader *reader)
 {
@@ -65,8 +65,8 @@ void audit_record_reader_free(struct audit_record_reader *reader)
     buf_free(&reader->text);
 }
 
-/* Takes the text between `before` and the next quote. */
-static bool take(struct slice *line, const char *before, struct slice *value)
+/* Consumes the prefix `before`, and the string up to the next quote, which it returns in `value`. */
+static bool parse_quoted(struct slice *line, const char *before, struct slice *value)
 {
     struct slice start = slice_str(before);
     if (!slice_starts_with(*line, start))
@@ -80,8 +80,8 @@ static bool take(struct slice *line, const char *before, struct slice *value)
     return true;
 }
 
-/* Appends the decoded bytes. Their address is known only when all were added: the buffer may move. */
-static bool decode(struct slice text, struct buf *out, size_t *len)
+/* Appends the decoded bytes to `out`. The buffer may move, so take their address only after the last append. */
+static bool append_decoded(struct slice text, struct buf *out, size_t *len)
 {
     if (text.len == 0 || !lapse_is_ok(buf_reserve(out, text.len / 4 * 3)) ||
         !base64_decode(text, out->data + out->len, len))
@@ -90,13 +90,14 @@ static bool decode(struct slice text, struct buf *out, size_t *len)
     return true;
 }
 
-/* Leaves lines with fields of a newer version to the verifier, which counts them. */
+/* Returns whether writing `record` reproduces `line`. Lines with fields of a newer version fail this test and go to the
+ * verifier, which counts them. */
 static bool is_line_of(const struct lapse_audit_record *record, struct slice line, struct buf *text)
 {
     const struct schema_message *event = schema_find_message(slice_str(EVENT));
     return lapse_is_ok(put_begin(record, text)) &&
            json_text_put(event, slice_of(record->event.data, record->event.len), false, text) &&
-           lapse_is_ok(put(text, "}}")) && slice_equal(buf_slice(text), line);
+           lapse_is_ok(append_string(text, "}}")) && slice_equal(buf_slice(text), line);
 }
 
 bool audit_record_read(struct audit_record_reader *reader, struct slice line, struct lapse_audit_record *record)
@@ -105,11 +106,12 @@ bool audit_record_read(struct audit_record_reader *reader, struct slice line, st
     size_t event_len, hash_len;
     buf_clear(&reader->bytes);
     buf_clear(&reader->text);
-    if (!take(&rest, "{\"record\":{\"epoch\":\"", &epoch) || !take(&rest, "\",\"revision\":\"", &revision) ||
-        !take(&rest, "\",\"event\":\"", &event) || !take(&rest, "\",\"hash\":\"", &hash) ||
-        !decode(event, &reader->bytes, &event_len) || !decode(hash, &reader->bytes, &hash_len))
+    if (!parse_quoted(&rest, "{\"record\":{\"epoch\":\"", &epoch) ||
+        !parse_quoted(&rest, "\",\"revision\":\"", &revision) || !parse_quoted(&rest, "\",\"event\":\"", &event) ||
+        !parse_quoted(&rest, "\",\"hash\":\"", &hash) || !append_decoded(event, &reader->bytes, &event_len) ||
+        !append_decoded(hash, &reader->bytes, &hash_len))
         return false;
-    /* A number ends at its quote. */
+    /* strtoull stops at the closing quote. */
     struct lapse_audit_record read = {.epoch = strtoull((const char *)epoch.data, NULL, 10),
                                       .revision = strtoull((const char *)revision.data, NULL, 10),
                                       .event = {reader->bytes.data, event_len},

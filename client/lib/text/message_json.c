@@ -4,8 +4,8 @@
 #include "base/limits.h"
 #include "proto/api/json.h"
 
-/* What came in a message fits in a message. */
-static struct buf encode(const struct codec_message *message, const void *object)
+/* Encodes `object`. It was received in a message, so it fits within the limit of a message. */
+static struct buf encode_object(const struct codec_message *message, const void *object)
 {
     struct buf bytes;
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
@@ -15,7 +15,7 @@ static struct buf encode(const struct codec_message *message, const void *object
 
 json_t *message_json(const struct codec_message *message, const void *object)
 {
-    struct buf bytes = encode(message, object);
+    struct buf bytes = encode_object(message, object);
     json_t *json = json_value_of_message(message->name, buf_slice(&bytes), NULL);
     CHECK(json != NULL);
     buf_free(&bytes);
@@ -24,7 +24,7 @@ json_t *message_json(const struct codec_message *message, const void *object)
 
 void message_json_text(const struct codec_message *message, const void *object, bool plain, struct buf *out)
 {
-    struct buf bytes = encode(message, object);
+    struct buf bytes = encode_object(message, object);
     lapse_result result = plain ? json_of_message_plain(message->name, buf_slice(&bytes), out)
                                 : json_of_message(message->name, buf_slice(&bytes), out);
     CHECK(lapse_is_ok(result));

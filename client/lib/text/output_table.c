@@ -22,15 +22,15 @@ void output_text(FILE *out, const char *text)
     }
 }
 
-/* A table may have hundreds of thousands of rows: all text is in one buffer, and the columns' widths are counted on the
- * way. */
+/* A table may have hundreds of thousands of rows, so all cells share one buffer, and the column widths are updated as
+ * cells are added. */
 struct output_table {
     int n_columns;
-    int *widths; /* of the columns */
+    int *widths; /* The width of each column. */
     FILE *stream;
-    char *text; /* the content of `stream`: the cells, each ended by a NUL */
+    char *text; /* The content of `stream`: the cells, each terminated by NUL. */
     size_t text_size;
-    size_t *cells; /* the cells' offsets, first the titles */
+    size_t *cells; /* The offset of each cell, starting with the titles. */
     size_t n_cells, capacity;
 };
 
@@ -40,7 +40,7 @@ static void cell_begin(struct output_table *table)
     table->cells[table->n_cells++] = table->text_size;
 }
 
-/* Counts characters: continuation bytes of UTF-8 have no width. */
+/* Returns the number of UTF-8 characters in `text`. */
 static int width_of(const char *text)
 {
     int width = 0;

@@ -6,19 +6,19 @@
 
 #include "base/result.h"
 
-/* Prints `text` on one line, with control characters and bidirectional overrides as <U+202E> (base/text.h). For all
- * text from outside. */
+/* Prints `text` on one line, and escapes control characters and bidirectional overrides, for example as <U+202E>
+ * (base/text.h). Use it for all untrusted strings. */
 void output_text(FILE *out, const char *text);
 
 /* A table is filled cell by cell, row by row, and printed with aligned columns. */
 struct output_table;
 struct output_table *output_table_new(int n_columns, const char *const *titles);
 void output_table_cell(struct output_table *table, const char *format, ...) LAPSE_PRINTF(2, 3);
-/* Adds a cell for each text; NULL ends them. */
+/* Adds a cell for each string. The list is terminated by NULL. */
 void output_table_texts(struct output_table *table, ...) __attribute__((sentinel));
-/* Adds one cell with all words: "read,connect"; `none` without words. */
+/* Adds one cell with the comma-separated `words`, for example "read,connect", or with `none` if there are no words. */
 void output_table_words(struct output_table *table, const char *const *words, size_t n, const char *none);
-/* Prints the table. Without rows prints `none`, and returns false. */
+/* Prints the table. If it has no rows, prints `none` instead and returns false. */
 bool output_table_print(const struct output_table *table, FILE *out, const char *none);
 void output_table_free(struct output_table *table);
 

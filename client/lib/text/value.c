@@ -23,10 +23,10 @@ bool value_parse_hex(const char *text, uint8_t *bytes, size_t size)
     return *text == '\0';
 }
 
-/* ---- For people */
+/* --- Formatting --------------------------------------------------------------------------------------------------- */
 
-/* Writes the time to the second, then `rest`, then the zone. */
-static bool rfc3339(int64_t unix_ms, bool utc, const char *rest, char out[VALUE_TIME_SIZE])
+/* Writes the time with a precision of seconds, followed by `rest` and the time zone. */
+static bool format_rfc3339(int64_t unix_ms, bool utc, const char *rest, char out[VALUE_TIME_SIZE])
 {
     time_t seconds = (time_t)(unix_ms / 1000);
     struct tm tm;
@@ -45,7 +45,7 @@ const char *value_format_moment(int64_t unix_ms, bool utc, char out[VALUE_TIME_S
 {
     char rest[8];
     snprintf(rest, sizeof rest, ".%03d", (int)(unix_ms % 1000));
-    if (!rfc3339(unix_ms, utc, rest, out))
+    if (!format_rfc3339(unix_ms, utc, rest, out))
         snprintf(out, VALUE_TIME_SIZE, "-");
     return out;
 }
@@ -53,7 +53,7 @@ const char *value_format_moment(int64_t unix_ms, bool utc, char out[VALUE_TIME_S
 void value_format_time(int64_t unix_ms, int64_t now_ms, char *out, size_t size)
 {
     char when[VALUE_TIME_SIZE], away[32];
-    if (!rfc3339(unix_ms, false, "", when)) {
+    if (!format_rfc3339(unix_ms, false, "", when)) {
         snprintf(out, size, "-");
         return;
     }
