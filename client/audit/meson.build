@@ -1,4 +1,4 @@
-# What is made of records: verified offline, told as a grant's story, counted. No network.
+# Offline verification of audit records, and the reports that are derived from them. This library uses no network.
 audit_deps = [text_dep, client_dep, jansson_dep, zlib_dep]
 audit_lib = static_library('lapse-audit',
   files(

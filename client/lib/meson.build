@@ -1,4 +1,4 @@
-# The room's own library: what the command, the benchmark and the tests link with.
+# The internal library that the command, the benchmark and the tests link with.
 client_lib = static_library('lapse-client',
   files(
   'api.c', 'audit_api.c', 'call.c', 'client.c', 'client_thread.c', 'codec.c',
@@ -14,13 +14,13 @@ client_lib = static_library('lapse-client',
   dependencies: client_deps)
 client_dep = declare_dependency(link_with: client_lib, dependencies: client_deps)
 
-# What people type and read, and the lines of an audit export.
+# Parsing and formatting of values and tables, and the lines of an audit export.
 text_lib = static_library('lapse-text',
   files(
   'text/audit_line.c', 'text/audit_record.c', 'text/message_json.c', 'text/output_table.c', 'text/value.c'),
   implicit_include_directories: false, dependencies: [client_dep, json_dep])
 text_dep = declare_dependency(link_with: text_lib, dependencies: [client_dep, json_dep])
 
-# Programs that end with their access.
+# Supervision of programs that must be terminated when their access ends.
 program_dep = declare_dependency(link_with: static_library('lapse-program', files('program/init.c', 'program/keeper.c', 'program/program.c'),
   implicit_include_directories: false, dependencies: client_dep))
