@@ -26,11 +26,11 @@ static int is_archive(const struct dirent *entry)
     return fnmatch(PATTERN, entry->d_name, 0) == 0;
 }
 
-/* ---- Directories */
+/* --- Directories -------------------------------------------------------------------------------------------------- */
 
 struct directory {
     const char *path;
-    struct dirent **files; /* the oldest first */
+    struct dirent **files; /* Oldest first. */
     int n;
 };
 
@@ -43,7 +43,8 @@ static const char *path_of(const struct directory *directory, int i, char path[P
 static lapse_result directory_open(struct directory *directory, const char *path, struct lapse_error *error)
 {
     directory->path = path;
-    directory->n = scandir(path, &directory->files, is_archive, versionsort); /* by numbers of any length */
+    /* versionsort orders numbers of any length. */
+    directory->n = scandir(path, &directory->files, is_archive, versionsort);
     if (directory->n < 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "can't read %s: %s", path, strerror(errno));
     if (directory->n > 0)
@@ -59,9 +60,9 @@ static void directory_close(struct directory *directory)
     free(directory->files);
 }
 
-/* ---- Which of its files have records of a time */
+/* --- Finding the files of a period -------------------------------------------------------------------------------- */
 
-/* Takes the first record's time, and stops reading. */
+/* Stores the time of the first record, and then stops the reading with CANCELLED. */
 static lapse_result on_beginning(void *time_ms, const char *text, size_t len, struct lapse_error *error)
 {
     struct audit_line line;
@@ -76,8 +77,8 @@ static lapse_result on_beginning(void *time_ms, const char *text, size_t len, st
     return result;
 }
 
-/* Counts the files that begin at or before this time. An unreadable file counts as later, so it is read later and
- * reports its fault. */
+/* Returns the number of files that start at or before `time_ms`. An unreadable file counts as starting later, so that
+ * its error is reported when it is read. */
 static int count_begun(const struct directory *directory, int64_t time_ms)
 {
     int low = 0, high = directory->n;
@@ -95,7 +96,7 @@ static int count_begun(const struct directory *directory, int64_t time_ms)
     return low;
 }
 
-/* ---- Reading */
+/* --- Reading ------------------------------------------------------------------------------------------------------ */
 
 static lapse_result read_export(struct audit_verify *verify, const char *path, struct lapse_error *error)
 {
@@ -136,7 +137,7 @@ lapse_result audit_archive_read(struct audit_verify *verify, const char *path, s
     return result;
 }
 
-/* Reads from the last file that begins before the span to the first one that begins behind it. */
+/* Reads from the last file that starts before the span through the first file that starts after it. */
 lapse_result audit_archive_read_span(struct audit_verify *verify, const char *path, struct audit_span span,
                                      bool *is_whole, struct lapse_error *error)
 {

@@ -1,9 +1,10 @@
-/* An archive is a directory of exports. Each file has a range of records, is compressed, and can be verified alone.
+/* An archive is a directory of compressed exports. Each file contains a range of records, and can be verified by
+ * itself.
  *
  *   000000000001-000000065536.jsonl.gz
- *   000000065537-000000131072.jsonl.gz      each begins where the one before it ended
+ *   000000065537-000000131072.jsonl.gz      each file continues the previous one
  *
- * The names give the order of reading. Headers and hashes tell what is in the files. */
+ * The file names determine only the reading order. The headers and hashes establish what the files contain. */
 #ifndef LAPSE_CLIENT_AUDIT_AUDITOR_AUDIT_ARCHIVE_H
 #define LAPSE_CLIENT_AUDIT_AUDITOR_AUDIT_ARCHIVE_H
 
@@ -11,21 +12,23 @@
 
 #define AUDIT_ARCHIVE_NAME_SIZE 64
 
-/* Returns `name`. */
+/* Writes the file name for the revisions from `first` to `last`, and returns `name`. */
 const char *audit_archive_name(uint64_t first, uint64_t last, char name[AUDIT_ARCHIVE_NAME_SIZE]);
 
-/* Passes a whole export (plain or compressed; "-": standard input) or directory of archives to `verify`. More may
- * follow, the oldest first. Failures name file and line; NOT_FOUND: no archives in the directory. */
+/* Passes an export (plain or compressed; "-" is standard input) or an archive directory to `verify`. Call it repeatedly
+ * for several sources, oldest first. Errors name the file and line. Returns NOT_FOUND if the directory contains no
+ * archive file. */
 lapse_result audit_archive_read(struct audit_verify *verify, const char *path,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 
-/* A part of an archive's time. */
+/* A period within an archive. */
 struct audit_span {
     int64_t from_ms, to_ms;
 };
 
-/* The same, but reads only the files of a directory with records of that time. `*is_whole`: the last file was read, so
- * others may follow. A file with a false time hides nothing: the files at both ends are verified, too. */
+/* Like audit_archive_read, but reads only the files of a directory that have records in `span`. Sets `*is_whole` if the
+ * last file was read, so that another source may follow. A file with a false time cannot hide records, because the
+ * files at both boundaries are verified too. */
 lapse_result audit_archive_read_span(struct audit_verify *verify, const char *path, struct audit_span span,
                                      bool *is_whole, struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -41,7 +41,7 @@ json_t *audit_cut_text(const char *text)
     return json != NULL ? json : json_string("\xEF\xBF\xBD");
 }
 
-/* ---- Members */
+/* --- Members ------------------------------------------------------------------------------------------------------ */
 
 json_t *audit_member(const json_t *object, const char *path)
 {
@@ -119,7 +119,7 @@ json_t *audit_base64(struct lapse_bytes bytes)
     return json;
 }
 
-/* ---- For people */
+/* --- Formatting --------------------------------------------------------------------------------------------------- */
 
 const char *audit_clock(int64_t unix_ms, char out[AUDIT_CLOCK_SIZE])
 {

@@ -1,5 +1,5 @@
-/* A record's event (lapse.v1.Event) as JSON, in the API's form (proto/api/json.h). It has every field of the .proto
- * files, also those that the client's structs lack. */
+/* Converts a record's event (lapse.v1.Event) to the API's JSON form (proto/api/json.h), and reads its members. The JSON
+ * has every field of the .proto files, including those that the client's structs lack. */
 #ifndef LAPSE_CLIENT_AUDIT_AUDITOR_AUDIT_EVENT_H
 #define LAPSE_CLIENT_AUDIT_AUDITOR_AUDIT_EVENT_H
 
@@ -9,43 +9,45 @@
 #include "client/lib/api.h"
 #include "client/lib/text/value.h"
 
-/* Returns a new object. `*newer` (may be NULL): the event has unknown fields, which are left out, or unknown names,
- * which are numbers. NULL and DATA_LOSS: invalid bytes. Any thread. */
+/* Returns the event as a new object, or NULL with DATA_LOSS if the bytes are invalid. Sets `*newer` (may be NULL) if
+ * the event has unknown fields, which are omitted, or unknown enum values, which appear as numbers. Thread-safe. */
 json_t *audit_event_json(struct slice event, bool *newer, struct lapse_error *error);
 
-/* The number of an event type, "REVOKED" or "EVENT_REVOKED"; 0: unknown. */
+/* Returns the number of an event type such as "REVOKED" or "EVENT_REVOKED", or 0 if it is unknown. */
 int audit_event_type(const char *name);
 
-/* The time of the event. An expiry while the cluster was down is recorded later, but has its own time. */
+/* Returns when the event took effect. For an expiry while the cluster was down, this is earlier than the record's
+ * time. */
 int64_t audit_moment(const json_t *event);
 
-/* Makes a string of text that may be cut within a character, as by snprintf: drops the rest of the character. */
+/* Creates a JSON string from `text`, and drops a trailing incomplete UTF-8 character, such as snprintf may leave. */
 json_t *audit_cut_text(const char *text);
 
-/* Members of such an object by their path: "grant.id". "" and 0 for missing ones. Borrowed. */
+/* These return the member at a path such as "grant.id", or "" and 0 if it is missing. The string is borrowed. */
 const char *audit_text(const json_t *object, const char *path);
 int64_t audit_number(const json_t *object, const char *path);
-/* An enum's short name: "REVOKED" for "EVENT_REVOKED". */
+/* Returns the short name of the enum value at `path`, for example "REVOKED" for "EVENT_REVOKED". */
 const char *audit_word(const json_t *object, const char *path);
-/* Joins an array of strings. Free the result. */
+/* Joins an array of strings. The caller frees the result. */
 char *audit_join(const json_t *array, const char *between);
-/* Returns a new string with the bytes as in such an object. */
+/* Returns a new JSON string with the bytes in base64, as they appear in an event. */
 json_t *audit_base64(struct lapse_bytes bytes);
-/* The same bytes in hex; "" when they are missing, or longer than a hash. */
+/* audit_hex converts a base64 member to hex. It returns "" if the member is missing or longer than a hash. */
 #define AUDIT_HEX_SIZE (2 * LAPSE_AUDIT_HASH_BYTES + 1)
 const char *audit_hex(const json_t *object, const char *path, char out[AUDIT_HEX_SIZE]);
-/* A number. In the API's JSON 64-bit numbers are strings, in documents they are numbers. */
+/* Returns the value of a JSON integer or string. The API's JSON has 64-bit integers as strings, and reports have
+ * numbers. */
 int64_t audit_value(const json_t *number);
-/* Returns NULL for a missing member. */
+/* Returns the member at `path`, or NULL if it is missing. */
 json_t *audit_member(const json_t *object, const char *path);
 
-/* ---- Times as an auditor reads them: in UTC, whatever the machine's time zone is */
+/* --- Times for auditors: always in UTC, regardless of the machine's time zone ------------------------------------- */
 
 #define AUDIT_CLOCK_SIZE VALUE_TIME_SIZE
 
-/* "2026-01-31T18:00:00.123Z"; "-" for 0. Returns `out`. */
+/* Writes a time as "2026-01-31T18:00:00.123Z", or "-" for 0. Returns `out`. */
 const char *audit_clock(int64_t unix_ms, char out[AUDIT_CLOCK_SIZE]);
-/* "450 ms", "32 s", "14 min", "2 h 5 min", "3 d 4 h": two units at most. Returns `out`. */
+/* Writes a duration with at most two units: "450 ms", "32 s", "14 min", "2 h 5 min", "3 d 4 h". Returns `out`. */
 const char *audit_duration(int64_t ms, char out[AUDIT_CLOCK_SIZE]);
 
 #define AUDIT_PERIOD_SIZE (2 * AUDIT_CLOCK_SIZE + 8)

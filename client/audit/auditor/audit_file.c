@@ -10,19 +10,19 @@
 #include "base/bytes.h"
 #include "client/limits.h"
 
-/* zlib's buffer: its default of 8 KiB takes a system call for every few lines. */
+/* Size of zlib's buffer. The default of 8 KiB would need a system call for every few lines. */
 #define READ_BYTES (128u * 1024)
-/* One byte more than the longest line, to notice longer ones. */
+/* One byte more than the longest valid line, so that longer lines are detected. */
 #define TEXT_BYTES (LIMIT_AUDIT_LINE + 1)
 
 struct lines {
     const char *path;
     gzFile file;
     char *text;
-    size_t begin, end; /* the part of `text` not passed on yet */
+    size_t begin, end; /* The part of `text` that has not been returned yet. */
 };
 
-/* Moves the rest to the beginning of `text`, and reads more. */
+/* Moves the unread bytes to the start of `text`, and reads more. */
 static lapse_result read_more(struct lines *lines, struct lapse_error *error)
 {
     int code = Z_OK;
@@ -40,7 +40,7 @@ static lapse_result read_more(struct lines *lines, struct lapse_error *error)
     return lapse_ok();
 }
 
-/* Takes the next line. `*is_last`: there are no more lines. A line may contain zeros. */
+/* Reads the next line, which may contain NUL bytes. At the end of the file it sets `*is_last` instead. */
 static lapse_result next_line(struct lines *lines, struct slice *line, bool *is_last, struct lapse_error *error)
 {
     const char *text = lines->text + lines->begin, *end = memchr(text, '\n', lines->end - lines->begin);
@@ -95,6 +95,6 @@ lapse_result audit_file_read(const char *path, audit_file_cb on_line, void *arg,
     (void)gzbuffer(lines.file, READ_BYTES);
     lapse_result result = read_lines(&lines, on_line, arg, error);
     free(lines.text);
-    (void)gzclose_r(lines.file); /* it was only read */
+    (void)gzclose_r(lines.file); /* The file was only read, so ignore errors. */
     return result;
 }

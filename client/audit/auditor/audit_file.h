@@ -8,9 +8,9 @@
 
 typedef lapse_result (*audit_file_cb)(void *arg, const char *text, size_t len, struct lapse_error *error);
 
-/* Calls `on_line` with each line that is not blank, without its end, until it fails ("-": standard input). A line has
- * at most LIMIT_AUDIT_LINE bytes. Failures name file and line. NOT_FOUND, INVALID_ARGUMENT: can't open the file;
- * DATA_LOSS: the compressed data is damaged. */
+/* Calls `on_line` for each non-blank line, without its newline, until the callback fails. The path "-" is standard
+ * input. A line has at most LIMIT_AUDIT_LINE bytes. Errors name the file and line. Returns NOT_FOUND or
+ * INVALID_ARGUMENT if the file cannot be opened, and DATA_LOSS if the compressed data is damaged. */
 lapse_result audit_file_read(const char *path, audit_file_cb on_line, void *arg,
                              struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -71,7 +71,7 @@ void audit_keys_add(struct audit_keys *keys, const struct lapse_node_key *key)
     memcpy(keys->keys[keys->n++].bytes, key->public_key.data, LAPSE_AUDIT_KEY_BYTES);
 }
 
-/* ---- Files */
+/* --- Files -------------------------------------------------------------------------------------------------------- */
 
 static lapse_result on_key_line(void *arg, const char *text, size_t len, struct lapse_error *error)
 {
@@ -87,7 +87,7 @@ static lapse_result on_key_line(void *arg, const char *text, size_t len, struct 
     return result;
 }
 
-/* Reads a key in PEM, as in a node's audit.pub, which doesn't name the node. Returns false for another file. */
+/* Reads a PEM key, such as a node's audit.pub, which does not name its node. Returns false for any other file. */
 static bool load_pem(struct audit_keys *keys, const char *path)
 {
     uint8_t raw[LAPSE_AUDIT_KEY_BYTES];
@@ -99,9 +99,9 @@ static bool load_pem(struct audit_keys *keys, const char *path)
     if (good)
         audit_keys_add(keys, &(struct lapse_node_key){0, {raw, sizeof raw}});
     EVP_PKEY_free(key);
-    ERR_clear_error(); /* most files are not keys, which is not an error */
+    ERR_clear_error(); /* Most files are not PEM keys, which is not an error. */
     if (file != NULL)
-        (void)fclose(file); /* it was only read */
+        (void)fclose(file); /* The file was only read, so ignore errors. */
     return good;
 }
 
@@ -128,7 +128,7 @@ lapse_result audit_keys_load(struct audit_keys *keys, const char *path, struct l
     return result;
 }
 
-/* ---- Heads */
+/* --- Heads -------------------------------------------------------------------------------------------------------- */
 
 size_t audit_head_bytes(const struct lapse_signed_head *head, uint8_t out[CHAIN_STATEMENT_MAX])
 {

@@ -7,7 +7,7 @@
 #include "client/audit/auditor/audit_event.h"
 #include "proto/grant/grant.h"
 
-/* Members with the grant, subject or resource of an event. */
+/* The members that can contain an event's grant, subject and resource. */
 static const char *const grants[] = {"grant.id",     "barrier.grant_id", "session.grant_id",
                                      "use.grant_id", "review.name",      "task.id"};
 static const char *const subjects[] = {"grant.subject",      "use.subject",    "roles.member", "point.principal",
@@ -22,7 +22,7 @@ static const char *first_of(const json_t *event, const char *const *paths, size_
     return text;
 }
 
-/* A lock's target, if the lock is of this kind. */
+/* Returns the target of the event's lock if it is of this kind, and "" otherwise. */
 static const char *target_of(const json_t *event, const char *kind)
 {
     return strcmp(audit_text(event, "lock.kind"), kind) == 0 ? audit_text(event, "lock.target") : "";

@@ -1,15 +1,14 @@
-/* The class of each event:
+/* The OCSF class of each event:
  *
- *   a grant begins or ends           3005 User Access Management: privileges on a resource are given to a user
- *                                         or taken away
+ *   a grant is activated or ends     3005 User Access Management: privileges on a resource are assigned or revoked
  *   roles are set                    3005, with the roles
- *   a subject is locked, unlocked,   3001 Account Change: as an identity a person can't do anything, or can again
+ *   a subject is locked, unlocked,   3001 Account Change: the person's identity is disabled or enabled
  *     or offboarded
- *   a session begins or ends         3003 Authorize Session: it gets the grant's privileges
- *   all else                         3004 Entity Management: a request, approval, policy, lock, point, review, ...
- *                                         is made, changed, or ends
+ *   a session starts or ends         3003 Authorize Session: the session receives the grant's privileges
+ *   all other events                 3004 Entity Management: a request, approval, policy, lock, point, review, ...
+ *                                         is created, updated or deleted
  *
- * The whole event is in `unmapped`, so only the hashes are lost. */
+ * The complete event is in `unmapped`, so only the hashes are lost. */
 #include "client/audit/auditor/audit_ocsf.h"
 
 #include <inttypes.h>
@@ -23,21 +22,21 @@
 enum { ACCOUNT_CHANGE = 3001, AUTHORIZE_SESSION = 3003, ENTITY = 3004, USER_ACCESS = 3005 };
 enum { INFORMATIONAL = 1, LOW = 2, MEDIUM = 3 };
 enum { SUCCESS = 1, FAILURE = 2 };
-enum { CREATE = 1, UPDATE = 3, DELETE = 4 }; /* 3004 */
+enum { CREATE = 1, UPDATE = 3, DELETE = 4 }; /* Activities of 3004. */
 enum {
     ASSIGN_PRIVILEGES = 1,
     REVOKE_PRIVILEGES = 2,
     ASSIGN_ROLE = 3,
     REMOVE_ROLE = 4
-};                                          /* 3005, and the first one of 3003 */
-enum { ENABLE = 2, DISABLE = 5, LOCK = 9 }; /* 3001 */
+};                                          /* Activities of 3005; 3003 uses the first. */
+enum { ENABLE = 2, DISABLE = 5, LOCK = 9 }; /* Activities of 3001. */
 enum { OTHER = 99 };
 
 struct mapping {
     const char *type;
     int class_uid, activity;
-    const char *object; /* the event's member with its object */
-    const char *uid;    /* its member that names it */
+    const char *object; /* The member of the event that contains the affected object. */
+    const char *uid;    /* The member of that object that identifies it. */
     int severity;
 };
 
@@ -147,7 +146,7 @@ static const char *class_name(int class_uid)
                                             : "Entity Management";
 }
 
-static json_t *user(const char *principal)
+static json_t *user_object(const char *principal)
 {
     return json_pack("{s:s, s:s}", "name", principal, "uid", principal);
 }
@@ -158,7 +157,7 @@ static json_t *copy_of(const json_t *event, const char *path)
     return value == NULL ? json_array() : json_deep_copy(value);
 }
 
-/* The grant's subject, or the member of the object that names a principal. */
+/* Returns the event's subject. For a session without one it returns the grant's ID, and otherwise "unknown". */
 static const char *subject_of(const json_t *event)
 {
     static const char *const paths[] = {"grant.subject", "roles.member", "lock.target", "session.grant_id"};
@@ -170,7 +169,7 @@ static const char *subject_of(const json_t *event)
 
 static void put_access(json_t *out, const json_t *event)
 {
-    json_object_set_new(out, "user", user(subject_of(event)));
+    json_object_set_new(out, "user", user_object(subject_of(event)));
     if (audit_member(event, "roles") != NULL) {
         json_object_set_new(out, "privileges", copy_of(event, "roles.roles"));
         return;
@@ -181,11 +180,11 @@ static void put_access(json_t *out, const json_t *event)
                                   audit_text(event, "grant.resource")));
 }
 
-/* The class requires privileges: the grant's actions if the event has them, else the grant's id. */
+/* The class requires privileges, so use the grant's actions if the event has them, and otherwise the grant's ID. */
 static void put_session(json_t *out, const json_t *event)
 {
     json_t *actions = audit_member(event, "grant.actions");
-    json_object_set_new(out, "user", user(subject_of(event)));
+    json_object_set_new(out, "user", user_object(subject_of(event)));
     json_object_set_new(out, "session",
                         json_pack("{s:s, s:I}", "uid", audit_text(event, "session.id"), "created_time",
                                   (json_int_t)audit_number(event, "session.started_ms")));
@@ -213,7 +212,7 @@ static void put_class(json_t *out, const json_t *event, const struct mapping *ma
         put_access(out, event);
         break;
     case ACCOUNT_CHANGE:
-        json_object_set_new(out, "user", user(subject_of(event)));
+        json_object_set_new(out, "user", user_object(subject_of(event)));
         break;
     case AUTHORIZE_SESSION:
         put_session(out, event);
@@ -236,8 +235,8 @@ static void put_status(json_t *out, const json_t *event)
             json_object_set(out, "status_detail", audit_member(event, details[i]));
 }
 
-static json_t *metadata(const char *cluster, const struct lapse_audit_record *record, const json_t *event,
-                        const struct mapping *mapping)
+static json_t *build_metadata(const char *cluster, const struct lapse_audit_record *record, const json_t *event,
+                              const struct mapping *mapping)
 {
     char uid[200];
     snprintf(uid, sizeof uid, "%s/%llu/%llu", cluster, (unsigned long long)record->epoch,
@@ -257,10 +256,10 @@ json_t *audit_ocsf(const char *cluster, const struct lapse_audit_record *record,
                             mapping.activity, "activity_name", schema_short_name(mapping.type), "type_uid",
                             mapping.class_uid * 100 + mapping.activity, "severity_id", mapping.severity, "status_id",
                             has_failed(event) ? FAILURE : SUCCESS, "time", (json_int_t)audit_moment(event), "metadata",
-                            metadata(cluster, record, event, &mapping));
+                            build_metadata(cluster, record, event, &mapping));
     CHECK(out != NULL);
     if (*actor != '\0')
-        json_object_set_new(out, "actor", json_pack("{s:o}", "user", user(actor)));
+        json_object_set_new(out, "actor", json_pack("{s:o}", "user", user_object(actor)));
     put_status(out, event);
     put_class(out, event, &mapping);
     json_object_set_new(out, "unmapped", json_deep_copy(event));

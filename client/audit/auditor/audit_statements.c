@@ -15,16 +15,16 @@
 
 struct session {
     char id[SESSION_HEX + 1];
-    EVP_MD_CTX *digest; /* NULL after the comparison with the log */
+    EVP_MD_CTX *digest; /* NULL after the comparison with the audit log. */
     uint64_t lines;
 };
 
 struct audit_statements {
-    json_t *index; /* index in `sessions` by id */
+    json_t *index; /* Maps a session's ID to its index in `sessions`. */
     struct session *sessions;
     uint32_t n, capacity;
     struct audit_statements_verdict verdict;
-    char bad[SESSION_HEX + 1]; /* the first that differs */
+    char bad[SESSION_HEX + 1]; /* The first session whose statements differ. */
     uint64_t bad_lines, bad_expected;
 };
 
@@ -46,15 +46,15 @@ void audit_statements_free(struct audit_statements *statements)
     free(statements);
 }
 
-/* ---- The files */
+/* --- The statement files ------------------------------------------------------------------------------------------ */
 
-static struct session *find(const struct audit_statements *statements, const char *id)
+static struct session *find_session(const struct audit_statements *statements, const char *id)
 {
-    const json_t *place = json_object_get(statements->index, id);
-    return place == NULL ? NULL : &statements->sessions[json_integer_value(place)];
+    const json_t *position = json_object_get(statements->index, id);
+    return position == NULL ? NULL : &statements->sessions[json_integer_value(position)];
 }
 
-static struct session *add(struct audit_statements *statements, const char *id)
+static struct session *add_session(struct audit_statements *statements, const char *id)
 {
     ARRAY_GROW(statements->sessions, statements->n, statements->capacity);
     struct session *session = &statements->sessions[statements->n];
@@ -65,14 +65,15 @@ static struct session *add(struct audit_statements *statements, const char *id)
     return session;
 }
 
-/* A line without a session (as one that a full disk has cut) is ignored. */
-static void take_line(struct audit_statements *statements, const char *line, size_t len)
+/* Adds a line to its session's digest. A line without a session, for example one truncated by a full disk, is
+ * ignored. */
+static void add_line(struct audit_statements *statements, const char *line, size_t len)
 {
     json_t *object = json_loadb(line, len, JSON_REJECT_DUPLICATES, NULL);
     const char *id = json_string_value(json_object_get(object, "session"));
     if (id != NULL && strlen(id) == SESSION_HEX) {
-        struct session *session = find(statements, id);
-        session = session != NULL ? session : add(statements, id);
+        struct session *session = find_session(statements, id);
+        session = session != NULL ? session : add_session(statements, id);
         CHECK(EVP_DigestUpdate(session->digest, line, len) == 1);
         session->lines++;
     }
@@ -88,13 +89,13 @@ lapse_result audit_statements_read(struct audit_statements *statements, const ch
     if (input == NULL)
         return lapse_fail(error, LAPSE_NOT_FOUND, "%s can't be read: %s", file, strerror(errno));
     while ((len = getline(&line, &size, input)) > 0)
-        take_line(statements, line, (size_t)len);
+        add_line(statements, line, (size_t)len);
     free(line);
     (void)fclose(input);
     return lapse_ok();
 }
 
-/* ---- The log */
+/* --- The audit log ------------------------------------------------------------------------------------------------ */
 
 struct claim {
     char id[SESSION_HEX + 1], sha256[65];
@@ -128,7 +129,7 @@ void audit_statements_hold(void *arg, const struct lapse_audit_record *record, c
     if (strcmp(audit_text(event, "type"), "EVENT_SESSION_ENDED") != 0 ||
         !read_claim(audit_text(event, "session.record"), &claim) || claim.lines == 0)
         return;
-    struct session *session = find(statements, claim.id);
+    struct session *session = find_session(statements, claim.id);
     if (session == NULL || session->digest == NULL) {
         verdict->elsewhere += session == NULL;
     } else if (is_as_claimed(session, &claim)) {

@@ -1,9 +1,9 @@
-/* Compares the statements logged by `lapse proxy` with the audit log, where the end of each session has the number
- * of its lines and their digest: "session=5f0c... statements=12 sha256=...".
+/* Compares the statements that `lapse proxy` has logged with the audit log. The final record of each session contains
+ * the number of its lines and their digest: "session=5f0c... statements=12 sha256=...".
  *
- *   audit_statements_read (each file, the oldest first) --> audit_statements_hold (each record) --> audit_statements_end
+ *   audit_statements_read (each file, oldest first) --> audit_statements_hold (each record) --> audit_statements_end
  *
- * Not thread-safe. */
+ * The functions are not thread-safe. */
 #ifndef LAPSE_CLIENT_AUDIT_AUDITOR_AUDIT_STATEMENTS_H
 #define LAPSE_CLIENT_AUDIT_AUDITOR_AUDIT_STATEMENTS_H
 
@@ -14,19 +14,19 @@
 struct audit_statements;
 
 struct audit_statements_verdict {
-    uint64_t sessions, lines; /* verified lines */
-    uint64_t open; /* sessions without an end in the log: still open, or the proxy died; their lines are not covered */
-    uint64_t elsewhere; /* sessions whose lines are not in these files */
+    uint64_t sessions, lines; /* The numbers of verified sessions and lines. */
+    uint64_t open;            /* Unverified sessions without a final record: they are still open, or the proxy died. */
+    uint64_t elsewhere;       /* Sessions whose lines are not in these files. */
 };
 
 struct audit_statements *audit_statements_new(void);
-void audit_statements_free(struct audit_statements *statements); /* accepts NULL */
-/* Returns NOT_FOUND when the file can't be read. */
+void audit_statements_free(struct audit_statements *statements); /* Accepts NULL. */
+/* Reads a statement file. Returns NOT_FOUND if it cannot be opened. */
 lapse_result audit_statements_read(struct audit_statements *statements, const char *file,
                                    struct lapse_error *error) LAPSE_MUST_USE;
-/* An audit_record_cb. */
+/* Compares one audit record with the statements. It is an audit_record_cb. */
 void audit_statements_hold(void *statements, const struct lapse_audit_record *record, const json_t *event);
-/* Returns DATA_LOSS for the first session with changed, removed or added lines. */
+/* Fills `verdict`, or returns DATA_LOSS for the first session with changed, removed or added lines. */
 lapse_result audit_statements_end(const struct audit_statements *statements, struct audit_statements_verdict *verdict,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 

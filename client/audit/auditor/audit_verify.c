@@ -1,5 +1,5 @@
-/* The state is the chain's hash, the last few hashes (for heads that come a little behind their record), and the heads
- * whose record is still to come. */
+/* The verifier keeps the chain's current hash, the most recent hashes (for heads that arrive shortly after their
+ * record), and the heads whose record has not arrived yet. */
 #include "client/audit/auditor/audit_verify.h"
 
 #include <inttypes.h>
@@ -28,12 +28,12 @@ struct kept {
     struct chain_head hash;
 };
 
-/* A head whose record is still to come. */
+/* A head whose record has not arrived yet. */
 struct ahead {
     uint64_t epoch, revision, node_id;
     int64_t time_ms;
     struct chain_head hash;
-    bool expected; /* from elsewhere */
+    bool expected; /* It was passed to audit_verify_expect. */
     char from[64];
     char cluster[LIMIT_CLUSTER + 1];
 };
@@ -45,16 +45,16 @@ struct audit_verify {
     struct audit_record_reader reader;
     enum state state;
     struct chain_head chain;
-    uint64_t next, to;       /* the next revision, and the header's last one */
-    uint64_t records, heads; /* since the header */
-    uint64_t told;           /* the last revision passed to `on_record`; may be ahead of `next` when exports overlap */
-    struct chain_head told_hash; /* its hash, the same in all exports */
-    const char *cluster;         /* expected for all exports; NULL: taken from the first header */
-    uint64_t epoch;              /* the latest allowed epoch, from the newest header */
-    uint64_t record_epoch;       /* of the last record; 0: none yet */
+    uint64_t next, to;       /* The next revision, and the last revision according to the header. */
+    uint64_t records, heads; /* Counts since the header. */
+    uint64_t told;           /* The last revision passed to `on_record`. It may exceed `next` when exports overlap. */
+    struct chain_head told_hash; /* Its hash, which must be the same in all exports. */
+    const char *cluster;         /* The cluster of all exports; if NULL, the first header determines it. */
+    uint64_t epoch;              /* The latest allowed epoch, from the newest header. */
+    uint64_t record_epoch;       /* Epoch of the last record; 0 before the first. */
     struct audit_verdict verdict;
-    uint64_t nodes;                            /* a bit each */
-    struct kept kept[LIMIT_AUDIT_HASHES_KEPT]; /* by revision modulo the array's size; revision 0: unused */
+    uint64_t nodes;                            /* One bit for each node that has signed a head. */
+    struct kept kept[LIMIT_AUDIT_HASHES_KEPT]; /* Indexed by revision modulo its size; revision 0 is unused. */
     struct ahead *ahead;
     size_t n_ahead;
 };
@@ -83,7 +83,7 @@ static bool is_before_header(const struct audit_verify *verify)
     return verify->state == BEGIN || verify->state == NEXT;
 }
 
-/* ---- Heads */
+/* --- Heads -------------------------------------------------------------------------------------------------------- */
 
 static struct ahead ahead_of(const struct lapse_signed_head *head, const char *from)
 {
@@ -110,8 +110,8 @@ static lapse_result ahead_add(struct audit_verify *verify, const struct ahead *a
 }
 
 /* Compares a head with its record. */
-static lapse_result compare(struct audit_verify *verify, const struct ahead *head, const struct kept *record,
-                            struct lapse_error *error)
+static lapse_result compare_head(struct audit_verify *verify, const struct ahead *head, const struct kept *record,
+                                 struct lapse_error *error)
 {
     if (strcmp(head->cluster, verify->verdict.cluster) != 0)
         return lapse_fail(error, LAPSE_DATA_LOSS,
@@ -148,7 +148,7 @@ static lapse_result compare_ahead(struct audit_verify *verify, const struct kept
             i++;
             continue;
         }
-        result = compare(verify, &verify->ahead[i], record, error);
+        result = compare_head(verify, &verify->ahead[i], record, error);
         verify->ahead[i] = verify->ahead[--verify->n_ahead];
     }
     return result;
@@ -180,11 +180,11 @@ lapse_result audit_verify_head(struct audit_verify *verify, const struct lapse_s
     if (head->revision >= verify->next)
         return ahead_add(verify, &ahead, error);
     if (kept->revision != head->revision || head->revision == 0)
-        return lapse_ok(); /* its record is no longer kept, or lies before the first one: the head shows nothing */
-    return compare(verify, &ahead, kept, error);
+        return lapse_ok(); /* Its record is no longer kept or precedes the first record, so the head proves nothing. */
+    return compare_head(verify, &ahead, kept, error);
 }
 
-/* ---- Records */
+/* --- Records ------------------------------------------------------------------------------------------------------ */
 
 static lapse_result check_header(const struct audit_header *header, struct lapse_error *error)
 {
@@ -215,8 +215,8 @@ static lapse_result check_cluster(const struct audit_verify *verify, const struc
                       header->epoch, verify->cluster, verify->epoch);
 }
 
-/* The first header determines the cluster and the beginning for all exports. */
-static void begin_story(struct audit_verify *verify, const struct audit_header *header)
+/* The first header determines the cluster and the first revision for all exports. */
+static void begin_chain(struct audit_verify *verify, const struct audit_header *header)
 {
     verify->cluster = verify->verdict.cluster;
     verify->told = header->from_revision - 1;
@@ -249,8 +249,8 @@ static lapse_result check_joins(const struct audit_verify *verify, const struct 
     return lapse_ok();
 }
 
-/* Exports that meet or overlap must have the same hash there. */
-static lapse_result check_told(const struct audit_verify *verify, uint64_t revision, struct lapse_error *error)
+/* Checks that adjacent or overlapping exports have the same hash at the last delivered revision. */
+static lapse_result check_overlap(const struct audit_verify *verify, uint64_t revision, struct lapse_error *error)
 {
     if (revision != verify->told || chain_head_equal(&verify->chain, &verify->told_hash))
         return lapse_ok();
@@ -269,17 +269,17 @@ lapse_result audit_verify_begin(struct audit_verify *verify, const struct audit_
     if (lapse_is_ok(result) && verify->state == NEXT)
         result = check_joins(verify, header, error);
     else if (lapse_is_ok(result))
-        begin_story(verify, header);
+        begin_chain(verify, header);
     if (!lapse_is_ok(result))
         return result;
     verify->state = RECORDS;
     verify->epoch = header->epoch;
-    verify->record_epoch = 0; /* it may overlap the last export */
+    verify->record_epoch = 0; /* This export may overlap the previous one. */
     verify->next = header->from_revision;
     verify->to = header->to_revision;
     verify->records = verify->heads = 0;
     memcpy(verify->chain.hash, header->previous.data, sizeof verify->chain.hash);
-    return check_told(verify, header->from_revision - 1, error);
+    return check_overlap(verify, header->from_revision - 1, error);
 }
 
 static lapse_result check_order(const struct audit_verify *verify, uint64_t revision, struct lapse_error *error)
@@ -298,8 +298,8 @@ static lapse_result check_order(const struct audit_verify *verify, uint64_t revi
                       verify->next);
 }
 
-/* For an event with unknown fields: all known ones must match the readable form. Unknown names are numbers here, so
- * compares only values of the same type. */
+/* Returns whether all known fields of an event with unknown fields match the readable form. An unknown enum value is a
+ * number in `known` and a string in `readable`, and is accepted. */
 static bool is_within(const json_t *known, const json_t *readable)
 {
     const char *name;
@@ -326,7 +326,7 @@ static struct slice event_of(const struct lapse_audit_record *record)
     return slice_of(record->event.data, record->event.len);
 }
 
-/* The readable form must match the bytes. */
+/* Checks that the readable form matches the encoded event. */
 static lapse_result check_readable(const struct lapse_audit_record *record, const json_t *event, bool newer,
                                    const json_t *readable, struct lapse_error *error)
 {
@@ -336,7 +336,7 @@ static lapse_result check_readable(const struct lapse_audit_record *record, cons
     return lapse_ok();
 }
 
-/* A number from the event's own fields; 0: missing. */
+/* Returns the integer field `number` of the record's event, or 0 if it is missing. */
 static uint64_t event_number(const struct lapse_audit_record *record, uint32_t number)
 {
     struct wire_reader reader = wire_reader(event_of(record));
@@ -347,7 +347,7 @@ static uint64_t event_number(const struct lapse_audit_record *record, uint32_t n
     return 0;
 }
 
-/* A restore begins a later epoch in the same chain. */
+/* Checks the record's epoch. Only a restore starts a later epoch in the same chain. */
 static lapse_result check_epoch(struct audit_verify *verify, const struct lapse_audit_record *record,
                                 struct lapse_error *error)
 {
@@ -388,19 +388,20 @@ static lapse_result check_hash(struct audit_verify *verify, const struct lapse_a
     return lapse_ok();
 }
 
-static lapse_result take_record(struct audit_verify *verify, const struct lapse_audit_record *record,
-                                struct lapse_error *error)
+static lapse_result accept_record(struct audit_verify *verify, const struct lapse_audit_record *record,
+                                  struct lapse_error *error)
 {
     struct kept *kept = &verify->kept[record->revision % LIMIT_AUDIT_HASHES_KEPT];
     *kept = (struct kept){record->revision, record->epoch, verify->chain};
     verify->next++;
     verify->records++;
-    lapse_result result = check_told(verify, record->revision, error);
+    lapse_result result = check_overlap(verify, record->revision, error);
     return lapse_is_ok(result) ? compare_ahead(verify, kept, error) : result;
 }
 
-/* `event`: as JSON, or NULL if not decoded yet. */
-static void pass_on(struct audit_verify *verify, const struct lapse_audit_record *record, json_t *event, bool newer)
+/* Counts a verified record and passes it to `on_record`. `event` is its JSON form, or NULL if it is not decoded yet. */
+static void deliver_record(struct audit_verify *verify, const struct lapse_audit_record *record, json_t *event,
+                           bool newer)
 {
     verify->told = record->revision;
     verify->told_hash = verify->chain;
@@ -409,9 +410,9 @@ static void pass_on(struct audit_verify *verify, const struct lapse_audit_record
     verify->verdict.last_ms = (int64_t)event_number(record, lapse_v1_Event_time_ms_tag);
     if (verify->on_record == NULL)
         return;
-    json_t *made = event != NULL ? json_incref(event) : audit_event_json(event_of(record), NULL, NULL);
-    verify->on_record(verify->arg, record, made);
-    json_decref(made);
+    json_t *decoded = event != NULL ? json_incref(event) : audit_event_json(event_of(record), NULL, NULL);
+    verify->on_record(verify->arg, record, decoded);
+    json_decref(decoded);
 }
 
 static lapse_result check_record(struct audit_verify *verify, const struct lapse_audit_record *record,
@@ -426,17 +427,17 @@ static lapse_result check_record(struct audit_verify *verify, const struct lapse
     return result;
 }
 
-/* The same for a line whose readable form was found to match its bytes. */
-static lapse_result take_exact(struct audit_verify *verify, const struct lapse_audit_record *record,
-                               struct lapse_error *error)
+/* Like audit_verify_record, for a line whose readable form is already known to match its bytes. */
+static lapse_result verify_exact_record(struct audit_verify *verify, const struct lapse_audit_record *record,
+                                        struct lapse_error *error)
 {
     lapse_result result = check_record(verify, record, error);
     if (lapse_is_ok(result))
         result = check_revision(record, error);
     if (lapse_is_ok(result))
-        result = take_record(verify, record, error);
+        result = accept_record(verify, record, error);
     if (lapse_is_ok(result) && record->revision > verify->told)
-        pass_on(verify, record, NULL, false);
+        deliver_record(verify, record, NULL, false);
     return result;
 }
 
@@ -455,14 +456,14 @@ lapse_result audit_verify_record(struct audit_verify *verify, const struct lapse
     if (lapse_is_ok(result))
         result = check_readable(record, event, newer, readable, error);
     if (lapse_is_ok(result))
-        result = take_record(verify, record, error);
+        result = accept_record(verify, record, error);
     if (lapse_is_ok(result) && record->revision > verify->told)
-        pass_on(verify, record, event, newer);
+        deliver_record(verify, record, event, newer);
     json_decref(event);
     return result;
 }
 
-/* ---- Lines, and the end */
+/* --- Lines and completion ----------------------------------------------------------------------------------------- */
 
 lapse_result audit_verify_trailer(struct audit_verify *verify, const struct audit_trailer *trailer,
                                   struct lapse_error *error)
@@ -479,7 +480,8 @@ lapse_result audit_verify_trailer(struct audit_verify *verify, const struct audi
     return lapse_ok();
 }
 
-static lapse_result take_line(struct audit_verify *verify, const struct audit_line *line, struct lapse_error *error)
+static lapse_result verify_parsed_line(struct audit_verify *verify, const struct audit_line *line,
+                                       struct lapse_error *error)
 {
     if (verify->state == END)
         return lapse_fail(error, LAPSE_DATA_LOSS, "something stands behind the trailer, at record %" PRIu64,
@@ -509,13 +511,13 @@ lapse_result audit_verify_line(void *arg, const char *text, size_t len, struct l
     struct audit_line line;
     struct lapse_error why;
     if (verify->state == RECORDS && audit_record_read(&verify->reader, slice_of(text, len), &record))
-        return take_exact(verify, &record, error);
+        return verify_exact_record(verify, &record, error);
     lapse_result result = audit_line_parse(text, len, &line, &why);
     if (!lapse_is_ok(result) && is_before_header(verify))
         return lapse_fail(error, LAPSE_DATA_LOSS, "the header: %s", why.message);
     if (!lapse_is_ok(result))
         return lapse_fail(error, LAPSE_DATA_LOSS, "record %" PRIu64 ": %s", verify->next, why.message);
-    result = take_line(verify, &line, error);
+    result = verify_parsed_line(verify, &line, error);
     audit_line_release(&line);
     return result;
 }

@@ -1,19 +1,20 @@
-/* Verifies a stream of records in bounded memory: hashes, order, completeness, signed heads. Needs no cluster.
+/* Verifies the hashes, order, completeness and signed heads of a stream of records. It uses bounded memory and needs no
+ * cluster.
  *
  *            header            record                       trailer
  *   BEGIN ------------> RECORDS ---, <--' head (any number) ----------> END --> verdict
  *                          ^ '-----'                                     |
  *                          '----- header <--- NEXT <--- another export --'
  *
- * Several exports form one chain when each begins at or before the end of the last one. Where they overlap they must
- * be equal; each record is passed on once.
+ * Several exports form one chain if each continues or overlaps the previous one. Overlapping records must be equal, and
+ * each record is delivered once.
  *
- * Guarantee: up to the newest head with a valid signature no record was changed, removed, moved or added. Records
- * behind it, or an export without heads, could have been written by the file's author: the verdict says so. The hash
- * before the first record is trusted, unless that is revision 1. Heads from elsewhere (`audit_verify_expect`) reveal
- * a missing end and a changed history, as after a restored backup.
+ * The guarantee is that no record up to the newest validly signed head was changed, removed, moved or added. Later
+ * records, and exports without heads, could have been forged by the file's author, which the verdict reports. The hash
+ * before the first record is trusted, unless that record is revision 1. Externally stored heads (audit_verify_expect)
+ * reveal a truncated or changed history, for example after a restore.
  *
- * Not thread-safe. */
+ * The functions are not thread-safe. */
 #ifndef LAPSE_CLIENT_AUDIT_AUDITOR_AUDIT_VERIFY_H
 #define LAPSE_CLIENT_AUDIT_AUDITOR_AUDIT_VERIFY_H
 
@@ -22,42 +23,45 @@
 
 struct audit_verify;
 
-/* The result for valid records. */
+/* The result of a successful verification. */
 struct audit_verdict {
-    uint64_t records, heads; /* in all exports, each record counted once */
-    uint64_t first, last;    /* revisions; last = first - 1 without records */
-    int64_t last_ms;         /* time of the last record */
-    uint64_t signed_to;      /* the newest record covered by a valid head; 0: none */
-    uint64_t signed_by;      /* that head's node */
+    uint64_t records, heads; /* Totals of all exports; each record is counted once. */
+    uint64_t first, last;    /* Revisions; `last` is `first` - 1 if there are no records. */
+    int64_t last_ms;         /* Time of the last record. */
+    uint64_t signed_to;      /* The newest revision that a valid head covers; 0 if there is none. */
+    uint64_t signed_by;      /* The node that signed that head. */
     int64_t signed_ms;
-    uint32_t nodes;           /* nodes that signed a head; ids above 63 are not counted */
-    uint32_t expected_met;    /* matching heads from elsewhere */
-    uint32_t expected_before; /* heads from elsewhere that are older than the first record */
-    uint64_t newer;           /* records with unknown fields: their bytes are verified, their JSON is not */
+    uint32_t nodes;           /* Number of nodes that signed a head; IDs above 63 are not counted. */
+    uint32_t expected_met;    /* Number of external heads that match their record. */
+    uint32_t expected_before; /* Number of external heads that are older than the first record. */
+    uint64_t newer; /* Number of records with unknown fields. Their bytes are verified, but not all their JSON. */
     char cluster[129];
 };
 
-/* Called for each record that is valid so far, with its event as JSON, borrowed. May be NULL. */
+/* Receives each record that is valid so far, and its event as borrowed JSON. */
 typedef void (*audit_record_cb)(void *arg, const struct lapse_audit_record *record, const json_t *event);
 
-/* Borrows `keys` until audit_verify_free; NULL: ignores signed heads. */
+/* Creates a verifier, which borrows `keys` until audit_verify_free. If `keys` is NULL, signed heads are ignored.
+ * `on_record` may be NULL. */
 struct audit_verify *audit_verify_new(const struct audit_keys *keys, audit_record_cb on_record, void *arg);
 /* Accepts NULL. */
 void audit_verify_free(struct audit_verify *verify);
 
-/* Adds a head from elsewhere, whose record must be found. Call before the first line. `from`: its name in messages.
- * DATA_LOSS: invalid signature; RESOURCE_EXHAUSTED: more than LIMIT_AUDIT_HEADS. */
+/* Adds an external head, whose record must be found. Call it before the first line. `from` names its source in
+ * messages. Returns DATA_LOSS for an invalid signature, and RESOURCE_EXHAUSTED for more than LIMIT_AUDIT_HEADS
+ * heads. */
 lapse_result audit_verify_expect(struct audit_verify *verify, const struct lapse_signed_head *head, const char *from,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Refuses exports of other clusters or later epochs. Call before the first line; borrows the name. */
+/* Makes the verifier reject exports of other clusters or later epochs. Call it before the first line. `cluster` is
+ * borrowed. */
 void audit_verify_expect_cluster(struct audit_verify *verify, const char *cluster, uint64_t epoch);
 
-/* Takes the next line of an export. DATA_LOSS names the invalid revision and the reason; call only audit_verify_free
- * afterwards. An audit_file_cb. */
+/* Verifies the next line of an export; it is an audit_file_cb. Returns DATA_LOSS with the invalid revision and the
+ * reason. After an error, call only audit_verify_free. */
 lapse_result audit_verify_line(void *verify, const char *text, size_t len, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* The same for records from a node. `readable` may be NULL. */
+/* These four functions verify data that comes from a node instead of a file. `readable` may be NULL. */
 lapse_result audit_verify_begin(struct audit_verify *verify, const struct audit_header *header,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result audit_verify_record(struct audit_verify *verify, const struct lapse_audit_record *record,
@@ -67,14 +71,14 @@ lapse_result audit_verify_head(struct audit_verify *verify, const struct lapse_s
 lapse_result audit_verify_trailer(struct audit_verify *verify, const struct audit_trailer *trailer,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Call after each export when another one may follow. DATA_LOSS: the export was cut off, since its trailer is
- * missing. */
+/* Completes an export when another one may follow. Returns DATA_LOSS if its trailer is missing, which means that it was
+ * truncated. */
 lapse_result audit_verify_next(struct audit_verify *verify, struct lapse_error *error) LAPSE_MUST_USE;
-/* The next revision, after the first export. `hash`: the hash of the record before it. */
+/* Returns the next expected revision, and writes the hash of the record before it. Call it after the first export. */
 uint64_t audit_verify_place(const struct audit_verify *verify, uint8_t hash[LAPSE_AUDIT_HASH_BYTES]);
 
-/* Call after the last line. DATA_LOSS: the end is missing (no trailer, or a head from elsewhere is newer than the last
- * record). */
+/* Completes the verification and fills `verdict`. Returns DATA_LOSS if the trailer is missing, or if a head is newer
+ * than the last record. */
 lapse_result audit_verify_end(struct audit_verify *verify, struct audit_verdict *verdict,
                               struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -13,12 +13,12 @@
 #include "client/lib/text/audit_line.h"
 #include "client/lib/text/audit_record.h"
 
-/* An OCSF event contains the record, and more. */
+/* An OCSF event is larger than the record that it contains. */
 #define LINE_MAX_BYTES (2 * LIMIT_AUDIT_LINE)
 
 struct writing {
     const struct audit_export *export;
-    struct buf text; /* of one line */
+    struct buf text; /* The current line. */
     struct audit_trailer trailer;
     uint64_t signed_to;
 };
@@ -34,7 +34,7 @@ static void end_line(struct writing *writing)
     writing->export->write(writing->export->arg, buf_slice(&writing->text));
 }
 
-/* Takes over `line`. */
+/* Writes `line`, and takes ownership of it. */
 static void write_line(struct writing *writing, json_t *line)
 {
     buf_clear(&writing->text);
@@ -54,7 +54,7 @@ static void write_record(void *arg, const struct lapse_audit_record *record)
         struct lapse_error error;
         json_t *event = audit_event_json(slice_of(record->event.data, record->event.len), NULL, &error);
         if (event == NULL)
-            event = json_pack("{s:s}", "malformed", error.message); /* the verifier names it */
+            event = json_pack("{s:s}", "malformed", error.message); /* The verifier will report this record. */
         if (writing->export->ocsf) {
             write_line(writing, audit_ocsf(writing->export->newest->head.cluster, record, event));
             json_decref(event);

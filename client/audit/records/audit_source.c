@@ -6,11 +6,11 @@
 #include "client/audit/records/record_source.h"
 #include "client/lib/api.h"
 
-/* ---- From the cluster */
+/* --- Reading from the cluster ------------------------------------------------------------------------------------- */
 
 struct following {
     struct audit_verify *verify;
-    struct lapse_error error; /* the first error; LAPSE_OK: none */
+    struct lapse_error error; /* The first error; LAPSE_OK if there is none. */
 };
 
 static void on_live_record(void *arg, const struct lapse_audit_record *record)
@@ -33,8 +33,8 @@ lapse_result audit_source_behind(const struct audit_verify *verify, const struct
                       next - 1, newest->revision);
 }
 
-/* Where to begin reading from the cluster: behind the files, with the hash of their last record, or at the requested
- * record. */
+/* Sets `*from` to the first revision to read from the cluster, and starts its verification. It is the revision after
+ * the files, or else the requested or oldest one. */
 static lapse_result begin_live(const struct audit_source *source, struct audit_verify *verify,
                                const struct lapse_signed_head *newest, uint64_t *from, struct lapse_error *error)
 {
@@ -78,9 +78,9 @@ static lapse_result read_live(const struct audit_source *source, struct audit_ve
     return lapse_is_ok(result) ? audit_verify_trailer(verify, &trailer, error) : result;
 }
 
-/* ---- All together */
+/* --- All sources -------------------------------------------------------------------------------------------------- */
 
-static void describe(const struct audit_source *source, struct audit_proof *proof)
+static void describe_proof(const struct audit_source *source, struct audit_proof *proof)
 {
     const struct audit_verdict *v = &proof->verdict;
     char clock[AUDIT_CLOCK_SIZE];
@@ -102,7 +102,8 @@ static void describe(const struct audit_source *source, struct audit_proof *proo
                  source->keys != NULL ? "" : ", with a key that the cluster itself supplied");
 }
 
-/* Reads only one directory in part: the next source must continue it. */
+/* Reads all sources. Files are skipped only if there is a single path, because the next path would have to continue
+ * it. */
 static lapse_result read_all(const struct audit_source *source, struct audit_verify *verify,
                              const struct lapse_signed_head *newest, struct lapse_error *error)
 {
@@ -134,7 +135,7 @@ lapse_result audit_source_read(const struct audit_source *source, audit_record_c
     if (lapse_is_ok(result))
         result = audit_verify_end(verify, &shown.verdict, error);
     if (lapse_is_ok(result)) {
-        describe(source, &shown);
+        describe_proof(source, &shown);
         *proof = shown;
     }
     audit_verify_free(verify);

@@ -1,5 +1,5 @@
-/* Reads and verifies all records as one chain: from archives, exports, the cluster, or archives followed by the
- * cluster. */
+/* Reads all records and verifies them as one chain. The source is archives, exports, the cluster, or files followed by
+ * the cluster. */
 #ifndef LAPSE_CLIENT_AUDIT_RECORDS_AUDIT_SOURCE_H
 #define LAPSE_CLIENT_AUDIT_RECORDS_AUDIT_SOURCE_H
 
@@ -7,24 +7,24 @@
 #include "client/rpc.h"
 
 struct audit_source {
-    char **files; /* archives and exports, the oldest first */
+    char **files; /* Archives and exports, oldest first. */
     size_t n_files;
-    struct lapse_client *client; /* reads newer records from here; NULL: only files */
-    uint32_t timeout_ms;         /* of each call */
-    uint64_t from;               /* first record, without files; 0: all */
-    /* Allows to skip archive files outside of this time. NULL: read all. */
+    struct lapse_client *client; /* The source of newer records; NULL to read only files. */
+    uint32_t timeout_ms;         /* Timeout of each call. */
+    uint64_t from;               /* The first revision if there are no files; 0 for all records. */
+    /* Archive files outside this period may be skipped. If it is NULL, all files are read. */
     const struct audit_span *span;
-    struct audit_keys *keys; /* verify signatures; NULL: with the keys that the cluster reports */
+    struct audit_keys *keys; /* The keys for signatures; if NULL, those that the cluster reports. */
 };
 
 /* The result of the verification. */
 struct audit_proof {
     struct audit_verdict verdict;
-    bool with_keys; /* signatures were checked with keys */
-    char text[400]; /* as text */
+    bool with_keys; /* Signatures were verified. */
+    char text[400]; /* A description of the result. */
 };
 
-/* Passes each record to `on_record` once, in order. DATA_LOSS: a record is not valid. */
+/* Passes each record to `on_record` once, in order. Returns DATA_LOSS if a record is invalid. */
 lapse_result audit_source_read(const struct audit_source *source, audit_record_cb on_record, void *arg,
                                struct audit_proof *proof, struct lapse_error *error) LAPSE_MUST_USE;
 

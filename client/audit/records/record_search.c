@@ -8,9 +8,9 @@
 #include "client/audit/auditor/audit_match.h"
 #include "client/rpc.h"
 
-/* The ACTIVATED of a grant that may be active when the period begins. */
+/* The ACTIVATED record of a grant that may be active at the start of the period. */
 struct held {
-    struct lapse_audit_record record; /* revision 0: it has ended */
+    struct lapse_audit_record record; /* Its revision is 0 if the grant has ended. */
     int64_t deadline_ms;
 };
 
@@ -20,12 +20,12 @@ struct search {
     size_t left;
     void (*on_record)(void *arg, const struct lapse_audit_record *record);
     void *arg;
-    struct held *held; /* sorted by revision */
+    struct held *held; /* Sorted by revision. */
     size_t n_held, capacity;
-    json_t *places; /* of the grants in `held` */
+    json_t *places; /* Maps a grant's ID to its index in `held`. */
 };
 
-static void tell(struct search *search, const struct lapse_audit_record *record)
+static void emit_record(struct search *search, const struct lapse_audit_record *record)
 {
     if (search->left == 0)
         return;
@@ -33,29 +33,29 @@ static void tell(struct search *search, const struct lapse_audit_record *record)
     search->on_record(search->arg, record);
 }
 
-static void drop(struct search *search, const char *grant)
+static void drop_grant(struct search *search, const char *grant)
 {
-    const json_t *place = json_object_get(search->places, grant);
-    if (place == NULL)
+    const json_t *position = json_object_get(search->places, grant);
+    if (position == NULL)
         return;
-    codec_release(&schema_audit_record, &search->held[json_integer_value(place)].record);
+    codec_release(&schema_audit_record, &search->held[json_integer_value(position)].record);
     json_object_del(search->places, grant);
 }
 
-/* Passes on the grants that are active when the period begins. */
-static void tell_held(struct search *search)
+/* Emits the records of the grants that are active at the start of the period. */
+static void emit_active_grants(struct search *search)
 {
     for (size_t i = 0; i < search->n_held; i++) {
         struct held *held = &search->held[i];
         if (held->record.revision != 0 && held->deadline_ms > search->filter->from_ms)
-            tell(search, &held->record);
+            emit_record(search, &held->record);
         codec_release(&schema_audit_record, &held->record);
     }
     search->n_held = 0;
     json_object_clear(search->places);
 }
 
-static void take_earlier(struct search *search, const struct lapse_audit_record *record, const json_t *event)
+static void track_earlier_record(struct search *search, const struct lapse_audit_record *record, const json_t *event)
 {
     if (!search->in_force)
         return;
@@ -66,21 +66,21 @@ static void take_earlier(struct search *search, const struct lapse_audit_record 
         codec_copy(&schema_audit_record, record, &held->record);
         held->deadline_ms = audit_number(event, "grant.deadline_ms");
     } else if (audit_number(event, "grant.ended_ms") != 0)
-        drop(search, audit_text(event, "grant.id"));
+        drop_grant(search, audit_text(event, "grant.id"));
 }
 
-static void take(void *arg, const struct lapse_audit_record *record, const json_t *event)
+static void match_record(void *arg, const struct lapse_audit_record *record, const json_t *event)
 {
     struct search *search = arg;
     const struct lapse_audit_filter *filter = search->filter;
     int64_t time_ms = audit_number(event, "time_ms");
     if (time_ms < filter->from_ms) {
-        take_earlier(search, record, event);
+        track_earlier_record(search, record, event);
         return;
     }
-    tell_held(search);
+    emit_active_grants(search);
     if ((filter->to_ms == 0 || time_ms < filter->to_ms) && audit_match(filter, event))
-        tell(search, record);
+        emit_record(search, record);
 }
 
 lapse_result record_search(const struct audit_source *source, const struct lapse_audit_filter *filter, bool in_force,
@@ -94,9 +94,9 @@ lapse_result record_search(const struct audit_source *source, const struct lapse
                             .arg = arg,
                             .places = json_object()};
     struct audit_proof proof;
-    lapse_result result = audit_source_read(source, take, &search, &proof, error);
+    lapse_result result = audit_source_read(source, match_record, &search, &proof, error);
     if (lapse_is_ok(result))
-        tell_held(&search);
+        emit_active_grants(&search);
     for (size_t i = 0; i < search.n_held; i++)
         codec_release(&schema_audit_record, &search.held[i].record);
     free(search.held);

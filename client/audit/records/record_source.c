@@ -9,11 +9,11 @@
 #include "client/audit/auditor/audit_event.h"
 #include "client/lib/api.h"
 
-/* Records for one call, so that little is repeated after a change of node: sent ones, and scanned ones. */
-#define SENT 10000u
-#define LOOKED_THROUGH 200000u
+/* The number of revisions per call, without and with a type filter. They limit the work that a failover repeats. */
+#define REVISIONS_PER_CALL 10000u
+#define FILTERED_REVISIONS_PER_CALL 200000u
 
-static void pass_over(void *arg, const struct lapse_audit_record *record)
+static void ignore_record(void *arg, const struct lapse_audit_record *record)
 {
     (void)arg, (void)record;
 }
@@ -21,12 +21,12 @@ static void pass_over(void *arg, const struct lapse_audit_record *record)
 lapse_result record_source_check(struct lapse_client *client, uint32_t timeout_ms, uint64_t revision,
                                  struct lapse_error *error)
 {
-    static const struct lapse_audit_callbacks callbacks = {pass_over, NULL};
+    static const struct lapse_audit_callbacks callbacks = {ignore_record, NULL};
     const struct lapse_audit_tail_args args = {.from_revision = revision, .to_revision = revision};
     return lapse_audit_tail(client, &args, timeout_ms, &callbacks, NULL, error);
 }
 
-/* Reads three records, because the initialization and the starter policy have no time. */
+/* Reads three records, because those of the initialization and the starter policy have no time. */
 lapse_result record_source_first(struct lapse_client *client, uint32_t timeout_ms, struct record_range *range,
                                  struct lapse_error *error)
 {
@@ -73,7 +73,8 @@ lapse_result record_source_read(struct lapse_client *client, uint32_t timeout_ms
                                 const struct lapse_audit_tail_args *wanted,
                                 const struct lapse_audit_callbacks *callbacks, void *arg, struct lapse_error *error)
 {
-    const uint64_t last = wanted->to_revision, slice = wanted->filter.n_types == 0 ? SENT : LOOKED_THROUGH;
+    const uint64_t last = wanted->to_revision,
+                   slice = wanted->filter.n_types == 0 ? REVISIONS_PER_CALL : FILTERED_REVISIONS_PER_CALL;
     lapse_result result = lapse_ok();
     for (uint64_t next = wanted->from_revision; lapse_is_ok(result) && next <= last; next += slice) {
         const struct lapse_audit_tail_args args = {wanted->filter, next, last - next < slice ? last : next + slice - 1};
@@ -84,10 +85,10 @@ lapse_result record_source_read(struct lapse_client *client, uint32_t timeout_ms
 
 struct previous {
     uint8_t *hash;
-    uint64_t revision; /* revision of the hash; 0: not found yet */
+    uint64_t revision; /* Revision of the hash; 0 until it is found. */
 };
 
-static void take_hash(struct previous *previous, uint64_t revision, struct lapse_bytes hash)
+static void store_hash(struct previous *previous, uint64_t revision, struct lapse_bytes hash)
 {
     if (hash.len != LAPSE_AUDIT_HASH_BYTES)
         return;
@@ -97,15 +98,15 @@ static void take_hash(struct previous *previous, uint64_t revision, struct lapse
 
 static void on_previous(void *arg, const struct lapse_audit_record *record)
 {
-    take_hash(arg, record->revision, record->hash);
+    store_hash(arg, record->revision, record->hash);
 }
 
 static void on_previous_head(void *arg, const struct lapse_signed_head *head)
 {
-    take_hash(arg, head->revision, head->hash);
+    store_hash(arg, head->revision, head->hash);
 }
 
-/* The head at the answer's end has the hash, too, also when the record is no longer kept. */
+/* The head at the end of the response has the hash too, even if the node no longer keeps the record. */
 lapse_result record_source_previous(struct lapse_client *client, uint32_t timeout_ms, uint64_t from,
                                     uint8_t hash[LAPSE_AUDIT_HASH_BYTES], struct lapse_error *error)
 {

@@ -1,12 +1,13 @@
-/* The findings of `lapse review`.
+/* Computes the findings of `lapse review`.
  *
- *   eligibility   dormant, ends soon, broad          each by itself
- *   roles         wide                               each by itself
- *   grants        broad, long, without a ticket,     by (subject, resource), in the order of their beginnings:
+ *   eligibility   dormant, expires soon, broad       checked individually
+ *   roles         wide                               checked individually
+ *   grants        broad, long, without a ticket,     grouped by (subject, resource), and sorted by start time:
  *                 renewed, standing                  |==|  |===|====|     |==|
- *                                                    a run: each begins before gap_ms after all before it have ended
- *                                                    the share: what their union covers of the period
- *                 a probe's                          short ones of a prober, in place of all but standing access */
+ *                                                    a run: each grant starts within gap_ms after the earlier ones end
+ *                                                    the share: the part of the period that their union covers
+ *                 probe                              a prober's short grants; replaces all findings but standing access
+ */
 #include "client/audit/records/review_analysis.h"
 
 #include <inttypes.h>
@@ -35,8 +36,8 @@ const char *review_kind_name(enum review_kind kind)
     return names[kind];
 }
 
-static void add(struct analysis *a, struct review_finding about, const char *format, ...) LAPSE_PRINTF(3, 4);
-static void add(struct analysis *a, struct review_finding about, const char *format, ...)
+static void add_finding(struct analysis *a, struct review_finding about, const char *format, ...) LAPSE_PRINTF(3, 4);
+static void add_finding(struct analysis *a, struct review_finding about, const char *format, ...)
 {
     struct review *review = a->review;
     char detail[512];
@@ -64,13 +65,13 @@ void review_free(struct review *review)
     *review = (struct review){0};
 }
 
-static const char *duration(int64_t ms, char out[32])
+static const char *format_span(int64_t ms, char out[32])
 {
     duration_format(ms, out, 32);
     return out;
 }
 
-/* --- patterns ----------------------------------------------------------------------------------------------------- */
+/* --- Patterns ----------------------------------------------------------------------------------------------------- */
 
 bool review_member_is_wide(const char *member)
 {
@@ -79,7 +80,7 @@ bool review_member_is_wide(const char *member)
     if (len == 0 || member[len - 1] != '*')
         return false;
     size_t skip = strncmp(member, scheme, strlen(scheme)) == 0 ? strlen(scheme) : 0;
-    /* Skip the domain or the kind: names begin behind it; in a SPIFFE ID behind the path's first part. */
+    /* Skip the kind or the domain. The name follows it, or in a SPIFFE ID the first segment of the path. */
     const char *rest = strpbrk(member + skip, skip > 0 ? "/" : ":");
     if (rest == NULL)
         return true;
@@ -88,9 +89,9 @@ bool review_member_is_wide(const char *member)
     return rest == NULL || rest[1] == '*';
 }
 
-/* --- eligibility -------------------------------------------------------------------------------------------------- */
+/* --- Eligibility -------------------------------------------------------------------------------------------------- */
 
-static void look_at_use(struct analysis *a, const struct lapse_eligibility *e, struct review_finding about)
+static void check_dormancy(struct analysis *a, const struct lapse_eligibility *e, struct review_finding about)
 {
     char text[32];
     int64_t now_ms = a->facts->now_ms, since_ms = e->used_ms > 0 ? e->used_ms : e->put_ms;
@@ -99,35 +100,37 @@ static void look_at_use(struct analysis *a, const struct lapse_eligibility *e, s
     if (about.number < a->limits->dormant_ms)
         return;
     if (e->uses == 0)
-        add(a, about, "never used since it was put %s ago", duration(about.number, text));
+        add_finding(a, about, "never used since it was put %s ago", format_span(about.number, text));
     else
-        add(a, about, "not used for %s; %" PRIu64 " uses before", duration(about.number, text), e->uses);
+        add_finding(a, about, "not used for %s; %" PRIu64 " uses before", format_span(about.number, text), e->uses);
 }
 
-static void look_at_end(struct analysis *a, const struct lapse_eligibility *e, struct review_finding about)
+static void check_expiry(struct analysis *a, const struct lapse_eligibility *e, struct review_finding about)
 {
     char text[32];
     about.kind = REVIEW_ENDS_SOON;
     about.number = e->expires_ms - a->facts->now_ms;
     if (about.number <= a->limits->expires_ms)
-        add(a, about, "ends in %s; certify it if it is needed", duration(about.number > 0 ? about.number : 1, text));
+        add_finding(a, about, "ends in %s; certify it if it is needed",
+                    format_span(about.number > 0 ? about.number : 1, text));
 }
 
-static void look_at_breadth(struct analysis *a, const struct lapse_eligibility *e, struct review_finding about)
+static void check_breadth(struct analysis *a, const struct lapse_eligibility *e, struct review_finding about)
 {
     about.kind = REVIEW_BROAD;
     if (review_member_is_wide(e->member))
-        add(a, about, "for everybody whose name begins so");
+        add_finding(a, about, "for everybody whose name begins so");
     for (size_t i = 0; i < e->n_resources; i++)
         if (audit_resource_is_wide(e->resources[i])) {
             about.what = e->resources[i];
-            add(a, about, "may be requested whole, %s", e->n_actions == 0 ? "for any action" : "for some actions");
+            add_finding(a, about, "may be requested whole, %s",
+                        e->n_actions == 0 ? "for any action" : "for some actions");
         }
 }
 
-/* --- roles -------------------------------------------------------------------------------------------------------- */
+/* --- Roles -------------------------------------------------------------------------------------------------------- */
 
-static bool has_power(const struct lapse_role_binding *binding)
+static bool has_privileged_role(const struct lapse_role_binding *binding)
 {
     for (size_t i = 0; i < binding->n_roles; i++)
         if (strcmp(binding->roles[i], "requester") != 0)
@@ -135,21 +138,21 @@ static bool has_power(const struct lapse_role_binding *binding)
     return false;
 }
 
-/* Reports prefixes for everybody of a kind, and prefixes with more than the role requester. */
-static void look_at_role(struct analysis *a, const struct lapse_role_binding *binding)
+/* Reports a binding for all principals of a kind, and a binding for a prefix with any role other than requester. */
+static void check_role(struct analysis *a, const struct lapse_role_binding *binding)
 {
     char roles[128] = "";
     size_t len = strlen(binding->member), at = 0;
     bool wide = review_member_is_wide(binding->member), prefix = len > 0 && binding->member[len - 1] == '*';
-    if (!wide && !(prefix && has_power(binding)))
+    if (!wide && !(prefix && has_privileged_role(binding)))
         return;
     for (size_t i = 0; i < binding->n_roles && at < sizeof roles; i++)
         at += (size_t)snprintf(roles + at, sizeof roles - at, "%s%s", i == 0 ? "" : ",", binding->roles[i]);
-    add(a, (struct review_finding){.kind = REVIEW_WIDE_ROLE, .who = binding->member, .what = roles},
-        wide ? "for everybody whose name begins so" : "whoever gets a certificate with such a name has this");
+    add_finding(a, (struct review_finding){.kind = REVIEW_WIDE_ROLE, .who = binding->member, .what = roles},
+                wide ? "for everybody whose name begins so" : "whoever gets a certificate with such a name has this");
 }
 
-/* --- grants ------------------------------------------------------------------------------------------------------- */
+/* --- Grants ------------------------------------------------------------------------------------------------------- */
 
 static int compare_spans(const void *x, const void *y)
 {
@@ -174,13 +177,13 @@ static struct review_finding about_group(enum review_kind kind, struct group gro
         .kind = kind, .who = group.spans->subject, .what = group.spans->resource, .number = number};
 }
 
-static void look_at_broad(struct analysis *a, struct group group)
+static void check_broad_grants(struct analysis *a, struct group group)
 {
     if (audit_resource_is_wide(group.spans->resource))
-        add(a, about_group(REVIEW_BROAD, group, (int64_t)group.n), "granted whole, %zu times", group.n);
+        add_finding(a, about_group(REVIEW_BROAD, group, (int64_t)group.n), "granted whole, %zu times", group.n);
 }
 
-static void look_at_long(struct analysis *a, struct group group)
+static void check_long_grants(struct analysis *a, struct group group)
 {
     char longest_text[32], limit_text[32];
     int64_t longest_ms = 0;
@@ -190,28 +193,29 @@ static void look_at_long(struct analysis *a, struct group group)
         longest_ms = group.spans[i].length_ms > longest_ms ? group.spans[i].length_ms : longest_ms;
     }
     if (n > 0)
-        add(a, about_group(REVIEW_LONG, group, longest_ms), "%zu grants for more than %s, the longest for %s", n,
-            duration(a->limits->long_ms, limit_text), duration(longest_ms, longest_text));
+        add_finding(a, about_group(REVIEW_LONG, group, longest_ms), "%zu grants for more than %s, the longest for %s",
+                    n, format_span(a->limits->long_ms, limit_text), format_span(longest_ms, longest_text));
 }
 
-static void look_at_tickets(struct analysis *a, struct group group)
+static void check_tickets(struct analysis *a, struct group group)
 {
     size_t n = 0;
     for (size_t i = 0; i < group.n; i++)
         n += *group.spans[i].ticket == '\0';
     if (n > 0)
-        add(a, about_group(REVIEW_NO_TICKET, group, (int64_t)n), "%zu of %zu grants without a ticket", n, group.n);
+        add_finding(a, about_group(REVIEW_NO_TICKET, group, (int64_t)n), "%zu of %zu grants without a ticket", n,
+                    group.n);
 }
 
 static void end_run(struct analysis *a, struct group run, int64_t until_ms)
 {
     char text[32];
     if (run.n >= a->limits->in_a_row)
-        add(a, about_group(REVIEW_RENEWED, run, (int64_t)run.n), "%zu grants in a row, %s in all", run.n,
-            duration(until_ms - run.spans->begin_ms, text));
+        add_finding(a, about_group(REVIEW_RENEWED, run, (int64_t)run.n), "%zu grants in a row, %s in all", run.n,
+                    format_span(until_ms - run.spans->begin_ms, text));
 }
 
-static void look_at_runs(struct analysis *a, struct group group)
+static void check_runs(struct analysis *a, struct group group)
 {
     struct group run = {group.spans, 1};
     int64_t until_ms = run.spans->end_ms;
@@ -228,11 +232,11 @@ static void look_at_runs(struct analysis *a, struct group group)
     end_run(a, run, until_ms);
 }
 
-static void look_at_share(struct analysis *a, struct group group)
+static void check_share(struct analysis *a, struct group group)
 {
     char covered[32], period[32];
     const int64_t period_ms = a->facts->now_ms - a->facts->from_ms;
-    int64_t ms = 0, until_ms = a->facts->from_ms; /* `ms`: what the grants cover of the period */
+    int64_t ms = 0, until_ms = a->facts->from_ms; /* `ms` is how much of the period the grants cover. */
     for (size_t i = 0; i < group.n; i++) {
         int64_t begin = group.spans[i].begin_ms > until_ms ? group.spans[i].begin_ms : until_ms;
         int64_t end = group.spans[i].end_ms < a->facts->now_ms ? group.spans[i].end_ms : a->facts->now_ms;
@@ -241,8 +245,8 @@ static void look_at_share(struct analysis *a, struct group group)
     }
     int64_t percent = (int64_t)((double)ms * 100 / (double)period_ms);
     if (percent > a->limits->standing_share)
-        add(a, about_group(REVIEW_STANDING, group, percent), "had it %" PRId64 "%% of the time: %s of %s", percent,
-            duration(ms, covered), duration(period_ms, period));
+        add_finding(a, about_group(REVIEW_STANDING, group, percent), "had it %" PRId64 "%% of the time: %s of %s",
+                    percent, format_span(ms, covered), format_span(period_ms, period));
 }
 
 static bool is_prober(const struct analysis *a, const char *subject)
@@ -256,8 +260,8 @@ static bool is_prober(const struct analysis *a, const char *subject)
     return false;
 }
 
-/* One long grant among them, and they are looked at like anybody's. */
-static bool is_probes(const struct analysis *a, struct group group)
+/* Returns whether the group consists of a prober's short grants. With one long grant, it is reviewed like any other. */
+static bool is_probe_group(const struct analysis *a, struct group group)
 {
     for (size_t i = 0; i < group.n; i++)
         if (group.spans[i].length_ms > LIMIT_PROBE_GRANT_MS)
@@ -265,24 +269,24 @@ static bool is_probes(const struct analysis *a, struct group group)
     return is_prober(a, group.spans->subject);
 }
 
-static void look_at_probe(struct analysis *a, struct group group)
+static void report_probe_grants(struct analysis *a, struct group group)
 {
-    add(a, about_group(REVIEW_PROBE, group, (int64_t)group.n),
-        "%zu short grants, as a probe has; `lapse report` compares them with what it has tested", group.n);
+    add_finding(a, about_group(REVIEW_PROBE, group, (int64_t)group.n),
+                "%zu short grants, as a probe has; `lapse report` compares them with what it has tested", group.n);
 }
 
-/* --- all ---------------------------------------------------------------------------------------------------------- */
+/* --- The analysis ------------------------------------------------------------------------------------------------- */
 
-typedef void eligibility_look(struct analysis *a, const struct lapse_eligibility *e, struct review_finding about);
-typedef void group_look(struct analysis *a, struct group group);
+typedef void eligibility_check(struct analysis *a, const struct lapse_eligibility *e, struct review_finding about);
+typedef void group_check(struct analysis *a, struct group group);
 
 void review_analyze(const struct review_input *input, const struct review_limits *limits, struct review *review)
 {
-    static eligibility_look *const looks[REVIEW_KINDS] = {
-        [REVIEW_DORMANT] = look_at_use, [REVIEW_ENDS_SOON] = look_at_end, [REVIEW_BROAD] = look_at_breadth};
-    static group_look *const group_looks[REVIEW_KINDS] = {
-        [REVIEW_BROAD] = look_at_broad,  [REVIEW_LONG] = look_at_long,      [REVIEW_NO_TICKET] = look_at_tickets,
-        [REVIEW_RENEWED] = look_at_runs, [REVIEW_STANDING] = look_at_share, [REVIEW_PROBE] = look_at_probe};
+    static eligibility_check *const checks[REVIEW_KINDS] = {
+        [REVIEW_DORMANT] = check_dormancy, [REVIEW_ENDS_SOON] = check_expiry, [REVIEW_BROAD] = check_breadth};
+    static group_check *const group_checks[REVIEW_KINDS] = {
+        [REVIEW_BROAD] = check_broad_grants, [REVIEW_LONG] = check_long_grants, [REVIEW_NO_TICKET] = check_tickets,
+        [REVIEW_RENEWED] = check_runs,       [REVIEW_STANDING] = check_share,   [REVIEW_PROBE] = report_probe_grants};
     struct analysis a = {input, limits, review};
     struct review_span *spans = mem_calloc(input->n_spans + 1, sizeof *spans);
     CHECK(input->from_ms < input->now_ms);
@@ -291,24 +295,24 @@ void review_analyze(const struct review_input *input, const struct review_limits
         spans[i] = input->spans[i];
     qsort(spans, input->n_spans, sizeof *spans, compare_spans);
     for (int kind = 0; kind < REVIEW_KINDS; kind++) {
-        for (size_t i = 0; looks[kind] != NULL && i < input->n_eligibilities; i++) {
+        for (size_t i = 0; checks[kind] != NULL && i < input->n_eligibilities; i++) {
             const struct lapse_eligibility *e = &input->eligibilities[i];
-            looks[kind](&a, e,
-                        (struct review_finding){
-                            .name = e->name, .who = e->member, .what = e->n_resources == 0 ? "" : e->resources[0]});
+            checks[kind](&a, e,
+                         (struct review_finding){
+                             .name = e->name, .who = e->member, .what = e->n_resources == 0 ? "" : e->resources[0]});
         }
-        for (size_t i = 0, n; group_looks[kind] != NULL && i < input->n_spans; i += n) {
+        for (size_t i = 0, n; group_checks[kind] != NULL && i < input->n_spans; i += n) {
             for (n = 1; i + n < input->n_spans && strcmp(spans[i].subject, spans[i + n].subject) == 0 &&
                         strcmp(spans[i].resource, spans[i + n].resource) == 0;
                  n++)
                 ;
             const struct group group = {spans + i, n};
-            /* Whoever tests whether access ends hasn't got it most of the time. */
-            if (kind == REVIEW_STANDING || is_probes(&a, group) == (kind == REVIEW_PROBE))
-                group_looks[kind](&a, group);
+            /* Always check for standing access, because a real prober does not have access most of the time. */
+            if (kind == REVIEW_STANDING || is_probe_group(&a, group) == (kind == REVIEW_PROBE))
+                group_checks[kind](&a, group);
         }
         for (size_t i = 0; kind == REVIEW_WIDE_ROLE && i < input->n_roles; i++)
-            look_at_role(&a, &input->roles[i]);
+            check_role(&a, &input->roles[i]);
     }
     free(spans);
 }

@@ -13,17 +13,17 @@ struct reading {
     const struct audit_keys *keys;
     audit_record_cb on_record;
     void *arg;
-    uint64_t before; /* revision of `hash`, the record before the next one */
+    uint64_t before; /* The revision of `hash`, which precedes the next record. */
     uint8_t hash[LAPSE_AUDIT_HASH_BYTES];
-    struct audit_verify *verify;  /* for records that wait for their signature; NULL: none */
-    struct audit_trailer trailer; /* of these */
-    uint64_t last;                /* whose signature that is */
-    uint64_t first, n;            /* of all that came */
+    struct audit_verify *verify;  /* Verifies the records that await their signed head; NULL if there are none. */
+    struct audit_trailer trailer; /* The counts for those records. */
+    uint64_t last;                /* The revision of the awaited head. */
+    uint64_t first, n;            /* The first revision, and the number of all records received. */
     struct audit_verdict verdict;
-    struct lapse_error error; /* the first error; LAPSE_OK: none */
+    struct lapse_error error; /* The first error; LAPSE_OK if there is none. */
 };
 
-static lapse_result begin(struct reading *reading, uint64_t revision)
+static lapse_result begin_run(struct reading *reading, uint64_t revision)
 {
     if (reading->verify != NULL || reading->before != revision - 1)
         return lapse_fail(&reading->error, LAPSE_UNIMPLEMENTED, "the node doesn't sign for record %" PRIu64, revision);
@@ -44,14 +44,14 @@ static void on_record(void *arg, const struct lapse_audit_record *record)
 {
     struct reading *reading = arg;
     const bool follows = reading->verify != NULL && record->revision <= reading->last;
-    if (reading->error.code != LAPSE_OK || (!follows && !lapse_is_ok(begin(reading, record->revision))))
+    if (reading->error.code != LAPSE_OK || (!follows && !lapse_is_ok(begin_run(reading, record->revision))))
         return;
     reading->trailer.records++;
     reading->n++;
     (void)audit_verify_record(reading->verify, record, NULL, &reading->error).code;
 }
 
-static lapse_result finish(struct reading *reading, const struct lapse_signed_head *head)
+static lapse_result finish_run(struct reading *reading, const struct lapse_signed_head *head)
 {
     lapse_result result = audit_verify_head(reading->verify, head, &reading->error);
     if (lapse_is_ok(result))
@@ -70,14 +70,14 @@ static void on_head(void *arg, const struct lapse_signed_head *head)
     if (reading->error.code != LAPSE_OK || head->hash.len != sizeof reading->hash)
         return;
     if (reading->verify != NULL && head->revision == reading->last)
-        (void)finish(reading, head).code;
+        (void)finish_run(reading, head).code;
     reading->before = head->revision;
     memcpy(reading->hash, head->hash.data, sizeof reading->hash);
 }
 
 static const struct lapse_audit_callbacks callbacks = {on_record, on_head};
 
-/* Successive records need one signature. */
+/* Reads the requested revisions. A run of consecutive records needs only one signature. */
 static lapse_result read_revisions(const struct signed_records *wanted, struct reading *reading,
                                    struct lapse_error *error)
 {
@@ -99,16 +99,17 @@ static lapse_result read_revisions(const struct signed_records *wanted, struct r
 lapse_result signed_records_read(const struct signed_records *wanted, audit_record_cb on_verified, void *arg,
                                  struct audit_proof *proof, struct lapse_error *error)
 {
-    const struct lapse_evidence_args story = {wanted->grant_id};
+    const struct lapse_evidence_args evidence_args = {wanted->grant_id};
     char clock[AUDIT_CLOCK_SIZE];
     struct audit_keys *own = audit_keys_of_nodes(wanted->newest);
     struct reading reading = {.newest = &wanted->newest->head,
                               .keys = wanted->keys != NULL ? wanted->keys : own,
                               .on_record = on_verified,
                               .arg = arg};
-    lapse_result result = wanted->grant_id == NULL ? read_revisions(wanted, &reading, error)
-                                                   : lapse_audit_evidence(wanted->client, &story, wanted->timeout_ms,
-                                                                          &callbacks, &reading, error);
+    lapse_result result =
+        wanted->grant_id == NULL
+            ? read_revisions(wanted, &reading, error)
+            : lapse_audit_evidence(wanted->client, &evidence_args, wanted->timeout_ms, &callbacks, &reading, error);
     if (lapse_is_ok(result) && reading.error.code == LAPSE_OK && (reading.verify != NULL || reading.n == 0))
         (void)lapse_fail(&reading.error, LAPSE_UNIMPLEMENTED, "the node doesn't sign for single records").code;
     if (lapse_is_ok(result) && reading.error.code != LAPSE_OK)

@@ -1,9 +1,9 @@
-/* Reads single records, each proven by a signed head, without the records between them.
+/* Reads individual records without those between them. A signed head proves each record.
  *
  *   hash of record 41, record 42, signed head of 42        hash of record 977, record 978, signed head of 978
  *
- * The signature covers the record and all before it. That no record in between is missing, only the node says;
- * client/audit/records/audit_source.h verifies the whole chain. */
+ * A signature covers its record and all earlier ones. The client must still trust the node that it has omitted no
+ * relevant record. client/audit/records/audit_source.h verifies the whole chain instead. */
 #ifndef LAPSE_CLIENT_AUDIT_RECORDS_SIGNED_RECORDS_H
 #define LAPSE_CLIENT_AUDIT_RECORDS_SIGNED_RECORDS_H
 
@@ -11,18 +11,19 @@
 
 struct signed_records {
     struct lapse_client *client;
-    uint32_t timeout_ms; /* of each call */
+    uint32_t timeout_ms; /* Timeout of each call. */
     const struct lapse_audit_head *newest;
-    const struct audit_keys *keys; /* NULL: use the keys that the cluster reports */
-    /* For callers who may only read their own grants: all records of this grant. NULL: `revisions`, sorted and
-     * unique. */
+    const struct audit_keys *keys; /* If NULL, the keys that the cluster reports are used. */
+    /* Selects all records of this grant, for callers that may read only their own grants. If it is NULL, `revisions`
+     * selects the records, and must be sorted and unique. */
     const char *grant_id;
     const uint64_t *revisions;
     size_t n;
 };
 
-/* Passes the records to `on_record`. DATA_LOSS: a record differs from the signed one. UNIMPLEMENTED: the node doesn't
- * sign single records, or not the first that it keeps. */
+/* Verifies the records and passes them to `on_record`. Returns DATA_LOSS if a record differs from the signed one.
+ * Returns UNIMPLEMENTED if the node does not sign individual records, or cannot prove the oldest record that it
+ * keeps. */
 lapse_result signed_records_read(const struct signed_records *wanted, audit_record_cb on_record, void *arg,
                                  struct audit_proof *proof, struct lapse_error *error) LAPSE_MUST_USE;
 

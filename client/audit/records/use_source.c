@@ -81,7 +81,7 @@ lapse_result use_source_all(struct lapse_client *client, uint32_t timeout_ms, in
 {
     static const enum lapse_grant_state states[] = {LAPSE_STATE_PENDING, LAPSE_STATE_APPROVED, LAPSE_STATE_ACTIVE};
     static const struct lapse_filter live = {.states = states, .n_states = ARRAY_LEN(states)};
-    /* A grant's end has its use up to then; what is recorded later follows it. */
+    /* A grant's final event contains its uses so far. Later uses follow in USE_RECORDED events. */
     static const enum lapse_event_type types[] = {LAPSE_EVENT_EXPIRED,   LAPSE_EVENT_REVOKED,     LAPSE_EVENT_COMPLETED,
                                                   LAPSE_EVENT_EXHAUSTED, LAPSE_EVENT_DENIED,      LAPSE_EVENT_CANCELLED,
                                                   LAPSE_EVENT_TIMED_OUT, LAPSE_EVENT_USE_RECORDED};
