@@ -1,5 +1,5 @@
-/* Gathers a grant's history: its records, receipts for the barrier of its end (audit_evidence_barrier.c), the policy's
- * version that allowed it, and locks that denied it. */
+/* Collects a grant's history: its records, the receipts for its barrier (audit_evidence_barrier.c), the policy version
+ * that allowed it, and the locks that denied it. */
 #include "client/audit/reports/audit_evidence.h"
 
 #include <inttypes.h>
@@ -18,7 +18,7 @@
 #include "client/lib/text/message_json.h"
 #include "proto/grant/grant.h"
 
-/* A grant may have a billion uses: shows the first ones, and counts the others. */
+/* A grant may have a billion uses, so the timeline shows only the first ones and counts the others. */
 #define USES_SHOWN 50
 #define ENTRIES_MAX 5000
 /* An expiry is recorded within milliseconds, unless the cluster was down. */
@@ -88,7 +88,7 @@ void evidence_judge_use(struct evidence *evidence, struct use_gaps *gaps)
     json_object_set_new(evidence->use, "summary", audit_cut_text(detail));
 }
 
-/* ---- The timeline */
+/* --- The timeline ------------------------------------------------------------------------------------------------- */
 
 json_t *evidence_entry(const struct lapse_audit_record *record, const json_t *event, const char *kind,
                        const char *title, const char *detail)
@@ -99,8 +99,8 @@ json_t *evidence_entry(const struct lapse_audit_record *record, const json_t *ev
                      audit_cut_text(title), "detail", detail, "hash", audit_base64(record->hash));
 }
 
-static void tell(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event,
-                 const char *kind, const char *title, const char *detail)
+static void add_entry(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event,
+                      const char *kind, const char *title, const char *detail)
 {
     if (json_array_size(evidence->timeline) >= ENTRIES_MAX) {
         evidence->untold++;
@@ -109,15 +109,15 @@ static void tell(struct evidence *evidence, const struct lapse_audit_record *rec
     json_array_append_new(evidence->timeline, evidence_entry(record, event, kind, title, detail));
 }
 
-static const char *by_whom(const json_t *event)
+static const char *describe_actor(const json_t *event)
 {
     const char *actor = audit_text(event, "actor");
     return *actor == '\0' ? "the cluster's clock" : actor;
 }
 
-/* ---- Events of the grant itself */
+/* --- Events of the grant itself ----------------------------------------------------------------------------------- */
 
-static void tell_approved(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void add_approval_entry(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     const json_t *approvals = audit_member(event, "grant.approvals");
     size_t n = json_array_size(approvals);
@@ -125,21 +125,21 @@ static void tell_approved(struct evidence *evidence, const struct lapse_audit_re
     if (json_is_true(audit_member(event, "grant.automatic"))) {
         snprintf(title, sizeof title, "Approved by rule %s of policy %s, without an approver",
                  audit_text(event, "grant.rule"), audit_text(event, "grant.policy"));
-        tell(evidence, record, event, "decision", title, "");
+        add_entry(evidence, record, event, "decision", title, "");
         return;
     }
     if (*audit_text(event, "actor") == '\0') {
         snprintf(title, sizeof title, "%s logged in for the first time, and the rules allow it with their groups",
                  audit_text(event, "grant.subject"));
-        tell(evidence, record, event, "decision", title, "");
+        add_entry(evidence, record, event, "decision", title, "");
         return;
     }
     const json_t *last = json_array_get(approvals, n == 0 ? 0 : n - 1);
     snprintf(title, sizeof title, "Approved by %s (approval %zu)", audit_text(last, "approver"), n);
-    tell(evidence, record, event, "decision", title, audit_text(last, "comment"));
+    add_entry(evidence, record, event, "decision", title, audit_text(last, "comment"));
 }
 
-static void tell_used(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void add_use_entry(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     char title[64];
     evidence->uses_last_ms = audit_number(event, "time_ms");
@@ -148,18 +148,18 @@ static void tell_used(struct evidence *evidence, const struct lapse_audit_record
     if (++evidence->uses_told > USES_SHOWN)
         return;
     snprintf(title, sizeof title, "Used (%" PRId64 " in total)", audit_number(event, "grant.uses"));
-    tell(evidence, record, event, "access", title,
-         evidence->uses_told == USES_SHOWN ? "further uses are counted, not shown" : "");
+    add_entry(evidence, record, event, "access", title,
+              evidence->uses_told == USES_SHOWN ? "further uses are counted, not shown" : "");
 }
 
-/* The timeline has the first use at each point; the others are added up. */
-static void take_use(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+/* Adds uses to the sum. Only the first use at each point gets a timeline entry. */
+static void handle_use(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     char title[LIMIT_POINT_ID + 32], clock[AUDIT_CLOCK_SIZE];
     if (!use_sum_add(evidence->use, event))
         return;
     snprintf(title, sizeof title, "First used at %s", audit_text(event, "use.point"));
-    tell(evidence, record, event, "access", title, audit_clock(audit_number(event, "use.first_ms"), clock));
+    add_entry(evidence, record, event, "access", title, audit_clock(audit_number(event, "use.first_ms"), clock));
 }
 
 static bool scope_has(const json_t *scope, const char *resource)
@@ -172,7 +172,8 @@ static bool scope_has(const json_t *scope, const char *resource)
     return false;
 }
 
-/* For each point that ends while the grant lives, or is there when it ends. Accepts NULL. */
+/* Remembers the first point in scope that could be bypassed. It runs for each point that terminates while the grant is
+ * active, or is registered when the grant ends. Accepts NULL. */
 static void note_advisory(struct evidence *evidence, json_t *point)
 {
     if (evidence->advisory == NULL && evidence->activated && *audit_text(point, "advisory") != '\0' &&
@@ -180,7 +181,8 @@ static void note_advisory(struct evidence *evidence, json_t *point)
         evidence->advisory = json_incref(point);
 }
 
-/* Writes "at 2026-01-31T18:00:00.000Z, recorded 12 min later" for an expiry while the cluster was down, else "". */
+/* Writes "at 2026-01-31T18:00:00.000Z, recorded 12 min later" for an expiry while the cluster was down, and otherwise
+ * "". */
 static const char *late_record(const json_t *event, char out[2 * AUDIT_CLOCK_SIZE + 32])
 {
     char clock[AUDIT_CLOCK_SIZE], later[AUDIT_CLOCK_SIZE];
@@ -192,7 +194,7 @@ static const char *late_record(const json_t *event, char out[2 * AUDIT_CLOCK_SIZ
     return out;
 }
 
-static void tell_end(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void add_end_entry(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     static const struct {
         const char *type, *words;
@@ -209,15 +211,15 @@ static void tell_end(struct evidence *evidence, const struct lapse_audit_record 
         if (strcmp(ends[i].type, type) == 0)
             snprintf(title, sizeof title, "%s%s%s", ends[i].words, strstr(ends[i].words, " by") == NULL ? "" : " ",
                      strstr(ends[i].words, " by") == NULL ? ""
-                     : *by == '\0'                        ? by_whom(event)
+                     : *by == '\0'                        ? describe_actor(event)
                                                           : by);
     const char *reason = audit_text(event, "grant.reason");
-    /* The grant waited for its subject's first login. */
+    /* These two cases are grants that waited for their subject's first login. */
     if (*by == '\0' && *reason != '\0' && strcmp(type, "EVENT_DENIED") == 0)
         snprintf(title, sizeof title, "Denied by the rules");
     else if (*reason != '\0' && strcmp(type, "EVENT_TIMED_OUT") == 0)
         snprintf(title, sizeof title, "Expired");
-    tell(evidence, record, event, "end", title, *reason == '\0' ? late_record(event, late) : reason);
+    add_entry(evidence, record, event, "end", title, *reason == '\0' ? late_record(event, late) : reason);
     json_decref(evidence->end);
     evidence->end = json_pack("{s:s, s:s, s:s, s:I, s:I, s:I}", "type", type, "by", by, "reason", reason, "time_ms",
                               (json_int_t)audit_moment(event), "recorded_ms",
@@ -232,7 +234,7 @@ static void tell_end(struct evidence *evidence, const struct lapse_audit_record 
     }
 }
 
-static void tell_grant(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void handle_grant(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     const char *type = audit_text(event, "type");
     char title[512];
@@ -240,53 +242,54 @@ static void tell_grant(struct evidence *evidence, const struct lapse_audit_recor
     evidence->grant = json_deep_copy(audit_member(event, "grant"));
     if (strcmp(type, "EVENT_REQUESTED") == 0) {
         snprintf(title, sizeof title, "Requested by %s", audit_text(event, "grant.requester"));
-        tell(evidence, record, event, "request", title, audit_text(event, "grant.justification"));
+        add_entry(evidence, record, event, "request", title, audit_text(event, "grant.justification"));
         evidence->requested = true;
     } else if (strcmp(type, "EVENT_APPROVED") == 0) {
-        tell_approved(evidence, record, event);
+        add_approval_entry(evidence, record, event);
         evidence->approvals_told += *audit_text(event, "actor") != '\0';
     } else if (strcmp(type, "EVENT_ACTIVATED") == 0) {
-        tell(evidence, record, event, "access", "Access began", "");
+        add_entry(evidence, record, event, "access", "Access began", "");
         evidence->activated = true;
     } else if (strcmp(type, "EVENT_USED") == 0) {
-        tell_used(evidence, record, event);
+        add_use_entry(evidence, record, event);
     } else if (strcmp(type, "EVENT_TOKEN_SET") == 0) {
-        /* The requester may take the token, and then acts in the subject's name. */
+        /* The requester may obtain the token, and can then act as the subject. */
         snprintf(title, sizeof title, "%s obtained the bearer token", audit_text(event, "actor"));
-        tell(evidence, record, event, "access", title, "");
+        add_entry(evidence, record, event, "access", title, "");
     } else if (audit_number(event, "grant.ended_ms") != 0) {
-        tell_end(evidence, record, event);
+        add_end_entry(evidence, record, event);
     } else {
-        tell(evidence, record, event, "access", audit_word(event, "type"), "");
+        add_entry(evidence, record, event, "access", audit_word(event, "type"), "");
     }
 }
 
-/* ---- What is around it */
+/* --- Related events ----------------------------------------------------------------------------------------------- */
 
-static void tell_extension(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void add_extension_entry(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     char title[160], clock[AUDIT_CLOCK_SIZE];
     snprintf(title, sizeof title, "Extended until %s", audit_clock(audit_number(event, "grant.deadline_ms"), clock));
-    tell(evidence, record, event, "access", title, audit_text(event, "grant.id"));
+    add_entry(evidence, record, event, "access", title, audit_text(event, "grant.id"));
 }
 
-/* Somebody has asked the enforcement point to end a session; the end is another event. */
-static void tell_session_ending(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+/* Adds the request to terminate a session. The termination itself is a later event. */
+static void add_termination_entry(struct evidence *evidence, const struct lapse_audit_record *record,
+                                  const json_t *event)
 {
     char title[512];
     snprintf(title, sizeof title, "%s requested the termination of a session at %s", audit_text(event, "actor"),
              audit_text(event, "session.point"));
-    tell(evidence, record, event, "access", title, audit_text(event, "session.reason"));
+    add_entry(evidence, record, event, "access", title, audit_text(event, "session.reason"));
 }
 
-static void tell_session(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void handle_session(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     const json_t *session = audit_member(event, "session");
     bool began = strcmp(audit_text(event, "type"), "EVENT_SESSION_STARTED") == 0;
     const char *other = audit_text(session, "other_grant_id"), *failure = audit_text(session, "failure");
     const char *record_text = *failure != '\0' && *tool_call_outcome(session) == '\0' ? failure : call_detail(session);
     char key[512], title[512], detail[1024];
-    /* Enforcement points choose the ids of their sessions, so two points may use the same. */
+    /* Enforcement points choose their session IDs, so two points may use the same ID. */
     snprintf(key, sizeof key, "%s %s", audit_text(session, "id"), audit_text(session, "point"));
     json_t *known = json_object_get(evidence->sessions, key);
     if (began && known != NULL && audit_number(known, "started_ms") == audit_number(session, "started_ms")) {
@@ -308,13 +311,13 @@ static void tell_session(struct evidence *evidence, const struct lapse_audit_rec
                  audit_text(session, "point"));
     snprintf(detail, sizeof detail, "%s%s%s", audit_text(session, "description"), *record_text == '\0' ? "" : "; ",
              record_text);
-    tell(evidence, record, event, "access", title, detail);
+    add_entry(evidence, record, event, "access", title, detail);
     json_t *copy = json_deep_copy(session);
     json_object_set_new(copy, "reported_revision", json_integer((json_int_t)record->revision));
     json_object_set_new(evidence->sessions, key, copy);
 }
 
-static void tell_review(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void handle_review(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     const char *type = audit_text(event, "type");
     char title[512];
@@ -327,10 +330,11 @@ static void tell_review(struct evidence *evidence, const struct lapse_audit_reco
     else
         snprintf(title, sizeof title, "Break-glass: reviewed by %s as %s", audit_text(event, "review.closed_by"),
                  audit_word(event, "review.verdict"));
-    tell(evidence, record, event, "review", title, audit_text(event, "review.comment"));
+    add_entry(evidence, record, event, "review", title, audit_text(event, "review.comment"));
 }
 
-static void take_enforced(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void handle_barrier_completed(struct evidence *evidence, const struct lapse_audit_record *record,
+                                     const json_t *event)
 {
     const json_t *barrier = audit_member(event, "barrier");
     char title[160];
@@ -342,13 +346,13 @@ static void take_enforced(struct evidence *evidence, const struct lapse_audit_re
         snprintf(title + strlen(title), sizeof title - strlen(title), ", %" PRId64 " with an expired lease",
                  audit_number(barrier, "lease_expired"));
     const char *outcome = audit_text(barrier, "outcome");
-    tell(evidence, record, event, "enforcement", title,
-         strcmp(outcome, "OUTCOME_ENFORCED") == 0 ? ""
-         : strcmp(outcome, "OUTCOME_FAILED") == 0 ? "FAILED: a session could not be terminated"
-                                                  : "NOT ENDED: existing sessions may be open");
+    add_entry(evidence, record, event, "enforcement", title,
+              strcmp(outcome, "OUTCOME_ENFORCED") == 0 ? ""
+              : strcmp(outcome, "OUTCOME_FAILED") == 0 ? "FAILED: a session could not be terminated"
+                                                       : "NOT ENDED: existing sessions may be open");
 }
 
-/* ---- Exposures */
+/* --- Exposures ---------------------------------------------------------------------------------------------------- */
 
 static bool concerns_grant(const struct evidence *evidence, const json_t *exposure)
 {
@@ -358,7 +362,7 @@ static bool concerns_grant(const struct evidence *evidence, const json_t *exposu
     return exposure_concerns(exposure, &access);
 }
 
-static void take_exposure(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void handle_exposure(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     char text[EXPOSURE_TEXT_SIZE];
     const json_t *exposure =
@@ -366,11 +370,11 @@ static void take_exposure(struct evidence *evidence, const struct lapse_audit_re
     if (exposure == NULL)
         return;
     json_t *detail = audit_cut_text(exposure_describe(exposure, text));
-    tell(evidence, record, event, "enforcement",
-         exposure_is_attested(exposure)                 ? "Attested, not verified"
-         : audit_member(exposure, "resolution") == NULL ? "Access may be open"
-                                                        : "An exposure was closed",
-         json_string_value(detail));
+    add_entry(evidence, record, event, "enforcement",
+              exposure_is_attested(exposure)                 ? "Attested, not verified"
+              : audit_member(exposure, "resolution") == NULL ? "Access may be open"
+                                                             : "An exposure was closed",
+              json_string_value(detail));
     json_decref(detail);
 }
 
@@ -398,16 +402,16 @@ void evidence_set_open_exposures(struct evidence *evidence, const struct lapse_e
         }
     for (size_t i = 0; i < n; i++) {
         exposure = message_json(&schema_exposure, &exposures[i]);
-        /* A node that has dropped the grant matches it with every widened exposure. */
+        /* A node that no longer stores the grant matches it with every widened exposure. */
         if (!exposures[i].widened || concerns_grant(evidence, exposure))
             (void)exposure_trail_follow(evidence->exposures, exposure);
         json_decref(exposure);
     }
 }
 
-/* ---- Points, policies and locks */
+/* --- Points, policies and locks ----------------------------------------------------------------------------------- */
 
-static void take_point(struct evidence *evidence, const json_t *event)
+static void handle_point(struct evidence *evidence, const json_t *event)
 {
     const char *type = audit_text(event, "type"), *instance = audit_text(event, "point.instance");
     if (evidence->end == NULL)
@@ -420,7 +424,7 @@ static void take_point(struct evidence *evidence, const json_t *event)
 }
 
 /* Keeps the newest version of each policy, until the grant's own version is found. */
-static void take_policy(struct evidence *evidence, const json_t *event)
+static void handle_policy(struct evidence *evidence, const json_t *event)
 {
     const json_t *policy = audit_member(event, "policy");
     json_t *kept =
@@ -444,7 +448,7 @@ static bool lock_has_name(const json_t *lock, const char *name)
 static bool lock_denies(const struct evidence *evidence, const json_t *lock)
 {
     const char *kind = audit_text(lock, "kind"), *target = audit_text(lock, "target");
-    bool has_token = *audit_text(evidence->grant, "token_sha256") != '\0'; /* the requester may have the token */
+    bool has_token = *audit_text(evidence->grant, "token_sha256") != '\0'; /* The requester may hold the token. */
     if (strcmp(kind, "LOCK_SUBJECT") == 0)
         return lock_has_name(lock, audit_text(evidence->grant, "subject")) ||
                (has_token && lock_has_name(lock, audit_text(evidence->grant, "requester")));
@@ -452,7 +456,7 @@ static bool lock_denies(const struct evidence *evidence, const json_t *lock)
            resource_overlaps(slice_str(target), slice_str(audit_text(evidence->grant, "resource")));
 }
 
-static void take_lock(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void handle_lock(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     const json_t *lock = audit_member(event, "lock");
     char title[600];
@@ -461,11 +465,11 @@ static void take_lock(struct evidence *evidence, const struct lapse_audit_record
     snprintf(title, sizeof title, "%s: %s",
              strcmp(audit_text(event, "type"), "EVENT_UNLOCKED") == 0 ? "Unlocked" : "Locked",
              audit_text(lock, "name"));
-    tell(evidence, record, event, "lock", title, audit_text(lock, "reason"));
+    add_entry(evidence, record, event, "lock", title, audit_text(lock, "reason"));
     json_array_append_new(evidence->locks, json_deep_copy(lock));
 }
 
-/* ---- One record */
+/* --- Dispatching records ------------------------------------------------------------------------------------------ */
 
 static bool is_about(const struct evidence *evidence, const json_t *event, const char *path)
 {
@@ -481,29 +485,29 @@ void evidence_add(void *arg, const struct lapse_audit_record *record, const json
     if (strcmp(type, "EVENT_RECEIPTS") == 0)
         evidence_take_receipts(evidence, record, event);
     else if (strcmp(type, "EVENT_BARRIER_COMPLETED") == 0)
-        take_enforced(evidence, record, event);
+        handle_barrier_completed(evidence, record, event);
     else if (audit_member(event, "exposure") != NULL)
-        take_exposure(evidence, record, event);
+        handle_exposure(evidence, record, event);
     else if (strcmp(type, "EVENT_SESSION_ENDING") == 0 && is_about(evidence, event, "session.grant_id"))
-        tell_session_ending(evidence, record, event);
+        add_termination_entry(evidence, record, event);
     else if (is_about(evidence, event, "session.grant_id"))
-        tell_session(evidence, record, event);
+        handle_session(evidence, record, event);
     else if (is_about(evidence, event, "use.grant_id"))
-        take_use(evidence, record, event);
+        handle_use(evidence, record, event);
     else if (is_about(evidence, event, "review.name"))
-        tell_review(evidence, record, event);
+        handle_review(evidence, record, event);
     else if (is_about(evidence, event, "grant.id"))
-        tell_grant(evidence, record, event);
+        handle_grant(evidence, record, event);
     else if (strcmp(type, "EVENT_ACTIVATED") == 0 && is_about(evidence, event, "grant.extends"))
-        tell_extension(evidence, record, event);
+        add_extension_entry(evidence, record, event);
     else if (audit_member(event, "point") != NULL)
-        take_point(evidence, event);
+        handle_point(evidence, event);
     else if (audit_member(event, "bulk_revocation") != NULL)
         evidence_take_bulk_revocation(evidence, event);
     else if (audit_member(event, "policy") != NULL)
-        take_policy(evidence, event);
+        handle_policy(evidence, event);
     else if (audit_member(event, "lock") != NULL)
-        take_lock(evidence, record, event);
+        handle_lock(evidence, record, event);
     if (evidence->grant != NULL) {
         const json_t *policy = json_object_get(evidence->policies, audit_text(evidence->grant, "policy"));
         if (evidence->policy == NULL && policy != NULL &&

@@ -1,10 +1,11 @@
-/* Finds the barrier of the grant's end: which enforcement points had to confirm it, and which did.
+/* Finds the barrier of the grant's revocation: which enforcement points had to confirm it, and which did.
  *
- *   REVOKED: barrier 42, 2 points --> RECEIPTS of 42: two --> ENFORCED 42
- *   REVOKED: barrier 42, 0 points: nobody had to
+ *   REVOKED: barrier 42, 2 points --> RECEIPTS of 42: two --> BARRIER_COMPLETED 42
+ *   REVOKED: barrier 42, 0 points: no confirmation is required
  *   BULK_REVOCATION_STARTED 42 --> REVOKED: barrier 42 --> BULK_REVOCATION_COMPLETED: barrier 42, 2 points --> as above
  *
- * A grant that ended because its parent did has the parent's barrier: no point permits it without the parent. */
+ * A grant that ended together with its parent has the parent's barrier, because no point permits it without the
+ * parent. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -15,7 +16,7 @@
 #include "client/audit/reports/exposure_trail.h"
 #include "client/lib/text/message_json.h"
 
-/* Limits the search for parents, since records may be forged. */
+/* Maximum depth of the search for ancestors, because the records may be forged. */
 #define DEPTH_MAX 64
 #define KEY_SIZE 32
 
@@ -25,7 +26,7 @@ static const char *key_of(uint64_t id, char key[KEY_SIZE])
     return key;
 }
 
-/* Whether `grant_id` is the grant or an ancestor. */
+/* Returns whether `grant_id` is the grant or one of its ancestors. */
 static bool is_of_family(const struct evidence *evidence, const char *grant_id)
 {
     const char *at = evidence->id;
@@ -37,7 +38,7 @@ static bool is_of_family(const struct evidence *evidence, const char *grant_id)
     return false;
 }
 
-/* Whether the end of the grant or of an ancestor names this barrier. */
+/* Returns whether the final event of the grant or of an ancestor names this barrier. */
 static bool is_named(const struct evidence *evidence, uint64_t barrier)
 {
     const char *grant_id;
@@ -49,7 +50,7 @@ static bool is_named(const struct evidence *evidence, uint64_t barrier)
     return false;
 }
 
-/* Notes how many points the barrier waits for. ENFORCED replaces it later. */
+/* Records how many points the barrier waits for. BARRIER_COMPLETED replaces this entry later. */
 static void note_points(struct evidence *evidence, const json_t *event)
 {
     json_t *id = audit_member(event, "barrier_id"), *points = audit_member(event, "barrier_points");
@@ -70,7 +71,7 @@ void evidence_take_family(struct evidence *evidence, const json_t *event)
         json_object_set(evidence->parents, grant_id, audit_member(event, "grant.parent"));
     if ((!revoked && audit_member(event, "barrier_id") == NULL) || !is_of_family(evidence, grant_id))
         return;
-    /* An end caused by the parent's end has the parent's barrier. NULL: no barrier is recorded. */
+    /* A grant that ended together with its parent has the parent's barrier. `id` is NULL if no barrier is recorded. */
     json_t *id = audit_member(event, "barrier_id");
     if (id == NULL && strcmp(audit_text(event, "grant.reason"), AUDIT_PARENT_ENDED) == 0)
         id = json_object_get(evidence->named, audit_text(event, "grant.parent"));
@@ -104,7 +105,8 @@ bool evidence_take_barrier(struct evidence *evidence, const json_t *event)
     return true;
 }
 
-/* Only the receipt of a check-only point is marked without a reason. No resolution changes what it contributes. */
+/* Returns whether the barrier has a receipt of a check-only point, the only kind that is marked `not_ended` without a
+ * reason. Resolving exposures does not change such a receipt's effect on the outcome. */
 static bool has_check_only_receipt(const struct evidence *evidence, const json_t *barrier)
 {
     size_t i;
@@ -121,7 +123,8 @@ const char *evidence_outcome(const struct evidence *evidence, const json_t *barr
     const int64_t n = audit_number(barrier, "exposures");
     if (audit_member(barrier, "current_outcome") != NULL)
         return audit_text(barrier, "current_outcome");
-    /* The event lists only the first exposures. If it had more, only a node knows whether they are resolved. */
+    /* The event lists only the first exposures. If there were more, only a node can report whether they are
+     * resolved. */
     if (n == 0 || n != audit_number(barrier, "exposures_followed") ||
         exposure_trail_find_open(evidence->exposures) != NULL)
         return audit_text(barrier, "outcome");
@@ -146,8 +149,8 @@ static bool count_receipt(json_t *barrier, const json_t *receipt)
     return all == audit_number(barrier, "points");
 }
 
-/* A caller may not be allowed to read another person's ENFORCED, but gets the receipts of all points: they complete the
- * barrier, too. Its outcome must then come from a node. */
+/* Completes a barrier from its receipts. A caller may lack permission to read the BARRIER_COMPLETED event of another
+ * user's command, but receives the receipts of all points. The outcome must then come from a node. */
 static void note_receipt(struct evidence *evidence, const json_t *event, const json_t *receipt)
 {
     char key[KEY_SIZE];

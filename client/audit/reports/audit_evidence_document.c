@@ -1,7 +1,8 @@
-/* Writes the document, with its checks: which evidence is present, and which is missing.
+/* Writes the evidence document, including the checks that show which evidence is present and which is missing.
  *
- * A check is PRESENT, MISSING, OPEN (not over yet) or NOT_NEEDED; enforcement and calls may also be NOT_ENDED, and a gateway ADVISORY. The evidence is
- * complete when no check is MISSING or OPEN, and no exposure is open. A resolved exposure may be ATTESTED. */
+ * A check is PRESENT, MISSING, OPEN (still in progress) or NOT_NEEDED. Enforcement and tool calls may also be
+ * NOT_ENDED, a gateway may be ADVISORY, and a resolved exposure may be ATTESTED. The evidence is complete if no check
+ * is MISSING or OPEN, and no exposure is open. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -33,7 +34,7 @@ static void check_add(struct checks *checks, const char *what, const char *stand
         checks->complete = false;
 }
 
-/* ---- Request and decision */
+/* --- Request and decision ----------------------------------------------------------------------------------------- */
 
 static void check_request(struct checks *checks, const struct evidence *evidence)
 {
@@ -92,7 +93,7 @@ static void check_decision(struct checks *checks, const struct evidence *evidenc
     }
 }
 
-/* ---- Access and end */
+/* --- Activation, end and sessions --------------------------------------------------------------------------------- */
 
 static void check_access(struct checks *checks, const struct evidence *evidence)
 {
@@ -121,7 +122,7 @@ static void check_end(struct checks *checks, const struct evidence *evidence)
 }
 
 /* Returns the resolved exposure that covers a session without a recorded end, or NULL. The instance that last reported
- * the session must have ended, and the grant must have no open exposure at that point. */
+ * the session must have terminated, and the grant must have no open exposure at that enforcement point. */
 static const json_t *find_termination(const struct evidence *evidence, const json_t *session)
 {
     const json_t *last = NULL;
@@ -159,7 +160,7 @@ static const char *describe_termination(const json_t *exposure, char out[TERMINA
     return out;
 }
 
-/* Auditors look first for sessions that outlived the grant. */
+/* Checks the sessions, and counts those that outlived the grant, which is an auditor's first concern. */
 static void check_sessions(struct checks *checks, const struct evidence *evidence)
 {
     int64_t ended_ms = audit_number(evidence->end, "time_ms"), allowed_ms = 0;
@@ -206,7 +207,7 @@ static bool is_resolved(const struct evidence *evidence, const json_t *session)
     return false;
 }
 
-/* Also of a grant that has expired, for which no barrier speaks. */
+/* Checks the tool calls. This also applies to an expired grant, which has no barrier. */
 static void check_calls(struct checks *checks, const struct evidence *evidence)
 {
     struct call_sum sum = {0};
@@ -228,7 +229,8 @@ static void check_calls(struct checks *checks, const struct evidence *evidence)
     check_add(checks, "Gateway", "ADVISORY", detail);
 }
 
-/* Sessions for which a proxy logged the statements: session.record, written by client/enforce/db/proxy/statement_log.c. */
+/* Checks the sessions whose statements a proxy has logged. client/enforce/db/proxy/statement_log.c writes
+ * session.record. */
 static void check_statements(struct checks *checks, const struct evidence *evidence)
 {
     size_t written = 0, partly = 0;
@@ -247,7 +249,7 @@ static void check_statements(struct checks *checks, const struct evidence *evide
     check_add(checks, "Statements", partly == 0 ? "PRESENT" : "MISSING", detail);
 }
 
-/* ---- Enforcement */
+/* --- Enforcement -------------------------------------------------------------------------------------------------- */
 
 /* Returns the barrier of the grant's end, or NULL if the records do not contain it. */
 static const json_t *barrier_of(const struct evidence *evidence)
@@ -262,7 +264,7 @@ static bool has_outcome(const struct evidence *evidence, const json_t *barrier, 
     return strcmp(evidence_outcome(evidence, barrier), outcome) == 0;
 }
 
-/* Without points, the event ENFORCED is omitted only if the command has succeeded. */
+/* Without points, the event BARRIER_COMPLETED is omitted only if the command has succeeded. */
 static bool needs_no_confirmation(const struct evidence *evidence, const json_t *barrier)
 {
     return json_is_true(audit_member(barrier, "done")) && audit_number(barrier, "points") == 0 &&
@@ -270,7 +272,8 @@ static bool needs_no_confirmation(const struct evidence *evidence, const json_t 
             (has_outcome(evidence, barrier, "OUTCOME_ENFORCED") && audit_number(barrier, "exposures") == 0));
 }
 
-/* Judges a barrier that only a node has reported: no point had to confirm, or the confirmations are still to come. */
+/* Checks a barrier that only a node has reported. Either no point had to confirm, or the confirmations are still
+ * pending. */
 static void check_unrecorded(struct checks *checks, const struct evidence *evidence, const json_t *barrier)
 {
     bool done = json_is_true(audit_member(barrier, "done")), none = needs_no_confirmation(evidence, barrier);
@@ -286,7 +289,7 @@ static void check_unrecorded(struct checks *checks, const struct evidence *evide
                        : "not all enforcement points have confirmed yet");
 }
 
-/* Writes the barrier's points that may keep open sessions, as "edge1, edge2", as many as fit. */
+/* Writes the barrier's points that may have open sessions, as "edge1, edge2", as far as they fit. */
 static void name_not_ended(const struct evidence *evidence, const json_t *barrier, char *names, size_t size)
 {
     size_t i, len = 0;
@@ -374,7 +377,7 @@ static void check_exposures(struct checks *checks, const struct evidence *eviden
     }
 }
 
-/* A document that omits records must say so. */
+/* Adds a failed check if the timeline omits records. */
 static void check_timeline(struct checks *checks, const struct evidence *evidence)
 {
     char detail[DETAIL];
@@ -401,7 +404,7 @@ static void check_review(struct checks *checks, const struct evidence *evidence)
         check_add(checks, "Review", "PRESENT", audit_word(evidence->review, "verdict"));
 }
 
-/* ---- Parts of the document */
+/* --- Parts of the document ---------------------------------------------------------------------------------------- */
 
 static json_t *approvals_json(const struct evidence *evidence)
 {
@@ -453,7 +456,7 @@ static json_t *sessions_json(const struct evidence *evidence)
     return evidence_sorted(array, evidence_compare_sessions);
 }
 
-/* The receipts for the grant's barrier. */
+/* Returns a new array with the receipts of the grant's barrier. */
 static json_t *receipts_json(const struct evidence *evidence)
 {
     json_t *array = json_array(), *receipt;
@@ -473,7 +476,7 @@ static const char *via_of(const struct evidence *evidence)
 {
     if (strcmp(audit_text(evidence->end, "reason"), AUDIT_PARENT_ENDED) == 0)
         return "the end of a grant above it";
-    /* A bulk revocation's barrier has the revision of its beginning. */
+    /* The ID of a bulk revocation's barrier is the revision at which the bulk revocation started. */
     return evidence->barrier < evidence->end_revision ? "a revocation of many" : "its own end";
 }
 
@@ -494,7 +497,7 @@ static json_t *enforcement_json(const struct evidence *evidence)
     return json;
 }
 
-/* An exposure also lists the grants of other subjects, which do not belong in this document. */
+/* Returns the exposures without their lists of grants, which include the grants of other subjects. */
 static json_t *exposures_json(const struct evidence *evidence)
 {
     json_t *array = json_array(), *exposure;
@@ -531,7 +534,7 @@ static json_t *receipt_entry(const json_t *receipt)
                      audit_text(receipt, "reason"), "hash", audit_text(receipt, "hash"));
 }
 
-/* Inserts the receipts into the timeline. */
+/* Returns a copy of the timeline with the receipts inserted. */
 static json_t *timeline_json(const struct evidence *evidence)
 {
     json_t *timeline = json_deep_copy(evidence->timeline), *receipts = receipts_json(evidence), *receipt;

@@ -1,4 +1,4 @@
-/* The gathered evidence, for the files that gather it and write the document. */
+/* The collected evidence, shared by the files that collect it and write the document. */
 #ifndef LAPSE_CLIENT_AUDIT_REPORTS_AUDIT_EVIDENCE_INTERNAL_H
 #define LAPSE_CLIENT_AUDIT_REPORTS_AUDIT_EVIDENCE_INTERNAL_H
 
@@ -7,52 +7,54 @@
 struct evidence {
     char *id;
     bool from_start;
-    json_t *grant;    /* as of its last record; NULL: no record yet */
-    json_t *timeline; /* entries in the order of revisions */
-    uint64_t untold;  /* number of omitted entries */
-    json_t *sessions; /* by id, as last seen */
-    json_t *review;   /* as last seen; NULL: none */
-    json_t *end;      /* NULL: it has not ended */
-    json_t *policy;   /* the version that allowed the grant; NULL: not found */
-    json_t *locks;    /* that denied it */
+    json_t *grant;    /* As of its last record; NULL before the first record. */
+    json_t *timeline; /* Entries in revision order. */
+    uint64_t untold;  /* Number of entries that were omitted from `timeline`. */
+    json_t *sessions; /* The latest state of each session, by session ID and point. */
+    json_t *review;   /* The latest state of the review; NULL if there is none. */
+    json_t *end;      /* The grant's final event; NULL if it has not ended. */
+    json_t *policy;   /* The policy version that allowed the grant; NULL if it was not found. */
+    json_t *locks;    /* The locks that denied the grant. */
     bool requested, activated;
     size_t approvals_told;
     uint64_t uses_told;
     int64_t uses_first_ms, uses_last_ms;
-    json_t *use; /* at all doors: use_sum.h, with "never_used", and "summary" when there is none */
-    /* The revocation's enforcement. */
+    json_t *use; /* The use at all points (use_sum.h). Without any use, it also has "never_used" and "summary". */
+    /* The enforcement of the revocation. */
     uint64_t end_revision;
-    uint64_t barrier;         /* the barrier of the grant's end; 0: unknown */
-    uint32_t points_in_scope; /* registered when the grant ended, as far as recorded */
-    json_t *named;            /* barrier ids from records, by grant: this one and its ancestors */
-    json_t *barriers;         /* barriers by id; "unrecorded": reported by a node only */
-    json_t *receipts;         /* of the barriers in `named` */
-    json_t *exposures; /* a trail of those that concern the grant or match its barrier; a task's grants share it */
-    /* Records that may turn out to be relevant. */
-    json_t *parents;         /* parents of delegated grants, by child */
-    json_t *points;          /* registered, by instance */
-    json_t *advisory;        /* a point that has guarded the grant, and could be passed by; NULL: none is recorded */
-    json_t *leases;          /* of all points, by id */
-    json_t *policies;        /* the newest versions by name */
-    struct task_story *task; /* NULL: the grant has begun no task */
+    uint64_t barrier;         /* The barrier of the grant's final event; 0 if unknown. */
+    uint32_t points_in_scope; /* Points that the records show as registered when the grant ended. */
+    json_t *named;            /* Maps the IDs of this grant and its ancestors to their recorded barrier IDs. */
+    json_t *barriers;         /* Barriers by ID. "unrecorded" marks a barrier that only a node has reported. */
+    json_t *receipts;         /* The receipts of the barriers in `named`. */
+    /* A trail of the exposures that concern the grant or match its barrier. The grants of a task share it. */
+    json_t *exposures;
+    /* Data from records that may become relevant later. */
+    json_t *parents;         /* Maps each delegated grant to its parent. */
+    json_t *points;          /* The registered points, by instance. */
+    json_t *advisory;        /* A point that enforced the grant but could be bypassed; NULL if none is recorded. */
+    json_t *leases;          /* The lease of each point, by ID. */
+    json_t *policies;        /* The newest version of each policy, by name. */
+    struct task_story *task; /* NULL if the grant has not started a task. */
 };
 
-/* Returns a new entry of a timeline. `kind`: "request", "decision", "access", "end", "enforcement", "review", "lock". */
+/* Returns a new timeline entry. `kind` is "request", "decision", "access", "end", "enforcement", "review" or "lock". */
 json_t *evidence_entry(const struct lapse_audit_record *record, const json_t *event, const char *kind,
                        const char *title, const char *detail);
-/* Sorts an array that it takes over, and returns it. `compare` gets pointers to its items, as from qsort. */
+/* Sorts `array` in place and returns it. As with qsort, `compare` receives pointers to the items. */
 json_t *evidence_sorted(json_t *array, int (*compare)(const void *, const void *));
 int evidence_compare_sessions(const void *a, const void *b);
 
 /* --- audit_evidence_barrier.c --- */
 
-/* For any event: notes parents, and barriers of the grant's and its ancestors' ends. */
+/* Records the parent of the event's grant, and the barriers of this grant and its ancestors. Call it for every
+ * event. */
 void evidence_take_family(struct evidence *evidence, const json_t *event);
 void evidence_take_bulk_revocation(struct evidence *evidence, const json_t *event);
 void evidence_take_receipts(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event);
-/* For ENFORCED: returns false when it is about another grant. */
+/* Handles a BARRIER_COMPLETED event. Returns false if the barrier belongs to another grant. */
 bool evidence_take_barrier(struct evidence *evidence, const json_t *event);
-/* Returns the current outcome of a barrier in `barriers`, as "OUTCOME_FAILED"; "" if the records do not have it. */
+/* Returns the current outcome of a barrier in `barriers`, such as "OUTCOME_FAILED", or "" if the records lack it. */
 const char *evidence_outcome(const struct evidence *evidence, const json_t *barrier);
 
 #endif

@@ -26,7 +26,7 @@ static char *format_responsible(const json_t *grant, const char *path)
     return mem_strdup(audit_text(grant, path));
 }
 
-/* ---- A grant */
+/* --- A grant ------------------------------------------------------------------------------------------------------ */
 
 static void add_request(struct layout *layout, const json_t *grant)
 {
@@ -108,9 +108,9 @@ static void add_sessions(struct layout *layout, const json_t *sessions)
     layout_titled_table(layout, BLOCK_SECTION, "Sessions", sessions, columns);
 }
 
-/* ---- A task */
+/* --- A task ------------------------------------------------------------------------------------------------------- */
 
-/* The amounts that were spent are known only when the task has ended. */
+/* Formats a task's budget. The consumed amounts are known only when the task has ended. */
 static char *format_budget(const json_t *task, const char *path)
 {
     static const char *const limits[][2] = {{"uses", "use"}, {"helpers", "helper"}, {"requests", "request"}};
@@ -206,7 +206,7 @@ static void add_task(struct layout *layout, const json_t *document)
     layout_titled_table(layout, BLOCK_SECTION, "Tool calls and sessions", audit_member(document, "sessions"), calls);
 }
 
-/* ---- The timeline */
+/* --- The timeline ------------------------------------------------------------------------------------------------- */
 
 static void add_span(struct layout *layout, const char *label, int64_t from_ms, int64_t to_ms, const char *style)
 {
@@ -256,7 +256,7 @@ static void add_timeline(struct layout *layout, const json_t *document)
     }
 }
 
-/* ---- Receipts, checks and proof */
+/* --- Receipts, checks and proof ----------------------------------------------------------------------------------- */
 
 static char *format_receipt_note(const json_t *receipt, const char *path)
 {

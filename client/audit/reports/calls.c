@@ -5,20 +5,21 @@
 
 #include "client/audit/auditor/audit_event.h"
 
-static bool is(const json_t *session, const char *tool_call_outcome)
+static bool has_outcome(const json_t *session, const char *tool_call_outcome)
 {
     return strcmp(audit_text(session, "tool_call_outcome"), tool_call_outcome) == 0;
 }
 
 static bool has_ended(const json_t *session)
 {
-    return is(session, "TOOL_CALL_COMPLETED") || is(session, "TOOL_CALL_KILLED") || is(session, "TOOL_CALL_NOT_SENT");
+    return has_outcome(session, "TOOL_CALL_COMPLETED") || has_outcome(session, "TOOL_CALL_KILLED") ||
+           has_outcome(session, "TOOL_CALL_NOT_SENT");
 }
 
-/* Also for a verdict of a later release. */
+/* An unknown outcome from a later release also counts as possibly running. */
 bool call_may_go_on(const json_t *session)
 {
-    return audit_member(session, "tool_call_outcome") != NULL && !is(session, "TOOL_CALL_UNSPECIFIED") &&
+    return audit_member(session, "tool_call_outcome") != NULL && !has_outcome(session, "TOOL_CALL_UNSPECIFIED") &&
            !has_ended(session);
 }
 
@@ -30,12 +31,12 @@ const char *tool_call_outcome(const json_t *session)
 const char *call_detail(const json_t *session)
 {
     const char *record = audit_text(session, "record");
-    return *record != '\0'                      ? record
-           : is(session, "TOOL_CALL_COMPLETED") ? "its result has arrived"
-           : is(session, "TOOL_CALL_KILLED")    ? "all processes of the server are dead"
-           : is(session, "TOOL_CALL_NOT_SENT")  ? "it never reached the server"
-           : call_may_go_on(session)            ? "no result has arrived"
-                                                : "";
+    return *record != '\0'                               ? record
+           : has_outcome(session, "TOOL_CALL_COMPLETED") ? "its result has arrived"
+           : has_outcome(session, "TOOL_CALL_KILLED")    ? "all processes of the server are dead"
+           : has_outcome(session, "TOOL_CALL_NOT_SENT")  ? "it never reached the server"
+           : call_may_go_on(session)                     ? "no result has arrived"
+                                                         : "";
 }
 
 void call_sum_add(struct call_sum *sum, const json_t *session)

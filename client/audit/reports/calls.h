@@ -1,5 +1,5 @@
-/* Calls to servers, as reports tell them: sessions whose record has a verdict
- * (docs/design/ai-agents.md#stopping-a-call). A `session` is a lapse.v1.Session as JSON
+/* Describes tool calls in reports. A tool call is a session whose record has an outcome
+ * (docs/design/ai-agents.md#stopping-a-call). Each `session` is a lapse.v1.Session as JSON
  * (client/audit/auditor/audit_event.h). */
 #ifndef LAPSE_CLIENT_AUDIT_REPORTS_CALLS_H
 #define LAPSE_CLIENT_AUDIT_REPORTS_CALLS_H
@@ -8,20 +8,20 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* "ended" or "asked to stop"; "": it isn't a call, or has no end yet. Static. */
+/* Returns the static string "ended" or "asked to stop", or "" if the session is not a tool call or is still open. */
 const char *tool_call_outcome(const json_t *session);
-/* How that is known: "its result has arrived", ... Borrowed. */
+/* Returns the evidence for the outcome, such as "its result has arrived". The string is borrowed. */
 const char *call_detail(const json_t *session);
 bool call_may_go_on(const json_t *session);
 
-/* Begins zeroed. */
+/* Counts of tool calls. Initialize it with zeros. */
 struct call_sum {
     size_t ended, asked;
-    const char *advisory; /* why the first caller that could get past its gateway could; borrowed. NULL: none could */
+    const char *advisory; /* The first recorded way to bypass the gateway, or NULL; borrowed. */
 };
-/* Ignores sessions that are not calls. */
+/* Counts a session if it is a tool call. */
 void call_sum_add(struct call_sum *sum, const json_t *session);
-/* "198 calls have ended, 2 were asked to stop and may go on" */
+/* call_sum_text writes the numbers of finished tool calls and of those that may still be running. */
 #define CALL_SUM_SIZE 128
 const char *call_sum_text(const struct call_sum *sum, char text[CALL_SUM_SIZE]);
 

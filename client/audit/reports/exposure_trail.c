@@ -34,7 +34,7 @@ bool exposure_concerns(const json_t *exposure, const struct exposed_access *acce
             return true;
     if (!json_is_true(audit_member(exposure, "widened")) || access->started_ms == 0)
         return false;
-    /* A point that fails around the end of a grant has its exposure at most one lease later. */
+    /* If a point fails around the end of a grant, its exposure opens at most one lease later. */
     const int64_t until_ms = audit_number(exposure, "until_ms");
     return (until_ms == 0 || access->started_ms <= until_ms) &&
            (access->ended_ms == 0 || audit_number(exposure, "since_ms") <= access->ended_ms + LIMIT_LEASE_MS_MAX) &&
@@ -114,7 +114,8 @@ static bool is_same_entry(const json_t *event, const json_t *other)
            has_value(event, "exposure.principal", audit_text(other, "exposure.principal"));
 }
 
-/* The store opens a successor before it emits REPLACED, but opens the rest of a divided exposure after the attestation. */
+/* The store opens a successor before it emits REPLACED, but opens the remainder of a split exposure after the
+ * attestation. */
 const json_t *exposure_trail_add(json_t *trail, const json_t *event, bool is_relevant)
 {
     char key[KEY_SIZE];

@@ -11,8 +11,8 @@
 /* The access of one grant. */
 struct exposed_access {
     const char *grant_id, *subject, *resource;
-    int64_t started_ms; /* 0: it never began */
-    int64_t ended_ms;   /* 0: it has not ended */
+    int64_t started_ms; /* 0 if it was never activated. */
+    int64_t ended_ms;   /* 0 if it has not ended. */
 };
 
 /* Returns true if the exposure lists the grant or its task, or is widened and may cover it. This selects the records
@@ -31,8 +31,9 @@ json_t *exposure_trail_new(void);
 json_t *exposure_trail_all(const json_t *trail);
 /* Starts to follow an open exposure. Returns false for the kind CHECK_ONLY, which has no events. */
 bool exposure_trail_follow(json_t *trail, const json_t *exposure);
-/* Adds the next event EXPOSURE_OPENED or EXPOSURE_RESOLVED. If `is_relevant`, the exposure is followed from now on, and an
- * attestation of it covers all that matters to the reader. Returns the exposure if it is followed, otherwise NULL. */
+/* Adds the next EXPOSURE_OPENED or EXPOSURE_RESOLVED event. If `is_relevant` is true, the exposure is followed from now
+ * on, and its attestation is assumed to cover all access that the caller tracks. Returns the exposure if it is
+ * followed, and otherwise NULL. */
 const json_t *exposure_trail_add(json_t *trail, const json_t *event, bool is_relevant);
 /* Returns the first followed exposure that is open, or NULL. */
 const json_t *exposure_trail_find_open(const json_t *trail);

@@ -4,7 +4,7 @@
 
 #include "base/text.h"
 
-/* A cell without spaces stays on one line up to this length: names, ids and times. */
+/* A cell without spaces, such as a name, ID or time, stays on one line up to this length. */
 #define WORD_BYTES 40
 
 /* The colours and sizes are those of client/console/pages/style.css. */
@@ -82,9 +82,9 @@ void html_end(FILE *out, const char *footer)
     fputs("</footer>\n</body>\n</html>\n", out);
 }
 
-/* ---- Text */
+/* --- Text --------------------------------------------------------------------------------------------------------- */
 
-static const char *entity(uint32_t c)
+static const char *entity_of(uint32_t c)
 {
     switch (c) {
     case '&':
@@ -102,10 +102,10 @@ static const char *entity(uint32_t c)
     }
 }
 
-static void put(FILE *out, char c)
+static void put_escaped(FILE *out, char c)
 {
-    if (entity((unsigned char)c) != NULL)
-        fputs(entity((unsigned char)c), out);
+    if (entity_of((unsigned char)c) != NULL)
+        fputs(entity_of((unsigned char)c), out);
     else
         fputc(c, out);
 }
@@ -120,11 +120,11 @@ void html_text(FILE *out, const char *text)
             fputs(code == '\n' ? "<br>" : " ", out);
         else
             for (const char *at = shown; *at != '\0'; at++)
-                put(out, *at);
+                put_escaped(out, *at);
     }
 }
 
-/* ---- Parts */
+/* --- Page elements ------------------------------------------------------------------------------------------------ */
 
 void html_section(FILE *out, const char *title)
 {

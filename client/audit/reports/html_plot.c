@@ -7,11 +7,11 @@
 #include "client/audit/reports/html_page.h"
 
 #define WIDTH ((double)PLOT_WIDTH)
-#define HEIGHT 190.0  /* of bars */
-#define BAR_MAX 110.0 /* a bar and its gap */
-#define FOOT 24.0     /* labels below */
-#define HEAD 20.0     /* numbers above */
-#define LABEL 190.0   /* beside spans */
+#define HEIGHT 190.0  /* Height of a bar chart. */
+#define BAR_MAX 110.0 /* Maximum width of a bar and its gap. */
+#define FOOT 24.0     /* Space for the labels below the bars. */
+#define HEAD 20.0     /* Space for the values above the bars. */
+#define LABEL 190.0   /* Space for the labels to the left of spans. */
 #define ROW 24.0
 
 void plot_begin(FILE *out, const char *title, double height)
@@ -55,8 +55,8 @@ static size_t longest_label(const struct plot_bar *bars, size_t n)
 void plot_bars(FILE *out, const char *title, const struct plot_bar *bars, size_t n)
 {
     double even = n == 0 ? WIDTH : WIDTH / (double)n, step = even < BAR_MAX ? even : BAR_MAX,
-           room = HEIGHT - FOOT - HEAD;
-    double scale = room / (double)greatest(bars, n);
+           bar_area = HEIGHT - FOOT - HEAD;
+    double scale = bar_area / (double)greatest(bars, n);
     size_t every = (size_t)((double)(longest_label(bars, n) * 7 + 8) / step) + 1;
     char number[32];
     plot_begin(out, title, HEIGHT);
@@ -74,7 +74,7 @@ void plot_bars(FILE *out, const char *title, const struct plot_bar *bars, size_t
     plot_end(out);
 }
 
-/* ---- Spans */
+/* --- Spans -------------------------------------------------------------------------------------------------------- */
 
 static void span(FILE *out, const struct plot_span *span, double y, int64_t from_ms, double scale)
 {

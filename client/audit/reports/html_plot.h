@@ -1,4 +1,4 @@
-/* Plots as inline SVG for html_page.h: bars and timelines. No script, no library. */
+/* Draws bar charts and timelines as inline SVG for html_page.h, without scripts or libraries. */
 #ifndef LAPSE_CLIENT_AUDIT_REPORTS_HTML_PLOT_H
 #define LAPSE_CLIENT_AUDIT_REPORTS_HTML_PLOT_H
 
@@ -8,7 +8,7 @@
 
 #define PLOT_WIDTH 900
 
-/* Begin and end a plot of `height` pixels, for other kinds of plot. `title` is for screen readers. */
+/* These start and finish a custom plot with a height of `height` pixels. `title` is for screen readers. */
 void plot_begin(FILE *out, const char *title, double height);
 void plot_end(FILE *out);
 /* Draws a label. `anchor` is "start", "middle" or "end". */
@@ -19,17 +19,17 @@ struct plot_bar {
     int64_t value;
 };
 
-/* Draws bars with their values above and labels below; leaves out labels that would overlap. `title` describes the
- * plot, also for screen readers. */
+/* Draws bars with their values above and their labels below, and omits labels that would overlap. `title` is for screen
+ * readers. */
 void plot_bars(FILE *out, const char *title, const struct plot_bar *bars, size_t n);
 
 struct plot_span {
     const char *label;
-    int64_t from_ms, to_ms; /* equal: a moment */
-    const char *tone;       /* "wait", "open", "use", "end" */
+    int64_t from_ms, to_ms; /* They are equal for a point in time. */
+    const char *tone;       /* "wait", "open", "use" or "end". */
 };
 
-/* Draws a timeline: a row for each span. */
+/* Draws a timeline with one row for each span. */
 void plot_spans(FILE *out, const char *title, const struct plot_span *spans, size_t n);
 
 #endif

@@ -28,7 +28,7 @@ void layout_free(struct layout *layout)
     *layout = (struct layout){0};
 }
 
-/* ---- Blocks */
+/* --- Blocks ------------------------------------------------------------------------------------------------------- */
 
 static struct block *last_block(struct layout *layout)
 {
@@ -93,7 +93,7 @@ void layout_footer(struct layout *layout, int64_t created_ms, const char *note)
                lapse_version(), audit_clock(created_ms, clock), *note == '\0' ? "" : " ", note);
 }
 
-/* ---- Facts and tables from JSON objects */
+/* --- Facts and tables from JSON objects --------------------------------------------------------------------------- */
 
 char *field_printf(const char *format, ...)
 {

@@ -56,7 +56,7 @@ void layout_print_text(FILE *out, const struct layout *layout);
 void layout_print_html(FILE *out, const struct layout *layout);
 void layout_free(struct layout *layout);
 
-/* ---- Blocks */
+/* --- Blocks ------------------------------------------------------------------------------------------------------- */
 
 /* Starts a block without cells. */
 void layout_begin(struct layout *layout, enum block_kind kind);
@@ -69,7 +69,7 @@ void layout_fact(struct layout *layout, const char *name, const char *format, ..
 /* Adds the footer with the version of this program and the time `created_ms`. `note` follows them. */
 void layout_footer(struct layout *layout, int64_t created_ms, const char *note);
 
-/* ---- Facts and tables from JSON objects */
+/* --- Facts and tables from JSON objects --------------------------------------------------------------------------- */
 
 /* Returns a new string for the member at `path` (see audit_member) of `object`. */
 typedef char *(*field_formatter)(const json_t *object, const char *path);
@@ -96,7 +96,7 @@ char *field_printf(const char *format, ...) LAPSE_PRINTF(1, 2);
 void layout_facts(struct layout *layout, const json_t *object, const struct field *fields);
 /* Adds a table with a row for each object of the array `rows`. Adds nothing and returns false if there are no rows. */
 bool layout_table(struct layout *layout, const json_t *rows, const struct field *columns);
-/* The same, below a heading of the given kind, which is also omitted if there are no rows. */
+/* Like layout_table, but adds a heading of the given kind first. The heading is also omitted if there are no rows. */
 bool layout_titled_table(struct layout *layout, enum block_kind heading, const char *title, const json_t *rows,
                          const struct field *columns);
 

@@ -1,4 +1,4 @@
-/* Makes the document from the counts. */
+/* Builds the report's JSON document from the collected counts. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,9 +11,9 @@
 
 #define BUCKETS_MAX 48
 
-/* ---- Numbers */
+/* --- Distributions ------------------------------------------------------------------------------------------------ */
 
-static int compare(const void *a, const void *b)
+static int compare_numbers(const void *a, const void *b)
 {
     int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
     return (x > y) - (x < y);
@@ -31,7 +31,7 @@ static const struct bound latency_bounds[] = {{10, "< 10 ms"},   {25, "< 25 ms"}
                                               {100, "< 100 ms"}, {250, "< 250 ms"}, {1000, "< 1 s"},
                                               {3000, "< 3 s"},   {10000, "< 10 s"}, {INT64_MAX, "10 s and more"}};
 
-static json_t *histogram(const struct numbers *numbers, const struct bound *bounds, size_t n)
+static json_t *histogram_json(const struct numbers *numbers, const struct bound *bounds, size_t n)
 {
     json_t *array = json_array();
     size_t at = 0;
@@ -44,20 +44,21 @@ static json_t *histogram(const struct numbers *numbers, const struct bound *boun
     return array;
 }
 
-/* Sorts. */
+/* Sorts `numbers` in place, and returns their percentiles and histogram. */
 static json_t *numbers_json(struct numbers *numbers, const struct bound *bounds, size_t n)
 {
     if (numbers->n > 0)
-        qsort(numbers->values, numbers->n, sizeof *numbers->values, compare);
+        qsort(numbers->values, numbers->n, sizeof *numbers->values, compare_numbers);
     return json_pack("{s:I, s:I, s:I, s:I, s:I, s:o}", "count", (json_int_t)numbers->n, "p50_ms",
                      (json_int_t)report_percentile(numbers->values, numbers->n, 50), "p90_ms",
                      (json_int_t)report_percentile(numbers->values, numbers->n, 90), "p99_ms",
                      (json_int_t)report_percentile(numbers->values, numbers->n, 99), "max_ms",
                      (json_int_t)report_percentile(numbers->values, numbers->n, 100), "histogram",
-                     histogram(numbers, bounds, n));
+                     histogram_json(numbers, bounds, n));
 }
 
-/* Counts for each hour, day or other step: the shortest one that gives few enough rows. */
+/* Counts activations and revocations per interval. It uses the shortest interval that needs at most BUCKETS_MAX
+ * rows. */
 static json_t *activity_json(const struct grant_counts *counts, int64_t from_ms, int64_t to_ms)
 {
     static const int64_t steps[] = {60000,      600000,         3600000,         6 * 3600000LL,
@@ -81,7 +82,7 @@ static json_t *activity_json(const struct grant_counts *counts, int64_t from_ms,
     return array;
 }
 
-/* ---- Rows */
+/* --- Rows --------------------------------------------------------------------------------------------------------- */
 
 struct row {
     const char *key;
@@ -95,7 +96,7 @@ static int compare_rows(const void *a, const void *b)
     return x->rank != y->rank ? (x->rank < y->rank) - (x->rank > y->rank) : strcmp(x->key, y->key);
 }
 
-/* Makes an array from a table of counts, sorted by `by`, the greatest first. */
+/* Converts a table of counters to an array, in descending order of the counter `by`. */
 static json_t *rows_json(json_t *table, const char *by)
 {
     size_t n = json_object_size(table), at = 0;
@@ -114,7 +115,7 @@ static json_t *rows_json(json_t *table, const char *by)
     return array;
 }
 
-/* ---- Standing access */
+/* --- Standing access ---------------------------------------------------------------------------------------------- */
 
 static bool is_prefix(const char *member)
 {
@@ -151,7 +152,8 @@ static json_t *eligibility_json(const struct report *report)
     return array;
 }
 
-/* Grants that are active at the period's end and last longer than a working day. */
+/* Lists the grants that are active at the end of the period and are longer than a working day or cover a top-level
+ * subtree. Adds the number of all active grants to `*live`. */
 static json_t *long_grants_json(const struct grant_counts *counts, int64_t end_ms, json_int_t *live)
 {
     json_t *array = json_array();
@@ -189,7 +191,7 @@ static json_t *standing_json(const struct report *report, const struct grant_cou
                      "live_grants", live, "long_grants", grants, "renewed", renewals_json(counts));
 }
 
-/* ---- The document */
+/* --- The document ------------------------------------------------------------------------------------------------- */
 
 static json_t *values_of(const json_t *table)
 {
@@ -210,7 +212,7 @@ static json_t *period_json(const struct record_range *records, int64_t from_ms, 
                      records->first == 1, "proof", records->proof);
 }
 
-/* Sessions whose grant has no record. Only records from revision 1 on can show that. */
+/* Counts the sessions whose grant has no record. That is meaningful only if the records start at revision 1. */
 static void count_ownerless(const struct report *report, json_t *counts, json_t *odd_sessions)
 {
     const char *grant;

@@ -1,8 +1,9 @@
-/* Doors that are tested from outside: what their probes have reported, and the grants that they had for it.
+/* Summarizes the probe results for each target, and the grants that the probers used.
  *
- * A probe has thousands of grants, which would bury everybody else's; so they are counted apart, in one line for each
- * probe and resource. That must be no place to hide in: only short grants count there, that the probe itself asked for, on
- * a resource that it reports about at that time; and more of them than rounds is said. */
+ * A prober has thousands of grants, which would obscure all others, so they are counted separately, in one line per
+ * prober and resource. To prevent abuse of that, the line counts only short grants that the prober requested for
+ * itself, on a resource for which it reported results at that time. The report flags a prober with more grants than
+ * rounds. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,45 +12,45 @@
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/reports/report_internal.h"
 
-static void add_number(json_t *entry, const json_t *door, const char *name)
+static void add_number(json_t *entry, const json_t *target, const char *name)
 {
-    json_object_set_new(entry, name, json_integer(audit_number(entry, name) + audit_number(door, name)));
+    json_object_set_new(entry, name, json_integer(audit_number(entry, name) + audit_number(target, name)));
 }
 
-static void keep_greatest(json_t *entry, const json_t *door, const char *name)
+static void keep_greatest(json_t *entry, const json_t *target, const char *name)
 {
-    if (audit_number(door, name) >= audit_number(entry, name))
-        json_object_set_new(entry, name, json_integer(audit_number(door, name)));
+    if (audit_number(target, name) >= audit_number(entry, name))
+        json_object_set_new(entry, name, json_integer(audit_number(target, name)));
 }
 
-static void add_rounds(json_t *entry, const json_t *door, int64_t time_ms)
+static void add_rounds(json_t *entry, const json_t *target, int64_t time_ms)
 {
     static const char *const numbers[] = {"rounds", "unknown", "violations", "bypasses", "leftovers"};
     static const char *const longest[] = {"opened_ms_max", "revoked_ms_max", "expired_ms_max"};
     for (size_t i = 0; i < ARRAY_LEN(numbers); i++)
-        add_number(entry, door, numbers[i]);
+        add_number(entry, target, numbers[i]);
     for (size_t i = 0; i < ARRAY_LEN(longest); i++)
-        keep_greatest(entry, door, longest[i]);
-    if (*audit_text(door, "finding") == '\0')
+        keep_greatest(entry, target, longest[i]);
+    if (*audit_text(target, "finding") == '\0')
         return;
-    json_object_set(entry, "finding", audit_member(door, "finding"));
+    json_object_set(entry, "finding", audit_member(target, "finding"));
     json_object_set_new(entry, "finding_ms", json_integer(time_ms));
 }
 
 #define HOUR_MS ((int64_t)3600 * 1000)
 
-/* In `tested`: the hours with a report. */
+/* Formats the key under which `tested` marks an hour with a report. */
 static const char *hour_of(int64_t time_ms, char key[32])
 {
     snprintf(key, 32, "%" PRId64, time_ms / HOUR_MS);
     return key;
 }
 
-/* What was reported between two moments, to compare the grants of that time with. */
-static void count_tested(struct report *report, const char *prober, const json_t *door, int64_t time_ms)
+/* Records when a prober has reported and how many rounds, for comparison with its grants in that interval. */
+static void count_tested(struct report *report, const char *prober, const json_t *target, int64_t time_ms)
 {
     char key[REPORT_PROBE_KEY], hour[32];
-    snprintf(key, sizeof key, "%s %s", prober, audit_text(door, "resource"));
+    snprintf(key, sizeof key, "%s %s", prober, audit_text(target, "resource"));
     json_t *tested = report_row_of(report->tested, key);
     json_object_set_new(tested, hour_of(time_ms, hour), json_true());
     if (!report_in_period(report, time_ms))
@@ -57,32 +58,32 @@ static void count_tested(struct report *report, const char *prober, const json_t
     if (audit_number(tested, "first_ms") == 0)
         json_object_set_new(tested, "first_ms", json_integer(time_ms));
     else
-        add_number(tested, door, "rounds");
+        add_number(tested, target, "rounds");
     json_object_set_new(tested, "last_ms", json_integer(time_ms));
 }
 
-/* Each probe's word stands for itself: another one's doesn't make a silent one sound. */
+/* Results are kept per prober, so that one prober's reports cannot hide that another has stopped reporting. */
 void report_take_door(struct report *report, const json_t *event)
 {
-    const json_t *door = audit_member(event, "probe");
+    const json_t *target = audit_member(event, "probe");
     const char *prober = audit_text(event, "actor");
     const int64_t time_ms = audit_number(event, "time_ms");
     char key[REPORT_PROBE_KEY];
-    snprintf(key, sizeof key, "%s %s %s", audit_text(door, "target"), audit_text(door, "resource"), prober);
+    snprintf(key, sizeof key, "%s %s %s", audit_text(target, "target"), audit_text(target, "resource"), prober);
     json_t *entry = report_row_of(report->doors, key);
     static const char *const names[] = {"target", "kind", "resource"};
     for (size_t i = 0; i < ARRAY_LEN(names); i++)
-        json_object_set(entry, names[i], audit_member(door, names[i]));
+        json_object_set(entry, names[i], audit_member(target, names[i]));
     json_object_set_new(entry, "prober", json_string(prober));
     json_object_set_new(entry, "tested_ms", json_integer(time_ms));
     if (report_in_period(report, time_ms))
-        add_rounds(entry, door, time_ms);
-    count_tested(report, prober, door, time_ms);
+        add_rounds(entry, target, time_ms);
+    count_tested(report, prober, target, time_ms);
 }
 
-/* ---- Grants */
+/* --- Grants ------------------------------------------------------------------------------------------------------- */
 
-/* A probe reports each hour. One that has fallen silent at a door has no reason for grants there. */
+/* A prober reports every hour. If it has stopped reporting on a resource, it has no reason to have grants for it. */
 bool report_is_probes(const struct report *report, const struct grant_history *grant)
 {
     char key[REPORT_PROBE_KEY], hour[32];
@@ -117,8 +118,8 @@ void report_count_probes(const struct report *report, json_t *probes, const stru
         report_count_in(entry, "more");
 }
 
-/* Takes the text from what open_memstream() has written. */
-static json_t *written(FILE *out, char **text)
+/* Closes a stream of open_memstream(), and returns its content as a JSON string. */
+static json_t *finish_string(FILE *out, char **text)
 {
     CHECK(fclose(out) == 0);
     json_t *string = json_string(*text);
@@ -126,7 +127,7 @@ static json_t *written(FILE *out, char **text)
     return string;
 }
 
-/* "user:probe had 60 short grants, 5 min in total, to test db/prod/orders: read". */
+/* Returns a summary such as "user:probe had 60 short grants, 5 min in total, to test db/prod/orders: read". */
 static json_t *probe_summary(const json_t *probe)
 {
     char *text = NULL, held[AUDIT_CLOCK_SIZE];
@@ -142,11 +143,11 @@ static json_t *probe_summary(const json_t *probe)
         fprintf(out, "%s%s", before, action);
         before = ", ";
     }
-    /* The round that was under way when the last report was written has a grant and isn't counted yet. */
+    /* Allow one extra grant, for the round that was in progress when the last report was written. */
     if (audit_number(probe, "more") > 1)
         fprintf(out, "; %" PRId64 " MORE than it has reported: check whether its certificate is compromised",
                 audit_number(probe, "more"));
-    return written(out, &text);
+    return finish_string(out, &text);
 }
 
 json_t *report_probes_json(json_t *probes)
@@ -160,67 +161,68 @@ json_t *report_probes_json(json_t *probes)
     return array;
 }
 
-/* ---- Doors */
+/* --- Probe targets ------------------------------------------------------------------------------------------------ */
 
-/* The first that fits: those at which somebody has to look come first. */
-static const char *verdict_of(const json_t *door, int64_t end_ms)
+/* Returns the most severe verdict that applies to a target. */
+static const char *verdict_of(const json_t *target, int64_t end_ms)
 {
-    if (audit_number(door, "violations") > 0)
+    if (audit_number(target, "violations") > 0)
         return "BROKEN";
-    if (audit_number(door, "bypasses") > 0)
+    if (audit_number(target, "bypasses") > 0)
         return "OPEN";
-    if (audit_number(door, "leftovers") > 0)
+    if (audit_number(target, "leftovers") > 0)
         return "LEFT";
-    if (end_ms - audit_number(door, "tested_ms") > REPORT_DOOR_SILENT_MS)
+    if (end_ms - audit_number(target, "tested_ms") > REPORT_DOOR_SILENT_MS)
         return "SILENT";
-    return audit_number(door, "unknown") > 0 ? "UNKNOWN" : "CLOSED";
+    return audit_number(target, "unknown") > 0 ? "UNKNOWN" : "CLOSED";
 }
 
-/* "BROKEN PROMISE (2): let in after access was over; tested 60 times, closed within 9 ms". */
-static json_t *door_summary(const json_t *door, const char *verdict)
+/* Returns a summary of a target: its faults, the number of rounds, and the longest time until access was denied. */
+static json_t *target_summary(const json_t *target, const char *verdict)
 {
     static const struct {
         const char *number, *words;
     } faults[] = {{"violations", "BROKEN PROMISE (%" PRId64 "): let in after access was over; "},
                   {"bypasses", "OPENS WITHOUT A GRANT (%" PRId64 "); "},
                   {"leftovers", "LEFT RUNNING after access was over (%" PRId64 "); "}};
-    const int64_t revoked_ms = audit_number(door, "revoked_ms_max"), expired_ms = audit_number(door, "expired_ms_max");
+    const int64_t revoked_ms = audit_number(target, "revoked_ms_max"),
+                  expired_ms = audit_number(target, "expired_ms_max");
     char *text = NULL, clock[AUDIT_CLOCK_SIZE];
     size_t size;
     bool has_fault = false;
     FILE *out = open_memstream(&text, &size);
     CHECK(out != NULL);
     for (size_t i = 0; i < ARRAY_LEN(faults); i++) {
-        const int64_t n = audit_number(door, faults[i].number);
+        const int64_t n = audit_number(target, faults[i].number);
         if (n > 0)
             fprintf(out, faults[i].words, n);
         has_fault |= n > 0;
     }
     if (strcmp(verdict, "SILENT") == 0)
-        fprintf(out, "NOT TESTED since %s; ", audit_clock(audit_number(door, "tested_ms"), clock));
-    const int64_t rounds = audit_number(door, "rounds");
+        fprintf(out, "NOT TESTED since %s; ", audit_clock(audit_number(target, "tested_ms"), clock));
+    const int64_t rounds = audit_number(target, "rounds");
     fprintf(out, "tested %" PRId64 " time%s", rounds, rounds == 1 ? "" : "s");
     if (revoked_ms > 0 || expired_ms > 0)
         fprintf(out, ", %sclosed within %s", has_fault ? "otherwise " : "",
                 audit_duration(revoked_ms > expired_ms ? revoked_ms : expired_ms, clock));
-    if (audit_number(door, "unknown") > 0)
-        fprintf(out, ", %" PRId64 " not known", audit_number(door, "unknown"));
-    return written(out, &text);
+    if (audit_number(target, "unknown") > 0)
+        fprintf(out, ", %" PRId64 " not known", audit_number(target, "unknown"));
+    return finish_string(out, &text);
 }
 
 json_t *report_doors_json(const struct report *report, int64_t from_ms, int64_t end_ms)
 {
     static const char *const verdicts[] = {"BROKEN", "OPEN", "LEFT", "SILENT", "UNKNOWN", "CLOSED"};
-    json_t *array = json_array(), *door;
+    json_t *array = json_array(), *target;
     const char *key;
     for (size_t i = 0; i < ARRAY_LEN(verdicts); i++)
-        json_object_foreach (report->doors, key, door) {
-            if (strcmp(verdict_of(door, end_ms), verdicts[i]) != 0 ||
-                audit_number(door, "tested_ms") < from_ms - REPORT_DOOR_REMEMBERED_MS)
+        json_object_foreach (report->doors, key, target) {
+            if (strcmp(verdict_of(target, end_ms), verdicts[i]) != 0 ||
+                audit_number(target, "tested_ms") < from_ms - REPORT_DOOR_REMEMBERED_MS)
                 continue;
-            json_object_set_new(door, "verdict", json_string(verdicts[i]));
-            json_object_set_new(door, "summary", door_summary(door, verdicts[i]));
-            json_array_append(array, door);
+            json_object_set_new(target, "verdict", json_string(verdicts[i]));
+            json_object_set_new(target, "summary", target_summary(target, verdicts[i]));
+            json_array_append(array, target);
         }
     return array;
 }

@@ -73,8 +73,8 @@ bool report_in_period(const struct report *report, int64_t time_ms)
 
 struct grant_history *report_find(const struct report *report, const char *grant_id)
 {
-    const json_t *place = json_object_get(report->by_id, grant_id);
-    return place == NULL ? NULL : &report->histories[json_integer_value(place)];
+    const json_t *position = json_object_get(report->by_id, grant_id);
+    return position == NULL ? NULL : &report->histories[json_integer_value(position)];
 }
 
 struct unused *report_unused(struct report *report)
@@ -102,19 +102,19 @@ void report_count_in(json_t *counts, const char *name)
         json_integer_set(number, json_integer_value(number) + 1);
 }
 
-/* Counts events of the period only. */
-static void count(struct report *report, const json_t *event, const char *name)
+/* Increments the counter `name` if the event is in the period. */
+static void count_event(struct report *report, const json_t *event, const char *name)
 {
     if (report_in_period(report, audit_number(event, "time_ms")))
         report_count_in(report->counts, name);
 }
 
-static bool is(const json_t *event, const char *type)
+static bool has_type(const json_t *event, const char *type)
 {
     return strcmp(audit_text(event, "type"), type) == 0;
 }
 
-/* Returns the array `key`, or adds one. */
+/* Returns the array at `key`, and adds an empty one if there is none. */
 static json_t *array_of(json_t *object, const char *key)
 {
     if (json_object_get(object, key) == NULL)
@@ -122,7 +122,7 @@ static json_t *array_of(json_t *object, const char *key)
     return json_object_get(object, key);
 }
 
-/* ---- Sessions */
+/* --- Sessions ----------------------------------------------------------------------------------------------------- */
 
 void report_odd_session(json_t *counts, json_t *odd_sessions, const json_t *event, const char *what, int64_t late_ms)
 {
@@ -136,10 +136,10 @@ void report_odd_session(json_t *counts, json_t *odd_sessions, const json_t *even
                       (json_int_t)audit_number(event, "time_ms"), "after_end_ms", (json_int_t)late_ms));
 }
 
-/* Once its grant is known. */
-static void judge_session(struct report *report, struct grant_history *grant, const json_t *event)
+/* Counts and checks a session event, once its grant is known. */
+static void check_session(struct report *report, struct grant_history *grant, const json_t *event)
 {
-    const bool begins = is(event, "EVENT_SESSION_STARTED");
+    const bool begins = has_type(event, "EVENT_SESSION_STARTED");
     grant->n_sessions += begins && report_in_period(report, audit_number(event, "time_ms"));
     int64_t late_ms =
         begins ? 0 : session_end_late_ms(report->leases, audit_member(event, "session"), report_end_of(grant));
@@ -148,31 +148,32 @@ static void judge_session(struct report *report, struct grant_history *grant, co
         report_odd_session(report->counts, report->odd_sessions, event, what, late_ms);
 }
 
-static void take_session(struct report *report, const json_t *event)
+static void handle_session(struct report *report, const json_t *event)
 {
     const char *grant_id = audit_text(event, "session.grant_id");
     struct grant_history *history = report_find(report, grant_id);
-    char id[512]; /* enforcement points choose the ids of their sessions, so two points may use the same */
+    char id[512]; /* Enforcement points choose their session IDs, so two points may use the same ID. */
     snprintf(id, sizeof id, "%s %s", audit_text(event, "session.id"), audit_text(event, "session.point"));
-    if (is(event, "EVENT_SESSION_ENDING"))
-        return; /* the session ends with a later event */
-    if (is(event, "EVENT_SESSION_STARTED")) {
+    if (has_type(event, "EVENT_SESSION_ENDING"))
+        return; /* A later event records the termination. */
+    if (has_type(event, "EVENT_SESSION_STARTED")) {
         if (strcmp(audit_text(json_object_get(report->sessions, id), "grant_id"), grant_id) == 0)
-            return; /* a new instance of the point has repeated the report */
-        count(report, event, "sessions");
+            return; /* A new instance of the point has repeated the report. */
+        count_event(report, event, "sessions");
         json_object_set(report->sessions, id, audit_member(event, "session"));
     } else {
         json_object_del(report->sessions, id);
     }
     if (history != NULL)
-        judge_session(report, history, event);
-    else /* the grant may come later, with the record of its end */
+        check_session(report, history, event);
+    else /* The grant may still arrive with its final record. */
         json_array_append(array_of(report->ownerless, grant_id), (json_t *)(uintptr_t)event);
 }
 
-/* ---- Grants */
+/* --- Grants ------------------------------------------------------------------------------------------------------- */
 
-/* A grant without an approval gave no access, so no evidence is missing. */
+/* Returns whether the decision is fully recorded. A grant that was never approved gave no access, so nothing is
+ * missing. */
 static bool is_decided(const struct lapse_grant *grant)
 {
     size_t needed = 0;
@@ -183,7 +184,7 @@ static bool is_decided(const struct lapse_grant *grant)
     return grant->automatic ? *grant->rule != '\0' : grant->n_approvals >= (needed == 0 ? 1 : needed);
 }
 
-/* NULL unless it may be a probe's: a million others don't need theirs. */
+/* Returns a copy of the grant's actions if it may be a prober's grant. Otherwise it returns NULL, to save memory. */
 static char *own_actions(const struct lapse_grant *grant)
 {
     char text[LIMIT_ACTIONS * (LIMIT_ACTION + 1) + 1] = "";
@@ -195,7 +196,7 @@ static char *own_actions(const struct lapse_grant *grant)
     return mem_strdup(text);
 }
 
-/* Returns NULL when a newer record of the grant is known. */
+/* Stores the state of a grant. Returns NULL if a newer record of the grant is already known. */
 static struct grant_history *keep_grant(struct report *report, const struct lapse_grant *grant)
 {
     struct grant_history *history = report_find(report, grant->id);
@@ -238,7 +239,7 @@ static struct grant_history *keep_grant(struct report *report, const struct laps
         history->n_approvals++;
     }
     json_array_foreach (json_object_get(report->ownerless, grant->id), i, event) {
-        judge_session(report, history, event);
+        check_session(report, history, event);
     }
     json_object_del(report->ownerless, grant->id);
     return history;
@@ -250,7 +251,7 @@ void report_add_grant(void *report, const struct lapse_grant *grant)
     unused_add_grant(report_unused(report), grant);
 }
 
-static void take_grant(struct report *report, const struct lapse_audit_record *record)
+static void handle_grant(struct report *report, const struct lapse_audit_record *record)
 {
     struct lapse_event event;
     if (!lapse_is_ok(codec_decode(&schema_event, slice_of(record->event.data, record->event.len), &event, NULL))) {
@@ -274,9 +275,9 @@ static void take_grant(struct report *report, const struct lapse_audit_record *r
     codec_release(&schema_event, &event);
 }
 
-/* ---- Enforcement */
+/* --- Enforcement -------------------------------------------------------------------------------------------------- */
 
-static void take_receipts(struct report *report, const json_t *event)
+static void handle_receipts(struct report *report, const json_t *event)
 {
     size_t i;
     json_t *receipt;
@@ -289,15 +290,15 @@ static void take_receipts(struct report *report, const json_t *event)
             json_object_get(report->exposed_points, audit_text(receipt, "point")) == NULL &&
             report_in_period(report, audit_number(event, "time_ms")))
             json_object_set(report->not_ended, audit_text(receipt, "point"), audit_member(receipt, "point"));
-        count(report, event,
-              strcmp(audit_text(receipt, "level"), "RECEIPT_FAILED") == 0          ? "receipts_failed"
-              : strcmp(audit_text(receipt, "level"), "RECEIPT_LEASE_EXPIRED") == 0 ? "receipts_lease_expired"
-                                                                                   : "receipts");
+        count_event(report, event,
+                    strcmp(audit_text(receipt, "level"), "RECEIPT_FAILED") == 0          ? "receipts_failed"
+                    : strcmp(audit_text(receipt, "level"), "RECEIPT_LEASE_EXPIRED") == 0 ? "receipts_lease_expired"
+                                                                                         : "receipts");
     }
 }
 
-/* Keeps what an event ENFORCED has recorded about the barrier. */
-static void confirm(struct report *report, int64_t barrier)
+/* Marks a barrier as complete, unless its BARRIER_COMPLETED event has already been stored. */
+static void confirm_barrier(struct report *report, int64_t barrier)
 {
     char key[32];
     snprintf(key, sizeof key, "%" PRId64, barrier);
@@ -305,8 +306,8 @@ static void confirm(struct report *report, int64_t barrier)
         json_object_set_new(report->confirmed, key, json_true());
 }
 
-/* A barrier that has not succeeded is confirmed when its exposures are resolved. */
-static void take_enforced(struct report *report, const json_t *event)
+/* Handles BARRIER_COMPLETED. An unsuccessful barrier counts as confirmed once its exposures are resolved. */
+static void handle_barrier_completed(struct report *report, const json_t *event)
 {
     const json_t *barrier = audit_member(event, "barrier");
     int64_t began = audit_number(barrier, "time_ms");
@@ -317,7 +318,7 @@ static void take_enforced(struct report *report, const json_t *event)
     json_t *exposures = audit_member(event, "exposures");
     json_object_set(report->confirmed, key, exposures != NULL ? exposures : json_true());
     if (report_in_period(report, audit_number(event, "time_ms"))) {
-        count(report, event, "enforced");
+        count_event(report, event, "enforced");
         numbers_add(&report->barriers, audit_number(barrier, "done_ms") - began);
         json_array_foreach (json_object_get(report->open_receipts, key), i, time) {
             numbers_add(&report->receipts, json_integer_value(time) - began);
@@ -326,19 +327,19 @@ static void take_enforced(struct report *report, const json_t *event)
     json_object_del(report->open_receipts, key);
 }
 
-/* The end of a bulk revocation has the number of its points. */
-static void take_bulk_revocation(struct report *report, const json_t *event)
+/* The final event of a bulk revocation has the number of points in its barrier. */
+static void handle_bulk_revocation(struct report *report, const json_t *event)
 {
     const json_t *points = audit_member(event, "barrier_points");
-    if (is(event, "EVENT_BULK_REVOCATION_STARTED"))
-        count(report, event, "bulk_revocations");
+    if (has_type(event, "EVENT_BULK_REVOCATION_STARTED"))
+        count_event(report, event, "bulk_revocations");
     else if (points != NULL && audit_value(points) == 0)
-        confirm(report, audit_number(event, "barrier_id"));
+        confirm_barrier(report, audit_number(event, "barrier_id"));
 }
 
-/* ---- What stands */
+/* --- Current objects ---------------------------------------------------------------------------------------------- */
 
-static void keep(json_t *table, const char *name, json_t *value, bool has_ended)
+static void update_table(json_t *table, const char *name, json_t *value, bool has_ended)
 {
     if (has_ended)
         json_object_del(table, name);
@@ -346,55 +347,55 @@ static void keep(json_t *table, const char *name, json_t *value, bool has_ended)
         json_object_set(table, name, value);
 }
 
-static void take_exposure(struct report *report, const json_t *event)
+static void handle_exposure(struct report *report, const json_t *event)
 {
     json_t *exposure = exposure_of_event(event);
     char id[32];
     snprintf(id, sizeof id, "%" PRId64, audit_number(exposure, "id"));
-    keep(report->exposures, id, exposure, is(event, "EVENT_EXPOSURE_RESOLVED"));
+    update_table(report->exposures, id, exposure, has_type(event, "EVENT_EXPOSURE_RESOLVED"));
     json_object_set_new(report->exposed_points, audit_text(exposure, "point"), json_true());
     if (exposure_is_attested(exposure)) {
-        count(report, event, "exposures_attested");
+        count_event(report, event, "exposures_attested");
         if (report_in_period(report, audit_number(event, "time_ms")) &&
             json_array_size(report->attestations) < REPORT_LIST)
             json_array_append(report->attestations, exposure);
     } else if (strcmp(audit_text(exposure, "resolution"), "RESOLUTION_VERIFIED") == 0) {
-        count(report, event, "exposures_verified");
+        count_event(report, event, "exposures_verified");
     }
     json_decref(exposure);
 }
 
-static void take_review(struct report *report, const json_t *event)
+static void handle_review(struct report *report, const json_t *event)
 {
     const char *name = audit_text(event, "review.name");
-    const bool is_closed = is(event, "EVENT_REVIEW_CLOSED");
-    keep(report->reviews, name, audit_member(event, "review"), is_closed);
-    count(report, event,
-          is_closed                          ? "reviews_closed"
-          : is(event, "EVENT_REVIEW_OPENED") ? "reviews_opened"
-                                             : "reviews_overdue");
+    const bool is_closed = has_type(event, "EVENT_REVIEW_CLOSED");
+    update_table(report->reviews, name, audit_member(event, "review"), is_closed);
+    count_event(report, event,
+                is_closed                                ? "reviews_closed"
+                : has_type(event, "EVENT_REVIEW_OPENED") ? "reviews_opened"
+                                                         : "reviews_overdue");
     if (is_closed)
         json_object_set_new(report->reviewed, name, json_true());
     if (strcmp(audit_text(event, "review.verdict"), "REVIEW_MISUSED") != 0)
         return;
-    count(report, event, "misused");
+    count_event(report, event, "misused");
     if (report_in_period(report, audit_number(event, "time_ms")) && json_array_size(report->misused) < REPORT_LIST)
         json_array_append(report->misused, audit_member(event, "review"));
 }
 
-static void take_offboarded(struct report *report, const json_t *event)
+static void handle_offboarded(struct report *report, const json_t *event)
 {
     const char *subject = audit_text(event, "roles.member");
     const int64_t time_ms = audit_number(event, "time_ms");
     json_object_del(report->roles, subject);
-    count(report, event, "offboarded");
+    count_event(report, event, "offboarded");
     if (report_in_period(report, time_ms) && json_array_size(report->offboarded) < REPORT_LIST)
         json_array_append_new(report->offboarded,
                               json_pack("{s:s, s:s, s:I}", "subject", subject, "by", audit_text(event, "actor"),
                                         "time_ms", (json_int_t)time_ms));
 }
 
-static void take_event(struct report *report, const json_t *event)
+static void handle_event(struct report *report, const json_t *event)
 {
     json_t *point = audit_member(event, "point"), *roles = audit_member(event, "roles"),
            *lock = audit_member(event, "lock"), *eligibility = audit_member(event, "eligibility"),
@@ -402,25 +403,25 @@ static void take_event(struct report *report, const json_t *event)
     if (audit_number(event, "time_ms") >= report->to_ms)
         return;
     /* A check-only point may reuse the ID of another point. Events omit its `termination`, which is the default value. */
-    if (is(event, "EVENT_POINT_REGISTERED") && audit_member(point, "termination") == NULL)
+    if (has_type(event, "EVENT_POINT_REGISTERED") && audit_member(point, "termination") == NULL)
         json_object_del(report->exposed_points, audit_text(point, "id"));
-    if (is(event, "EVENT_RECEIPTS")) {
-        take_receipts(report, event);
-    } else if (is(event, "EVENT_BARRIER_COMPLETED")) {
-        take_enforced(report, event);
+    if (has_type(event, "EVENT_RECEIPTS")) {
+        handle_receipts(report, event);
+    } else if (has_type(event, "EVENT_BARRIER_COMPLETED")) {
+        handle_barrier_completed(report, event);
     } else if (audit_member(event, "exposure") != NULL) {
-        take_exposure(report, event);
+        handle_exposure(report, event);
     } else if (audit_member(event, "session") != NULL) {
-        take_session(report, event);
-    } else if (is(event, "EVENT_OFFBOARDED")) {
-        take_offboarded(report, event);
+        handle_session(report, event);
+    } else if (has_type(event, "EVENT_OFFBOARDED")) {
+        handle_offboarded(report, event);
     } else if (point != NULL) {
         session_end_note(report->leases, event);
     } else if (audit_member(event, "bulk_revocation") != NULL) {
-        take_bulk_revocation(report, event);
+        handle_bulk_revocation(report, event);
     } else if (roles != NULL) {
-        count(report, event, "role_changes");
-        keep(report->roles, audit_text(roles, "member"), roles, audit_member(roles, "roles") == NULL);
+        count_event(report, event, "role_changes");
+        update_table(report->roles, audit_text(roles, "member"), roles, audit_member(roles, "roles") == NULL);
         json_t *binding = json_object_get(report->roles, audit_text(roles, "member"));
         if (audit_member(event, "role_expiry") != NULL && audit_member(event, "role_expiry.ended") == NULL) {
             binding = json_copy(binding);
@@ -428,20 +429,22 @@ static void take_event(struct report *report, const json_t *event)
             json_object_set_new(report->roles, audit_text(roles, "member"), binding);
         }
     } else if (lock != NULL) {
-        count(report, event, is(event, "EVENT_LOCKED") ? "locked" : "unlocked");
-        keep(report->locks, audit_text(lock, "name"), lock, is(event, "EVENT_UNLOCKED"));
+        count_event(report, event, has_type(event, "EVENT_LOCKED") ? "locked" : "unlocked");
+        update_table(report->locks, audit_text(lock, "name"), lock, has_type(event, "EVENT_UNLOCKED"));
     } else if (audit_member(event, "review") != NULL) {
-        take_review(report, event);
+        handle_review(report, event);
     } else if (eligibility != NULL) {
-        keep(report->eligibility, audit_text(eligibility, "name"), eligibility, is(event, "EVENT_ELIGIBILITY_ENDED"));
+        update_table(report->eligibility, audit_text(eligibility, "name"), eligibility,
+                     has_type(event, "EVENT_ELIGIBILITY_ENDED"));
     } else if (campaign != NULL) {
-        keep(report->campaigns, audit_text(campaign, "name"), campaign, is(event, "EVENT_CAMPAIGN_ENDED"));
-    } else if (is(event, "EVENT_STANDING_SCANNED")) {
+        update_table(report->campaigns, audit_text(campaign, "name"), campaign,
+                     has_type(event, "EVENT_CAMPAIGN_ENDED"));
+    } else if (has_type(event, "EVENT_STANDING_SCANNED")) {
         report_take_standing(report, event);
-    } else if (is(event, "EVENT_PROBE_RESULT")) {
+    } else if (has_type(event, "EVENT_PROBE_RESULT")) {
         report_take_door(report, event);
     } else if (audit_member(event, "policy") != NULL) {
-        count(report, event, "policy_changes");
+        count_event(report, event, "policy_changes");
     }
 }
 
@@ -454,24 +457,24 @@ void report_add(void *arg, const struct lapse_audit_record *record, const json_t
     uint64_t type = 0;
     while (type == 0 && wire_next(&wire, &field))
         type = field.number == FIELD_EVENT_TYPE ? field.value : 0;
-    /* Most records are about grants: decode those without JSON. */
+    /* Most records concern grants, so decode those without converting them to JSON. */
     if ((type >= LAPSE_EVENT_REQUESTED && type <= LAPSE_EVENT_TIMED_OUT) || type == LAPSE_EVENT_TOKEN_SET) {
-        take_grant(report, record);
+        handle_grant(report, record);
         return;
     }
     unused_add_record(report->unused, record);
     if (type == LAPSE_EVENT_USE_RECORDED)
         return;
-    json_t *made = event != NULL ? NULL : audit_event_json(bytes, NULL, NULL);
-    if (event == NULL && made == NULL)
+    json_t *decoded = event != NULL ? NULL : audit_event_json(bytes, NULL, NULL);
+    if (event == NULL && decoded == NULL)
         report->malformed = record->revision;
     else
-        take_event(report, event != NULL ? event : made);
-    json_decref(made);
+        handle_event(report, event != NULL ? event : decoded);
+    json_decref(decoded);
 }
 
 int64_t report_percentile(const int64_t *sorted, size_t n, double percent)
 {
-    size_t place = (size_t)((double)n * percent / 100.0 + 0.999999);
-    return n == 0 ? 0 : sorted[place == 0 ? 0 : place > n ? n - 1 : place - 1];
+    size_t position = (size_t)((double)n * percent / 100.0 + 0.999999);
+    return n == 0 ? 0 : sorted[position == 0 ? 0 : position > n ? n - 1 : position - 1];
 }

@@ -1,4 +1,4 @@
-/* Counts the grants of a period by their last state, and finds missing evidence of those that ended. */
+/* Counts the grants of a period by their last state, and finds missing evidence for the grants that have ended. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,7 +14,7 @@ static bool in_period(const struct grant_counts *counts, int64_t time_ms)
     return time_ms != 0 && time_ms >= counts->from_ms && time_ms < counts->to_ms;
 }
 
-/* ---- Rows */
+/* --- Rows --------------------------------------------------------------------------------------------------------- */
 
 json_t *report_row_of(json_t *rows, const char *key)
 {
@@ -26,7 +26,7 @@ json_t *report_row_of(json_t *rows, const char *key)
     return row;
 }
 
-/* A grant, with its rows once something is counted in them. */
+/* A grant and its rows, which are looked up when they are first needed. */
 struct counted {
     const struct grant_history *grant;
     json_t *rule, *resource;
@@ -42,7 +42,7 @@ static void count_in_rows(struct grant_counts *counts, struct counted *counted, 
     report_count_in(counted->resource, name);
 }
 
-/* ---- One grant */
+/* --- One grant ---------------------------------------------------------------------------------------------------- */
 
 static void count_request(struct grant_counts *counts, struct counted *counted)
 {
@@ -72,7 +72,7 @@ static void set_number(json_t *object, const char *name, int64_t value)
         json_integer_set(number, value);
 }
 
-/* Successive grants for the same access count as renewed. They come in the order in which they began. */
+/* Counts consecutive grants for the same access as renewals. The grants must arrive in order of activation. */
 static void count_renewal(struct grant_counts *counts, const struct grant_history *grant)
 {
     char key[1200];
@@ -135,17 +135,17 @@ static void count_in_force(struct grant_counts *counts, struct counted *counted)
                                         "ended_ms", (json_int_t)ended_ms, "live", grant->ended_ms == 0));
 }
 
-/* ---- All of them */
+/* --- All grants --------------------------------------------------------------------------------------------------- */
 
-/* The sort key beside the pointer: looking it up in each grant is much slower. */
-struct place {
+/* The sort key is stored with the pointer, because reading it from each grant is much slower. */
+struct sort_item {
     int64_t activated_ms;
     const struct grant_history *grant;
 };
 
-static int compare(const void *a, const void *b)
+static int compare_by_activation(const void *a, const void *b)
 {
-    const struct place *x = a, *y = b;
+    const struct sort_item *x = a, *y = b;
     return x->activated_ms != y->activated_ms
                ? (x->activated_ms > y->activated_ms) - (x->activated_ms < y->activated_ms)
                : strcmp(x->grant->id, y->grant->id);
@@ -158,23 +158,23 @@ static void count_probes(struct grant_counts *counts, const struct report *repor
     set_number(counts->counts, "sessions", sessions - grant->n_sessions);
 }
 
-/* Sorts the grants by the beginning of access; those of probes are counted apart. */
-static void sort(struct grant_counts *counts, const struct report *report)
+/* Sorts the grants by activation time. The grants of probers are excluded and counted separately. */
+static void sort_grants(struct grant_counts *counts, const struct report *report)
 {
     size_t n = 0;
-    struct place *places = mem_calloc(report->n_histories + 1, sizeof *places);
+    struct sort_item *items = mem_calloc(report->n_histories + 1, sizeof *items);
     for (size_t i = 0; i < report->n_histories; i++) {
         const struct grant_history *grant = &report->histories[i];
         if (report_is_probes(report, grant))
             count_probes(counts, report, grant);
         else
-            places[n++] = (struct place){grant->activated_ms, grant};
+            items[n++] = (struct sort_item){grant->activated_ms, grant};
     }
-    qsort(places, n, sizeof *places, compare);
+    qsort(items, n, sizeof *items, compare_by_activation);
     counts->histories = mem_calloc(n + 1, sizeof *counts->histories);
     for (counts->n = 0; counts->n < n; counts->n++)
-        counts->histories[counts->n] = places[counts->n].grant;
-    free(places);
+        counts->histories[counts->n] = items[counts->n].grant;
+    free(items);
 }
 
 struct grant_counts *grant_counts_new(const struct report *report, const struct record_range *records, json_t *all)
@@ -189,7 +189,7 @@ struct grant_counts *grant_counts_new(const struct report *report, const struct 
     counts->renewals = json_object();
     counts->probes = json_object();
     counts->in_force = json_array();
-    sort(counts, report);
+    sort_grants(counts, report);
     for (size_t i = 0; i < counts->n; i++) {
         struct counted counted = {.grant = counts->histories[i]};
         count_request(counts, &counted);
@@ -214,15 +214,15 @@ void grant_counts_free(struct grant_counts *counts)
     free(counts);
 }
 
-/* ---- Complete evidence */
+/* --- Completeness of evidence ------------------------------------------------------------------------------------- */
 
 struct judging {
     const struct report *report;
-    uint64_t first;        /* revision of the first record */
-    json_t *open_sessions; /* grants with open sessions, as keys */
+    uint64_t first;        /* Revision of the first record. */
+    json_t *open_sessions; /* Its keys are the grants with open sessions. */
 };
 
-/* Only a revocation needs confirmations: enforcement points see every other end by themselves. */
+/* Only a revocation needs confirmations. Enforcement points detect the other terminal states themselves. */
 static bool is_enforced(const struct judging *judging, const struct grant_history *grant)
 {
     char barrier[32];
@@ -254,7 +254,7 @@ static bool is_exposed(const struct report *report, const struct grant_history *
     return false;
 }
 
-/* Names the missing evidence; NULL: complete. */
+/* Returns the name of the first missing piece of evidence, or NULL if the evidence is complete. */
 static const char *missing_of(const struct judging *judging, const struct grant_history *grant)
 {
     if (grant->requested_revision < judging->first)

@@ -32,7 +32,7 @@ static void add_figures(struct layout *layout, const json_t *document)
     layout_cell(layout, "%zu", json_array_size(audit_member(document, "reviews_open")));
 }
 
-/* ---- Findings */
+/* --- Findings ----------------------------------------------------------------------------------------------------- */
 
 static void add_probes(struct layout *layout, const json_t *document)
 {
@@ -73,7 +73,7 @@ static void add_exposures(struct layout *layout, const json_t *document)
         layout_cell(layout, "%s", json_string_value(item));
 }
 
-/* ---- Grants and revocations */
+/* --- Grants and revocations --------------------------------------------------------------------------------------- */
 
 static void add_distribution(struct layout *layout, const char *title, const char *counted, json_t *numbers)
 {
@@ -227,7 +227,7 @@ static void add_sessions(struct layout *layout, const json_t *document)
     layout_table(layout, audit_member(document, "odd_sessions"), columns);
 }
 
-/* ---- Standing access */
+/* --- Standing access ---------------------------------------------------------------------------------------------- */
 
 static char *format_role_note(const json_t *binding, const char *path)
 {
@@ -326,7 +326,7 @@ static void add_databases(struct layout *layout, const json_t *databases)
     }
 }
 
-/* ---- Break-glass, locks and offboarding */
+/* --- Break-glass, locks and offboarding --------------------------------------------------------------------------- */
 
 static void add_exceptions(struct layout *layout, const json_t *document)
 {

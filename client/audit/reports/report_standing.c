@@ -1,7 +1,9 @@
-/* Standing access beside Lapse: what proxies and provisioners have found at their databases, at the end of the period.
+/* Reports standing access outside Lapse: the findings of proxies and provisioners in their databases, as of the end of
+ * the period.
  *
- * A record has the changes only, and how many findings there are then. So a list is put together from all records, and
- * the count shows when some are missing. "Nothing" is said only of a complete scan that is recent. */
+ * A record contains only the changes and the resulting number of findings. The list is therefore rebuilt from all
+ * records, and the number reveals whether any are missing. A database is reported as having no findings only after a
+ * recent, complete scan. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,7 +27,7 @@ void report_take_standing(struct report *report, const json_t *event)
     const int64_t time_ms = audit_number(event, "time_ms");
     char key[LIMIT_POLICY + LIMIT_STANDING_ACCOUNT + LIMIT_REASON + 3];
     size_t i;
-    /* The cluster had forgotten the database, and begins a new list. */
+    /* The cluster had dropped this database, and starts a new list. */
     if (audit_number(entry, "scan.first_ms") != audit_number(scan, "first_ms"))
         json_object_del(entry, "findings");
     json_object_set(entry, "scan", scan);
@@ -40,7 +42,8 @@ void report_take_standing(struct report *report, const json_t *event)
         }
         json_object_del(findings, key);
         json_object_set_new(finding, "absent_since_ms", json_integer(time_ms));
-        /* From a list that is cut short a finding may go only to make room. */
+        /* A finding may leave a truncated list merely to free capacity, so count removals only for scans without a
+         * problem. */
         if (report_in_period(report, time_ms) && *audit_text(scan, "problem") == '\0') {
             report_count_in(entry, "n_gone");
             if (json_object_size(gone) < REPORT_LIST)
@@ -50,7 +53,7 @@ void report_take_standing(struct report *report, const json_t *event)
     }
 }
 
-/* ---- The document */
+/* --- The document ------------------------------------------------------------------------------------------------- */
 
 static size_t rank_of(const json_t *finding)
 {
@@ -69,8 +72,8 @@ static int compare_findings(const void *first, const void *second)
     return order != 0 ? order : strcmp(audit_text(a, "detail"), audit_text(b, "detail"));
 }
 
-/* The most urgent first, what is expected last. */
-static json_t *sorted(json_t *findings)
+/* Returns the findings as a new array, with the most urgent first and the expected ones last. */
+static json_t *sort_findings(json_t *findings)
 {
     json_t **all = mem_calloc(json_object_size(findings) + 1, sizeof *all), *array = json_array(), *finding;
     const char *key;
@@ -84,8 +87,9 @@ static json_t *sorted(json_t *findings)
     return array;
 }
 
-/* Returns "COMPLETE", "INCOMPLETE" or "SILENT", and writes why it isn't the first. */
-static const char *judge(const json_t *scan, size_t n_known, int64_t end_ms, char *why, size_t size)
+/* Returns the state of a scan: "COMPLETE", "INCOMPLETE" or "SILENT". Unless it is complete, writes the reason to
+ * `why`. */
+static const char *classify_scan(const json_t *scan, size_t n_known, int64_t end_ms, char *why, size_t size)
 {
     char clock[AUDIT_CLOCK_SIZE];
     if (end_ms - audit_number(scan, "reported_ms") > 2 * audit_number(scan, "interval_ms")) {
@@ -105,13 +109,13 @@ static const char *judge(const json_t *scan, size_t n_known, int64_t end_ms, cha
 static json_t *database_json(const json_t *entry, int64_t end_ms)
 {
     const json_t *scan = audit_member(entry, "scan");
-    json_t *findings = sorted(audit_member(entry, "findings")), *finding;
+    json_t *findings = sort_findings(audit_member(entry, "findings")), *finding;
     char why[LIMIT_REASON + 1], clock[AUDIT_CLOCK_SIZE];
     size_t i, n_expected = 0;
     json_array_foreach (findings, i, finding)
         n_expected += json_is_true(audit_member(finding, "expected"));
     const size_t n = json_array_size(findings) - n_expected;
-    const char *state = judge(scan, json_array_size(findings), end_ms, why, sizeof why);
+    const char *state = classify_scan(scan, json_array_size(findings), end_ms, why, sizeof why);
     const int64_t complete_ms = audit_number(scan, "complete_ms");
     json_t *summary =
         *why == '\0'
@@ -124,7 +128,7 @@ static json_t *database_json(const json_t *entry, int64_t end_ms)
                      "summary", summary, "reported_ms", (json_int_t)audit_number(scan, "reported_ms"), "complete_ms",
                      (json_int_t)complete_ms, "found", (json_int_t)n, "expected", (json_int_t)n_expected, "findings",
                      findings, "gone_count", (json_int_t)audit_number(entry, "n_gone"), "gone",
-                     sorted(audit_member(entry, "gone")));
+                     sort_findings(audit_member(entry, "gone")));
 }
 
 json_t *report_standing_json(const struct report *report, int64_t from_ms, int64_t end_ms)

@@ -1,16 +1,16 @@
-/* Whether a session ended with its grant. An enforcement point has one lease of time for that (docs/design/leases.md,
- * P7); only longer sessions are reported. */
+/* Determines whether a session outlived its grant. An enforcement point has the duration of one lease to terminate a
+ * session (docs/design/leases.md, P7), so only sessions that last longer are reported. */
 #ifndef LAPSE_CLIENT_AUDIT_REPORTS_SESSION_END_H
 #define LAPSE_CLIENT_AUDIT_REPORTS_SESSION_END_H
 
 #include <jansson.h>
 #include <stdint.h>
 
-/* Notes the lease of a POINT_REGISTERED by the point's id; ignores other events. */
+/* Stores the lease of a POINT_REGISTERED event under the point's ID. Ignores other events. */
 void session_end_note(json_t *leases, const json_t *event);
-/* How long the session's point may take; the default lease if not recorded. */
+/* Returns how long the session's point may take to terminate it. This is the default lease if none is recorded. */
 int64_t session_end_allowed_ms(const json_t *leases, const json_t *session);
-/* How much longer than its grant the session lasted; 0: it ended in time, or is open. */
+/* Returns how long the session outlived its grant, or 0 if it was terminated in time or is still open. */
 int64_t session_end_late_ms(const json_t *leases, const json_t *session, int64_t grant_ended_ms);
 
 #endif

@@ -1,8 +1,9 @@
-/* Gathers a task's records, and joins its grants' documents.
+/* Collects a task's records, and merges the documents of its grants. Records are routed as follows:
  *
- *   a record about one grant ----------> that grant's evidence; an end also goes to the grants that may lie below it
+ *   about one grant -------------------> that grant's evidence; a final event also goes to its possible descendants
  *   about a barrier or a revocation ---> the evidence of each grant that has ended
- *   about the task --------------------> its own timeline, and its refusals */
+ *   about the task --------------------> the task's own timeline and refusals
+ */
 #include "client/audit/reports/task_story.h"
 
 #include <inttypes.h>
@@ -16,15 +17,15 @@
 #include "client/audit/reports/calls.h"
 
 #define DETAIL 1024
-/* Grants whose faults are told one by one. */
+/* Maximum number of findings of other grants that are listed individually. */
 #define FAULTS_SHOWN 20
 
 struct task_story {
-    json_t *task;             /* as of its last record */
-    json_t *timeline;         /* of the task's own records */
-    json_t *refused;          /* what was refused or held, in order */
-    json_t *places;           /* in `grants`, by id */
-    struct evidence **grants; /* all but the first one, in the order of their requests */
+    json_t *task;             /* As of its last record. */
+    json_t *timeline;         /* The entries for the task's own records. */
+    json_t *refused;          /* The requests that were refused or sent to manual approval, in order. */
+    json_t *places;           /* Maps a grant's ID to its index in `grants`. */
+    struct evidence **grants; /* All grants except the first, in the order of their requests. */
     size_t n, capacity;
 };
 
@@ -46,9 +47,10 @@ uint64_t task_story_first(const struct task_story *story)
     return (uint64_t)audit_number(json_array_get(story->timeline, 0), "revision");
 }
 
-/* ---- Gathering */
+/* --- Collecting --------------------------------------------------------------------------------------------------- */
 
-/* `about` is a refusal or a grant. `what`: "refused" or "held". */
+/* Appends an entry to `refused`. `about` is a refusal or a grant, and `what` is "refused" or
+ * "needs_manual_approval". */
 static void note_refused(struct task_story *story, const json_t *event, const json_t *about, const char *what,
                          const char *reason)
 {
@@ -60,7 +62,7 @@ static void note_refused(struct task_story *story, const json_t *event, const js
                                     audit_text(about, "by"), "reason", reason));
 }
 
-static void take_task(struct task_story *story, const struct lapse_audit_record *record, const json_t *event)
+static void handle_task(struct task_story *story, const struct lapse_audit_record *record, const json_t *event)
 {
     const json_t *task = audit_member(event, "task"), *refusals = audit_member(task, "refusals");
     const char *type = audit_text(event, "type"), *by = audit_text(task, "ended_by");
@@ -78,7 +80,7 @@ static void take_task(struct task_story *story, const struct lapse_audit_record 
     } else {
         const json_t *refusal = json_array_get(refusals, json_array_size(refusals) - 1);
         note_refused(story, event, refusal, "refused", audit_text(refusal, "reason"));
-        if (*audit_text(refusal, "grant_id") != '\0') /* its grant's own record follows */
+        if (*audit_text(refusal, "grant_id") != '\0') /* The grant's own record follows. */
             return;
         snprintf(title, sizeof title, "%s on %s: Refused", audit_text(refusal, "subject"),
                  audit_text(refusal, "resource"));
@@ -87,7 +89,8 @@ static void take_task(struct task_story *story, const struct lapse_audit_record 
     json_array_append_new(story->timeline, entry);
 }
 
-/* It begins too late to know parents, enforcement points and exposures, so it shares them with the first grant. */
+/* Starts the evidence of another grant. It has missed the earlier records, so it shares the parents, enforcement points
+ * and exposures of the first grant. */
 static void add_grant(const struct evidence *first, const char *id)
 {
     struct task_story *story = first->task;
@@ -105,11 +108,11 @@ static void add_grant(const struct evidence *first, const char *id)
 
 static struct evidence *find_grant(const struct task_story *story, const char *id)
 {
-    const json_t *place = json_object_get(story->places, id);
-    return place == NULL ? NULL : story->grants[json_integer_value(place)];
+    const json_t *position = json_object_get(story->places, id);
+    return position == NULL ? NULL : story->grants[json_integer_value(position)];
 }
 
-static void take_grant(const struct evidence *first, const struct lapse_audit_record *record, const json_t *event)
+static void handle_grant(const struct evidence *first, const struct lapse_audit_record *record, const json_t *event)
 {
     const json_t *grant = audit_member(event, "grant");
     const char *id = audit_text(grant, "id"), *task_id = first->id;
@@ -145,9 +148,9 @@ void task_story_add(struct evidence *first, const struct lapse_audit_record *rec
     if (story == NULL)
         return;
     if (is_own)
-        take_task(story, record, event);
+        handle_task(story, record, event);
     if (audit_member(event, "grant") != NULL)
-        take_grant(first, record, event);
+        handle_grant(first, record, event);
     for (size_t i = 0; i < ARRAY_LEN(of_grant); i++)
         if (find_grant(story, audit_text(event, of_grant[i])) != NULL)
             evidence_add(find_grant(story, audit_text(event, of_grant[i])), record, event);
@@ -158,12 +161,12 @@ void task_story_add(struct evidence *first, const struct lapse_audit_record *rec
             evidence_add(story->grants[i], record, event);
 }
 
-/* ---- Joining */
+/* --- Merging ------------------------------------------------------------------------------------------------------ */
 
 struct joining {
     json_t *document;
     json_t *grants, *timeline, *sessions;
-    json_t *told; /* entries about enforcement, and findings, which many grants have in common */
+    json_t *told; /* The enforcement entries and findings already added, which many grants have in common. */
     size_t faults;
     bool complete, not_ended;
 };
@@ -171,14 +174,15 @@ struct joining {
 static void add_check(struct joining *joining, const char *what, const char *standing, const char *detail)
 {
     json_t *checks = audit_member(joining->document, "checks");
-    /* The chain stays the last one. */
+    /* The check of the chain stays last. */
     json_array_insert_new(
         checks, json_array_size(checks) - 1,
         json_pack("{s:s, s:s, s:o}", "what", what, "standing", standing, "detail", audit_cut_text(detail)));
     joining->complete = joining->complete && strcmp(standing, "MISSING") != 0 && strcmp(standing, "OPEN") != 0;
 }
 
-/* Calls have a table of their own, and what a rule allows at once is one step. */
+/* Merges a grant's timeline. It omits tool calls, which have their own table, and the separate entry of an automatic
+ * approval. */
 static void join_timeline(struct joining *joining, const json_t *of_grant)
 {
     const json_t *grant = audit_member(of_grant, "grant");
@@ -220,12 +224,12 @@ static void join_grant(struct joining *joining, const json_t *of_grant)
     join_timeline(joining, of_grant);
 }
 
-/* Whether the same has been found of another grant. */
-static bool is_told(struct joining *joining, const json_t *check)
+/* Returns whether another grant had the same finding, and marks it as reported. */
+static bool is_duplicate(struct joining *joining, const json_t *check)
 {
-    const bool told = json_object_get(joining->told, audit_text(check, "detail")) != NULL;
+    const bool was_reported = json_object_get(joining->told, audit_text(check, "detail")) != NULL;
     json_object_set_new(joining->told, audit_text(check, "detail"), json_true());
-    return told;
+    return was_reported;
 }
 
 static void join_checks(struct joining *joining, const json_t *of_grant)
@@ -233,21 +237,22 @@ static void join_checks(struct joining *joining, const json_t *of_grant)
     char detail[DETAIL];
     size_t i;
     json_t *check;
-    const bool goes_on = json_is_null(audit_member(of_grant, "end"));
+    const bool is_live = json_is_null(audit_member(of_grant, "end"));
     joining->complete = joining->complete && json_is_true(audit_member(of_grant, "complete"));
     joining->not_ended = joining->not_ended || json_is_true(audit_member(of_grant, "not_ended"));
     json_array_foreach (audit_member(of_grant, "checks"), i, check) {
         const char *standing = audit_text(check, "standing"), *what = audit_text(check, "what");
         if ((strcmp(standing, "PRESENT") == 0 && strcmp(what, "Enforcement") != 0) ||
             strcmp(standing, "NOT_NEEDED") == 0 || strcmp(what, "Calls") == 0 ||
-            (goes_on && strcmp(standing, "OPEN") == 0) || is_told(joining, check) || ++joining->faults > FAULTS_SHOWN)
+            (is_live && strcmp(standing, "OPEN") == 0) || is_duplicate(joining, check) ||
+            ++joining->faults > FAULTS_SHOWN)
             continue;
         snprintf(detail, sizeof detail, "grant %s: %s", audit_text(of_grant, "evidence"), audit_text(check, "detail"));
         add_check(joining, what, standing, detail);
     }
 }
 
-/* Keeps the first grant's checks that say something of the task, and notes that they are told. */
+/* Keeps the first grant's checks that are relevant to the task, and marks them as reported. */
 static void begin_checks(struct joining *joining)
 {
     json_t *checks = audit_member(joining->document, "checks");
@@ -256,11 +261,12 @@ static void begin_checks(struct joining *joining)
         if (strcmp(audit_text(check, "standing"), "NOT_NEEDED") == 0 || strcmp(audit_text(check, "what"), "Calls") == 0)
             json_array_remove(checks, i);
         else
-            (void)is_told(joining, check);
+            (void)is_duplicate(joining, check);
     }
 }
 
-/* The task's last record counts its requests. So a grant that is left out, or that the reader may not see, is noticed. */
+/* Checks the task. Its last record has the number of requests, which reveals a grant that is missing or hidden from the
+ * reader. */
 static void check_task(struct joining *joining, const struct task_story *story)
 {
     const size_t found = story->n + 1, counted = (size_t)audit_number(story->task, "requests") + 1;
@@ -326,7 +332,7 @@ void task_story_extend(const struct task_story *story, const struct evidence_pro
     check_task(&joining, story);
 
     json_t *task = json_deep_copy(story->task);
-    json_object_del(task, "refusals"); /* only the last ones */
+    json_object_del(task, "refusals"); /* The record has only the most recent refusals. */
     json_object_set_new(task, "grants", joining.grants);
     json_object_set(task, "refused", story->refused);
     json_object_set_new(document, "task", task);

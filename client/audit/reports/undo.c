@@ -16,21 +16,24 @@ struct undo {
     const json_t *actors;
     int64_t from_ms, to_ms;
     json_t
-        *objects; /* by kind and name: "before", the last event by others; "theirs", the last one by the actors since */
-    json_t *grants; /* steps */
+        /* By kind and name. "before" is the last event by another principal, and "theirs" is the actors' last event
+         * since then. */
+        *objects;
+    json_t *grants; /* The steps that revoke grants. */
 };
 
 struct kind {
     const char *label;
-    const char *member;    /* the event's member with the object */
-    const char *name;      /* the object's member with its name; NULL: there is only one object */
-    const char *end;       /* the type of event that removes the object */
-    const char *fields[8]; /* the members that are compared; none: all */
+    const char *member;    /* The member of the event that contains the object. */
+    const char *name;      /* The object's member with its name; NULL if there is only one object. */
+    const char *end;       /* The type of the event that removes the object. */
+    const char *fields[8]; /* The members that are compared; if empty, all members. */
     void (*describe)(FILE *out, const json_t *object);
-    void (*restore)(FILE *out, const json_t *before, const json_t *now); /* either may be NULL: no object */
+    /* `before` or `now` is NULL if the object does not exist in that state. */
+    void (*restore)(FILE *out, const json_t *before, const json_t *now);
 };
 
-/* ---- Text for a shell */
+/* --- Shell quoting ------------------------------------------------------------------------------------------------ */
 
 static FILE *text_open(char **text, size_t *size)
 {
@@ -62,7 +65,7 @@ static void put_flag(FILE *out, const char *flag, const char *value)
     put_word(out, value);
 }
 
-/* Writes a list as one word with commas; nothing for an empty list. */
+/* Writes `before` and the list as one comma-separated word. Writes nothing for an empty list. */
 static void put_list(FILE *out, const char *before, const json_t *words)
 {
     char *text = audit_join(words, ",");
@@ -73,7 +76,7 @@ static void put_list(FILE *out, const char *before, const json_t *words)
     free(text);
 }
 
-/* ---- Roles */
+/* --- Roles -------------------------------------------------------------------------------------------------------- */
 
 static void describe_roles(FILE *out, const json_t *object)
 {
@@ -98,23 +101,25 @@ static void restore_roles(FILE *out, const json_t *before, const json_t *now)
     put_list(out, " --scope ", audit_member(before, "scope"));
     if (audit_member(before, "expires_ms") != NULL) {
         put_flag(out, "owner", audit_text(before, "owner"));
-        if (audit_member(before, "kept_until_ms") == NULL) /* or its end has passed, and can't be named */
+        /* Otherwise the expiry is in the past, and cannot be set again. */
+        if (audit_member(before, "kept_until_ms") == NULL)
             put_flag(out, "expires", value_format_moment(audit_number(before, "expires_ms"), true, until));
     }
     fputs(before != NULL ? " --yes" : " --remove", out);
 }
 
-/* Copies the event's term, unless it ends there, into the binding of `to`, which is an event too. */
-static void add_term(json_t *to, const json_t *event)
+/* Copies the role expiry of `event` into the binding of the event `to`, unless `event` removes that expiry. */
+static void copy_role_expiry(json_t *to, const json_t *event)
 {
     static const char *const members[] = {"owner", "expires_ms", "kept_until_ms"};
-    const json_t *term = audit_member(event, "role_expiry");
-    for (size_t i = 0; i < ARRAY_LEN(members) && audit_text(term, "ended")[0] == '\0'; i++)
-        if (audit_member(term, members[i]) != NULL)
-            json_object_set(audit_member(to, "roles"), members[i], audit_member(term, members[i]));
+    const json_t *expiry = audit_member(event, "role_expiry");
+    for (size_t i = 0; i < ARRAY_LEN(members) && audit_text(expiry, "ended")[0] == '\0'; i++)
+        if (audit_member(expiry, members[i]) != NULL)
+            json_object_set(audit_member(to, "roles"), members[i], audit_member(expiry, members[i]));
 }
 
-/* Whether the cluster only gives the binding of `last` its first term, or keeps it: nobody has decided anything. */
+/* Returns whether `event` merely gives the binding of `last` its first expiry or retains it. Neither is a user's
+ * decision. */
 static bool is_upkeep(const json_t *last, const json_t *event)
 {
     return audit_member(event, "role_expiry") != NULL &&
@@ -122,7 +127,7 @@ static bool is_upkeep(const json_t *last, const json_t *event)
            (audit_member(last, "roles.expires_ms") == NULL || audit_text(event, "actor")[0] == '\0');
 }
 
-/* ---- Locks */
+/* --- Locks -------------------------------------------------------------------------------------------------------- */
 
 static void describe_lock(FILE *out, const json_t *object)
 {
@@ -151,14 +156,14 @@ static void restore_lock(FILE *out, const json_t *before, const json_t *now)
     fputs(" --yes", out);
 }
 
-/* ---- Policies */
+/* --- Policies ----------------------------------------------------------------------------------------------------- */
 
 static void describe_policy(FILE *out, const json_t *object)
 {
     fprintf(out, "version %" PRId64, audit_number(object, "version"));
 }
 
-/* A policy's name is a valid file name: letters, digits, "-", "_" and ".". */
+/* A policy's name needs no quoting and is a valid file name: letters, digits, "-", "_" and ".". */
 static void restore_policy(FILE *out, const json_t *before, const json_t *now)
 {
     const char *name = audit_text(before != NULL ? before : now, "name");
@@ -172,7 +177,7 @@ static void restore_policy(FILE *out, const json_t *before, const json_t *now)
                 name, version, name, version, name, version);
 }
 
-/* ---- Eligibility */
+/* --- Eligibility -------------------------------------------------------------------------------------------------- */
 
 static void describe_eligibility(FILE *out, const json_t *object)
 {
@@ -197,14 +202,14 @@ static void restore_eligibility(FILE *out, const json_t *before, const json_t *n
     put_flag(out, "reason", audit_text(before, "reason"));
 }
 
-/* ---- The cluster's domains */
+/* --- Local domains ------------------------------------------------------------------------------------------------ */
 
 static void describe_domains(FILE *out, const json_t *object)
 {
     fputs(json_string_value(object), out);
 }
 
-/* Room for the list between two spaces. */
+/* Size of the list with a space on each side. */
 #define DOMAINS_SIZE (LIMIT_LOCAL_DOMAINS * (LIMIT_DOMAIN + 1) + 3)
 
 static bool has_domain(const char *domains, const char *domain)
@@ -215,7 +220,8 @@ static bool has_domain(const char *domains, const char *domain)
     return strstr(list, word) != NULL;
 }
 
-/* Writes a command for each domain that is not in `others`. `n`: number of commands before; returns the new number. */
+/* Writes a command for each domain that is not in `others`. `n` is the number of commands so far; returns the new
+ * number. */
 static int put_domains(FILE *out, int n, const char *what, const char *domains, const char *others)
 {
     char *copy = mem_strdup(domains), *rest = NULL;
@@ -232,14 +238,14 @@ static void restore_domains(FILE *out, const json_t *before, const json_t *now)
     put_domains(out, put_domains(out, 0, "remove", has, had), "add", had, has);
 }
 
-/* ---- Who says who somebody is */
+/* --- Issuers and accounts ----------------------------------------------------------------------------------------- */
 
 static void describe_issuer(FILE *out, const json_t *object)
 {
     fprintf(out, "%s, version %" PRId64, audit_text(object, "url"), audit_number(object, "version"));
 }
 
-/* The cluster doesn't keep older versions of an issuer: the operators have the file. */
+/* The cluster keeps no older versions of an issuer, so the command refers to the operators' own file. */
 static void restore_issuer(FILE *out, const json_t *before, const json_t *now)
 {
     if (before == NULL)
@@ -274,7 +280,7 @@ static void restore_account(FILE *out, const json_t *before, const json_t *now)
     }
 }
 
-/* ---- Objects */
+/* --- Objects ------------------------------------------------------------------------------------------------------ */
 
 static const struct kind kinds[] = {
     {"roles of ", "roles", "member", "", {"roles", "scope", "owner", "expires_ms"}, describe_roles, restore_roles},
@@ -337,8 +343,8 @@ static json_t *known_of(struct undo *undo, size_t kind, const json_t *object)
     return known;
 }
 
-/* The actor. A login binds the account of a certificate's owner by a command of the cluster: then the owner is the
- * actor. */
+/* Returns the event's actor. If a login has bound an account by certificate, the cluster issued the command, and the
+ * certificate's owner counts as the actor. */
 static const char *actor_of(const json_t *event)
 {
     bool by_certificate = strcmp(audit_text(event, "account.origin"), "ACCOUNT_BY_CERTIFICATE") == 0;
@@ -350,27 +356,27 @@ void undo_add(struct undo *undo, const json_t *event)
     bool theirs = is_theirs(undo, actor_of(event), audit_number(event, "time_ms"));
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
         const json_t *object = audit_member(event, kinds[i].member);
-        /* An expected key is not bound to an account yet, and expires by itself. */
-        /* An ended login is not put back: its owner logs in again, with a new key. */
-        /* Only the cluster puts and lifts the lock of a leaver. */
+        /* Skip an expected key, which is not bound to an account yet and expires by itself. */
+        /* Skip the lock of a terminated login, whose owner logs in again with a new key. */
+        /* Skip the lock of a leaver, which only the cluster sets and lifts. */
         if (object == NULL || strcmp(audit_text(event, "lock.kind"), "LOCK_LOGIN") == 0 ||
             lock_is_of_leaver(slice_str(audit_text(event, "lock.name"))) || audit_text(event, "account.key")[0] != '\0')
             continue;
         json_t *known = known_of(undo, i, object), *last = json_object_get(known, "theirs");
         last = last != NULL ? last : json_object_get(known, "before");
         if (is_upkeep(last, event)) {
-            add_term(last, event);
+            copy_role_expiry(last, event);
             continue;
         }
         last = json_deep_copy(event);
-        add_term(last, event);
+        copy_role_expiry(last, event);
         json_object_set_new(known, theirs ? "theirs" : "before", last);
         if (!theirs)
             json_object_del(known, "theirs");
     }
 }
 
-/* The object after an event; NULL: removed. Borrowed. */
+/* Returns the object as `event` left it (borrowed), or NULL if the event removed it. */
 static const json_t *left_by(const struct kind *kind, const json_t *event)
 {
     const json_t *object = audit_member(event, kind->member);
@@ -379,7 +385,7 @@ static const json_t *left_by(const struct kind *kind, const json_t *event)
     return gone ? NULL : object;
 }
 
-static bool same(const struct kind *kind, const json_t *a, const json_t *b)
+static bool is_same_state(const struct kind *kind, const json_t *a, const json_t *b)
 {
     if (a == NULL || b == NULL || kind->fields[0] == NULL)
         return a == b || (a != NULL && b != NULL && json_equal(a, b));
@@ -391,19 +397,19 @@ static bool same(const struct kind *kind, const json_t *a, const json_t *b)
     return true;
 }
 
-/* ---- Steps */
+/* --- Steps -------------------------------------------------------------------------------------------------------- */
 
-/* Takes over both texts. */
-static json_t *step(const char *actor, int64_t revision, int64_t time_ms, char *what, char *command)
+/* Returns a new step. It takes ownership of `what` and `command`. */
+static json_t *create_step(const char *actor, int64_t revision, int64_t time_ms, char *what, char *command)
 {
-    json_t *made = json_pack("{s:I, s:I, s:s, s:s, s:s}", "revision", (json_int_t)revision, "time_ms",
-                             (json_int_t)time_ms, "actor", actor, "what", what, "command", command);
+    json_t *created = json_pack("{s:I, s:I, s:s, s:s, s:s}", "revision", (json_int_t)revision, "time_ms",
+                                (json_int_t)time_ms, "actor", actor, "what", what, "command", command);
     free(what);
     free(command);
-    return made;
+    return created;
 }
 
-static void describe(FILE *out, const struct kind *kind, const json_t *object)
+static void describe_object(FILE *out, const struct kind *kind, const json_t *object)
 {
     if (object == NULL)
         fputs("none", out);
@@ -411,25 +417,26 @@ static void describe(FILE *out, const struct kind *kind, const json_t *object)
         kind->describe(out, object);
 }
 
-/* Returns NULL when the actors have not changed the object, or have restored it. */
+/* Returns the step that restores an object, or NULL if the actors have not changed it or have restored it. */
 static json_t *step_of(const char *key, const struct kind *kind, const json_t *known)
 {
     const json_t *theirs = json_object_get(known, "theirs");
     const json_t *now = left_by(kind, theirs), *before = left_by(kind, json_object_get(known, "before"));
     char *what, *command;
     size_t size;
-    if (theirs == NULL || same(kind, before, now))
+    if (theirs == NULL || is_same_state(kind, before, now))
         return NULL;
     FILE *out = text_open(&what, &size);
     fprintf(out, "%s: ", key);
-    describe(out, kind, now);
+    describe_object(out, kind, now);
     fputs("; before: ", out);
-    describe(out, kind, before);
+    describe_object(out, kind, before);
     CHECK(fclose(out) == 0);
     out = text_open(&command, &size);
     kind->restore(out, before, now);
     CHECK(fclose(out) == 0);
-    return step(actor_of(theirs), audit_number(theirs, "revision"), audit_number(theirs, "time_ms"), what, command);
+    return create_step(actor_of(theirs), audit_number(theirs, "revision"), audit_number(theirs, "time_ms"), what,
+                       command);
 }
 
 static void add_grant(struct undo *undo, const json_t *grant, const char *did, const char *actor, int64_t revision,
@@ -447,7 +454,7 @@ static void add_grant(struct undo *undo, const json_t *grant, const char *did, c
     snprintf(reason, sizeof reason, "%s by %s", did, actor);
     put_flag(out, "reason", reason);
     CHECK(fclose(out) == 0);
-    json_array_append_new(undo->grants, step(actor, revision, time_ms, what, command));
+    json_array_append_new(undo->grants, create_step(actor, revision, time_ms, what, command));
 }
 
 void undo_add_live(struct undo *undo, const json_t *grant)
@@ -470,13 +477,13 @@ void undo_add_live(struct undo *undo, const json_t *grant)
     }
 }
 
-/* Inserts a step behind newer ones. Takes over `made`. */
-static void insert(json_t *steps, json_t *made)
+/* Inserts a step after all newer ones, and takes ownership of it. */
+static void insert_step(json_t *steps, json_t *created)
 {
     size_t at = 0;
-    while (audit_number(json_array_get(steps, at), "revision") > audit_number(made, "revision"))
+    while (audit_number(json_array_get(steps, at), "revision") > audit_number(created, "revision"))
         at++;
-    json_array_insert_new(steps, at, made);
+    json_array_insert_new(steps, at, created);
 }
 
 json_t *undo_steps(const struct undo *undo)
@@ -485,12 +492,12 @@ json_t *undo_steps(const struct undo *undo)
     const char *key;
     size_t i;
     json_object_foreach (undo->objects, key, known) {
-        json_t *made = step_of(key, &kinds[audit_number(known, "kind")], known);
-        if (made != NULL)
-            insert(steps, made);
+        json_t *created = step_of(key, &kinds[audit_number(known, "kind")], known);
+        if (created != NULL)
+            insert_step(steps, created);
     }
     json_array_foreach (undo->grants, i, grant) {
-        insert(steps, json_incref(grant));
+        insert_step(steps, json_incref(grant));
     }
     return steps;
 }

@@ -12,20 +12,20 @@
 
 enum verdict { NEVER_USED, NEVER_ASKED, NO_USE_ON_RECORD, USED };
 
-/* There may be a million. */
+/* The data that is kept for one grant. There may be a million grants. */
 struct known_grant {
     char id[GRANT_ID_TEXT_SIZE];
-    char *subject, *resource, *eligibility; /* NULL: only its use, or a grant below it, has come so far */
+    char *subject, *resource, *eligibility; /* NULL while only a use or a child of the grant is known. */
     uint64_t revision;
     int64_t requested_ms, activated_ms, deadline_ms, ended_ms;
-    bool is_used; /* or passed on: the grant below it answers for that */
+    bool is_used; /* It was used or delegated. In the latter case, the child is checked instead. */
     bool may_be_passed_on;
 };
 
 struct known_eligibility {
     struct lapse_eligibility it;
     bool has_ended;
-    /* Of the grants that are known here, by the last count. */
+    /* The counts of its known grants, as of the last analysis. */
     uint64_t requests, grants, verdicts[USED + 1];
 };
 
@@ -35,9 +35,9 @@ struct unused {
     size_t n_grants, grants_capacity;
     struct known_eligibility *eligibilities;
     size_t n_eligibilities, eligibilities_capacity;
-    json_t *by_id, *by_name; /* indexes in these two */
-    bool is_listed;          /* eligibility comes from the cluster's list */
-    int64_t basis_since_ms;  /* all requests from then on are here, and name their eligibility */
+    json_t *by_id, *by_name; /* Indexes into `grants` and `eligibilities`. */
+    bool is_listed;          /* The eligibilities come from the cluster's list. */
+    int64_t basis_since_ms;  /* All requests since this time are known, and name their eligibility. */
 };
 
 struct unused *unused_new(void)
@@ -72,7 +72,7 @@ struct use_gaps *unused_gaps(struct unused *unused)
     return unused->gaps;
 }
 
-/* ---- Gathering */
+/* --- Collecting --------------------------------------------------------------------------------------------------- */
 
 static struct known_grant *grant_of(struct unused *unused, const char *id)
 {
@@ -93,7 +93,7 @@ void unused_add_grant(void *arg, const struct lapse_grant *grant)
     if (*grant->parent != '\0' && grant->activated_ms != 0)
         grant_of(unused, grant->parent)->is_used = true;
     struct known_grant *known = grant_of(unused, grant->id);
-    /* A role at Lapse itself passes no door, so it is never called unused. */
+    /* No enforcement point checks a grant of a Lapse role, so it is never reported as unused. */
     bool is_role = grant->activated_ms != 0 && power_role_of(slice_str(grant->resource)) != 0;
     known->is_used = known->is_used || grant->times_used > 0 || grant->uses > 0 || is_role;
     if (known->subject == NULL) {
@@ -175,7 +175,7 @@ void unused_add_record(void *unused, const struct lapse_audit_record *record)
     codec_release(&schema_event, &event);
 }
 
-/* ---- Grants */
+/* --- Grants ------------------------------------------------------------------------------------------------------- */
 
 bool unused_is_never(struct use_gaps *gaps, const struct use_span *span, char detail[UNUSED_DETAIL_SIZE])
 {
@@ -192,7 +192,7 @@ bool unused_is_never(struct use_gaps *gaps, const struct use_span *span, char de
 
 struct finding {
     enum verdict verdict;
-    bool is_active; /* one of its grants */
+    bool is_active; /* At least one of its grants is active. */
     json_t *json;
     size_t order;
 };
@@ -202,7 +202,7 @@ struct findings {
     size_t n, capacity;
 };
 
-/* Takes over `json`. */
+/* Appends a finding, and takes ownership of `json`. */
 static void add_finding(struct findings *findings, enum verdict verdict, bool is_active, json_t *json)
 {
     static const char *const names[] = {"NEVER_USED", "NEVER_ASKED", "NO_USE_ON_RECORD", "USED"};
@@ -217,7 +217,7 @@ static void add_finding(struct findings *findings, enum verdict verdict, bool is
 struct group {
     const struct known_grant *newest;
     size_t n, n_active;
-    char detail[UNUSED_DETAIL_SIZE]; /* of the newest */
+    char detail[UNUSED_DETAIL_SIZE]; /* The detail of the newest grant. */
 };
 
 static void end_group(struct findings *findings, enum verdict verdict, struct group *group)
@@ -251,7 +251,7 @@ static int compare_grants(const void *x, const void *y)
     return order != 0 ? order : strcmp((*a)->id, (*b)->id);
 }
 
-/* The eligibility that let it through, unless another of that name has been put since. */
+/* Returns the eligibility that allowed the grant, or NULL if there is none or it has been replaced since. */
 static struct known_eligibility *eligibility_of(const struct unused *unused, const struct known_grant *grant)
 {
     const json_t *index = grant->eligibility == NULL ? NULL : json_object_get(unused->by_name, grant->eligibility);
@@ -259,7 +259,7 @@ static struct known_eligibility *eligibility_of(const struct unused *unused, con
     return known != NULL && grant->requested_ms >= known->it.put_ms ? known : NULL;
 }
 
-/* Counts each eligibility's grants, and returns those grants that gave access and have no use, sorted. */
+/* Counts each eligibility's grants. Returns a new, sorted array of the activated grants without any use. */
 static const struct known_grant **without_use(struct unused *unused, size_t *n)
 {
     const struct known_grant **sorted = mem_calloc(unused->n_grants + 1, sizeof *sorted);
@@ -309,10 +309,12 @@ static void find_grants(struct unused *unused, int64_t from_ms, int64_t to_ms, s
     free(sorted);
 }
 
-/* ---- Eligibility */
+/* --- Eligibility -------------------------------------------------------------------------------------------------- */
 
-/* The cluster counts its requests, but records have that count only as it was when it was put or certified. */
-static enum verdict judge(const struct unused *unused, const struct known_eligibility *e, char *detail, size_t size)
+/* Classifies an eligibility. The cluster's list has its current request count, whereas a record has only the count at
+ * the time when it was set or certified. */
+static enum verdict classify_eligibility(const struct unused *unused, const struct known_eligibility *e, char *detail,
+                                         size_t size)
 {
     char clock[AUDIT_CLOCK_SIZE];
     const bool has_all = unused->is_listed ? e->requests >= e->it.uses : unused->basis_since_ms <= e->it.put_ms;
@@ -333,33 +335,33 @@ static enum verdict judge(const struct unused *unused, const struct known_eligib
     return verdict;
 }
 
-static uint32_t slices_of(const char *const *texts, size_t n, struct slice slices[LIMIT_ELIGIBILITY_PATTERNS])
+static uint32_t slices_of(const char *const *strings, size_t n, struct slice slices[LIMIT_ELIGIBILITY_PATTERNS])
 {
     uint32_t i = 0;
     for (; i < n && i < LIMIT_ELIGIBILITY_PATTERNS; i++)
-        slices[i] = slice_str(texts[i]);
+        slices[i] = slice_str(strings[i]);
     return i;
 }
 
-/* As the store decides it when the campaign is due. */
-static bool waits_for(const struct lapse_campaign *told, const struct lapse_eligibility *item)
+/* Returns whether the campaign awaits this eligibility. It matches the store's decision when the campaign is due. */
+static bool waits_for(const struct lapse_campaign *source, const struct lapse_eligibility *item)
 {
     struct campaign campaign = {0};
     struct eligibility eligibility = {.member = slice_str(item->member)};
-    campaign.n_members = slices_of(told->members, told->n_members, campaign.members);
-    campaign.n_resources = slices_of(told->resources, told->n_resources, campaign.resources);
+    campaign.n_members = slices_of(source->members, source->n_members, campaign.members);
+    campaign.n_resources = slices_of(source->resources, source->n_resources, campaign.resources);
     eligibility.n_resources = slices_of(item->resources, item->n_resources, eligibility.resources);
-    return item->revision < told->revision && campaign_takes(&campaign, &eligibility);
+    return item->revision < source->revision && campaign_takes(&campaign, &eligibility);
 }
 
-/* `campaign` NULL: all that was not used. */
+/* Adds findings for the campaign's eligibilities, or for all unused eligibilities if `campaign` is NULL. */
 static void find_eligibility(const struct unused *unused, const struct lapse_campaign *campaign,
                              struct findings *findings)
 {
     char detail[UNUSED_DETAIL_SIZE];
     for (size_t i = 0; i < unused->n_eligibilities; i++) {
         const struct known_eligibility *e = &unused->eligibilities[i];
-        const enum verdict verdict = judge(unused, e, detail, sizeof detail);
+        const enum verdict verdict = classify_eligibility(unused, e, detail, sizeof detail);
         if (!e->has_ended && (campaign == NULL ? verdict != USED : waits_for(campaign, &e->it)))
             add_finding(findings, verdict, false,
                         json_pack("{s:s, s:s, s:s, s:s, s:I, s:s}", "eligibility", e->it.name, "grant", "", "who",
@@ -368,7 +370,7 @@ static void find_eligibility(const struct unused *unused, const struct lapse_cam
     }
 }
 
-/* ---- All of it */
+/* --- All findings ------------------------------------------------------------------------------------------------- */
 
 static int compare_findings(const void *x, const void *y)
 {
@@ -378,7 +380,8 @@ static int compare_findings(const void *x, const void *y)
                                           : (a->order > b->order) - (a->order < b->order);
 }
 
-static json_t *find(struct unused *unused, int64_t from_ms, int64_t to_ms, const struct lapse_campaign *campaign)
+static json_t *collect_findings(struct unused *unused, int64_t from_ms, int64_t to_ms,
+                                const struct lapse_campaign *campaign)
 {
     struct findings findings = {0};
     json_t *array = json_array();
@@ -394,12 +397,12 @@ static json_t *find(struct unused *unused, int64_t from_ms, int64_t to_ms, const
 
 json_t *unused_findings(struct unused *unused, int64_t from_ms, int64_t to_ms)
 {
-    return find(unused, from_ms, to_ms, NULL);
+    return collect_findings(unused, from_ms, to_ms, NULL);
 }
 
 json_t *unused_campaign_items(struct unused *unused, const struct lapse_campaign *campaign)
 {
-    return find(unused, 0, 0, campaign); /* no grant lies in this period */
+    return collect_findings(unused, 0, 0, campaign); /* An empty period selects no grants. */
 }
 
 void unused_layout(struct layout *layout, const char *title, const json_t *findings, size_t total)

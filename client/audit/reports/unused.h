@@ -1,15 +1,17 @@
-/* Finds what was never used: grants that let nobody in at any door, and eligibility that nobody asked for, or whose
- * grants were never used. Reviews, reports and campaigns begin with it. Pure: no clock, no files.
+/* Finds unused access: grants that were not used at any enforcement point, and eligibilities that no request needed or
+ * whose grants were never used. Reviews, reports and campaigns start with these findings. This module reads no clock
+ * and no files.
  *
- *   points (use_gaps.h), then in any order: grants, eligibility, records --> findings, as JSON --> text, HTML
+ *   points (use_gaps.h), then in any order: grants, eligibilities, records --> findings as JSON --> text, HTML
  *
- * A finding: {"finding", "eligibility" (its name, or ""), "grant" (the newest one's id, or ""), "who", "what", "number"
- * (of grants), "detail"}. They come in this order:
+ * A finding has the members "finding", "eligibility" (its name, or ""), "grant" (the ID of the newest grant, or ""),
+ * "who", "what", "number" (of grants) and "detail". The findings are in this order:
  *
- *   NEVER_USED          it is known: every door that could have let it in has reported. Grants first, active ones on top
- *   NEVER_ASKED         eligibility that no request has needed
- *   NO_USE_ON_RECORD    some door may have let it in without a record; `detail` says which
- *   USED                eligibility only, and only in a campaign's list */
+ *   NEVER_USED          proven, because every point in scope has reported; grants come first, active ones on top
+ *   NEVER_ASKED         an eligibility that no request has needed
+ *   NO_USE_ON_RECORD    a point may have admitted a use without recording it; "detail" names the point
+ *   USED                only for eligibilities, and only in a campaign's list
+ */
 #ifndef LAPSE_CLIENT_AUDIT_REPORTS_UNUSED_H
 #define LAPSE_CLIENT_AUDIT_REPORTS_UNUSED_H
 
@@ -25,30 +27,31 @@ struct unused;
 struct unused *unused_new(void);
 /* Accepts NULL. */
 void unused_free(struct unused *unused);
-/* Borrowed. */
+/* Returns the record of gaps, which is borrowed. */
 struct use_gaps *unused_gaps(struct unused *unused);
 
-/* Any event; those about one grant, point or eligibility in the order of revisions. */
+/* Adds an event of any type. The events of one grant, point or eligibility must arrive in revision order. */
 void unused_add_event(struct unused *unused, const struct lapse_event *event);
-/* The same from a record; a malformed one is left out. */
+/* Like unused_add_event, for a record. A malformed record is ignored. */
 void unused_add_record(void *unused, const struct lapse_audit_record *record);
 void unused_add_grant(void *unused, const struct lapse_grant *grant);
-/* A grant that was passed on is not unused, however long ago that was. Returns when the oldest grant began that has no
- * use so far and may be a parent; INT64_MAX: there is none. Records from then on that were not added go to
- * unused_add_older_record, which takes only their grant's parent. */
+/* A grant that was delegated counts as used, however long ago that was. This function returns the activation time of
+ * the oldest grant that has no use so far and may be a parent, or INT64_MAX if there is none. Pass the records since
+ * then that were not added yet to unused_add_older_record, which only marks their grant's parent as used. */
 int64_t unused_parents_since_ms(const struct unused *unused);
 void unused_add_older_record(void *unused, const struct lapse_audit_record *record);
-/* From the cluster's list, which counts requests. Events about eligibility are left out from then on. */
+/* Adds an eligibility from the cluster's list, which includes its request count. Eligibility events are ignored
+ * afterwards. */
 void unused_add_eligibility(struct unused *unused, const struct lapse_eligibility *eligibility);
 
-/* Returns a new array of findings, about the grants that were active at some time from `from_ms` up to `to_ms`. The
- * grants of one subject for one resource share a finding. */
+/* Returns a new array of findings for the grants that were active at any time from `from_ms` to `to_ms`. The grants of
+ * one subject for one resource share a finding. */
 json_t *unused_findings(struct unused *unused, int64_t from_ms, int64_t to_ms);
-/* Returns a new array with a finding for each eligibility that this campaign still waits for. */
+/* Returns a new array with a finding for each eligibility that still awaits certification in this campaign. */
 json_t *unused_campaign_items(struct unused *unused, const struct lapse_campaign *campaign);
 
 #define UNUSED_DETAIL_SIZE (USE_WHY_SIZE + 96)
-/* For a grant without recorded use: whether it is known that it was never used. `detail` says it in words. */
+/* Returns whether a grant without recorded use is proven to be unused, and writes an explanation to `detail`. */
 bool unused_is_never(struct use_gaps *gaps, const struct use_span *span, char detail[UNUSED_DETAIL_SIZE]);
 
 /* Adds a section with a table of findings. `total` is their number if `findings` has only the first ones. */

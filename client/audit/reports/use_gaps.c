@@ -11,28 +11,28 @@
 #include "proto/grant/grant.h"
 #include "proto/policy/power.h"
 
-/* A point that has said nothing for so long has missed its word that there is nothing to say. */
+/* A point without a report for this long has also missed its periodic empty report. */
 #define SILENT_MS (3LL * LIMIT_USE_QUIET_MS)
 
-struct place {
-    char *id, *scope; /* patterns, a space between each */
+struct point_usage {
+    char *id, *scope; /* `scope` has space-separated patterns. */
     int64_t registered_ms, lost_ms, through_ms;
-    int64_t ended_ms; /* 0: it is registered */
+    int64_t ended_ms; /* 0 while it is registered. */
     uint32_t lease_ms;
     bool is_complete;
 };
 
 struct use_gaps {
-    struct place *places;
+    struct point_usage *places;
     size_t n, capacity;
-    json_t *by_instance; /* index in `places` */
+    json_t *by_instance; /* Maps an instance to its index in `places`. */
     bool has_all, is_listed;
     int64_t since_ms, until_ms;
-    const char *before; /* what is wrong with the time before `since_ms`; static */
-    /* The places that matter for the resource that was asked about last: of those that are registered and report, only the
-     * one that is furthest behind. */
+    const char *before; /* A static string that explains why uses before `since_ms` are unknown. */
+    /* A cache of the points that are relevant to the last queried resource. Of the registered points that report
+     * regularly, it has only the one with the oldest report. */
     char *resource;
-    const struct place **near, *slowest;
+    const struct point_usage **near, *slowest;
     size_t n_near;
     uint32_t longest_lease_ms;
 };
@@ -59,7 +59,7 @@ void use_gaps_free(struct use_gaps *gaps)
     free(gaps);
 }
 
-/* ---- Gathering */
+/* --- Collecting --------------------------------------------------------------------------------------------------- */
 
 static void put_point(struct use_gaps *gaps, const struct lapse_point *point, int64_t ended_ms)
 {
@@ -72,15 +72,15 @@ static void put_point(struct use_gaps *gaps, const struct lapse_point *point, in
             snprintf(scope + strlen(scope), sizeof scope - strlen(scope), "%s%s", i == 0 ? "" : " ", point->scope[i]);
         ARRAY_GROW(gaps->places, gaps->n, gaps->capacity);
         json_object_set_new(gaps->by_instance, instance, json_integer((json_int_t)gaps->n));
-        gaps->places[gaps->n++] = (struct place){.id = mem_strdup(point->id), .scope = mem_strdup(scope)};
+        gaps->places[gaps->n++] = (struct point_usage){.id = mem_strdup(point->id), .scope = mem_strdup(scope)};
     }
-    struct place *place = &gaps->places[index == NULL ? gaps->n - 1 : (size_t)json_integer_value(index)];
-    place->registered_ms = point->registered_ms;
-    place->lease_ms = point->lease_ms;
-    place->lost_ms = point->use_lost_ms;
-    place->through_ms = point->use_through_ms;
-    place->is_complete = point->use_complete;
-    place->ended_ms = ended_ms;
+    struct point_usage *point_usage = &gaps->places[index == NULL ? gaps->n - 1 : (size_t)json_integer_value(index)];
+    point_usage->registered_ms = point->registered_ms;
+    point_usage->lease_ms = point->lease_ms;
+    point_usage->lost_ms = point->use_lost_ms;
+    point_usage->through_ms = point->use_through_ms;
+    point_usage->is_complete = point->use_complete;
+    point_usage->ended_ms = ended_ms;
     free(gaps->resource);
     gaps->resource = NULL;
 }
@@ -122,9 +122,9 @@ void use_gaps_listed(struct use_gaps *gaps, int64_t since_ms, int64_t now_ms)
     begin_at(gaps, since_ms, "it began before the oldest record");
 }
 
-/* ---- Asking */
+/* --- Queries ------------------------------------------------------------------------------------------------------ */
 
-static void narrow(struct use_gaps *gaps, const char *resource)
+static void select_points(struct use_gaps *gaps, const char *resource)
 {
     if (gaps->resource != NULL && strcmp(gaps->resource, resource) == 0)
         return;
@@ -133,32 +133,34 @@ static void narrow(struct use_gaps *gaps, const char *resource)
     gaps->near = mem_realloc(gaps->near, (gaps->n + 1) * sizeof *gaps->near);
     gaps->n_near = gaps->longest_lease_ms = 0;
     gaps->slowest = NULL;
-    for (const struct place *place = gaps->places; place < ARRAY_END(gaps->places, gaps->n); place++) {
-        if ((place->is_complete && place->lost_ms == 0) ||
-            !scope_overlaps(slice_str(place->scope), slice_str(resource)))
+    for (const struct point_usage *point_usage = gaps->places; point_usage < ARRAY_END(gaps->places, gaps->n);
+         point_usage++) {
+        if ((point_usage->is_complete && point_usage->lost_ms == 0) ||
+            !scope_overlaps(slice_str(point_usage->scope), slice_str(resource)))
             continue;
-        bool reports = place->ended_ms == 0 && place->through_ms != 0 && !place->is_complete;
-        if (reports && (gaps->slowest == NULL || place->through_ms < gaps->slowest->through_ms))
-            gaps->slowest = place;
-        if (!reports || place->lost_ms != 0)
-            gaps->near[gaps->n_near++] = place;
-        if (place->lease_ms > gaps->longest_lease_ms)
-            gaps->longest_lease_ms = place->lease_ms;
+        bool reports = point_usage->ended_ms == 0 && point_usage->through_ms != 0 && !point_usage->is_complete;
+        if (reports && (gaps->slowest == NULL || point_usage->through_ms < gaps->slowest->through_ms))
+            gaps->slowest = point_usage;
+        if (!reports || point_usage->lost_ms != 0)
+            gaps->near[gaps->n_near++] = point_usage;
+        if (point_usage->lease_ms > gaps->longest_lease_ms)
+            gaps->longest_lease_ms = point_usage->lease_ms;
     }
 }
 
-/* What this point lacks of the time from `from_ms` to `to_ms`, beside what it is still to report; NULL: nothing. */
-static const char *lack_of(const struct place *place, int64_t from_ms, int64_t to_ms)
+/* Returns why this point's record from `from_ms` to `to_ms` is incomplete, or NULL. Pending reports do not count as a
+ * gap. */
+static const char *describe_gap(const struct point_usage *point_usage, int64_t from_ms, int64_t to_ms)
 {
-    if (place->registered_ms > to_ms || (place->ended_ms != 0 && place->ended_ms < from_ms))
+    if (point_usage->registered_ms > to_ms || (point_usage->ended_ms != 0 && point_usage->ended_ms < from_ms))
         return NULL;
-    if (place->lost_ms >= from_ms)
+    if (point_usage->lost_ms >= from_ms)
         return "has dropped uses";
-    if (place->is_complete || place->through_ms >= to_ms)
+    if (point_usage->is_complete || point_usage->through_ms >= to_ms)
         return NULL;
-    if (place->through_ms == 0)
+    if (point_usage->through_ms == 0)
         return "has not declared that it reports all use";
-    return place->ended_ms != 0 ? "ended without its last report" : NULL;
+    return point_usage->ended_ms != 0 ? "ended without its last report" : NULL;
 }
 
 int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span, char why[USE_WHY_SIZE])
@@ -173,17 +175,17 @@ int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span,
         snprintf(why, USE_WHY_SIZE, "%s", lack);
         return 0;
     }
-    narrow(gaps, span->resource);
-    /* A point that hasn't heard of a revocation lets people in until its lease is over. */
+    select_points(gaps, span->resource);
+    /* A point that has not received a revocation admits users until its lease expires. */
     const bool is_active = span->ended_ms == 0;
     const int64_t to_ms =
         is_active ? span->deadline_ms : min_i64(span->ended_ms + gaps->longest_lease_ms, span->deadline_ms);
     for (size_t i = 0; i < gaps->n_near; i++)
-        if ((lack = lack_of(gaps->near[i], span->activated_ms, to_ms)) != NULL) {
+        if ((lack = describe_gap(gaps->near[i], span->activated_ms, to_ms)) != NULL) {
             snprintf(why, USE_WHY_SIZE, "%s %s", gaps->near[i]->id, lack);
             return 0;
         }
-    /* Nodes report the checks that they answer within the shortest pause. */
+    /* Nodes report the checks that they serve within the shortest reporting interval. */
     int64_t until_ms = gaps->until_ms - LIMIT_USE_PAUSE_MS_MIN;
     const bool waits_for_point = gaps->slowest != NULL && gaps->slowest->through_ms < until_ms;
     until_ms = waits_for_point ? gaps->slowest->through_ms : until_ms;

@@ -15,11 +15,12 @@ struct who {
     char *resource;
     int64_t from_ms, to_ms;
     bool knows_live;
-    json_t *grants;   /* by id: its last event */
-    json_t *sessions; /* sessions of the period, by grant and session */
+    json_t *grants;   /* The last event of each grant, by ID. */
+    json_t *sessions; /* The sessions of the period, by grant and session. */
     json_t
-        *barriers; /* barriers of the revocations by id: lapse.v1.Barrier as far as known, with "receipts" by point */
-    json_t *uses;  /* by grant: use_sum.h, with the "revision" of the last record */
+        /* The barriers of the revocations by ID: the known part of a lapse.v1.Barrier, with "receipts" by instance. */
+        *barriers;
+    json_t *uses; /* Sums (use_sum.h) by grant, with the "revision" of the last record. */
 };
 
 struct who *who_new(const char *resource, int64_t from_ms, int64_t to_ms)
@@ -42,14 +43,14 @@ void who_free(struct who *who)
     free(who);
 }
 
-static bool touches(const struct who *who, int64_t started_ms, int64_t ended_ms)
+static bool overlaps_period(const struct who *who, int64_t started_ms, int64_t ended_ms)
 {
     return started_ms != 0 && started_ms < who->to_ms && ended_ms > who->from_ms;
 }
 
-/* ---- Grants */
+/* --- Grants ------------------------------------------------------------------------------------------------------- */
 
-/* Active access ends at its deadline at the latest. */
+/* Returns when the grant ended, or its deadline if it is still active. */
 static int64_t end_of(const json_t *grant)
 {
     int64_t ended_ms = audit_number(grant, "ended_ms");
@@ -75,8 +76,8 @@ static json_t *barrier_of(const struct who *who, int64_t id)
     return json_object_get(who->barriers, key);
 }
 
-/* Takes the number of points that a barrier waits for, from the end of a grant or of a bulk revocation. */
-static void take_points(struct who *who, const json_t *event)
+/* Stores the number of points that a barrier waits for, from the final event of a grant or a bulk revocation. */
+static void store_point_count(struct who *who, const json_t *event)
 {
     json_t *barrier = barrier_of(who, audit_number(event, "barrier_id")),
            *points = audit_member(event, "barrier_points");
@@ -84,12 +85,12 @@ static void take_points(struct who *who, const json_t *event)
         json_object_set(barrier, "points", points);
 }
 
-static void take_grant(struct who *who, const json_t *event)
+static void handle_grant(struct who *who, const json_t *event)
 {
     const json_t *grant = audit_member(event, "grant");
     const char *id = audit_text(grant, "id");
     char key[32];
-    if (!touches(who, audit_number(grant, "activated_ms"), end_of(grant)) ||
+    if (!overlaps_period(who, audit_number(grant, "activated_ms"), end_of(grant)) ||
         !resource_overlaps(slice_str(who->resource), slice_str(audit_text(grant, "resource")))) {
         (void)json_object_del(who->grants, id);
         return;
@@ -98,13 +99,14 @@ static void take_grant(struct who *who, const json_t *event)
     barrier_key(event, key);
     if (*key != '\0' && json_object_get(who->barriers, key) == NULL)
         json_object_set_new(who->barriers, key, json_pack("{s:{}}", "receipts"));
-    take_points(who, event);
+    store_point_count(who, event);
 }
 
-/* ---- What is around them */
+/* --- Sessions, uses and receipts ---------------------------------------------------------------------------------- */
 
-/* The grant may come later, with its end, if the first records are missing. */
-static void take_session(struct who *who, const json_t *event)
+/* Stores a session even if its grant is unknown. If the first records are missing, the grant arrives with its final
+ * event. */
+static void handle_session(struct who *who, const json_t *event)
 {
     json_t *session = audit_member(event, "session"), *all;
     const char *grant = audit_text(session, "grant_id");
@@ -112,7 +114,7 @@ static void take_session(struct who *who, const json_t *event)
     char key[512];
     snprintf(key, sizeof key, "%s %s", audit_text(session, "id"), audit_text(session, "point"));
     all = json_object_get(who->sessions, grant);
-    if (touches(who, audit_number(session, "started_ms"), ended_ms == 0 ? INT64_MAX : ended_ms)) {
+    if (overlaps_period(who, audit_number(session, "started_ms"), ended_ms == 0 ? INT64_MAX : ended_ms)) {
         if (all == NULL)
             json_object_set_new(who->sessions, grant, all = json_object());
         json_object_set(all, key, session);
@@ -123,8 +125,8 @@ static void take_session(struct who *who, const json_t *event)
     }
 }
 
-/* All of the grant's use, also outside of the period. */
-static void take_use(struct who *who, const json_t *event)
+/* Sums all uses of a grant, including those outside the period. */
+static void handle_use(struct who *who, const json_t *event)
 {
     const char *grant = audit_text(event, "use.grant_id");
     json_t *sum = json_object_get(who->uses, grant);
@@ -137,7 +139,7 @@ static void take_use(struct who *who, const json_t *event)
     (void)use_sum_add(sum, event);
 }
 
-static void take_receipts(struct who *who, const json_t *event)
+static void handle_receipts(struct who *who, const json_t *event)
 {
     size_t i;
     json_t *receipt;
@@ -148,7 +150,7 @@ static void take_receipts(struct who *who, const json_t *event)
     }
 }
 
-static void take_enforced(struct who *who, const json_t *event)
+static void handle_barrier_completed(struct who *who, const json_t *event)
 {
     json_t *barrier = barrier_of(who, audit_number(event, "barrier.id"));
     if (barrier != NULL)
@@ -161,17 +163,17 @@ void who_add(void *arg, const struct lapse_audit_record *record, const json_t *e
     const char *type = audit_text(event, "type");
     (void)record;
     if (strcmp(type, "EVENT_RECEIPTS") == 0)
-        take_receipts(who, event);
+        handle_receipts(who, event);
     else if (strcmp(type, "EVENT_BARRIER_COMPLETED") == 0)
-        take_enforced(who, event);
+        handle_barrier_completed(who, event);
     else if (strcmp(type, "EVENT_SESSION_STARTED") == 0 || strcmp(type, "EVENT_SESSION_ENDED") == 0)
-        take_session(who, event);
+        handle_session(who, event);
     else if (strcmp(type, "EVENT_USE_RECORDED") == 0)
-        take_use(who, event);
+        handle_use(who, event);
     else if (strcmp(type, "EVENT_BULK_REVOCATION_COMPLETED") == 0)
-        take_points(who, event);
+        store_point_count(who, event);
     else if (audit_member(event, "grant") != NULL)
-        take_grant(who, event);
+        handle_grant(who, event);
 }
 
 void who_knows_live(struct who *who)
@@ -201,10 +203,10 @@ uint64_t who_first(const struct who *who)
     return first;
 }
 
-/* ---- The document */
+/* --- The document ------------------------------------------------------------------------------------------------- */
 
 /* Sorts by subject, then by time. */
-static int compare(const void *a, const void *b)
+static int compare_grants(const void *a, const void *b)
 {
     const json_t *x = audit_member(*(json_t *const *)a, "grant"), *y = audit_member(*(json_t *const *)b, "grant");
     int order = strcmp(audit_text(x, "subject"), audit_text(y, "subject"));
@@ -224,7 +226,8 @@ static json_t *values_of(json_t *object)
     return array;
 }
 
-/* null: no point had to confirm, since the grant expired or is active. */
+/* Returns the barrier and its receipts, or JSON null if no confirmation was required because the grant expired or is
+ * active. */
 static json_t *enforcement_of(const struct who *who, const json_t *event)
 {
     char key[32];
@@ -255,7 +258,7 @@ static json_t *all_access(const struct who *who, json_int_t *subjects)
     json_object_foreach (who->grants, id, event) {
         events[at++] = event;
     }
-    qsort(events, n, sizeof *events, compare);
+    qsort(events, n, sizeof *events, compare_grants);
     for (size_t i = 0; i < n; i++) {
         *subjects += strcmp(subject, audit_text(events[i], "grant.subject")) != 0;
         subject = audit_text(events[i], "grant.subject");
@@ -265,7 +268,8 @@ static json_t *all_access(const struct who *who, json_int_t *subjects)
     return array;
 }
 
-/* A grant is found by its beginning or its end. Both may be missing when the records don't begin with revision 1. */
+/* Describes the access that the records cannot show. A grant is found by its activation or its end, and both may be
+ * missing if the records do not start at revision 1. */
 static json_t *missing_of(const struct who *who, const struct record_range *records)
 {
     char first[AUDIT_CLOCK_SIZE], until[AUDIT_CLOCK_SIZE];

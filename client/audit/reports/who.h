@@ -1,10 +1,11 @@
-/* Finds who had access to a resource in a period from records, into one JSON document, from which all formats are
- * made.
+/* Finds the subjects that had access to a resource in a period. The result is a JSON document, from which all output
+ * formats are generated.
  *
  *   records --who_add--> grants, their sessions and receipts --who_document--> JSON --> who_layout
  *
- * A grant gives access to its resource from its activation to its end or deadline. Each record has the grant's whole
- * state, so grants may come in any order, and records twice. Pure: no clock, no files. */
+ * A grant gives access to its resource from its activation until it ends or reaches its deadline. Each record contains
+ * the grant's complete state, so grants may arrive in any order, and records may be repeated. This module reads no
+ * clock and no files. */
 #ifndef LAPSE_CLIENT_AUDIT_REPORTS_WHO_H
 #define LAPSE_CLIENT_AUDIT_REPORTS_WHO_H
 
@@ -15,24 +16,25 @@
 
 struct who;
 
-/* `resource`: a path, or a subtree, which includes grants for any part of it. `from_ms` <= time < `to_ms`; INT64_MAX:
- * up to the last record. */
+/* Creates a query for `from_ms` <= time < `to_ms`. A `to_ms` of INT64_MAX extends the period to the last record.
+ * `resource` is a path, or a subtree that matches grants for any part of it. */
 struct who *who_new(const char *resource, int64_t from_ms, int64_t to_ms);
 /* Accepts NULL. */
 void who_free(struct who *who);
-/* Adds the next record; those of one grant in the order of revisions. An audit_record_cb. */
+/* Adds a record. The records of one grant must arrive in revision order. It is an audit_record_cb. */
 void who_add(void *who, const struct lapse_audit_record *record, const json_t *event);
-/* Call when all active grants were added, as events with the grant only: then no active grant is missing. */
+/* Declares that no active grant is missing. Call it after adding all active grants as events that contain only the
+ * grant. */
 void who_knows_live(struct who *who);
-/* Returns a new array with the ids of the grants found so far. */
+/* Returns a new array with the IDs of the grants found so far. */
 json_t *who_grants(const struct who *who);
-/* The revision at which the first of them became active; 0: none. */
+/* Returns the revision at which the first of those grants was activated, or 0 if there is none. */
 uint64_t who_first(const struct who *who);
 
-/* Returns a new object. "missing" describes access that the records can't show. */
+/* Returns the document as a new object. Its member "missing" describes access that the records cannot show. */
 json_t *who_document(const struct who *who, const struct record_range *records, int64_t made_ms);
 
-/* Lays out a result of who_document. A layout_builder. */
+/* Lays out a result of who_document. It is a layout_builder. */
 void who_layout(struct layout *layout, const json_t *document);
 
 #endif
