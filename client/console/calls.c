@@ -1,8 +1,8 @@
-/* Calls of one answer, and streams:
+/* Forwards unary calls and server streams:
  *
- *   JSON --> message, with a request_id --> liblapse: any node, repeated until the deadline --> message --> JSON
+ *   JSON --> message with a request_id --> liblapse: any node, retried until the deadline --> message --> JSON
  *
- * The messages of a stream become events of a feed. */
+ * The messages of a stream become the events of a feed. */
 #include "client/console/calls.h"
 
 #include <stdio.h>
@@ -21,9 +21,9 @@ struct calls {
     struct methods methods;
 };
 
-/* One call: an exchange waits for its answer, or a feed gets its messages. */
+/* One call. An exchange waits for its response, or a feed receives its messages. */
 struct call {
-    struct person *person; /* for a stream: with a reference */
+    struct person *person; /* A stream holds a reference. */
     const struct method *method;
     struct exchange *exchange;
     struct feed *feed;
@@ -31,7 +31,7 @@ struct call {
     struct lapse_call *handle;
 };
 
-/* Request id of the call that is ending, on a client's thread. */
+/* The request ID of the call that is completing on this client's thread. */
 static _Thread_local char ending_id[LIMIT_REQUEST_ID + 1];
 
 void calls_on_end(void *arg, const struct lapse_call_info *end)
@@ -48,7 +48,7 @@ static uint32_t read_timeout(const struct exchange *exchange, uint32_t otherwise
     return ms == 0 ? 1 : ms > LIMIT_CALL_MS ? LIMIT_CALL_MS : (uint32_t)ms;
 }
 
-/* ---- One answer */
+/* --- Unary calls -------------------------------------------------------------------------------------------------- */
 
 static void on_answer(void (*callback)(void), void *arg, const void *result, const struct lapse_error *failed)
 {
@@ -72,7 +72,7 @@ static void on_answer(void (*callback)(void), void *arg, const void *result, con
     exchange_resume(call->exchange);
 }
 
-/* ---- A stream */
+/* --- Streams ------------------------------------------------------------------------------------------------------ */
 
 static void on_message(void (*each)(void), void *arg, const void *message)
 {
@@ -105,7 +105,7 @@ static void free_stream(void *arg)
     free(call);
 }
 
-/* ---- Beginning */
+/* --- Starting a call ---------------------------------------------------------------------------------------------- */
 
 static struct call *call_new(struct exchange *exchange, const struct method *method)
 {
@@ -114,7 +114,7 @@ static struct call *call_new(struct exchange *exchange, const struct method *met
     return call;
 }
 
-/* Any node answers, unless a header asks for one node's own state. */
+/* Selects the user's normal client, unless a header requests the local state of a node. */
 static lapse_result pick_client(const struct exchange *exchange, struct lapse_client **client,
                                 struct lapse_error *error)
 {
@@ -147,7 +147,7 @@ static void begin_stream(struct exchange *exchange, const struct method *method,
     struct call *call = call_new(exchange, method);
     const struct call_callback callback = {.deliver = on_stream_end, .arg = call, .deliver_message = on_message};
     struct lapse_error error;
-    uint32_t timeout_ms = read_timeout(exchange, LIMIT_CALL_MS); /* the default for streams */
+    uint32_t timeout_ms = read_timeout(exchange, LIMIT_CALL_MS); /* A stream has the maximum timeout by default. */
     (void)person_ref(call->person);
     call->stream = *stream;
     call->feed = feed_new(&exchange->console->feeds, &source, call, exchange);
@@ -156,8 +156,9 @@ static void begin_stream(struct exchange *exchange, const struct method *method,
         feed_end(call->feed, &error);
 }
 
-/* `bytes`: the message. */
-static void begin(struct exchange *exchange, const struct method *method, const char *request_id, struct buf *bytes)
+/* Starts a watch, a stream or a unary call. `bytes` is the encoded request. */
+static void dispatch_call(struct exchange *exchange, const struct method *method, const char *request_id,
+                          struct buf *bytes)
 {
     const char *last = exchange_header(exchange, "Last-Event-ID");
     struct json_stream stream;
@@ -176,7 +177,7 @@ static void begin(struct exchange *exchange, const struct method *method, const 
         begin_call(exchange, method, &message);
 }
 
-/* The message is in the body, or in the URL of a GET. */
+/* Parses the request from the body of a POST or the URL of a GET, and starts the call. */
 static void serve_method(struct exchange *exchange, const struct method *method)
 {
     struct slice text =
@@ -187,7 +188,7 @@ static void serve_method(struct exchange *exchange, const struct method *method)
     struct lapse_error error;
     buf_init(&bytes, LIMIT_MESSAGE_IN);
     if (lapse_is_ok(method_read(method, text, &bytes, &json, &request_id, &error)))
-        begin(exchange, method, request_id, &bytes);
+        dispatch_call(exchange, method, request_id, &bytes);
     else
         exchange_fail(exchange, error.code, error.message);
     buf_free(&bytes);
@@ -207,7 +208,7 @@ void calls_serve(struct exchange *exchange)
         serve_method(exchange, method);
 }
 
-/* ---- Life */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 struct calls *calls_new(void)
 {

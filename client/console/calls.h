@@ -1,5 +1,5 @@
-/* Calls to the cluster from HTTP and JSON (proto/api/json_call.h), for every method in the API's descriptors. liblapse
- * makes them, so they survive the loss of a node. */
+/* Forwards HTTP requests with JSON (proto/api/json_call.h) to the cluster, for every method in the API's descriptors.
+ * The calls go through liblapse, so they fail over when a node is lost. */
 #ifndef LAPSE_CLIENT_CONSOLE_CALLS_H
 #define LAPSE_CLIENT_CONSOLE_CALLS_H
 
@@ -9,11 +9,11 @@
 struct calls;
 
 struct calls *calls_new(void);
-/* Call when all persons have ended. Accepts NULL. */
+/* Frees `calls`, after person_end has run for every user. Accepts NULL. */
 void calls_free(struct calls *calls);
-/* A callback for lapse_client_set_call_observer, for each client that makes calls. */
+/* The callback for lapse_client_set_call_observer. Set it on every client that makes calls. */
 void calls_on_end(void *arg, const struct lapse_call_info *end);
-/* Serves a complete request of a known person. */
+/* Serves a complete request of an authenticated user. */
 void calls_serve(struct exchange *exchange);
 
 #endif

@@ -21,8 +21,8 @@ struct company {
     json_t *nodes; /* The other nodes' login ports, for new sessions. The gate protects it. */
 };
 
-/* Sets the session cookie in an existing answer. */
-static void give_cookie(struct exchange *exchange, const char *id)
+/* Sets the session cookie in the exchange's existing response. */
+static void set_cookie(struct exchange *exchange, const char *id)
 {
     char cookie[ENTRY_SECRET_SIZE + 96];
     (void)snprintf(cookie, sizeof cookie, SESSION_COOKIE "=%s; Path=/; Secure; HttpOnly; SameSite=Strict", id);
@@ -37,14 +37,15 @@ void company_greet(struct exchange *exchange)
     if (site == NULL || strcmp(site, "same-origin") != 0 || session_cookie(exchange) != NULL)
         return;
     entry_make_secret(id);
-    give_cookie(exchange, id);
+    set_cookie(exchange, id);
 }
 
-/* ---- Logging in */
+/* --- Logging in --------------------------------------------------------------------------------------------------- */
 
-/* Ends a step of a login. `body`: the answer, taken over; NULL: the step has failed. Releases the gate. Keeps a cookie
- * that the browser has: another tab may have got a newer one already. */
-static void conclude(struct session_task *task, json_t *body, const struct lapse_error *error)
+/* Finishes a step of a login, and unlocks `gate`. It takes ownership of the response `body`, which is NULL if the step
+ * has failed. Until the login is complete it keeps the browser's existing cookie, because another tab may already have
+ * received a newer one. */
+static void finish_login_step(struct session_task *task, json_t *body, const struct lapse_error *error)
 {
     struct session *session = task->session;
     struct exchange *exchange = task->exchange;
@@ -53,7 +54,7 @@ static void conclude(struct session_task *task, json_t *body, const struct lapse
         char *text = json_dumps(body, JSON_COMPACT);
         exchange_answer(exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str(text));
         if (session->person != NULL || session_cookie(exchange) == NULL)
-            give_cookie(exchange, session->id);
+            set_cookie(exchange, session->id);
         free(text);
         json_decref(body);
     } else {
@@ -90,12 +91,12 @@ static void run_open(struct worker_job *job)
         company->nodes = login_copy_nodes(attempt);
     }
     session->attempt = attempt;
-    conclude(task, lapse_is_ok(result) ? json_pack("{s:s}", "url", login_url(attempt)) : NULL, &error);
+    finish_login_step(task, lapse_is_ok(result) ? json_pack("{s:s}", "url", login_url(attempt)) : NULL, &error);
 }
 
-/* Ends the oldest unfinished login, so that somebody who starts many logins keeps nobody out. `id`: only logins of this
- * browser; NULL: of all. */
-static bool end_oldest(struct company *company, const char *id)
+/* Terminates the oldest unfinished login, so that a client that starts many logins cannot lock out other users. If `id`
+ * is not NULL, only that browser's logins are considered. */
+static bool evict_oldest_login(struct company *company, const char *id)
 {
     struct session *session;
     TAILQ_FOREACH (session, &company->sessions.all, entry)
@@ -107,15 +108,15 @@ static bool end_oldest(struct company *company, const char *id)
     return false;
 }
 
-static bool make_place(struct company *company, const char *id)
+static bool reserve_login_slot(struct company *company, const char *id)
 {
     const struct session *session;
     uint32_t begun = 0;
     TAILQ_FOREACH (session, &company->sessions.all, entry)
         begun += session->person == NULL && session_has_id(session, id);
     if (begun >= LIMIT_CONSOLE_ATTEMPTS)
-        return end_oldest(company, id);
-    return atomic_load(&company->sessions.n) < LIMIT_CONSOLE_SESSIONS || end_oldest(company, NULL);
+        return evict_oldest_login(company, id);
+    return atomic_load(&company->sessions.n) < LIMIT_CONSOLE_SESSIONS || evict_oldest_login(company, NULL);
 }
 
 /* An existing session stays valid until the new login is complete. */
@@ -126,7 +127,7 @@ void company_serve_login(struct company *company, struct exchange *exchange)
     entry_make_secret(id);
     if (known != NULL)
         memcpy(id, known, sizeof id);
-    if (!make_place(company, id)) {
+    if (!reserve_login_slot(company, id)) {
         exchange_fail(exchange, LAPSE_RESOURCE_EXHAUSTED, "too many people are logging in here: try again later");
         return;
     }
@@ -138,8 +139,8 @@ void company_serve_login(struct company *company, struct exchange *exchange)
     }
 }
 
-static lapse_result enter(const struct session_task *task, struct person **person, struct login_done *done,
-                          struct lapse_error *error)
+static lapse_result complete_login(const struct session_task *task, struct person **person, struct login_done *done,
+                                   struct lapse_error *error)
 {
     const struct session *session = task->session;
     char certificate[LOGIN_PATH_SIZE], key[LOGIN_PATH_SIZE], authorities[LOGIN_PATH_SIZE], members[LOGIN_PATH_SIZE];
@@ -163,7 +164,7 @@ static void run_enter(struct worker_job *job)
     struct person *person = NULL;
     struct login_done done;
     struct lapse_error error;
-    lapse_result result = enter(task, &person, &done, &error);
+    lapse_result result = complete_login(task, &person, &done, &error);
     sessions_lock(session->sessions);
     if (lapse_is_ok(result)) {
         login_close(session->attempt);
@@ -175,7 +176,7 @@ static void run_enter(struct worker_job *job)
         session_enter(session);
         log_info("somebody logged in", LOG_STR("subject", done.subject));
     }
-    conclude(task, lapse_is_ok(result) ? json_object() : NULL, &error);
+    finish_login_step(task, lapse_is_ok(result) ? json_object() : NULL, &error);
 }
 
 void company_serve_session(struct company *company, struct exchange *exchange, const char *code, const char *state)
@@ -199,14 +200,14 @@ struct person *company_find(struct company *company, const struct exchange *exch
     return session->person;
 }
 
-/* The key is deleted with the session, so nobody can finish the login. */
+/* The session's key is deleted with the session, so the login cannot be used again. */
 void company_serve_logout(struct company *company, struct exchange *exchange)
 {
     session_retire(session_find(&company->sessions, exchange));
     exchange_answer(exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str("{}"));
 }
 
-/* ---- Life */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 /* Returns the nodes' login ports, so that the first login succeeds even if the configured node has failed by then. */
 static json_t *discover_nodes(const struct console_company *settings)

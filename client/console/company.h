@@ -1,14 +1,14 @@
-/* Logins in the browser. Each session is a login of its own, with a key that stays on this machine, and acts as its
- * person only.
+/* Browser logins for a shared console. Each session is a separate login, with a key that stays on this machine, and has
+ * only its own user's permissions.
  *
- *   POST /console/login --> the issuer's address --> browser --> issuer --> /?code=...&state=... (a page, without a cookie)
- *   POST /console/session {code, state} --> the cluster's login port --> IN
+ *   POST /console/login --> the issuer's URL --> browser --> issuer --> /?code=...&state=... (a page, without a cookie)
+ *   POST /console/session {code, state} --> the cluster's login port --> logged in
  *
- * Browsers send the cookie from the console's own pages only (SameSite=Strict). A visitor from another site gets a
- * page without it, whose requests then have it. An issuer's answer is valid only in the browser that started the
- * login, in any tab. After the login the browser gets a new cookie.
+ * Browsers send the cookie only from the console's own pages (SameSite=Strict). A request from another site fetches a
+ * page without the cookie, and that page's requests then include it. An issuer's response is valid only in the browser
+ * that started the login, in any of its tabs. The browser gets a new cookie after the login.
  *
- * Call on the HTTP server's thread with the console's gate held, unless stated otherwise. */
+ * Call these functions on the HTTP server's thread with the console's mutex `gate` held, unless stated otherwise. */
 #ifndef LAPSE_CLIENT_CONSOLE_COMPANY_H
 #define LAPSE_CLIENT_CONSOLE_COMPANY_H
 
@@ -16,19 +16,19 @@
 
 struct company;
 
-/* Removes the files of an earlier console. */
+/* Creates the login state, and removes the session files of an earlier console. */
 struct company *company_new(struct console *console);
-/* Ends all sessions. Call without the gate; accepts NULL. */
+/* Terminates all sessions. Call it without holding `gate`. Accepts NULL. */
 void company_free(struct company *company);
-/* Call regularly, without the gate: renews certificates, and ends expired sessions. */
+/* Renews certificates and terminates expired sessions. Call it periodically, without holding `gate`. */
 void company_keep(struct company *company);
 
-/* Finds the person by the cookie. Borrowed; NULL: not logged in. */
+/* Returns the user that the request's cookie identifies (borrowed), or NULL if the browser is not logged in. */
 struct person *company_find(struct company *company, const struct exchange *exchange);
-/* Adds a cookie to a refused request without one, so that several tabs that log in at once share it. */
+/* Sets a cookie in the response to a rejected request that had none, so that tabs that log in concurrently share it. */
 void company_greet(struct exchange *exchange);
 void company_serve_login(struct company *company, struct exchange *exchange);
-/* NULL: it was not said. */
+/* Completes a login with the issuer's response. `code` and `state` are NULL if the request lacks them. */
 void company_serve_session(struct company *company, struct exchange *exchange, const char *code, const char *state);
 void company_serve_logout(struct company *company, struct exchange *exchange);
 

@@ -16,14 +16,14 @@
 #include "net/tls/tls_watch.h"
 #include "proto/api/local_http.h"
 
-/* Proxies and tunnels close connections that are silent for a minute. */
+/* Interval of keepalives, because proxies and tunnels close connections that are idle for a minute. */
 #define KEEP_ALIVE_MS 15000
-/* How often logins are checked. */
-#define LOOK_MS 1000
+/* Interval at which logins are checked. */
+#define LOGIN_CHECK_MS 1000
 #define TITLE_SIZE 256
 
-/* The main thread: signals, timers, renewed certificates. */
-struct keeper {
+/* The main thread's event loop, which handles signals, timers and certificate renewals. */
+struct main_loop {
     struct console *console;
     uv_loop_t loop;
     uv_signal_t signals[3];
@@ -31,27 +31,27 @@ struct keeper {
     struct tls_watch files;
 };
 
-/* ---- Keeping the credentials */
+/* --- The main loop ------------------------------------------------------------------------------------------------ */
 
 static void on_keep_alive(uv_timer_t *timer)
 {
-    struct keeper *keeper = timer->data;
-    feeds_keep_alive(&keeper->console->feeds);
+    struct main_loop *main_loop = timer->data;
+    feeds_keep_alive(&main_loop->console->feeds);
 }
 
 static void on_logins(uv_timer_t *timer)
 {
-    struct keeper *keeper = timer->data;
-    if (keeper->console->company != NULL)
-        company_keep(keeper->console->company);
+    struct main_loop *main_loop = timer->data;
+    if (main_loop->console->company != NULL)
+        company_keep(main_loop->console->company);
 }
 
-/* The certificate was renewed, or belongs to a new login, perhaps of another person. */
+/* Runs when the certificate was renewed or belongs to a new login, possibly of another user. */
 static bool on_new_files(void *arg, bool again)
 {
-    const struct keeper *keeper = arg;
+    const struct main_loop *main_loop = arg;
     (void)again;
-    person_renew(keeper->console->person);
+    person_renew(main_loop->console->person);
     return true;
 }
 
@@ -61,40 +61,40 @@ static void on_signal(uv_signal_t *handle, int signal)
     uv_stop(handle->loop);
 }
 
-static void keeper_begin(struct keeper *keeper, struct console *console)
+static void start_main_loop(struct main_loop *main_loop, struct console *console)
 {
-    static const int ends[] = {SIGINT, SIGTERM, SIGHUP}; /* SIGHUP: the terminal was closed */
-    _Static_assert(ARRAY_LEN(ends) == ARRAY_LEN(keeper->signals), "a handle for each");
+    static const int termination_signals[] = {SIGINT, SIGTERM, SIGHUP}; /* SIGHUP means that the terminal was closed. */
+    _Static_assert(ARRAY_LEN(termination_signals) == ARRAY_LEN(main_loop->signals), "a handle for each");
     const struct console_credentials *credentials = &console->options->credentials;
-    /* For a company the console has no certificate of its own. */
+    /* A shared console has no certificate of its own. */
     const struct tls_files files = {
         .certificate = credentials->certificate, .key = credentials->key, .authorities = credentials->authorities};
-    *keeper = (struct keeper){.console = console};
-    CHECK(uv_loop_init(&keeper->loop) == 0);
-    for (size_t i = 0; i < ARRAY_LEN(ends); i++) {
-        CHECK(uv_signal_init(&keeper->loop, &keeper->signals[i]) == 0);
-        CHECK(uv_signal_start(&keeper->signals[i], on_signal, ends[i]) == 0);
+    *main_loop = (struct main_loop){.console = console};
+    CHECK(uv_loop_init(&main_loop->loop) == 0);
+    for (size_t i = 0; i < ARRAY_LEN(termination_signals); i++) {
+        CHECK(uv_signal_init(&main_loop->loop, &main_loop->signals[i]) == 0);
+        CHECK(uv_signal_start(&main_loop->signals[i], on_signal, termination_signals[i]) == 0);
     }
-    CHECK(uv_timer_init(&keeper->loop, &keeper->keep_alive) == 0);
-    CHECK(uv_timer_init(&keeper->loop, &keeper->logins) == 0);
-    keeper->keep_alive.data = keeper->logins.data = keeper;
-    CHECK(uv_timer_start(&keeper->keep_alive, on_keep_alive, KEEP_ALIVE_MS, KEEP_ALIVE_MS) == 0);
-    CHECK(uv_timer_start(&keeper->logins, on_logins, LOOK_MS, LOOK_MS) == 0);
-    tls_watch_start(&keeper->files, &keeper->loop, &files, on_new_files, keeper);
+    CHECK(uv_timer_init(&main_loop->loop, &main_loop->keep_alive) == 0);
+    CHECK(uv_timer_init(&main_loop->loop, &main_loop->logins) == 0);
+    main_loop->keep_alive.data = main_loop->logins.data = main_loop;
+    CHECK(uv_timer_start(&main_loop->keep_alive, on_keep_alive, KEEP_ALIVE_MS, KEEP_ALIVE_MS) == 0);
+    CHECK(uv_timer_start(&main_loop->logins, on_logins, LOGIN_CHECK_MS, LOGIN_CHECK_MS) == 0);
+    tls_watch_start(&main_loop->files, &main_loop->loop, &files, on_new_files, main_loop);
 }
 
-static void keeper_end(struct keeper *keeper)
+static void stop_main_loop(struct main_loop *main_loop)
 {
-    for (size_t i = 0; i < ARRAY_LEN(keeper->signals); i++)
-        uv_close((uv_handle_t *)&keeper->signals[i], NULL);
-    uv_close((uv_handle_t *)&keeper->keep_alive, NULL);
-    uv_close((uv_handle_t *)&keeper->logins, NULL);
-    tls_watch_stop(&keeper->files);
-    CHECK(uv_run(&keeper->loop, UV_RUN_DEFAULT) == 0);
-    CHECK(uv_loop_close(&keeper->loop) == 0);
+    for (size_t i = 0; i < ARRAY_LEN(main_loop->signals); i++)
+        uv_close((uv_handle_t *)&main_loop->signals[i], NULL);
+    uv_close((uv_handle_t *)&main_loop->keep_alive, NULL);
+    uv_close((uv_handle_t *)&main_loop->logins, NULL);
+    tls_watch_stop(&main_loop->files);
+    CHECK(uv_run(&main_loop->loop, UV_RUN_DEFAULT) == 0);
+    CHECK(uv_loop_close(&main_loop->loop) == 0);
 }
 
-/* ---- Where it listens */
+/* --- The listen address ------------------------------------------------------------------------------------------- */
 
 static bool has_port(const char *address)
 {
@@ -117,7 +117,7 @@ static lapse_result check_address(const char *address, struct lapse_error *error
     return lapse_ok();
 }
 
-/* ---- On a laptop */
+/* --- A local console ---------------------------------------------------------------------------------------------- */
 
 static void open_browser(const struct console_options *options, const char *path)
 {
@@ -141,7 +141,7 @@ static uint16_t port_of(const char *address)
     return (uint16_t)strtol(strrchr(address, ':') + 1, NULL, 10);
 }
 
-/* If this console is running already, opens the browser with it. */
+/* If the same console is already running, opens it in the browser and returns true. */
 static bool join_other(const struct console_options *options)
 {
     char path[ENTRY_PATH_SIZE], title[TITLE_SIZE];
@@ -154,7 +154,7 @@ static bool join_other(const struct console_options *options)
     return true;
 }
 
-static lapse_result begin_laptop(struct console *console, struct lapse_error *error)
+static lapse_result start_local_console(struct console *console, struct lapse_error *error)
 {
     const struct console_options *options = console->options;
     char title[TITLE_SIZE];
@@ -169,9 +169,9 @@ static lapse_result begin_laptop(struct console *console, struct lapse_error *er
     return person_new(&options->credentials, &console->feeds, &console->person, error);
 }
 
-/* ---- From beginning to end */
+/* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
 
-static lapse_result begin(struct console *console, int fd, struct lapse_error *error)
+static lapse_result start_console(struct console *console, int fd, struct lapse_error *error)
 {
     const struct console_options *options = console->options;
     const char *address = options->address, *url = options->company.url;
@@ -182,7 +182,7 @@ static lapse_result begin(struct console *console, int fd, struct lapse_error *e
     } else {
         (void)snprintf(console->host, sizeof console->host, "%.*s:%u", (int)(strrchr(address, ':') - address), address,
                        (unsigned)listen_port(fd));
-        result = begin_laptop(console, error);
+        result = start_local_console(console, error);
     }
     if (!lapse_is_ok(result)) {
         (void)close(fd);
@@ -193,10 +193,10 @@ static lapse_result begin(struct console *console, int fd, struct lapse_error *e
     return console_http_start(console, fd, &console->http, error);
 }
 
-static void serve(struct console *console, struct keeper *keeper)
+static void serve_console(struct console *console, struct main_loop *main_loop)
 {
     if (console->company == NULL) {
-        /* A browser may be missing, or may not be allowed to read the file. */
+        /* Print the link too, because a browser may be missing or may not be allowed to read the file. */
         char path[ENTRY_PATH_SIZE];
         (void)entry_path(console->options->directory, port_of(console->host), path);
         fprintf(
@@ -209,11 +209,11 @@ static void serve(struct console *console, struct keeper *keeper)
         log_info("the console is ready", LOG_STR("url", console->options->company.url),
                  LOG_STR("address", console->options->address));
     notify_ready();
-    (void)uv_run(&keeper->loop, UV_RUN_DEFAULT);
+    (void)uv_run(&main_loop->loop, UV_RUN_DEFAULT);
 }
 
-/* Ends everything that may still answer a request before the server, which waits for open requests. */
-static void end(struct console *console)
+/* Stops everything that may still respond to a request, and then the server, which waits for open requests. */
+static void stop_console(struct console *console)
 {
     CHECK(pthread_mutex_lock(&console->gate) == 0);
     console->closed = true;
@@ -232,7 +232,7 @@ static void end(struct console *console)
 lapse_result console_run(const struct console_options *options, struct lapse_error *error)
 {
     struct console console = {.options = options, .gate = PTHREAD_MUTEX_INITIALIZER};
-    struct keeper keeper;
+    struct main_loop main_loop;
     int fd = -1;
     lapse_result result = notify_check_support(error);
     if (lapse_is_ok(result))
@@ -247,11 +247,11 @@ lapse_result console_run(const struct console_options *options, struct lapse_err
                                 taken.message);
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
     feeds_init(&console.feeds);
-    keeper_begin(&keeper, &console);
-    result = begin(&console, fd, error);
+    start_main_loop(&main_loop, &console);
+    result = start_console(&console, fd, error);
     if (lapse_is_ok(result))
-        serve(&console, &keeper);
-    end(&console);
-    keeper_end(&keeper);
+        serve_console(&console, &main_loop);
+    stop_console(&console);
+    stop_main_loop(&main_loop);
     return result;
 }

@@ -1,6 +1,7 @@
-/* How a request gets its document:
+/* Generates documents in worker threads:
  *
- *   exchange waits --> worker: lapse evidence ... --format html, its output in memory --> exchange resumed */
+ *   exchange suspended --> worker runs `lapse evidence ... --format html` with its output in memory --> exchange resumed
+ */
 #include "client/console/documents.h"
 
 #include <errno.h>
@@ -34,23 +35,23 @@ struct document {
     const char *arguments[ARGUMENTS_MAX];
     size_t n_arguments;
     const char *type;
-    int out, err; /* files in memory */
+    int out, err; /* In-memory files for the process's output. */
     pid_t pid;
 };
 
 struct documents {
     const char *lapse_path;
     struct worker_pool *pool;
-    pthread_mutex_t lock; /* the rest */
+    pthread_mutex_t lock; /* Protects the remaining members. */
     TAILQ_HEAD(, document) running;
     bool ending;
-    char **environment; /* for the processes: this one's, with errors as JSON */
+    char **environment; /* This process's environment with LAPSE_ERRORS=json. */
 };
 
-/* ---- The process */
+/* --- The process -------------------------------------------------------------------------------------------------- */
 
-/* The process receives the signals that this one blocks. It is in the same process group: Ctrl-C ends both. */
-static int spawn(struct document *document)
+/* Starts the process with no signals blocked. It is in this process's group, so Ctrl-C terminates both. */
+static int spawn_process(struct document *document)
 {
     posix_spawn_file_actions_t files;
     posix_spawnattr_t attributes;
@@ -68,19 +69,19 @@ static int spawn(struct document *document)
     return failed;
 }
 
-static bool begin(struct document *document)
+static bool start_process(struct document *document)
 {
     struct documents *documents = document->documents;
     CHECK(pthread_mutex_lock(&documents->lock) == 0);
-    bool begun = !documents->ending && spawn(document) == 0;
+    bool begun = !documents->ending && spawn_process(document) == 0;
     if (begun)
         TAILQ_INSERT_TAIL(&documents->running, document, entry);
     CHECK(pthread_mutex_unlock(&documents->lock) == 0);
     return begun;
 }
 
-/* Keeps the process a zombie until it is off the list, so that its id can't belong to another process when it is
- * killed. */
+/* Waits for the process, and returns its exit code or -1. The process stays a zombie until it has left `running`, so
+ * that documents_free cannot signal a reused process ID. */
 static int wait_for(struct document *document)
 {
     siginfo_t info;
@@ -95,9 +96,9 @@ static int wait_for(struct document *document)
     return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
 }
 
-/* ---- The answer */
+/* --- The response ------------------------------------------------------------------------------------------------- */
 
-static struct slice map(int fd)
+static struct slice map_file(int fd)
 {
     struct stat file;
     CHECK(fstat(fd, &file) == 0);
@@ -105,38 +106,39 @@ static struct slice map(int fd)
     return bytes == MAP_FAILED ? slice_of("", 0) : slice_of(bytes, (size_t)file.st_size);
 }
 
-static void unmap(struct slice bytes)
+static void unmap_file(struct slice bytes)
 {
     if (bytes.len > 0)
         CHECK(munmap((void *)(uintptr_t)bytes.data, bytes.len) == 0);
 }
 
-/* A document may report a problem: then the exit code isn't 0, either. */
-static void run(struct worker_job *job)
+/* Generates a document and responds. Output is served even with a nonzero exit code, which a document that reports a
+ * problem also has. */
+static void generate_document(struct worker_job *job)
 {
     struct document *document = CONTAINER_OF(job, struct document, job);
     struct exchange *exchange = document->exchange;
-    int exit_code = begin(document) ? wait_for(document) : -1;
-    struct slice out = map(document->out), err = map(document->err);
+    int exit_code = start_process(document) ? wait_for(document) : -1;
+    struct slice out = map_file(document->out), err = map_file(document->err);
     if (out.len > 0 && exit_code >= 0)
         exchange_answer(exchange, MHD_HTTP_OK, document->type, out);
     else {
         struct lapse_error error = {.code = LAPSE_INTERNAL, .message = "the document could not be made"};
         const char *message;
         int code;
-        json_t *told = json_loadb((const char *)err.data, err.len, JSON_DISABLE_EOF_CHECK, NULL);
-        if (json_unpack(told, "{s:i, s:s}", "code", &code, "message", &message) == 0)
+        json_t *reported = json_loadb((const char *)err.data, err.len, JSON_DISABLE_EOF_CHECK, NULL);
+        if (json_unpack(reported, "{s:i, s:s}", "code", &code, "message", &message) == 0)
             (void)lapse_fail(&error, (enum lapse_code)code, "%s", message);
-        json_decref(told);
+        json_decref(reported);
         person_explain(exchange->person, &error);
         exchange_fail(exchange, error.code, error.message);
     }
-    unmap(out);
-    unmap(err);
+    unmap_file(out);
+    unmap_file(err);
     exchange_resume(exchange);
 }
 
-/* ---- Asking for one */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
 static void document_free(void *work)
 {
@@ -146,20 +148,20 @@ static void document_free(void *work)
     free(document);
 }
 
-static void add(struct document *document, const char *argument)
+static void add_argument(struct document *document, const char *argument)
 {
     CHECK(document->n_arguments < ARGUMENTS_MAX - 1);
     document->arguments[document->n_arguments++] = argument;
 }
 
-/* Passes an argument of the URL on as a flag. The exchange keeps the text until it is answered. */
+/* Passes the URL parameter `name` as a flag. The exchange keeps the string until it has responded. */
 static void add_flag(struct document *document, const char *flag, const char *name)
 {
     const char *value = exchange_argument(document->exchange, name);
     if (value == NULL || *value == '\0')
         return;
-    add(document, flag);
-    add(document, value);
+    add_argument(document, flag);
+    add_argument(document, value);
 }
 
 static struct document *document_new(struct exchange *exchange, const char *command, const char *subcommand)
@@ -169,31 +171,31 @@ static struct document *document_new(struct exchange *exchange, const char *comm
     bool is_json = format != NULL && strcmp(format, "json") == 0;
     document->documents = exchange->console->documents;
     document->exchange = exchange;
-    document->job.run = run;
+    document->job.run = generate_document;
     document->type = is_json ? EXCHANGE_JSON : EXCHANGE_HTML;
     document->out = memfd_create("document", MFD_CLOEXEC);
     document->err = memfd_create("messages", MFD_CLOEXEC);
     exchange->work = document;
     exchange->free_work = document_free;
-    add(document, "lapse");
-    /* All four, so that neither a profile nor the environment counts. */
+    add_argument(document, "lapse");
+    /* Pass all four flags, so that no profile or environment variable takes effect. */
     const char *const flags[][2] = {{"--endpoints", exchange->person->credentials.endpoints},
                                     {"--cert", exchange->person->credentials.certificate},
                                     {"--key", exchange->person->credentials.key},
                                     {"--ca", exchange->person->credentials.authorities}};
     for (size_t i = 0; i < ARRAY_LEN(flags); i++) {
-        add(document, flags[i][0]);
-        add(document, flags[i][1]);
+        add_argument(document, flags[i][0]);
+        add_argument(document, flags[i][1]);
     }
-    add(document, command);
+    add_argument(document, command);
     if (subcommand != NULL)
-        add(document, subcommand);
-    add(document, "--format");
-    add(document, is_json ? "json" : "html");
+        add_argument(document, subcommand);
+    add_argument(document, "--format");
+    add_argument(document, is_json ? "json" : "html");
     return document;
 }
 
-static void submit(struct document *document)
+static void submit_document(struct document *document)
 {
     struct exchange *exchange = document->exchange;
     exchange_wait(exchange);
@@ -206,9 +208,9 @@ static void submit(struct document *document)
 void documents_serve_evidence(struct exchange *exchange)
 {
     struct document *document = document_new(exchange, "evidence", NULL);
-    add(document, "--");
-    add(document, strrchr(exchange->path, '/') + 1);
-    submit(document);
+    add_argument(document, "--");
+    add_argument(document, strrchr(exchange->path, '/') + 1);
+    submit_document(document);
 }
 
 void documents_serve_report(struct exchange *exchange)
@@ -216,15 +218,15 @@ void documents_serve_report(struct exchange *exchange)
     struct document *document = document_new(exchange, "report", NULL);
     add_flag(document, "--from", "from");
     add_flag(document, "--to", "to");
-    submit(document);
+    submit_document(document);
 }
 
 void documents_serve_campaign(struct exchange *exchange)
 {
     struct document *document = document_new(exchange, "campaign", "show");
-    add(document, "--");
-    add(document, strrchr(exchange->path, '/') + 1);
-    submit(document);
+    add_argument(document, "--");
+    add_argument(document, strrchr(exchange->path, '/') + 1);
+    submit_document(document);
 }
 
 void documents_serve_who(struct exchange *exchange)
@@ -237,12 +239,12 @@ void documents_serve_who(struct exchange *exchange)
     struct document *document = document_new(exchange, "audit", "who");
     add_flag(document, "--from", "from");
     add_flag(document, "--to", "to");
-    add(document, "--");
-    add(document, resource);
-    submit(document);
+    add_argument(document, "--");
+    add_argument(document, resource);
+    submit_document(document);
 }
 
-/* ---- Life */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 struct documents *documents_new(const char *lapse_path)
 {

@@ -1,10 +1,11 @@
-/* Serves evidence, reports and lists of who had access. A process of `lapse` makes each document, since verifying
- * records takes seconds. It reports errors on standard error, as JSON.
+/* Serves evidence, reports, and lists of the subjects that had access. A separate `lapse` process generates each
+ * document, because verifying records takes seconds. It reports errors as JSON on standard error.
  *
  *   GET /console/evidence/GRANT-ID
  *   GET /console/report?from=TIME&to=TIME
  *   GET /console/campaign/NAME
- *   GET /console/who?resource=RESOURCE&from=TIME&to=TIME */
+ *   GET /console/who?resource=RESOURCE&from=TIME&to=TIME
+ */
 #ifndef LAPSE_CLIENT_CONSOLE_DOCUMENTS_H
 #define LAPSE_CLIENT_CONSOLE_DOCUMENTS_H
 
@@ -14,7 +15,7 @@ struct documents;
 
 /* `lapse_path` is the executable that generates the documents. It is borrowed. */
 struct documents *documents_new(const char *lapse_path);
-/* Ends running processes, and waits for them; their requests get an error. Accepts NULL. */
+/* Terminates the running processes and waits for them. Their requests fail. Accepts NULL. */
 void documents_free(struct documents *documents);
 
 void documents_serve_evidence(struct exchange *exchange);

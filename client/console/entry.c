@@ -16,8 +16,8 @@
 struct entry {
     char path[ENTRY_PATH_SIZE];
     char *title, *host;
-    int fd;       /* locked */
-    bool is_ours; /* the file */
+    int fd;       /* The file, locked with flock. */
+    bool is_ours; /* This console has locked the file, and must remove it. */
     char code[ENTRY_SECRET_SIZE], token[ENTRY_SECRET_SIZE];
 };
 
@@ -41,14 +41,14 @@ static bool is_secret(const char *given, const char secret[ENTRY_SECRET_SIZE])
            CRYPTO_memcmp(given, secret, ENTRY_SECRET_SIZE - 1) == 0;
 }
 
-/* ---- The file */
+/* --- The file ----------------------------------------------------------------------------------------------------- */
 
 void entry_link(const struct entry *entry, char link[ENTRY_LINK_SIZE])
 {
     (void)snprintf(link, ENTRY_LINK_SIZE, "http://%s/#login=%s", entry->host, entry->code);
 }
 
-/* `link` NULL: only the page's constant beginning. Free the result. */
+/* Returns the page, which the caller frees. If `link` is NULL, it returns only the page's constant prefix. */
 static char *make_page(const char *title, const char *link)
 {
     char *page = NULL;
@@ -65,7 +65,8 @@ static char *make_page(const char *title, const char *link)
     return page;
 }
 
-/* All versions of the page have the same length, so a concurrent reader gets a complete one. */
+/* Writes the page in place. All its versions have the same length, so a concurrent reader never gets a truncated
+ * page. */
 static lapse_result write_page(const struct entry *entry, struct lapse_error *error)
 {
     char link[ENTRY_LINK_SIZE];
@@ -111,7 +112,7 @@ lapse_result entry_open(const struct entry_options *options, struct entry **out,
     return result;
 }
 
-/* Removes the file before its lock is released. */
+/* The file is removed before its lock is released. */
 void entry_close(struct entry *entry)
 {
     if (entry == NULL)
@@ -139,7 +140,7 @@ bool entry_is_alive(const char *path, const char *title)
     return alive;
 }
 
-/* ---- Codes and the token */
+/* --- Codes and the token ------------------------------------------------------------------------------------------ */
 
 lapse_result entry_take_code(struct entry *entry, const char *code, const char **token, struct lapse_error *error)
 {

@@ -1,9 +1,9 @@
-/* One HTTP request and its answer.
+/* One HTTP request and its response.
  *
- *   body read --> handler --exchange_answer...--> answered
- *                    \-- exchange_wait --> another thread: exchange_answer..., exchange_resume --> answered
+ *   body read --> handler --exchange_answer...--> response sent
+ *                    \-- exchange_wait --> another thread: exchange_answer..., exchange_resume --> response sent
  *
- * An exchange that waits lives until it is resumed, even if the browser has closed the connection. */
+ * A suspended exchange stays valid until it is resumed, even if the browser has closed the connection. */
 #ifndef LAPSE_CLIENT_CONSOLE_EXCHANGE_H
 #define LAPSE_CLIENT_CONSOLE_EXCHANGE_H
 
@@ -19,42 +19,42 @@ struct person;
 
 struct exchange {
     struct console *console;
-    struct person *person; /* the caller, with a reference; NULL: unknown */
+    struct person *person; /* The authenticated user, with a reference; NULL if there is none. */
     struct MHD_Connection *connection;
     const char *path;
     bool is_posted;
     struct buf body;
-    bool oversize; /* of the body */
-    bool handled;  /* the request was routed */
-    bool waits;    /* another thread answers it */
+    bool oversize; /* The body exceeds its limit. */
+    bool handled;  /* The request has been routed. */
+    bool waits;    /* It is suspended, and another thread will respond. */
 
     unsigned status;
     struct MHD_Response *response;
-    /* Memory for the handler until the answer has been sent. */
+    /* The handler's own data. `free_work` releases it after the response has been sent. */
     void *work;
     void (*free_work)(void *work);
 };
 
-/* NULL: it has none. */
+/* These return a request header or a URL parameter, or NULL if it is missing. */
 const char *exchange_header(const struct exchange *exchange, const char *name);
 const char *exchange_argument(const struct exchange *exchange, const char *name);
 
-/* Call before another thread learns of the exchange. */
+/* Suspends the exchange. Call it before passing the exchange to another thread. */
 void exchange_wait(struct exchange *exchange);
-/* The answer is complete. Any thread; don't use the exchange afterwards. */
+/* Resumes the exchange once its response is set. Any thread may call it, and must not use the exchange afterwards. */
 void exchange_resume(struct exchange *exchange);
 
-/* ---- One of these, once. Any thread. */
+/* --- Responses: set exactly one, from any thread ------------------------------------------------------------------ */
 
-/* `type`: EXCHANGE_JSON or EXCHANGE_HTML. Copies the body. */
+/* Responds with a copy of `body`. `type` is EXCHANGE_JSON or EXCHANGE_HTML. */
 void exchange_answer(struct exchange *exchange, unsigned status, const char *type, struct slice body);
-/* An error in the API's form, with the matching HTTP status (proto/api/json_call.h). */
+/* Responds with an error in the API's format, and the matching HTTP status (proto/api/json_call.h). */
 void exchange_fail(struct exchange *exchange, enum lapse_code code, const char *message);
-/* The same with another HTTP status. */
+/* Like exchange_fail, with an explicit HTTP status. */
 void exchange_refuse(struct exchange *exchange, unsigned status, enum lapse_code code, const char *message);
-/* Takes over `response`: a stream or a page. */
+/* Responds with a stream or a page, and takes ownership of `response`. */
 void exchange_answer_with(struct exchange *exchange, unsigned status, struct MHD_Response *response);
-/* Adds a header to the answer. Leaves out values that are invalid in headers. */
+/* Adds a header to the response. It is omitted if the value is invalid in a header. */
 void exchange_add_header(struct exchange *exchange, const char *name, const char *value);
 
 #endif

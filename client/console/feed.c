@@ -1,5 +1,5 @@
-/* Events are numbered. `first` is the number of the oldest one that is kept, and each reader has the number of its
- * next one. */
+/* Events are numbered. `first` is the number of the oldest event that is kept, and each reader has the number of its
+ * next event. */
 #include "client/console/feed.h"
 
 #include <stdlib.h>
@@ -22,35 +22,35 @@ struct reader {
     TAILQ_ENTRY(reader) entry;
     struct feed *feed;
     struct MHD_Connection *connection;
-    struct blob *greeting; /* read first; then NULL */
-    uint64_t next;         /* number of the next event to send */
-    size_t offset;         /* position in that event, or in the greeting */
+    struct blob *greeting; /* It is sent first, and is NULL afterwards. */
+    uint64_t next;         /* Number of the next event to send. */
+    size_t offset;         /* Position in that event, or in the greeting. */
     struct feed_place seen;
-    bool waits; /* the connection is suspended */
+    bool waits; /* The connection is suspended. */
 };
 
 struct feed {
-    TAILQ_ENTRY(feed) entry; /* in `feeds` */
+    TAILQ_ENTRY(feed) entry; /* In `feeds`. */
     struct feeds *feeds;
     struct feed_source source;
     void *arg;
 
-    pthread_mutex_t lock;            /* the rest */
-    struct exchange *first_exchange; /* waits for the first event; then NULL */
+    pthread_mutex_t lock;            /* Protects the remaining members. */
+    struct exchange *first_exchange; /* It waits for the first event, and is NULL afterwards. */
     TAILQ_HEAD(, reader) readers;
-    uint32_t n_readers; /* includes a waiting and a refused one */
+    uint32_t n_readers; /* Includes the first exchange while it waits or receives an error. */
     struct event *events;
     size_t n, capacity, bytes;
     uint64_t first;
     struct feed_place newest;
-    struct feed_place from; /* complete since this place; epoch 0: unknown */
-    uint64_t from_number;   /* number of the event after `from` */
-    bool broken;            /* between feed_break and feed_begin */
-    bool silent;            /* nothing added since feeds_keep_alive */
-    bool ended, left;       /* `ended` by the source; `left` by all readers */
+    struct feed_place from; /* The feed is complete after this position; epoch 0 if unknown. */
+    uint64_t from_number;   /* Number of the event after `from`. */
+    bool broken;            /* True between feed_break and feed_begin. */
+    bool silent;            /* Nothing was added since the last feeds_keep_alive. */
+    bool ended, left;       /* The source has finished (`ended`), and all readers have disconnected (`left`). */
 };
 
-/* ---- All of them */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 void feeds_init(struct feeds *feeds)
 {
@@ -109,7 +109,7 @@ static void feed_free(struct feed *feed)
     free(feed);
 }
 
-/* ---- What is kept */
+/* --- Stored events ------------------------------------------------------------------------------------------------ */
 
 static void wake_readers(struct feed *feed)
 {
@@ -121,8 +121,8 @@ static void wake_readers(struct feed *feed)
         }
 }
 
-/* How far all readers are. */
-static uint64_t slowest(const struct feed *feed)
+/* Returns the number of the next event of the slowest reader. */
+static uint64_t slowest_position(const struct feed *feed)
 {
     const struct reader *reader;
     uint64_t next = feed->first + feed->n;
@@ -131,12 +131,12 @@ static uint64_t slowest(const struct feed *feed)
     return next;
 }
 
-/* Drops half of the events at once, to move the others rarely. */
+/* Enforces the size limit. It drops events down to half the limit, so that the remaining ones are rarely moved. */
 static void drop_old(struct feed *feed)
 {
     if (feed->bytes <= LIMIT_CONSOLE_KEPT_BYTES)
         return;
-    uint64_t end = feed->bytes > LIMIT_CONSOLE_UNREAD_BYTES ? UINT64_MAX : slowest(feed);
+    uint64_t end = feed->bytes > LIMIT_CONSOLE_UNREAD_BYTES ? UINT64_MAX : slowest_position(feed);
     size_t drop = 0;
     for (; drop < feed->n && feed->first + drop < end && feed->bytes > LIMIT_CONSOLE_KEPT_BYTES / 2; drop++) {
         struct event *event = &feed->events[drop];
@@ -166,7 +166,7 @@ void feed_break(struct feed *feed)
     CHECK(pthread_mutex_unlock(&feed->lock) == 0);
 }
 
-/* ---- The readers' side */
+/* --- Readers ------------------------------------------------------------------------------------------------------ */
 
 bool feed_reaches(struct feed *feed, struct feed_place place)
 {
@@ -177,7 +177,7 @@ bool feed_reaches(struct feed *feed, struct feed_place place)
     return reaches;
 }
 
-/* The text to send next; NULL: none yet. */
+/* Returns the next data to send, or NULL if there is none yet. */
 static const struct blob *text_of(const struct reader *reader)
 {
     const struct feed *feed = reader->feed;
@@ -186,15 +186,15 @@ static const struct blob *text_of(const struct reader *reader)
     return reader->next < feed->first + feed->n ? feed->events[reader->next - feed->first].text : NULL;
 }
 
-/* As much as fits. */
-static size_t take(struct reader *reader, char *out, size_t max)
+/* Copies at most `max` pending bytes to `out`, and returns their number. */
+static size_t copy_pending(struct reader *reader, char *out, size_t max)
 {
     const struct feed *feed = reader->feed;
     const struct blob *text;
     size_t taken = 0;
     while (taken < max && (text = text_of(reader)) != NULL) {
         struct feed_place place = reader->greeting != NULL ? nowhere : feed->events[reader->next - feed->first].place;
-        /* Skip what the reader had seen before it joined. */
+        /* Skip the events that the reader received before it joined. */
         bool seen = place.epoch != 0 && place.epoch == reader->seen.epoch && place.revision <= reader->seen.revision;
         size_t left = seen ? 0 : text->len - reader->offset;
         size_t fits = left < max - taken ? left : max - taken;
@@ -211,7 +211,7 @@ static size_t take(struct reader *reader, char *out, size_t max)
     return taken;
 }
 
-/* libmicrohttpd reads the next bytes. Suspends the connection when there are none. */
+/* Supplies the next bytes to libmicrohttpd, or suspends the connection if there are none. */
 static ssize_t on_read(void *arg, uint64_t position, char *out, size_t max)
 {
     struct reader *reader = arg;
@@ -220,7 +220,7 @@ static ssize_t on_read(void *arg, uint64_t position, char *out, size_t max)
     (void)position;
     CHECK(pthread_mutex_lock(&feed->lock) == 0);
     if (reader->next >= feed->first) {
-        result = (ssize_t)take(reader, out, max);
+        result = (ssize_t)copy_pending(reader, out, max);
         if (result == 0 && feed->ended)
             result = MHD_CONTENT_READER_END_OF_STREAM;
         reader->waits = result == 0;
@@ -238,13 +238,13 @@ static void drop_reader(void *arg)
     bool last = --feed->n_readers == 0;
     CHECK(pthread_mutex_unlock(&feed->lock) == 0);
     if (last) {
-        /* The source may end at the same time: the second of the two frees the feed. */
+        /* The source may finish concurrently. The side that finishes second frees the feed. */
         feed->source.stop(feed->arg);
         CHECK(pthread_mutex_lock(&feed->lock) == 0);
         feed->left = true;
-        bool over = feed->ended;
+        bool has_ended = feed->ended;
         CHECK(pthread_mutex_unlock(&feed->lock) == 0);
-        if (over)
+        if (has_ended)
             feed_free(feed);
     }
 }
@@ -261,8 +261,8 @@ static void on_response_freed(void *arg)
     drop_reader(feed);
 }
 
-/* Locked. */
-static void answer(struct feed *feed, const struct reader *reader, struct exchange *exchange)
+/* Adds a reader, and responds with its event stream. Call it with the feed's lock held. */
+static void attach_reader(struct feed *feed, const struct reader *reader, struct exchange *exchange)
 {
     struct reader *added = mem_alloc(sizeof *added);
     *added = *reader;
@@ -282,7 +282,7 @@ void feed_answer(struct feed *feed, struct feed_place place, struct slice greeti
                                   .next = feed->from_number > feed->first ? feed->from_number : feed->first,
                                   .seen = place};
     feed->n_readers++;
-    answer(feed, &reader, exchange);
+    attach_reader(feed, &reader, exchange);
     CHECK(pthread_mutex_unlock(&feed->lock) == 0);
 }
 
@@ -294,9 +294,9 @@ struct feed_place feed_newest(struct feed *feed)
     return newest;
 }
 
-/* ---- Adding */
+/* --- Adding events ------------------------------------------------------------------------------------------------ */
 
-/* Takes the exchange that waits for the first event. Locked. */
+/* Removes and returns the exchange that waits for the first event. Call it with the feed's lock held. */
 static struct exchange *take_first(struct feed *feed)
 {
     struct exchange *first = feed->first_exchange;
@@ -314,7 +314,7 @@ void feed_add(struct feed *feed, struct slice text, struct feed_place place)
     feed->newest = place.epoch == 0 ? feed->newest : place;
     feed->silent = false;
     if (first != NULL)
-        answer(feed, &(struct reader){.next = feed->first}, first);
+        attach_reader(feed, &(struct reader){.next = feed->first}, first);
     drop_old(feed);
     wake_readers(feed);
     CHECK(pthread_mutex_unlock(&feed->lock) == 0);
@@ -326,11 +326,11 @@ bool feed_add_message(struct feed *feed, struct json_stream *stream, struct slic
 {
     struct buf text;
     buf_init(&text, LIMIT_JSON_OUT);
-    bool made = lapse_is_ok(json_stream_event(stream, message, &text));
-    if (made)
+    bool is_valid = lapse_is_ok(json_stream_event(stream, message, &text));
+    if (is_valid)
         feed_add(feed, buf_slice(&text), place);
     buf_free(&text);
-    return made;
+    return is_valid;
 }
 
 void feed_add_status(struct feed *feed, bool connected, const char *message)
@@ -344,7 +344,8 @@ void feed_add_status(struct feed *feed, bool connected, const char *message)
     buf_free(&text);
 }
 
-/* An exchange that waits for the first event gets the error itself, and keeps the feed until it is sent. */
+/* An exchange that waits for the first event gets the error as its response, and keeps the feed alive until that is
+ * sent. */
 void feed_end(struct feed *feed, const struct lapse_error *why)
 {
     struct buf last;

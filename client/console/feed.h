@@ -1,13 +1,13 @@
-/* Sends events from one source to any number of readers: tabs of browsers.
+/* Distributes events from one source to any number of readers, which are browser tabs.
  *
- *   source --feed_add--> [ read by all | not yet ] ---> reader --> connection
- *                                         \-----------> reader --> connection
+ *   source --feed_add--> [ read by all | unread ] ---> reader --> connection
+ *                                        \-----------> reader --> connection
  *
- * The text of an event is made once. It is kept for a while after the slowest reader got it, so that a later tab can
- * continue behind its last event. The source never waits: a reader that is too far behind loses its connection, and
- * reconnects behind its last event.
+ * Each event is serialized once. It is kept for some time after the slowest reader has received it, so that a tab that
+ * joins later can resume after its own last event. The source never blocks: a reader that lags too far is disconnected,
+ * and then resumes after its last event.
  *
- * Sources add events on any thread. Feeds are made, joined and left on the HTTP server's thread. */
+ * A source may add events on any thread. Feeds are created, joined and left on the HTTP server's thread. */
 #ifndef LAPSE_CLIENT_CONSOLE_FEED_H
 #define LAPSE_CLIENT_CONSOLE_FEED_H
 
@@ -25,49 +25,54 @@ struct feeds {
     TAILQ_HEAD(, feed) all;
 };
 
-/* A place in the cluster's history. Both 0: none, or unknown. */
+/* A position in the cluster's history. Both members are 0 if there is none or it is unknown. */
 struct feed_place {
     uint64_t epoch, revision;
 };
 
 struct feed_source {
-    /* The last reader has left: end the stream, if it hasn't ended. Called once, on the HTTP server's thread. */
+    /* Stops the source if it is still running, because the last reader has left. It runs once, on the HTTP server's
+     * thread. */
     void (*stop)(void *arg);
-    /* After both. */
+    /* Frees the source, after both `stop` and feed_end have run. */
     void (*free)(void *arg);
 };
 
 void feeds_init(struct feeds *feeds);
-/* When all have ended. */
+/* Destroys `feeds`, after all feeds have been freed. */
 void feeds_destroy(struct feeds *feeds);
-/* Call regularly: sends a comment on silent feeds. It keeps connections open, and finds those that are gone. */
+/* Sends a comment on idle feeds, which keeps their connections open and detects closed ones. Call it periodically. */
 void feeds_keep_alive(struct feeds *feeds);
 
-/* Makes a feed for a new source. `exchange` is its first reader and gets all events. It is answered with the first
- * event, or with the source's error. */
+/* Creates a feed for a new source. `exchange` is its first reader and receives all events. Its response starts with the
+ * first event, or is the source's error. */
 struct feed *feed_new(struct feeds *feeds, const struct feed_source *source, void *arg, struct exchange *exchange);
-/* From now on all events behind `place` are added. */
+/* Declares that all events after `place` will be added from now on. */
 void feed_begin(struct feed *feed, struct feed_place place);
-/* Events are missing here, until feed_begin. */
+/* Declares a gap in the events, which lasts until feed_begin. */
 void feed_break(struct feed *feed);
-/* Adds the complete text of an event at `place`; 0: none. */
+/* Adds a serialized event at `place`, which is zero for an event without a position. */
 void feed_add(struct feed *feed, struct slice text, struct feed_place place);
-/* The same for a message of `stream`, as proto/api/json_call.h writes it. Returns false when the bytes are not a valid
- * message. */
+/* Like feed_add, for a message of `stream`, which proto/api/json_call.h serializes. Returns false if the message is
+ * invalid. */
 bool feed_add_message(struct feed *feed, struct json_stream *stream, struct slice message, struct feed_place place);
-/* The console's own event: the connection to the cluster was lost, or is back. No event is missed.
+/* Adds the console's own event, which reports that the connection to the cluster was lost or restored. No other event
+ * is missed because of that.
  *
  *   event: status
- *   data: {"connected": false, "message": "..."} */
+ *   data: {"connected": false, "message": "..."}
+ */
 void feed_add_status(struct feed *feed, bool connected, const char *message);
-/* The source's last call, also if it could not begin. `why->code` LAPSE_OK: the stream is complete. */
+/* Finishes the feed. It is the source's last call, even if the source failed to start. `why->code` is LAPSE_OK if the
+ * stream is complete. */
 void feed_end(struct feed *feed, const struct lapse_error *why);
 
-/* Whether the feed has all events behind `place`; without a place, whether it still gets events. */
+/* Returns whether the feed has all events after `place`. With a zero `place`, returns whether it still receives
+ * events. */
 bool feed_reaches(struct feed *feed, struct feed_place place);
-/* The latest place that was added. */
+/* Returns the latest position that was added. */
 struct feed_place feed_newest(struct feed *feed);
-/* Adds a reader: sends `greeting`, then the events behind `place`. */
+/* Adds a reader, which receives `greeting` and then the events after `place`. */
 void feed_answer(struct feed *feed, struct feed_place place, struct slice greeting, struct exchange *exchange);
 
 #endif

@@ -1,5 +1,5 @@
-/* libmicrohttpd calls on_request when it has the headers, for each part of the body, when the body is complete, and
- * once more after a suspension. */
+/* libmicrohttpd calls on_request after the headers, for each part of the body, when the body is complete, and once more
+ * after a suspension. */
 #include "client/console/http.h"
 
 #include <stdio.h>
@@ -23,7 +23,7 @@ struct console_http {
     char policy[POLICY_SIZE];
 };
 
-/* ---- Sending */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
 /* The policy allows no inline code except the style of reports. */
 static void make_policy(char policy[POLICY_SIZE])
@@ -40,7 +40,7 @@ static void make_policy(char policy[POLICY_SIZE])
                    base64);
 }
 
-static enum MHD_Result answer(const struct console_http *http, struct exchange *exchange)
+static enum MHD_Result queue_response(const struct console_http *http, struct exchange *exchange)
 {
     exchange_add_header(exchange, "Content-Security-Policy", http->policy);
     exchange_add_header(exchange, "X-Content-Type-Options", "nosniff");
@@ -55,7 +55,7 @@ static enum MHD_Result answer(const struct console_http *http, struct exchange *
     return queued;
 }
 
-/* ---- A request */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
                                   const char *version, const char *upload, size_t *upload_size, void **state)
@@ -73,7 +73,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
         buf_init(&exchange->body, LIMIT_JSON_IN);
         return MHD_YES;
     }
-    if (*upload_size > 0) { /* read the whole body: an answer is only possible then */
+    if (*upload_size > 0) { /* Read the whole body, because a response can be sent only afterwards. */
         exchange->oversize = exchange->oversize || !lapse_is_ok(buf_append(&exchange->body, upload, *upload_size));
         *upload_size = 0;
         return MHD_YES;
@@ -86,10 +86,10 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
         if (exchange->waits)
             return MHD_YES;
     }
-    return answer(http, exchange);
+    return queue_response(http, exchange);
 }
 
-/* Called also when the browser closed the connection early. */
+/* Frees the exchange. It also runs if the browser has closed the connection early. */
 static void on_completed(void *arg, struct MHD_Connection *connection, void **state,
                          enum MHD_RequestTerminationCode code)
 {
@@ -104,11 +104,11 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **st
     if (exchange->free_work != NULL)
         exchange->free_work(exchange->work);
     person_unref(exchange->person);
-    buf_wipe(&exchange->body); /* it may contain a login code or a token */
+    buf_wipe(&exchange->body); /* It may contain a login code or a token. */
     free(exchange);
 }
 
-/* ---- Life */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 lapse_result console_http_start(struct console *console, int fd, struct console_http **out, struct lapse_error *error)
 {
@@ -121,7 +121,8 @@ lapse_result console_http_start(struct console *console, int fd, struct console_
         .on_completed = on_completed,
         .arg = http,
         .connections = LIMIT_CONSOLE_STRANGERS,
-        .working = 2 * LIMIT_CONSOLE_CONNECTIONS, /* one network gets half: a proxy in front is one */
+        /* One network may use half of this number, and a reverse proxy counts as one network. */
+        .working = 2 * LIMIT_CONSOLE_CONNECTIONS,
         .idle_s = LIMIT_CONSOLE_IDLE_S,
         .connection_bytes = LIMIT_CONSOLE_CONNECTION_BYTES};
     lapse_result result = http1_start(&http->server, fd, &options, error);

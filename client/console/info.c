@@ -1,4 +1,4 @@
-/* Asks the cluster for the caller, then for its status, and answers. */
+/* Queries the caller's identity and then the cluster's status, and responds with both. */
 #include "client/console/info.h"
 
 #include <jansson.h>
@@ -9,7 +9,7 @@
 #include "client/console/person.h"
 #include "proto/api/json_call.h"
 
-/* A page doesn't wait longer for a cluster that may not answer. */
+/* Timeout of each call, so that a page does not wait long for an unavailable cluster. */
 #define TIMEOUT_MS 3000
 
 struct info {
@@ -25,7 +25,7 @@ static void info_free(void *work)
     free(info);
 }
 
-static void set(struct info *info, const char *name, json_t *value)
+static void set_member(struct info *info, const char *name, json_t *value)
 {
     CHECK(json_object_set_new(info->json, name, value) == 0);
 }
@@ -33,21 +33,21 @@ static void set(struct info *info, const char *name, json_t *value)
 static void set_text(struct info *info, const char *name, const char *text)
 {
     if (text != NULL)
-        set(info, name, json_string(text));
+        set_member(info, name, json_string(text));
 }
 
-/* In the form of an error's body. */
+/* Sets the member "problem", in the format of an error response. */
 static void set_problem(struct info *info, struct lapse_error error)
 {
     struct buf text;
     buf_init(&text, LIMIT_JSON_OUT);
     person_explain(info->person, &error);
     CHECK(lapse_is_ok(json_call_status(error.code, error.message, &text)));
-    set(info, "problem", json_loadb((const char *)text.data, text.len, 0, NULL));
+    set_member(info, "problem", json_loadb((const char *)text.data, text.len, 0, NULL));
     buf_free(&text);
 }
 
-static void finish(struct info *info, const struct lapse_error *error)
+static void send_info(struct info *info, const struct lapse_error *error)
 {
     struct exchange *exchange = info->exchange;
     if (error->code != LAPSE_OK)
@@ -59,16 +59,16 @@ static void finish(struct info *info, const struct lapse_error *error)
     exchange_resume(exchange);
 }
 
-/* ---- What the cluster knows */
+/* --- Data from the cluster ---------------------------------------------------------------------------------------- */
 
 static void on_status(void *arg, const struct lapse_cluster_status *status, const struct lapse_error *error)
 {
     struct info *info = arg;
     if (error->code == LAPSE_OK) {
         set_text(info, "cluster", status->cluster);
-        set(info, "time_ms", json_integer(status->time_ms));
+        set_member(info, "time_ms", json_integer(status->time_ms));
     }
-    finish(info, error);
+    send_info(info, error);
 }
 
 static void on_found(void *arg, const struct lapse_found *me, const struct lapse_error *failed)
@@ -80,15 +80,15 @@ static void on_found(void *arg, const struct lapse_found *me, const struct lapse
         for (size_t i = 0; i < me->n_roles; i++)
             CHECK(json_array_append_new(roles, json_string(me->roles[i])) == 0);
         set_text(info, "name", me->name);
-        set(info, "roles", roles);
+        set_member(info, "roles", roles);
         if (lapse_is_ok(
                 lapse_cluster_status_async(info->person->client, NULL, TIMEOUT_MS, on_status, info, NULL, &error)))
             return;
     }
-    finish(info, &error);
+    send_info(info, &error);
 }
 
-/* ---- What is known here */
+/* --- Local data --------------------------------------------------------------------------------------------------- */
 
 void info_serve(struct exchange *exchange)
 {
@@ -101,15 +101,15 @@ void info_serve(struct exchange *exchange)
     set_text(info, "version", lapse_version());
     set_text(info, "profile", credentials->profile);
     set_text(info, "endpoints", credentials->endpoints);
-    set(info, "logged_in", json_boolean(credentials->kind != CONSOLE_CERTIFICATE));
-    set(info, "can_log_out", json_boolean(credentials->kind == CONSOLE_SESSION));
+    set_member(info, "logged_in", json_boolean(credentials->kind != CONSOLE_CERTIFICATE));
+    set_member(info, "can_log_out", json_boolean(credentials->kind == CONSOLE_SESSION));
     int64_t login_ends_s;
     struct validity validity = person_validity(info->person, &login_ends_s);
     if (validity.until_s != 0)
-        set(info, "certificate_expires_ms", json_integer(validity.until_s * 1000));
+        set_member(info, "certificate_expires_ms", json_integer(validity.until_s * 1000));
     if (login_ends_s != 0)
-        set(info, "login_ends_ms", json_integer(login_ends_s * 1000));
+        set_member(info, "login_ends_ms", json_integer(login_ends_s * 1000));
     exchange_wait(exchange);
     if (!lapse_is_ok(lapse_find_async(info->person->client, NULL, TIMEOUT_MS, on_found, info, NULL, &error)))
-        finish(info, &error);
+        send_info(info, &error);
 }

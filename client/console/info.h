@@ -1,10 +1,10 @@
-/* GET /console/info: the caller, the cluster, and when the login ends. */
+/* GET /console/info, which returns the current user, the cluster, and the expiry of the login. */
 #ifndef LAPSE_CLIENT_CONSOLE_INFO_H
 #define LAPSE_CLIENT_CONSOLE_INFO_H
 
 #include "client/console/exchange.h"
 
-/* Without an answer from the cluster: what the console knows, and "problem". */
+/* Serves the request. If the cluster does not respond, the result has only local data and the member "problem". */
 void info_serve(struct exchange *exchange);
 
 #endif

@@ -1,4 +1,4 @@
-/* The parts of a console. */
+/* The state of a console, which its source files share. */
 #ifndef LAPSE_CLIENT_CONSOLE_INTERNAL_H
 #define LAPSE_CLIENT_CONSOLE_INTERNAL_H
 
@@ -13,20 +13,20 @@
 
 struct console {
     const struct console_options *options;
-    char host[CONSOLE_HOST_SIZE]; /* as in the browser's Host header: "127.0.0.1:7405", "console.example.org" */
+    char host[CONSOLE_HOST_SIZE]; /* As in the browser's Host header: "127.0.0.1:7405" or "console.example.org". */
     struct feeds feeds;
     struct calls *calls;
     struct documents *documents;
     struct console_http *http;
-    /* On a laptop. */
+    /* The next members are for a local console. */
     struct entry *entry;
-    char link[ENTRY_LINK_SIZE]; /* the first one */
+    char link[ENTRY_LINK_SIZE]; /* The first login link. */
     struct person *person;
-    /* For a company; otherwise NULL. */
+    /* The logins of a shared console; otherwise NULL. */
     struct company *company;
 
-    pthread_mutex_t gate; /* held while a request is routed, and while sessions change */
-    bool closed;          /* no new requests */
+    pthread_mutex_t gate; /* Held while a request is routed, and while sessions change. */
+    bool closed;          /* New requests are rejected. */
 };
 
 #endif

@@ -12,7 +12,7 @@
 #define LIMIT_CONSOLE_IDLE_S 75u
 /* Maximum number of users who are logged in to one console. Each needs two threads. */
 #define LIMIT_CONSOLE_SESSIONS 1000u
-/* Unfinished logins of one browser: tabs that were left at the issuer's page. */
+/* Maximum number of unfinished logins of one browser, which are tabs that were left at the issuer's page. */
 #define LIMIT_CONSOLE_ATTEMPTS 8u
 /* Maximum size of the events that a browser has not read: a snapshot of about 50,000 grants. */
 #define LIMIT_CONSOLE_UNREAD_BYTES (64u * 1024 * 1024)

@@ -6,7 +6,8 @@
 #include "client/cli/executable.h"
 #include "client/console/console.h"
 
-/* The runtime directory of a systemd service, or the directory of the profiles, which is created. */
+/* Selects the runtime directory of a systemd service, or else the directory of the profiles, which is created if
+ * necessary. */
 static lapse_result find_directory(char directory[PROFILE_PATH_SIZE], struct lapse_error *error)
 {
     static struct profiles profiles;

@@ -25,13 +25,13 @@ const struct method *methods_find(struct methods *methods, const char *path)
     method = mem_calloc(1, sizeof *method);
     method->schema = schema;
     method->request = schema_find_message(slice_str(schema->request));
-    /* A method that changes something has a request id; RevokeAndFollow has it in its inner message. */
+    /* Every write has a request ID. RevokeAndFollow has it in its inner message. */
     bool changes = request_id_of(method->request) != NULL;
     for (size_t i = 0; i < method->request->n_fields && !changes; i++)
         changes =
             method->request->fields[i].message != NULL && request_id_of(method->request->fields[i].message) != NULL;
-    /* A change may wait for enforcement points. A followed revocation is reported from the beginning by another
-     * node. */
+    /* A write may wait for enforcement points. After a failover, RevokeAndFollow reports its progress from the
+     * start. */
     method->call = (struct call_method){.path = schema->path,
                                         .input = &call_message_codec,
                                         .output = &call_message_codec,
@@ -51,7 +51,7 @@ void methods_free(struct methods *methods)
     }
 }
 
-/* ---- Arguments */
+/* --- Arguments ---------------------------------------------------------------------------------------------------- */
 
 static json_t *member(const json_t *object, const struct schema_field *field)
 {
@@ -59,8 +59,8 @@ static json_t *member(const json_t *object, const struct schema_field *field)
     return value != NULL ? value : json_object_getn(object, (const char *)field->json_name.data, field->json_name.len);
 }
 
-/* The object with the field request_id: this one, or one inside it. */
-static json_t *find_place(const struct schema_message *message, json_t *object, const struct schema_field **field)
+/* Returns the object that has the field request_id: `object` itself, a nested object, or NULL. */
+static json_t *find_id_holder(const struct schema_message *message, json_t *object, const struct schema_field **field)
 {
     *field = request_id_of(message);
     if (*field != NULL)
@@ -74,19 +74,19 @@ static json_t *find_place(const struct schema_message *message, json_t *object, 
     return NULL;
 }
 
-/* Keeps an existing id, also an invalid one: the node refuses it. */
-static const char *give_request_id(const struct schema_message *message, json_t *object)
+/* Returns the request ID, and generates one if it is missing. An invalid ID is kept, so that the node rejects it. */
+static const char *ensure_request_id(const struct schema_message *message, json_t *object)
 {
     const struct schema_field *field;
-    char made[LAPSE_REQUEST_ID_SIZE];
-    json_t *place = find_place(message, object, &field), *given = place == NULL ? NULL : member(place, field);
+    char generated[LAPSE_REQUEST_ID_SIZE];
+    json_t *holder = find_id_holder(message, object, &field), *given = holder == NULL ? NULL : member(holder, field);
     bool is_empty = json_is_string(given) && json_string_length(given) == 0;
-    if (place == NULL || (given != NULL && !json_is_null(given) && !is_empty))
+    if (holder == NULL || (given != NULL && !json_is_null(given) && !is_empty))
         return json_string_value(given);
-    lapse_request_id_generate(made);
-    (void)json_object_del(place, "requestId");
-    CHECK(json_object_set_new(place, "request_id", json_string(made)) == 0);
-    return json_string_value(json_object_get(place, "request_id"));
+    lapse_request_id_generate(generated);
+    (void)json_object_del(holder, "requestId");
+    CHECK(json_object_set_new(holder, "request_id", json_string(generated)) == 0);
+    return json_string_value(json_object_get(holder, "request_id"));
 }
 
 lapse_result method_read(const struct method *method, struct slice text, struct buf *message, json_t **json,
@@ -97,6 +97,6 @@ lapse_result method_read(const struct method *method, struct slice text, struct 
     *json = json_loadb((const char *)text.data, text.len, JSON_REJECT_DUPLICATES, &why);
     if (*json == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid JSON: %.200s (line %d)", why.text, why.line);
-    *request_id = json_is_object(*json) ? give_request_id(method->request, *json) : NULL;
+    *request_id = json_is_object(*json) ? ensure_request_id(method->request, *json) : NULL;
     return json_value_to_message(method->schema->request, *json, message, error);
 }

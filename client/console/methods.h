@@ -1,4 +1,5 @@
-/* The methods of lapse.v1 for liblapse, and their arguments from JSON, both from the API's descriptors. */
+/* Builds liblapse's description of each lapse.v1 method, and converts its arguments from JSON. Both use the API's
+ * descriptors. */
 #ifndef LAPSE_CLIENT_CONSOLE_METHODS_H
 #define LAPSE_CLIENT_CONSOLE_METHODS_H
 
@@ -15,16 +16,16 @@ struct method {
     struct call_method call;
 };
 
-/* The methods used so far. Only for the HTTP server's thread. */
+/* A cache of the methods used so far. Only the HTTP server's thread may use it. */
 STAILQ_HEAD(methods, method);
 
-/* Lives until methods_free. NULL: no such method. */
+/* Returns the method with this path, which is valid until methods_free, or NULL if there is none. */
 const struct method *methods_find(struct methods *methods, const char *path);
 void methods_free(struct methods *methods);
 
-/* Appends the message for the JSON `text`; an empty text is {}. A method that changes something gets a request id if
- * the caller gave none, so that liblapse can repeat the call. `request_id`: the id or NULL, borrowed from `json`, which
- * the caller releases in any case. INVALID_ARGUMENT with the fault. */
+/* Converts the JSON `text` and appends it to `message`. An empty string counts as {}. A write gets a request ID if it
+ * has none, so that liblapse can retry it. Sets `*request_id` to the ID or NULL. It is borrowed from `*json`, which the
+ * caller must release even after an error. Returns INVALID_ARGUMENT if the JSON is invalid. */
 lapse_result method_read(const struct method *method, struct slice text, struct buf *message, json_t **json,
                          const char **request_id, struct lapse_error *error) LAPSE_MUST_USE;
 

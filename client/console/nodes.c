@@ -17,7 +17,7 @@ struct node {
 
 struct nodes {
     const struct console_credentials *credentials;
-    pthread_mutex_t lock; /* against nodes_renew */
+    pthread_mutex_t lock; /* Protects `all` against a concurrent nodes_renew. */
     STAILQ_HEAD(, node) all;
 };
 
@@ -66,8 +66,8 @@ static bool is_listed(const char *endpoint, const char *endpoints)
     return listed;
 }
 
-static lapse_result add(struct nodes *nodes, const char *endpoints, struct lapse_client **client,
-                        struct lapse_error *error)
+static lapse_result add_node_client(struct nodes *nodes, const char *endpoints, struct lapse_client **client,
+                                    struct lapse_error *error)
 {
     const struct lapse_client_options options = {.endpoints = endpoints,
                                                  .certificate = nodes->credentials->certificate,
@@ -101,5 +101,5 @@ lapse_result nodes_client(struct nodes *nodes, const char *endpoint, struct laps
             *client = node->client;
             return lapse_ok();
         }
-    return add(nodes, endpoint, client, error);
+    return add_node_client(nodes, endpoint, client, error);
 }

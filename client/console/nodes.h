@@ -1,9 +1,10 @@
-/* Asks single nodes for their own state, without a quorum, for pages about a cluster in trouble.
+/* Queries individual nodes for their local state, without a quorum, for the pages that diagnose an unhealthy cluster. A
+ * request header selects the node:
  *
- *   lapse-stale: yes             the node that answers first
- *   Lapse-Node: HOST:PORT        this one; its lag and its disk no other can tell
+ *   lapse-stale: yes             the first node that responds
+ *   Lapse-Node: HOST:PORT        this node, which alone can report its own lag and disk
  *
- * Each node has its own client, made on first use. */
+ * Each node has its own client, which is created on first use. */
 #ifndef LAPSE_CLIENT_CONSOLE_NODES_H
 #define LAPSE_CLIENT_CONSOLE_NODES_H
 
@@ -11,13 +12,14 @@
 
 struct nodes;
 
-/* Borrows the credentials. */
+/* Creates an empty set of clients, which borrows `credentials`. */
 struct nodes *nodes_new(const struct console_credentials *credentials);
-/* Ends their calls. Accepts NULL. */
+/* Frees the clients, and cancels their calls. Accepts NULL. */
 void nodes_free(struct nodes *nodes);
-/* Call when the certificate's files have changed. */
+/* Makes all clients reconnect. Call it when the certificate files have changed. */
 void nodes_renew(struct nodes *nodes);
-/* `endpoint` NULL: any node. Borrowed. NOT_FOUND: not one of the person's endpoints. */
+/* Sets `*client` to the borrowed client for `endpoint`, or for any node if that is NULL. Returns NOT_FOUND if it is not
+ * one of the user's endpoints. */
 lapse_result nodes_client(struct nodes *nodes, const char *endpoint, struct lapse_client **client,
                           struct lapse_error *error) LAPSE_MUST_USE;
 

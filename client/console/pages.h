@@ -5,7 +5,7 @@
 #include <stddef.h>
 
 struct page {
-    const char *path; /* "/app.js"; NULL ends the table */
+    const char *path; /* For example "/app.js". NULL terminates the table. */
     const char *type, *etag;
     const unsigned char *bytes;
     size_t len;

@@ -10,12 +10,12 @@
 #include "net/tls/certificate.h"
 #include "net/tls/pem_file.h"
 
-static char *copy(const char *text)
+static char *copy_string(const char *text)
 {
     return text == NULL ? NULL : mem_strdup(text);
 }
 
-static void release(const char *text)
+static void free_string(const char *text)
 {
     free((void *)(uintptr_t)text);
 }
@@ -33,11 +33,11 @@ lapse_result person_new(const struct console_credentials *credentials, struct fe
     CHECK(pthread_mutex_init(&person->ending, NULL) == 0);
     person->refs = 1;
     person->credentials = *credentials;
-    person->credentials.endpoints = copy(credentials->endpoints);
-    person->credentials.certificate = copy(credentials->certificate);
-    person->credentials.key = copy(credentials->key);
-    person->credentials.authorities = copy(credentials->authorities);
-    person->credentials.profile = copy(credentials->profile);
+    person->credentials.endpoints = copy_string(credentials->endpoints);
+    person->credentials.certificate = copy_string(credentials->certificate);
+    person->credentials.key = copy_string(credentials->key);
+    person->credentials.authorities = copy_string(credentials->authorities);
+    person->credentials.profile = copy_string(credentials->profile);
     person->credentials.membership_file = NULL;
     lapse_result result = lapse_client_new(&options, &person->client, error);
     if (!lapse_is_ok(result)) {
@@ -62,11 +62,11 @@ void person_unref(struct person *person)
     if (person != NULL && atomic_fetch_sub(&person->refs, 1) == 1) {
         CHECK(pthread_mutex_destroy(&person->ending) == 0);
         watches_free(person->watches);
-        release(person->credentials.endpoints);
-        release(person->credentials.certificate);
-        release(person->credentials.key);
-        release(person->credentials.authorities);
-        release(person->credentials.profile);
+        free_string(person->credentials.endpoints);
+        free_string(person->credentials.certificate);
+        free_string(person->credentials.key);
+        free_string(person->credentials.authorities);
+        free_string(person->credentials.profile);
         free(person);
     }
 }

@@ -1,8 +1,8 @@
-/* A logged-in person: credentials, and the clients that use them. On a laptop there is one person, for a company one
- * for each login.
+/* A logged-in user: the credentials, and the clients that use them. A local console has one user, and a shared console
+ * has one for each login.
  *
- * Use a person on the HTTP server's thread with the console's gate held. Remove it from the console before you end
- * it. */
+ * Use it on the HTTP server's thread with the console's mutex `gate` held. Remove it from the console before calling
+ * person_end. */
 #ifndef LAPSE_CLIENT_CONSOLE_PERSON_H
 #define LAPSE_CLIENT_CONSOLE_PERSON_H
 
@@ -11,32 +11,33 @@
 #include "net/stream.h"
 
 struct person {
-    struct console_credentials credentials; /* with texts of its own */
+    struct console_credentials credentials; /* Its strings are owned copies. */
     struct lapse_client *client;
     struct nodes *nodes;
     struct watches *watches;
-    pthread_mutex_t ending; /* held while the client ends: liblapse allows no other call then */
+    pthread_mutex_t ending; /* Held while the client is freed, because liblapse allows no concurrent call. */
     _Atomic uint32_t refs;
 };
 
-/* Reads the certificate's files. Returns one reference. */
+/* Creates a user with one reference, and reads the certificate files. */
 lapse_result person_new(const struct console_credentials *credentials, struct feeds *feeds, struct person **person,
                         struct lapse_error *error) LAPSE_MUST_USE;
 struct person *person_ref(struct person *person);
 /* Accepts NULL. */
 void person_unref(struct person *person);
-/* Ends the person's calls and streams before it returns. Don't call on a thread of liblapse. Accepts NULL. */
+/* Cancels the user's calls and streams, and waits for that. Do not call it on a thread of liblapse. Accepts NULL. */
 void person_end(struct person *person);
 
-/* Ends a stream and releases its handle. Also after person_end. */
+/* These cancel a stream and release its handle. They may be called after person_end. */
 void person_stop_watch(struct person *person, struct lapse_watch *watch);
 void person_stop_call(struct person *person, struct lapse_call *call);
 
-/* Call when the certificate's files have changed. */
+/* Makes the user's clients reconnect. Call it when the certificate files have changed. */
 void person_renew(struct person *person);
-/* Validity of the current certificate file, and the end of its login (0: none). Zeros when the file can't be read. */
+/* Returns the validity of the current certificate file, and sets `*login_ends_s` to the expiry of its login, or to 0 if
+ * it has none. All values are 0 if the file cannot be read. */
 struct validity person_validity(const struct person *person, int64_t *login_ends_s);
-/* Replaces the text of UNAUTHENTICATED by what to do here; other errors stay as they are. */
+/* Replaces the message of an UNAUTHENTICATED error with instructions for this user. Other errors are unchanged. */
 void person_explain(const struct person *person, struct lapse_error *error);
 
 #endif

@@ -11,7 +11,7 @@
 #include "proto/api/authzen.h"
 #include "proto/api/local_http.h"
 
-/* ---- Pages */
+/* --- Pages -------------------------------------------------------------------------------------------------------- */
 
 static void serve_page(struct exchange *exchange, const struct page *page)
 {
@@ -33,9 +33,9 @@ static const struct page *find_page(const char *path)
     return NULL;
 }
 
-/* ---- Who asks */
+/* --- Authentication ----------------------------------------------------------------------------------------------- */
 
-/* On a laptop any loopback name and port is right: there may be an ssh tunnel. */
+/* Checks the Host header. A local console accepts any loopback name and port, because there may be an SSH tunnel. */
 static bool is_own_host(const struct console *console, const char *host)
 {
     const struct local_http_caller caller = {.host = host};
@@ -44,7 +44,8 @@ static bool is_own_host(const struct console *console, const char *host)
     return lapse_is_ok(local_http_check(&caller, "", NULL));
 }
 
-/* Another port may belong to another user, so the origin must equal the console's address. */
+/* Checks the Origin header. It must equal the console's address exactly, because another port may belong to another
+ * user. */
 static bool is_own_page(const struct console *console, const char *origin, const char *host)
 {
     const char *scheme = console->company != NULL ? "https://" : "http://";
@@ -52,7 +53,8 @@ static bool is_own_page(const struct console *console, const char *origin, const
     return origin == NULL || (strncmp(origin, scheme, len) == 0 && strcasecmp(origin + len, host) == 0);
 }
 
-/* PERMISSION_DENIED: the request comes from another site's page, or for another host name. */
+/* Returns PERMISSION_DENIED if the request has another host name, or comes from another site and is not for a static
+ * page. */
 static lapse_result check_page(const struct exchange *exchange, bool for_page, struct lapse_error *error)
 {
     const struct console *console = exchange->console;
@@ -62,7 +64,7 @@ static lapse_result check_page(const struct exchange *exchange, bool for_page, s
     if (!is_own_host(console, host))
         return lapse_fail(error, LAPSE_PERMISSION_DENIED, "the console is at %s, not at \"%.60s\"", console->host,
                           host == NULL ? "" : host);
-    /* "none": a typed address or a bookmark */
+    /* The value "none" means that the user typed the address or used a bookmark. */
     bool is_foreign = site != NULL && strcmp(site, "same-origin") != 0 && strcmp(site, "none") != 0;
     if (!for_page && (is_foreign || !is_own_page(console, origin, host)))
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
@@ -91,7 +93,7 @@ static struct person *find_person(const struct exchange *exchange)
     return has_token(exchange) ? console->person : NULL;
 }
 
-/* ---- Getting in, and out */
+/* --- Login and logout --------------------------------------------------------------------------------------------- */
 
 static void serve_login(struct exchange *exchange)
 {
@@ -134,13 +136,13 @@ static void serve_logout(struct exchange *exchange)
         exchange_fail(exchange, LAPSE_UNIMPLEMENTED, "end `lapse console`, or: lapse logout");
 }
 
-/* ---- Routes */
+/* --- Routes ------------------------------------------------------------------------------------------------------- */
 
 static const struct route {
-    const char *method; /* NULL: any */
-    const char *path;   /* a prefix if it ends with a slash or a dot */
+    const char *method; /* NULL matches any method. */
+    const char *path;   /* It is a prefix if it ends with a slash or a dot. */
     void (*serve)(struct exchange *exchange);
-    bool is_open; /* without a login */
+    bool is_open; /* It requires no login. */
 } routes[] = {
     {MHD_HTTP_METHOD_POST, "/console/login", serve_login, true},
     {MHD_HTTP_METHOD_POST, "/console/session", serve_session, true},

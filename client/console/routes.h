@@ -1,10 +1,10 @@
-/* Checks each request, and passes it to its handler.
+/* Checks each request, and passes it to its handler. Each level requires the checks above it:
  *
- *   Host: the console's ------------> pages, for everybody: they tell nothing
- *     Origin: the console's --------> /console/login, /console/session: a code counts there
- *       a token, or a cookie -------> everything else, as that person
+ *   the Host is the console's --------> static pages, which contain no data
+ *     the Origin is the console's ----> /console/login, and /console/session, which requires a code
+ *       a valid token or cookie ------> everything else, as that user
  *
- * Other web sites, other users' programs and other ports of this machine get the static pages only. */
+ * Other web sites, other users' programs and other ports of this machine can get only the static pages. */
 #ifndef LAPSE_CLIENT_CONSOLE_ROUTES_H
 #define LAPSE_CLIENT_CONSOLE_ROUTES_H
 

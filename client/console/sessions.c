@@ -14,11 +14,11 @@
 #include "client/enforce/common/limits.h"
 
 #define WORKERS 8
-/* Time to log in at the issuer, and to return to an open page. */
+/* The time allowed for logging in at the issuer and returning to the console. */
 #define OPENED_MS (10LL * 60 * 1000)
-#define SILENT_MS (12LL * 3600 * 1000)
-#define RENEW_AGAIN_S 30
-/* Requests of the same person's other tabs are still answered for this long. */
+#define IDLE_TIMEOUT_MS (12LL * 3600 * 1000)
+#define RENEW_RETRY_S 30
+/* After a new login, pending requests of the same user's other tabs are served for this long. */
 #define REPLACED_S 60
 
 void sessions_lock(struct sessions *sessions)
@@ -31,9 +31,9 @@ void sessions_unlock(struct sessions *sessions)
     CHECK(pthread_mutex_unlock(sessions->gate) == 0);
 }
 
-/* ---- Files */
+/* --- Files -------------------------------------------------------------------------------------------------------- */
 
-/* Removes a directory that has only files. */
+/* Removes a directory that contains no subdirectories. */
 static void remove_files(const char *path)
 {
     DIR *directory = opendir(path);
@@ -59,7 +59,7 @@ static void remove_sessions(const char *path)
         (void)closedir(directory);
 }
 
-/* ---- One */
+/* --- One session -------------------------------------------------------------------------------------------------- */
 
 /* The directory's name must not reveal the cookie. */
 struct session *session_new(struct sessions *sessions, const char *id)
@@ -76,7 +76,7 @@ struct session *session_new(struct sessions *sessions, const char *id)
     return session;
 }
 
-/* Ends the person's calls. Call without the gate. */
+/* Cancels the user's calls, and removes the session's files. Call it without holding `gate`. */
 static void session_free(struct session *session)
 {
     struct sessions *sessions = session->sessions;
@@ -92,9 +92,9 @@ static void session_free(struct session *session)
 const char *session_cookie(const struct exchange *exchange)
 {
     const char *id = MHD_lookup_connection_value(exchange->connection, MHD_COOKIE_KIND, SESSION_COOKIE);
-    bool is_one =
+    bool is_well_formed =
         id != NULL && strspn(id, "0123456789abcdef") == ENTRY_SECRET_SIZE - 1 && id[ENTRY_SECRET_SIZE - 1] == '\0';
-    return is_one ? id : NULL;
+    return is_well_formed ? id : NULL;
 }
 
 bool session_has_id(const struct session *session, const char *id)
@@ -125,8 +125,8 @@ struct session *session_find_attempt(struct sessions *sessions, const struct exc
     return NULL;
 }
 
-/* Ends the browser's earlier session: at once, if it belongs to another person. */
-static void replace(struct session *before, const struct session *now)
+/* Replaces the browser's earlier session. It is terminated immediately if it belongs to another user. */
+static void replace_session(struct session *before, const struct session *now)
 {
     entry_make_secret(before->id);
     if (strcmp(before->subject, now->subject) == 0)
@@ -146,14 +146,14 @@ void session_enter(struct session *session)
         if (!session_has_id(other, id))
             continue;
         if (other != session && other->person != NULL)
-            replace(other, session);
+            replace_session(other, session);
         else
             memcpy(other->id, fresh, sizeof fresh);
     }
     OPENSSL_cleanse(fresh, sizeof fresh);
 }
 
-/* Renews at half of the certificate's validity, as `lapse` does (client/cli/login/login.h). */
+/* The certificate is renewed after half of its validity, as in `lapse` (client/cli/login/login.h). */
 void session_read_times(struct session *session)
 {
     int64_t login_ends_s;
@@ -164,7 +164,7 @@ void session_read_times(struct session *session)
     session->renew_s = validity.from_s + (validity.until_s - validity.from_s) / 2;
 }
 
-/* ---- Workers */
+/* --- Workers ------------------------------------------------------------------------------------------------------ */
 
 void session_task_free(struct session_task *task)
 {
@@ -196,7 +196,7 @@ static void run_end(struct worker_job *job)
     session_task_free(task);
 }
 
-/* sessions_keep tries again when no worker is free. */
+/* If the workers' queue is full, the session stays in the table, and sessions_keep retries. */
 void session_retire(struct session *session)
 {
     struct sessions *sessions = session->sessions;
@@ -208,7 +208,7 @@ void session_retire(struct session *session)
         TAILQ_INSERT_HEAD(&sessions->all, session, entry);
 }
 
-/* ---- Keeping */
+/* --- Renewal and expiry ------------------------------------------------------------------------------------------- */
 
 static void run_renew(struct worker_job *job)
 {
@@ -223,26 +223,26 @@ static void run_renew(struct worker_job *job)
     if (kept.code == LAPSE_UNAUTHENTICATED || session->over)
         session_retire(session);
     else if (session->renew_s <=
-             clock_wall_ms() / 1000) /* not renewed, for example because the issuer doesn't answer */
-        session->renew_s = clock_wall_ms() / 1000 + RENEW_AGAIN_S;
+             clock_wall_ms() / 1000) /* The renewal failed, for example because the issuer does not respond. */
+        session->renew_s = clock_wall_ms() / 1000 + RENEW_RETRY_S;
     sessions_unlock(sessions);
     session_task_free(task);
 }
 
-static bool is_over(const struct session *session)
+static bool is_expired(const struct session *session)
 {
-    int64_t silent_ms = clock_boot_ms() - session->used_ms;
+    int64_t idle_ms = clock_boot_ms() - session->used_ms;
     if (session->person == NULL)
-        return silent_ms > OPENED_MS;
+        return idle_ms > OPENED_MS;
     int64_t ends_s = session->replaced_s == 0 ? session->ends_s : session->replaced_s + REPLACED_S;
-    return silent_ms > SILENT_MS || ends_s <= clock_wall_ms() / 1000;
+    return idle_ms > IDLE_TIMEOUT_MS || ends_s <= clock_wall_ms() / 1000;
 }
 
 static bool is_renewal_due(const struct session *session)
 {
     const int64_t now_s = clock_wall_ms() / 1000;
     return session->renew_s <= now_s ||
-           (session->attempted_s + RENEW_AGAIN_S <= now_s && login_is_signer_removed(session->directory));
+           (session->attempted_s + RENEW_RETRY_S <= now_s && login_is_signer_removed(session->directory));
 }
 
 void sessions_keep(struct sessions *sessions)
@@ -253,7 +253,7 @@ void sessions_keep(struct sessions *sessions)
         next = TAILQ_NEXT(session, entry);
         if (session->busy) {
             continue;
-        } else if (session->over || is_over(session)) {
+        } else if (session->over || is_expired(session)) {
             session_retire(session);
         } else if (session->person != NULL && session->replaced_s == 0 && is_renewal_due(session)) {
             session->busy = true;
@@ -263,7 +263,7 @@ void sessions_keep(struct sessions *sessions)
     sessions_unlock(sessions);
 }
 
-/* ---- All */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 void sessions_init(struct sessions *sessions, const char *directory, pthread_mutex_t *gate)
 {

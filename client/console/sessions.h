@@ -1,12 +1,12 @@
-/* The sessions of a company's console: each has a directory with a key and a certificate, and a person.
+/* The sessions of a shared console. Each has a user, and a directory with a key and a certificate.
  *
- *   OPENED --code--> IN --logged out, the login has ended, silent for long--> (a worker ends it)
+ *   OPENED --code--> IN --logout, expiry of the login, or idle timeout--> (a worker terminates it)
  *
- * All tabs of a browser share one cookie. Each tab that logs in has its own session until the issuer answers; then
- * this session replaces the browser's earlier one.
+ * All tabs of a browser share one cookie. Each tab that logs in has its own session. When the issuer responds, that
+ * session replaces the browser's earlier one.
  *
- * Workers do what takes time: calls to the login port and the issuer, and ending a person's calls. A session stays
- * in the table while a worker uses it. */
+ * Workers run the slow operations: calls to the login port and the issuer, and the cancellation of a user's calls. A
+ * session stays in the table while a worker uses it. */
 #ifndef LAPSE_CLIENT_CONSOLE_SESSIONS_H
 #define LAPSE_CLIENT_CONSOLE_SESSIONS_H
 
@@ -22,69 +22,69 @@
 struct session {
     TAILQ_ENTRY(session) entry;
     struct sessions *sessions;
-    char id[ENTRY_SECRET_SIZE]; /* the browser's cookie */
+    char id[ENTRY_SECRET_SIZE]; /* The browser's cookie. */
     char directory[LOGIN_PATH_SIZE - 32];
-    struct login_attempt *attempt; /* in state OPENED; NULL until the issuer's address is known */
-    struct person *person;         /* IN */
+    struct login_attempt *attempt; /* Set in state OPENED, once the issuer's URL is known; otherwise NULL. */
+    struct person *person;         /* Set in state IN. */
     char subject[LIMIT_PRINCIPAL + 1];
-    int64_t used_ms;         /* CLOCK_BOOTTIME */
-    int64_t renew_s, ends_s; /* wall clock: when to renew the certificate, and when the login ends */
+    int64_t used_ms;         /* CLOCK_BOOTTIME of the last use. */
+    int64_t renew_s, ends_s; /* Unix times of the next certificate renewal, and of the login's expiry. */
     int64_t attempted_s;     /* Unix time of the last attempt to renew; 0 before the first. */
-    int64_t replaced_s;      /* wall clock: when the same person logged in again in this browser; 0: not */
-    bool busy;               /* a worker uses it */
-    bool over;               /* it is to be ended */
+    int64_t replaced_s;      /* Unix time at which the same user logged in again in this browser, or 0. */
+    bool busy;               /* A worker is using it. */
+    bool over;               /* It must be terminated. */
 };
 
 struct sessions {
     char directory[ENTRY_PATH_SIZE];
     struct worker_pool *pool;
-    pthread_mutex_t *gate;     /* the console's; guards the table */
-    TAILQ_HEAD(, session) all; /* the table */
-    _Atomic uint32_t n;        /* includes sessions that are being ended */
+    pthread_mutex_t *gate;     /* The console's mutex, which protects the table. */
+    TAILQ_HEAD(, session) all; /* The table. */
+    _Atomic uint32_t n;        /* Includes the sessions that are being terminated. */
 };
 
 /* A worker's task for a session. */
 struct session_task {
     struct worker_job job;
     struct session *session;
-    struct exchange *exchange; /* waits for the result, or NULL */
-    char *code;                /* from the issuer, or NULL */
+    struct exchange *exchange; /* The exchange that waits for the result, or NULL. */
+    char *code;                /* The issuer's authorization code, or NULL. */
 };
 
-/* Creates `directory`, or empties it. */
+/* Initializes the table, and creates or empties `directory`. */
 void sessions_init(struct sessions *sessions, const char *directory, pthread_mutex_t *gate);
-/* Ends all sessions. Call without the gate. */
+/* Terminates all sessions. Call it without holding `gate`. */
 void sessions_destroy(struct sessions *sessions);
-/* Call regularly, without the gate: renews certificates, and ends expired sessions. */
+/* Renews certificates and terminates expired sessions. Call it periodically, without holding `gate`. */
 void sessions_keep(struct sessions *sessions);
 
-/* Updates when to renew the certificate, and when the login ends. */
+/* Updates `renew_s` and `ends_s` from the certificate file. */
 void session_read_times(struct session *session);
-/* The gate guards the table and the sessions' members. */
+/* These lock and unlock `gate`, which protects the table and the members of all sessions. */
 void sessions_lock(struct sessions *sessions);
 void sessions_unlock(struct sessions *sessions);
 
-/* ---- With the gate held */
+/* --- Functions that require `gate` to be held --------------------------------------------------------------------- */
 
-/* Adds a session in state OPENED. Its directory doesn't exist yet. `id`: the browser's cookie. */
+/* Adds a session in state OPENED, without creating its directory. `id` is the browser's cookie. */
 struct session *session_new(struct sessions *sessions, const char *id);
-/* The browser's cookie, or NULL. */
+/* Returns the request's cookie, or NULL if it is missing or malformed. */
 const char *session_cookie(const struct exchange *exchange);
-/* Whether it belongs to this browser, and has not ended. */
+/* Returns whether the session has this cookie and is not being terminated. */
 bool session_has_id(const struct session *session, const char *id);
-/* Finds the session in state IN by the cookie; NULL: none. */
+/* Returns the session in state IN with the request's cookie, or NULL. */
 struct session *session_find(struct sessions *sessions, const struct exchange *exchange);
-/* Finds this browser's login with this `state`, which waits for the issuer; NULL: none. */
+/* Returns this browser's session that waits for the issuer's response with this `state`, or NULL. */
 struct session *session_find_attempt(struct sessions *sessions, const struct exchange *exchange, const char *state);
-/* The login is complete: the session becomes the browser's, with a new cookie. The browser's other logins get the new
- * cookie, too. An earlier session is replaced. */
+/* Completes a login. The session replaces the browser's earlier session, and gets a new cookie, which the browser's
+ * other unfinished logins share. */
 void session_enter(struct session *session);
-/* Gives a task to a worker. `exchange` (or NULL) waits for its answer; without a free worker it gets an error. Copies
- * `code`, or NULL. `run` frees the task. */
+/* Submits a task to a worker. `exchange` (may be NULL) is suspended until the task responds. If the workers' queue is
+ * full, it gets an error and the function returns false. `code` (may be NULL) is copied. `run` must free the task. */
 bool session_submit(struct session *session, void (*run)(struct worker_job *job), struct exchange *exchange,
                     const char *code);
 void session_task_free(struct session_task *task);
-/* Removes the session from the table, and has a worker end it. */
+/* Removes the session from the table, and submits its termination to a worker. */
 void session_retire(struct session *session);
 
 #endif

@@ -1,8 +1,9 @@
-/* How tabs share a watch:
+/* Shares watches between tabs:
  *
- *   shared --tab--> watch --feed--> all tabs that have joined
+ *   first tab --> watch --feed--> all tabs that have joined
  *
- * liblapse reports on its own thread. Its events become the messages that a node would send. */
+ * liblapse runs the callbacks on its own thread. They convert its events back to the messages that a node would
+ * send. */
 #include "client/console/watches.h"
 
 #include <stdlib.h>
@@ -15,26 +16,26 @@
 struct watch {
     TAILQ_ENTRY(watch) entry;
     struct watches *watches;
-    struct buf options; /* the WatchRequest without its place: tabs with equal ones can share a watch */
+    struct buf options; /* The WatchRequest without its position. Tabs with equal requests can share a watch. */
     struct lapse_watch *watch;
     struct feed *feed;
-    struct feed_place place; /* where to begin; epoch 0: now, or with a snapshot */
-    /* liblapse's thread. */
+    struct feed_place place; /* The start position. Epoch 0 means the current revision or a snapshot. */
+    /* The remaining members belong to liblapse's thread. */
     struct json_stream stream;
-    bool created; /* the first message was sent */
-    bool lost;    /* the connection */
+    bool created; /* The first message was sent. */
+    bool lost;    /* The connection to the cluster is lost. */
 };
 
 struct watches {
     struct person *person;
     struct feeds *feeds;
-    TAILQ_HEAD(, watch) all; /* the HTTP server's thread */
+    TAILQ_HEAD(, watch) all; /* Only the HTTP server's thread uses it. */
 };
 
-/* ---- What liblapse tells */
+/* --- Callbacks of liblapse ---------------------------------------------------------------------------------------- */
 
-/* What came in a message fits in a message. */
-static struct buf encode(const struct watch_message *message)
+/* Encodes `message`. Its content was received in a message, so it fits within the limit. */
+static struct buf encode_message(const struct watch_message *message)
 {
     struct buf bytes;
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
@@ -42,67 +43,70 @@ static struct buf encode(const struct watch_message *message)
     return bytes;
 }
 
-static void add(struct watch *watch, const struct watch_message *message, uint64_t revision)
+static void add_message(struct watch *watch, const struct watch_message *message, uint64_t revision)
 {
-    struct buf bytes = encode(message);
+    struct buf bytes = encode_message(message);
     CHECK(feed_add_message(watch->feed, &watch->stream, buf_slice(&bytes),
                            (struct feed_place){revision == 0 ? 0 : message->epoch, revision}));
     buf_free(&bytes);
 }
 
-/* Sends the first message of a stream: where it begins. For a watch from now on, liblapse reports that as progress. */
-static void tell_created(struct watch *watch, struct feed_place place, int64_t time_ms)
+/* Sends a stream's first message, with its start position. For a watch from the current revision, liblapse reports that
+ * position as progress. */
+static void send_created(struct watch *watch, struct feed_place place, int64_t time_ms)
 {
     watch->created = true;
     feed_begin(watch->feed, place);
-    add(watch, &(struct watch_message){.epoch = place.epoch, .has_created = true, .created = {place.revision, time_ms}},
+    add_message(
+        watch, &(struct watch_message){.epoch = place.epoch, .has_created = true, .created = {place.revision, time_ms}},
         place.revision);
 }
 
 static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *summary)
 {
     const struct lapse_event *event = watch_event_details(summary);
-    add(arg, &(struct watch_message){.epoch = epoch, .has_event = true, .event = *event}, event->revision);
+    add_message(arg, &(struct watch_message){.epoch = epoch, .has_event = true, .event = *event}, event->revision);
 }
 
 static void on_progress(void *arg, uint64_t epoch, uint64_t revision, int64_t time_ms)
 {
     struct watch *watch = arg;
     if (!watch->created) {
-        tell_created(watch, (struct feed_place){epoch, revision}, time_ms);
+        send_created(watch, (struct feed_place){epoch, revision}, time_ms);
         return;
     }
-    add(watch, &(struct watch_message){.epoch = epoch, .has_progress = true, .progress = {revision, time_ms}},
-        revision);
+    add_message(watch, &(struct watch_message){.epoch = epoch, .has_progress = true, .progress = {revision, time_ms}},
+                revision);
 }
 
 static void on_resync(void *arg, const char *reason)
 {
     struct watch *watch = arg;
     feed_break(watch->feed);
-    add(watch, &(struct watch_message){.has_resync = true, .resync = {reason}}, 0);
+    add_message(watch, &(struct watch_message){.has_resync = true, .resync = {reason}}, 0);
 }
 
 static void on_snapshot_grant(void *arg, const struct lapse_grant *grant)
 {
-    add(arg, &(struct watch_message){.has_snapshot_grant = true, .snapshot_grant = *grant}, 0);
+    add_message(arg, &(struct watch_message){.has_snapshot_grant = true, .snapshot_grant = *grant}, 0);
 }
 
 static void on_snapshot_lock(void *arg, const struct lapse_lock *lock)
 {
-    add(arg, &(struct watch_message){.has_snapshot_lock = true, .snapshot_lock = *lock}, 0);
+    add_message(arg, &(struct watch_message){.has_snapshot_lock = true, .snapshot_lock = *lock}, 0);
 }
 
 static void on_snapshot_end(void *arg, uint64_t epoch, uint64_t revision, int64_t time_ms)
 {
     struct watch *watch = arg;
-    add(watch, &(struct watch_message){.epoch = epoch, .has_snapshot_end = true, .snapshot_end = {revision, time_ms}},
-        revision);
+    add_message(watch,
+                &(struct watch_message){.epoch = epoch, .has_snapshot_end = true, .snapshot_end = {revision, time_ms}},
+                revision);
     watch->created = true;
     feed_begin(watch->feed, (struct feed_place){epoch, revision});
 }
 
-/* Reports a lost connection once, and its return. */
+/* Reports each loss and each recovery of the connection once. */
 static void on_status(void *arg, const struct lapse_watch_status *status)
 {
     struct watch *watch = arg;
@@ -110,7 +114,7 @@ static void on_status(void *arg, const struct lapse_watch_status *status)
         feed_add_status(watch->feed, status->connected, status->message);
     watch->lost = !status->connected;
     if (status->connected && !watch->created && watch->place.epoch != 0)
-        tell_created(watch, watch->place, 0);
+        send_created(watch, watch->place, 0);
 }
 
 static void on_end(void *arg, const struct lapse_error *why)
@@ -122,7 +126,7 @@ static void on_end(void *arg, const struct lapse_error *why)
 static const struct lapse_watch_callbacks callbacks = {
     on_event, on_resync, on_snapshot_grant, on_snapshot_lock, on_snapshot_end, on_progress, on_status, on_end};
 
-/* ---- Sharing */
+/* --- Sharing ------------------------------------------------------------------------------------------------------ */
 
 static void watch_stop(void *arg)
 {
@@ -140,19 +144,20 @@ static void watch_free(void *arg)
     person_unref(person);
 }
 
-/* Encodes the request without its place. */
-static struct buf describe(const struct lapse_watch_options *options)
+/* Encodes the request without its position. */
+static struct buf encode_scope(const struct lapse_watch_options *options)
 {
     struct lapse_watch_options placeless = *options;
     struct buf text;
     placeless.epoch = placeless.revision = 0;
     placeless.snapshot = false;
     buf_init(&text, LIMIT_MESSAGE_IN);
-    CHECK(lapse_is_ok(codec_encode(&schema_watch_options, &placeless, &text))); /* it came in a message */
+    /* The options were received in a message, so they fit. */
+    CHECK(lapse_is_ok(codec_encode(&schema_watch_options, &placeless, &text)));
     return text;
 }
 
-static struct watch *find(struct watches *watches, struct slice options, struct feed_place place)
+static struct watch *find_watch(struct watches *watches, struct slice options, struct feed_place place)
 {
     struct watch *watch;
     TAILQ_FOREACH (watch, &watches->all, entry)
@@ -161,8 +166,8 @@ static struct watch *find(struct watches *watches, struct slice options, struct 
     return NULL;
 }
 
-static void start(struct watches *watches, const struct json_stream *stream, const struct lapse_watch_options *options,
-                  struct exchange *exchange)
+static void start_watch(struct watches *watches, const struct json_stream *stream,
+                        const struct lapse_watch_options *options, struct exchange *exchange)
 {
     static const struct feed_source source = {watch_stop, watch_free};
     struct watch *watch = mem_calloc(1, sizeof *watch);
@@ -171,7 +176,7 @@ static void start(struct watches *watches, const struct json_stream *stream, con
     watch->watches = watches;
     watch->place = (struct feed_place){options->epoch, options->revision};
     watch->stream = *stream;
-    watch->options = describe(options);
+    watch->options = encode_scope(options);
     watch->feed = feed_new(watches->feeds, &source, watch, exchange);
     TAILQ_INSERT_TAIL(&watches->all, watch, entry);
     if (options->snapshot)
@@ -180,15 +185,17 @@ static void start(struct watches *watches, const struct json_stream *stream, con
         feed_end(watch->feed, &error);
 }
 
-/* A tab without a place begins behind the last event. The first message says where that is, as in every stream. */
-static void join(struct watch *watch, struct json_stream *stream, struct feed_place place, struct exchange *exchange)
+/* Adds a tab to a shared watch. A tab without a position starts after the latest event. As in every stream, its first
+ * message has the start position. */
+static void join_watch(struct watch *watch, struct json_stream *stream, struct feed_place place,
+                       struct exchange *exchange)
 {
     struct buf greeting;
     buf_init(&greeting, LIMIT_JSON_OUT);
     place = place.epoch == 0 ? feed_newest(watch->feed) : place;
-    if (place.epoch != 0) { /* otherwise the first message is still to come */
-        struct buf message =
-            encode(&(struct watch_message){.epoch = place.epoch, .has_created = true, .created = {place.revision, 0}});
+    if (place.epoch != 0) { /* Otherwise the watch's own first message is still to come. */
+        struct buf message = encode_message(
+            &(struct watch_message){.epoch = place.epoch, .has_created = true, .created = {place.revision, 0}});
         CHECK(lapse_is_ok(json_stream_event(stream, buf_slice(&message), &greeting)));
         buf_free(&message);
     }
@@ -206,12 +213,12 @@ void watches_answer(struct watches *watches, struct json_stream *stream, struct 
         return;
     }
     const struct feed_place place = {options.epoch, options.revision};
-    struct buf described = describe(&options);
-    struct watch *shared = options.snapshot ? NULL : find(watches, buf_slice(&described), place);
+    struct buf described = encode_scope(&options);
+    struct watch *shared = options.snapshot ? NULL : find_watch(watches, buf_slice(&described), place);
     if (shared != NULL)
-        join(shared, stream, place, exchange);
+        join_watch(shared, stream, place, exchange);
     else
-        start(watches, stream, &options, exchange);
+        start_watch(watches, stream, &options, exchange);
     buf_free(&described);
     codec_release(&schema_watch_options, &options);
 }
