@@ -1,7 +1,7 @@
 /* `lapse console`, the web interface of a cluster.
  *
  *   browser --HTTP/1.1, loopback--> http.h --> routes.h --+-- pages.h        static pages
- *                                                         +-- entry.h        local console: exchanges a code for a token
+ *                                                         +-- entry.h        local console: login codes and token
  *                                                         +-- company.h      shared console: logins and cookies
  *                                                         +-- info.h         the current user and cluster
  *                                                         +-- documents.h    evidence and reports

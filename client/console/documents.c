@@ -1,6 +1,6 @@
 /* Generates documents in worker threads:
  *
- *   exchange suspended --> worker runs `lapse evidence ... --format html` with its output in memory --> exchange resumed
+ *   exchange suspended --> worker captures the output of `lapse evidence ... --format html` --> exchange resumed
  */
 #include "client/console/documents.h"
 

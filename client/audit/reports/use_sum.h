@@ -1,6 +1,6 @@
 /* Sums the USE_RECORDED events of a grant, in total and for each enforcement point. It performs no I/O.
  *
- *   {"count": 12, "first_ms": ..., "last_ms": ..., "points": {"edge-1": {"count": 12, "first_ms": ..., "last_ms": ...}}}
+ * {"count": 12, "first_ms": ..., "last_ms": ..., "points": {"edge-1": {"count": 12, "first_ms": ..., "last_ms": ...}}}
  */
 #ifndef LAPSE_CLIENT_AUDIT_REPORTS_USE_SUM_H
 #define LAPSE_CLIENT_AUDIT_REPORTS_USE_SUM_H

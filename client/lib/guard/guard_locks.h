@@ -4,7 +4,7 @@
  *   the guard's thread                                  any thread
  *   guard_locks: by name, changed by events   --set-->  guard_lock_set: immutable, indexed by hash
  *
- * A set is published with a view (guard_internal.h), and freed when no check can access it any more. If nothing is
+ * A set is published with a view (guard_internal.h), and freed once no check can still access it. If nothing is
  * locked there is no set, and the cost for a check is one load. Only the event UNLOCKED lifts a lock. The guard's clock
  * is an upper bound of cluster time, so it would lift the lock too early. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_LOCKS_H

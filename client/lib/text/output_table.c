@@ -91,11 +91,11 @@ void output_table_cell(struct output_table *table, const char *format, ...)
 
 void output_table_texts(struct output_table *table, ...)
 {
-    va_list texts;
-    va_start(texts, table);
-    for (const char *text; (text = va_arg(texts, const char *)) != NULL;)
+    va_list strings;
+    va_start(strings, table);
+    for (const char *text; (text = va_arg(strings, const char *)) != NULL;)
         cell_add(table, text);
-    va_end(texts);
+    va_end(strings);
 }
 
 void output_table_words(struct output_table *table, const char *const *words, size_t n, const char *none)
