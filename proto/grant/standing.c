@@ -53,7 +53,8 @@ lapse_result standing_scan_decode(struct slice bytes, bool is_kept, struct stand
     if (lapse_is_ok(result))
         result = printable_validate(scan.problem, LIMIT_REASON, "problem", error);
     if (lapse_is_ok(result) && (scan.interval_ms == 0 || scan.interval_ms > LIMIT_STANDING_EVERY_MS))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "every_ms: from 1 to %u", LIMIT_STANDING_EVERY_MS);
+        result =
+            lapse_fail(error, LAPSE_INVALID_ARGUMENT, "interval_ms: must be from 1 to %u", LIMIT_STANDING_EVERY_MS);
     if (lapse_is_ok(result) && !is_kept)
         result = validate_report(&scan, error);
     if (lapse_is_ok(result))

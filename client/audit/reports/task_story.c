@@ -50,7 +50,7 @@ uint64_t task_story_first(const struct task_story *story)
 /* --- Collecting --------------------------------------------------------------------------------------------------- */
 
 /* Appends an entry to `refused`. `about` is a refusal or a grant, and `what` is "refused" or
- * "needs_manual_approval". */
+ * "held". */
 static void note_refused(struct task_story *story, const json_t *event, const json_t *about, const char *what,
                          const char *reason)
 {
@@ -122,7 +122,7 @@ static void handle_grant(const struct evidence *first, const struct lapse_audit_
         if (strcmp(id, task_id) != 0 && find_grant(story, id) == NULL)
             add_grant(first, id);
         if (json_is_true(audit_member(grant, "needs_manual_approval")))
-            note_refused(story, event, grant, "needs_manual_approval",
+            note_refused(story, event, grant, "held",
                          *audit_text(grant, "manual_approval_reason") != '\0'
                              ? audit_text(grant, "manual_approval_reason")
                              : "the subject has made many requests recently");

@@ -289,7 +289,7 @@ static void run_session_callbacks(struct lapse_guard *guard)
     while ((session = guard_sessions_take_call(&guard->sessions, &what)) != NULL) {
         const struct lapse_guard_callbacks *callbacks = &guard->callbacks;
         char grant[GRANT_ID_TEXT_SIZE];
-        bool ends = what == SESSION_TOOL_CALL_OUTCOME;
+        bool ends = what == SESSION_CALL_TERMINATE;
         char *detail = ends ? mem_strdup(session->detail) : NULL; /* The callback may free the session. */
         const struct lapse_guard_termination ending = {
             .grant = grant,
@@ -511,10 +511,10 @@ static lapse_result copy_termination_options(struct guard_settings *settings, co
         options->terminate_timeout_ms == 0 ? TERMINATE_TIMEOUT_MS_DEFAULT : options->terminate_timeout_ms;
     settings->pause_ms = options->pause_ms;
     if ((unsigned)options->termination > LAPSE_TERMINATION_CANCEL_ONLY)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: %u is not a kind of enforcement point",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "termination: %u is not a valid mode",
                           (unsigned)options->termination);
     if (options->termination != LAPSE_TERMINATION_NONE && !ends_sessions)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: without on_terminate_session this point ends nothing");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "termination: this mode requires on_terminate_session");
     if (options->max_work_ms != 0 &&
         (options->max_work_ms < LIMIT_MAX_WORK_MS_MIN || options->max_work_ms > LIMIT_MAX_WORK_MS_MAX))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "max_work_ms must be 0, or between %u and %u",

@@ -67,9 +67,9 @@ struct lapse_guard_session *guard_sessions_take_call(struct guard_sessions *sess
         return NULL;
     unsigned calls = session->calls;
     cancel_callbacks(sessions, session);
-    *call = (calls & SESSION_TOOL_CALL_OUTCOME) != 0 ? SESSION_TOOL_CALL_OUTCOME
-            : (calls & SESSION_CALL_MOVE) != 0       ? SESSION_CALL_MOVE
-                                                     : SESSION_CALL_WARN;
+    *call = (calls & SESSION_CALL_TERMINATE) != 0 ? SESSION_CALL_TERMINATE
+            : (calls & SESSION_CALL_MOVE) != 0    ? SESSION_CALL_MOVE
+                                                  : SESSION_CALL_WARN;
     if (*call == SESSION_CALL_MOVE && (calls & SESSION_CALL_WARN) != 0)
         queue_callback(sessions, session, SESSION_CALL_WARN);
     return session;
@@ -145,7 +145,7 @@ static void end_session(struct guard_sessions *sessions, struct lapse_guard_sess
     session->settled = sessions->received;
     session->phase = SESSION_ENDING;
     TAILQ_INSERT_TAIL(&sessions->ending, session, in_ending);
-    queue_callback(sessions, session, SESSION_TOOL_CALL_OUTCOME);
+    queue_callback(sessions, session, SESSION_CALL_TERMINATE);
 }
 
 /* Puts a session that is not OPEN into the set, or updates its entry. */

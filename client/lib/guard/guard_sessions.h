@@ -72,8 +72,8 @@ struct session_grant {
 /* Finds a grant without `max_uses` that allows the query at cluster time `time_ms`. Returns false if there is none. */
 typedef bool (*session_find)(void *arg, const struct grant_query *query, int64_t time_ms, struct session_grant *grant);
 
-/* Bit flags for the pending callbacks of a session. SESSION_TOOL_CALL_OUTCOME stands for on_terminate_session. */
-enum session_call { SESSION_TOOL_CALL_OUTCOME = 1, SESSION_CALL_MOVE = 2, SESSION_CALL_WARN = 4 };
+/* Bit flags for the pending callbacks of a session. SESSION_CALL_TERMINATE stands for on_terminate_session. */
+enum session_call { SESSION_CALL_TERMINATE = 1, SESSION_CALL_MOVE = 2, SESSION_CALL_WARN = 4 };
 
 struct lapse_guard_session {
     struct lapse_guard *guard;

@@ -148,7 +148,7 @@ class ProxyTest(ProxyCase):
         self.assertEqual(other.ask("select 1"), "1")
         self.assertEqual(self.server.started_at(), started)
         page = fetch(self.proxy.metrics_port, "/metrics")[2]
-        for counted in ('decisions_total{reason="ALLOWS"}', 'decisions_total{reason="NO_GRANT"}', "decision_seconds_count", "session_end_seconds_count"):
+        for counted in ('decisions_total{reason="ALLOWS"}', 'decisions_total{reason="NO_GRANT"}', "decision_seconds_count", "session_termination_seconds_count"):
             self.assertRegex(page, rf"\nlapse_guard_{re.escape(counted)} [1-9]")
         assert_conventional(self, page)
 
