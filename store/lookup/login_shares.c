@@ -144,9 +144,12 @@ void login_shares_remove(struct store *store, const struct object *object)
 
 void login_shares_lock(struct store *store, const struct lock *lock, bool locked)
 {
-    char name[LOGIN_NAME_SIZE], share[SHARE_NAME_MAX];
+    char name[LOGIN_NAME_SIZE + 1], share[SHARE_NAME_MAX];
     uint32_t item;
-    int len = snprintf(name, sizeof name, "%.*s %.*s", SHOWN(lock->subject), SHOWN(lock->target));
+    int len = snprintf(name, sizeof name, "%.*s %.*s", (int)lock->subject.len, lock->subject.data,
+                       (int)lock->target.len, lock->target.data);
+    if (len > LOGIN_NAME_SIZE) /* No login has such a name. */
+        return;
     const struct object *object = object_find(&store->objects, OBJECT_LOGIN, slice_of(name, (size_t)len));
     if (object == NULL)
         return;

@@ -91,6 +91,24 @@ Test(shares, one_namespace_fills_only_its_own_places_for_logins)
     points_finish(store);
 }
 
+Test(shares, a_logout_frees_the_quota_of_a_subject_of_maximum_length)
+{
+    struct store *store = fixture_store(NULL);
+    char subject[LIMIT_PRINCIPAL + 1] = "spiffe://example.org/k8s/shop/";
+    memset(subject + strlen(subject), 'a', LIMIT_PRINCIPAL - strlen(subject));
+    put_issuer(store, "kubernetes");
+    expect_eq(log_in(store, "kubernetes", subject, 1000000), LAPSE_OK);
+    fill(store, "shop", 0);
+    expect_eq(log_in(store, "kubernetes", "spiffe://example.org/k8s/shop/web", 1000001), LAPSE_RESOURCE_EXHAUSTED);
+
+    const struct command log_out = {.type = COMMAND_LOG_OUT,
+                                    .principal = slice_str("user:ops"),
+                                    .log_out = {.subject = slice_str(subject), .reason = slice_str("test")}};
+    fixture_must(store, log_out, T0);
+    expect_eq(log_in(store, "kubernetes", "spiffe://example.org/k8s/shop/web", 1000001), LAPSE_OK);
+    points_finish(store);
+}
+
 /* --- points ------------------------------------------------------------------------------------------------------- */
 
 static struct command register_as(const char *principal, const char *id, uint64_t instance)
