@@ -14,15 +14,15 @@
 #include "net/tls/tls.h"
 #include "proto/grant/reasons.h"
 
-/* The watch reports events. Ask in between, since some changes (locks) cause no event here. */
-#define ASK_MS 2000
+/* Polling interval. The watch reports events, but some changes (locks) cause no event in it. */
+#define POLL_INTERVAL_MS 2000
 #define REMIND_US (60ll * 1000 * 1000)
-/* Short, so that the program's signals are handled in time. */
+/* This timeout is short, so that the program's signals are handled promptly. */
 #define CHECK_TIMEOUT_MS 1000
 #define DURATION_TEXT_SIZE 32
 #define PATH_SIZE 64
 
-static void say_quoted(const char *before, const char *text)
+static void print_if_set(const char *before, const char *text)
 {
     if (*text == '\0')
         return;
@@ -30,29 +30,31 @@ static void say_quoted(const char *before, const char *text)
     output_text(stderr, text);
 }
 
-/* ---- A grant that several commands use
+/* ---- Grants that several commands share
  *
- * The grant ends with the last command that uses it: closing one window doesn't end the access of another. Each command of
- * one user on this machine holds a shared lock on the grant's file, which the kernel releases however the process ends. */
+ * The last command that uses a grant releases it, so closing one terminal does not end the access of another. Each
+ * command of the same local user holds a shared lock on the grant's file. The kernel releases the lock however the
+ * process exits. */
 
-/* In /tmp: the windows of one person may have different environments. */
-static void path_of(const char *grant_id, char path[PATH_SIZE])
+/* Writes the path of the lock file. It is in /tmp, because a user's terminals may have different environments. */
+static void format_lock_path(const char *grant_id, char path[PATH_SIZE])
 {
     (void)snprintf(path, PATH_SIZE, "/tmp/lapse-%s", grant_id);
 }
 
-/* `makes`: this command has requested the grant. `*lock` is a descriptor; 0: no command has requested the grant, so none ends
- * it. Returns false when the last command is ending it just now. */
-static bool shared_grant_join(const char *grant_id, bool makes, int *lock)
+/* Acquires the shared lock. `creates` is set if this command requested the grant. Sets `*lock` to a descriptor, or to 0
+ * if no command requested the grant, in which case no command releases it. Returns false if the last command is
+ * releasing the grant right now. */
+static bool shared_grant_join(const char *grant_id, bool creates, int *lock)
 {
     char path[PATH_SIZE];
     struct stat about;
-    path_of(grant_id, path);
+    format_lock_path(grant_id, path);
     *lock = 0;
-    int fd = open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW | (makes ? O_CREAT : 0), 0600);
+    int fd = open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW | (creates ? O_CREAT : 0), 0600);
     if (fd < 0)
         return true;
-    /* Anybody may write to /tmp: ignore a file of another user. */
+    /* All users can write to /tmp, so ignore a file of another user. */
     bool is_ours = fstat(fd, &about) == 0 && about.st_uid == geteuid() && flock(fd, LOCK_SH) == 0;
     bool is_there = is_ours && fstat(fd, &about) == 0 && about.st_nlink > 0;
     if (is_there)
@@ -69,11 +71,12 @@ static void shared_grant_close(int *lock)
     *lock = 0;
 }
 
-/* When two commands leave at once, the second gets the lock: the first released its shared lock to try. */
+/* Returns true if this is the last command that uses the grant. If two commands leave concurrently, the second gets the
+ * exclusive lock, because the first released its shared lock in the attempt. */
 static bool shared_grant_leave(const char *grant_id, int *lock)
 {
     char path[PATH_SIZE];
-    path_of(grant_id, path);
+    format_lock_path(grant_id, path);
     if (*lock == 0)
         return false;
     if (flock(*lock, LOCK_EX | LOCK_NB) == 0) {
@@ -84,7 +87,7 @@ static bool shared_grant_leave(const char *grant_id, int *lock)
     return false;
 }
 
-/* ---- Who one is */
+/* --- The caller's identity ---------------------------------------------------------------------------------------- */
 
 static lapse_result find_identity(struct access *access, struct lapse_error *error)
 {
@@ -100,7 +103,7 @@ static lapse_result find_identity(struct access *access, struct lapse_error *err
     return result;
 }
 
-/* ---- Whether it holds */
+/* --- Checking access ---------------------------------------------------------------------------------------------- */
 
 void access_interrupt(void)
 {
@@ -108,8 +111,8 @@ void access_interrupt(void)
         fputc('\n', stderr);
 }
 
-static lapse_result check(struct access *access, uint32_t timeout_ms, struct lapse_decision *decision,
-                          struct lapse_error *error)
+static lapse_result check_access(struct access *access, uint32_t timeout_ms, struct lapse_decision *decision,
+                                 struct lapse_error *error)
 {
     const struct lapse_check_args args = {.subject = access->subject,
                                           .resource = access->within,
@@ -122,7 +125,7 @@ static lapse_result check(struct access *access, uint32_t timeout_ms, struct lap
     return result;
 }
 
-static void say_end(const struct access *access, const char *verdict, const struct lapse_grant *grant)
+static void print_access_ended(const struct access *access, const char *verdict, const struct lapse_grant *grant)
 {
     bool ended = lapse_grant_state_is_terminal(grant->state);
     access_interrupt();
@@ -130,8 +133,8 @@ static void say_end(const struct access *access, const char *verdict, const stru
     output_text(stderr, access->resource);
     fprintf(stderr, " has ended: %s", ended ? lapse_grant_state_name(grant->state) : reason_text(verdict));
     if (ended) {
-        say_quoted(" by ", grant->ended_by);
-        say_quoted(": ", grant->reason);
+        print_if_set(" by ", grant->ended_by);
+        print_if_set(": ", grant->reason);
     }
     fputc('\n', stderr);
     if (!ended)
@@ -142,45 +145,46 @@ bool access_holds(struct access *access)
 {
     struct lapse_decision decision;
     struct lapse_error error;
-    if (!lapse_is_ok(check(access, CHECK_TIMEOUT_MS, &decision, &error))) {
-        /* The cluster refuses to answer somebody who is locked. */
+    if (!lapse_is_ok(check_access(access, CHECK_TIMEOUT_MS, &decision, &error))) {
+        /* The cluster rejects the calls of a locked user. */
         bool refused = error.code == LAPSE_PERMISSION_DENIED;
         bool holds = !refused && clock_boot_us() < access->until_us;
         if (!holds)
-            say_end(access, refused ? error.message : "its deadline has passed, and the cluster doesn't answer",
-                    &(struct lapse_grant){0});
+            print_access_ended(access,
+                               refused ? error.message : "its deadline has passed, and the cluster doesn't answer",
+                               &(struct lapse_grant){0});
         return holds;
     }
     bool allowed = decision.allowed;
     if (!allowed)
-        say_end(access, decision.verdict, &decision.grant);
+        print_access_ended(access, decision.verdict, &decision.grant);
     lapse_decision_free(&decision);
     return allowed;
 }
 
-/* ---- Asking */
+/* --- Requesting a grant ------------------------------------------------------------------------------------------- */
 
-/* `patterns`: separated by spaces. Prints "by user:lead-* or user:oncall". */
-static void say_patterns(const char *patterns)
+/* Prints space-separated `patterns` as " by user:lead-* or user:oncall". */
+static void print_patterns(const char *patterns)
 {
     for (const char *between = " by "; *patterns != '\0'; between = " or ") {
         char pattern[LIMIT_PRINCIPAL + 1];
         size_t len = strcspn(patterns, " ");
         if (slice_to_cstr(slice_of(patterns, len), pattern, sizeof pattern))
-            say_quoted(between, pattern);
+            print_if_set(between, pattern);
         patterns += len + (patterns[len] == ' ');
     }
 }
 
-/* Names the first incomplete step: approvals count for earlier steps first. */
-static void say_who_decides(const struct lapse_grant *grant)
+/* Prints the approvers of the first incomplete step. Approvals count for earlier steps first. */
+static void print_approvers(const struct lapse_grant *grant)
 {
     size_t given = grant->n_approvals;
     for (size_t i = 0; i < grant->n_steps; i++) {
         const struct lapse_grant_step *step = &grant->steps[i];
         if (given < step->count) {
             fprintf(stderr, "%zu approval%s", step->count - given, step->count - given == 1 ? "" : "s");
-            say_patterns(step->approvers);
+            print_patterns(step->approvers);
             return;
         }
         given -= step->count;
@@ -188,21 +192,21 @@ static void say_who_decides(const struct lapse_grant *grant)
     fputs("an approver", stderr);
 }
 
-static void say_waiting(const struct access *access, const struct lapse_grant *grant, int64_t since_us)
+static void print_waiting(const struct access *access, const struct lapse_grant *grant, int64_t since_us)
 {
     char time[DURATION_TEXT_SIZE];
     duration_format((clock_boot_us() - since_us) / 1000, time, sizeof time);
     fprintf(stderr, "lapse: waiting for ");
     if (output_awaits_login(grant))
-        say_quoted("the first login of ", grant->subject);
+        print_if_set("the first login of ", grant->subject);
     else
-        say_who_decides(grant);
+        print_approvers(grant);
     if (clock_boot_us() - since_us >= REMIND_US)
         fprintf(stderr, ", since %s", time);
     fprintf(stderr, "; to approve: lapse approve %s\n", access->grant_id);
 }
 
-/* What the user has been told while waiting. */
+/* The progress that has been reported to the user while waiting. */
 struct waiting {
     int64_t since_us, told_us;
     size_t approvals;
@@ -210,29 +214,29 @@ struct waiting {
 };
 
 /* Reports each approval, and once a minute that the request is still pending. */
-static int take_news(struct access *access, const struct lapse_grant *grant, struct waiting *waiting)
+static int report_progress(struct access *access, const struct lapse_grant *grant, struct waiting *waiting)
 {
     bool due = waiting->told_us == 0 || clock_boot_us() - waiting->told_us >= REMIND_US ||
                grant->n_approvals != waiting->approvals;
     access->active = grant->state == LAPSE_STATE_ACTIVE;
     if (lapse_grant_state_is_terminal(grant->state)) {
         fprintf(stderr, "lapse: %s is %s", grant->id, lapse_grant_state_name(grant->state));
-        say_quoted(", by ", grant->ended_by);
+        print_if_set(", by ", grant->ended_by);
         const bool by_itself = *grant->ended_by == '\0' && *grant->reason == '\0';
-        say_quoted(": ", by_itself ? reason_text(lapse_grant_state_name(grant->state)) : grant->reason);
+        print_if_set(": ", by_itself ? reason_text(lapse_grant_state_name(grant->state)) : grant->reason);
         fputc('\n', stderr);
         return grant->state == LAPSE_STATE_DENIED ? CLI_DENIED : CLI_CONFLICT;
     }
     if (!access->active && due) {
-        say_waiting(access, grant, waiting->since_us);
+        print_waiting(access, grant, waiting->since_us);
         waiting->told_us = clock_boot_us();
         waiting->approvals = grant->n_approvals;
     }
     return CLI_OK;
 }
 
-/* A decision may take hours, so a cluster that doesn't answer for a while is no reason to give up. */
-static int ask_for_news(struct access *access, struct waiting *waiting)
+/* Polls the grant. A decision may take hours, so the wait continues while the cluster is unavailable. */
+static int poll_grant(struct access *access, struct waiting *waiting)
 {
     const struct lapse_get_args args = {access->grant_id};
     struct lapse_grant_view view;
@@ -246,7 +250,7 @@ static int ask_for_news(struct access *access, struct waiting *waiting)
     if (waiting->cut_off)
         return CLI_OK;
     access->until_us = clock_boot_us() + (view.grant.deadline_ms - view.time_ms) * 1000;
-    int code = take_news(access, &view.grant, waiting);
+    int code = report_progress(access, &view.grant, waiting);
     lapse_grant_view_free(&view);
     return code;
 }
@@ -254,15 +258,15 @@ static int ask_for_news(struct access *access, struct waiting *waiting)
 static int wait_for_decision(struct access *access)
 {
     struct waiting waiting = {.since_us = clock_boot_us()};
-    int code = ask_for_news(access, &waiting);
+    int code = poll_grant(access, &waiting);
     while (code == CLI_OK && !access->active) {
-        struct keeper_news news = keeper_wait(ASK_MS);
-        code = news.signal != 0 ? 128 + news.signal : ask_for_news(access, &waiting);
+        struct keeper_news news = keeper_wait(POLL_INTERVAL_MS);
+        code = news.signal != 0 ? 128 + news.signal : poll_grant(access, &waiting);
     }
     return code;
 }
 
-static lapse_result request(struct access *access, struct lapse_error *error)
+static lapse_result request_grant(struct access *access, struct lapse_error *error)
 {
     const struct cli *cli = access->cli;
     if (!cli_given(cli, "duration") || !cli_given(cli, "reason"))
@@ -289,7 +293,7 @@ static lapse_result request(struct access *access, struct lapse_error *error)
     return result;
 }
 
-/* ---- The watch only wakes: what has happened is asked for. */
+/* --- The watch only wakes the supervisor, which then queries the state -------------------------------------------- */
 
 static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *event)
 {
@@ -303,26 +307,26 @@ static void on_resync(void *arg, const char *reason)
     keeper_wake();
 }
 
-static lapse_result watch(struct access *access, struct lapse_error *error)
+static lapse_result start_watch(struct access *access, struct lapse_error *error)
 {
     static const struct lapse_watch_callbacks callbacks = {.on_event = on_event, .on_resync = on_resync};
     const struct lapse_watch_options options = {.scope = {.resource = access->resource}};
     return lapse_watch_start(access->cli->client, &options, &callbacks, NULL, &access->watch, error);
 }
 
-/* ---- Beginning and end */
+/* --- Acquiring and releasing access ------------------------------------------------------------------------------- */
 
 /* Uses an active grant that already allows the access. */
-static lapse_result use(struct access *access, struct lapse_error *error)
+static lapse_result reuse_grant(struct access *access, struct lapse_error *error)
 {
     struct lapse_decision decision;
-    lapse_result result = check(access, access->cli->timeout_ms, &decision, error);
+    lapse_result result = check_access(access, access->cli->timeout_ms, &decision, error);
     if (!lapse_is_ok(result))
         return result;
     access->active = decision.allowed && shared_grant_join(decision.grant.id, false, &access->lock);
     if (access->active)
         (void)snprintf(access->grant_id, sizeof access->grant_id, "%s", decision.grant.id);
-    /* Only the proxy knows which address it will see. */
+    /* Only the proxy can determine the client's source address. */
     if (strcmp(decision.verdict, "BINDING_MISSING") == 0)
         fprintf(stderr, "lapse: grant %s is not used: it is bound to a network, a fingerprint or another identity\n",
                 decision.grant.id);
@@ -330,7 +334,7 @@ static lapse_result use(struct access *access, struct lapse_error *error)
     return result;
 }
 
-static void say_access(const struct access *access)
+static void print_access(const struct access *access)
 {
     char time[DURATION_TEXT_SIZE], end[DURATION_END_SIZE];
     int64_t left_ms = (access->until_us - clock_boot_us() + 500000) / 1000000 * 1000;
@@ -341,8 +345,8 @@ static void say_access(const struct access *access)
     fprintf(stderr, " for %s, until %s, by grant %s\n", time, end, access->grant_id);
 }
 
-/* Nobody is asked to approve what doesn't exist. */
-static int take_actions(struct access *access, bool connects)
+/* Parses --action and checks it against the offers, so that approvers get no request for access that does not exist. */
+static int parse_actions(struct access *access, bool connects)
 {
     access->n_actions = cli_list(access->cli, "action", &access->actions);
     if (access->n_actions > 0 || !connects)
@@ -358,24 +362,24 @@ int access_begin(struct cli *cli, const char *resource, bool connects, struct ac
 {
     struct lapse_error error;
     *access = (struct access){.cli = cli, .resource = resource};
-    int code = take_actions(access, connects);
+    int code = parse_actions(access, connects);
     if (code != CLI_OK)
         return code;
     const size_t len = strlen(access->resource);
     lapse_result result = find_identity(access, &error);
     if (lapse_is_ok(result))
         result = cli_own_name(access->cli, access->subject, &error);
-    /* A check needs a path: take one in the subtree. */
+    /* A check requires a concrete path, so choose one in the subtree. */
     if (len > 0 && access->resource[len - 1] == '*')
         (void)snprintf(access->within, sizeof access->within, "%.*sx", (int)len - 1, access->resource);
     else
         (void)snprintf(access->within, sizeof access->within, "%s", access->resource);
     if (lapse_is_ok(result) && connects)
-        result = use(access, &error);
+        result = reuse_grant(access, &error);
     if (lapse_is_ok(result))
-        result = watch(access, &error);
+        result = start_watch(access, &error);
     if (lapse_is_ok(result) && !access->active)
-        result = request(access, &error);
+        result = request_grant(access, &error);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
     code = access->active ? CLI_OK : wait_for_decision(access);
@@ -384,12 +388,12 @@ int access_begin(struct cli *cli, const char *resource, bool connects, struct ac
     if (code == CLI_OK)
         code = keeper_was_stopped();
     if (code == CLI_OK)
-        say_access(access);
+        print_access(access);
     return code;
 }
 
-/* The request may be approved or end just now: try both calls, and the first one again. */
-static void give_back(const struct access *access)
+/* Completes or cancels the grant. Its state may change concurrently, so try both calls, and then the first again. */
+static void release_grant(const struct access *access)
 {
     const struct lapse_end_args args = {.grant_id = access->grant_id, .reason = "the command has ended"};
     struct lapse_mutation done;
@@ -406,18 +410,18 @@ static void give_back(const struct access *access)
                 error.message);
 }
 
-/* Without a lock file the command that requested the grant ends it. */
-static void leave(struct access *access)
+/* Releases the grant unless another command uses it. Without a lock file, the command that requested it releases it. */
+static void leave_grant(struct access *access)
 {
     bool was_alone = access->lock == 0;
     if (was_alone ? access->is_own : shared_grant_leave(access->grant_id, &access->lock))
-        give_back(access);
+        release_grant(access);
     else if (access->is_own)
         fprintf(stderr, "lapse: another command of yours works by grant %s, which ends with it\n", access->grant_id);
     shared_grant_close(&access->lock);
 }
 
-/* The kernel released the lock of the killed keeper, so join again. */
+/* The kernel released the lock of the killed supervisor, so the lock is acquired again. */
 void access_end_for_keeper(struct access *access)
 {
     fputs("lapse: the process that watches the access was killed\n", stderr);
@@ -426,13 +430,13 @@ void access_end_for_keeper(struct access *access)
         (void)shared_grant_join(access->grant_id, false, &access->lock);
     if ((!access->is_own && !had_lock) || cli_connect(access->cli) != CLI_OK)
         return;
-    leave(access);
+    leave_grant(access);
     cli_disconnect(access->cli);
 }
 
 void access_end(struct access *access)
 {
-    leave(access);
+    leave_grant(access);
     lapse_watch_stop(access->watch);
     cli_disconnect(access->cli);
     cli_list_free(access->actions, access->n_actions);

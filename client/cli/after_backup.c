@@ -19,7 +19,7 @@
 typedef lapse_result (*remove_call)(struct lapse_client *client, const struct lapse_remove_args *args,
                                     uint32_t timeout_ms, struct lapse_change *result, struct lapse_error *error);
 
-/* Objects that are removed by name, in this order: an issuer goes after its accounts. */
+/* Objects that are removed by name, in this order. An issuer is removed after its accounts. */
 static const struct removal {
     const char *gone, *put, *name, *title;
     remove_call call;
@@ -31,27 +31,27 @@ static const struct removal {
 };
 
 enum known {
-    LOCKS,   /* locks by name, as in their latest events */
-    LOGOUTS, /* ended logins by subject; later: until when their certificate may be valid */
-    GRANTS,  /* that have ended */
-    ROLES,   /* the latest roles of each member */
-    TERMS,   /* their owner and end, where they have one */
+    LOCKS,    /* Locks by name, as in their latest events. */
+    LOGOUTS,  /* Ended logins by subject; replaced later by the latest possible expiry of their certificate. */
+    GRANTS,   /* Grants that have ended. */
+    ROLES,    /* The latest roles of each member. */
+    EXPIRIES, /* Owner and expiry of these roles, if they have any. */
     LOST_ROLES,
     SHORTENED,
-    BULK_REVOCATIONS, /* bulk revocations that had not finished in the export */
-    BY_HAND,          /* changes that an operator has to repeat, as text */
-    REMOVED,          /* a set for each of `removals` */
+    BULK_REVOCATIONS, /* Bulk revocations that had not completed in the export. */
+    BY_HAND,          /* Descriptions of the changes that an operator must repeat. */
+    REMOVED,          /* The first of several sets, one for each entry of `removals`. */
     KNOWN = REMOVED + ARRAY_LEN(removals)
 };
 
 struct since {
     const struct lapse_cluster_status *status;
     char caller[LIMIT_PRINCIPAL + 1];
-    bool other_history;   /* the export's hash at the backup's revision differs */
-    json_t *known[KNOWN]; /* each a set of names */
+    bool other_history;   /* The export has a different hash at the backup's revision. */
+    json_t *known[KNOWN]; /* Each is a set of names. */
 };
 
-/* --- reading ------------------------------------------------------------------------------------------------------ */
+/* --- Reading the export ------------------------------------------------------------------------------------------- */
 
 static void note_by_hand(struct since *since, const char *what, const char *name)
 {
@@ -60,7 +60,8 @@ static void note_by_hand(struct since *since, const char *what, const char *name
     json_object_set_new(since->known[BY_HAND], text, json_true());
 }
 
-/* Includes a used grant with max_uses: the backup would give the use back. */
+/* Returns whether the event ends a grant. A use of a grant with max_uses counts, because the backup would restore that
+ * use. */
 static bool ends_grant(const char *type, const json_t *event)
 {
     static const char *const types[] = {"EVENT_REVOKED", "EVENT_COMPLETED", "EVENT_EXHAUSTED", "EVENT_CANCELLED",
@@ -71,8 +72,9 @@ static bool ends_grant(const char *type, const json_t *event)
     return strcmp(type, "EVENT_USED") == 0 && audit_number(event, "grant.max_uses") > 0;
 }
 
-/* Only its sender can disable an account, and it won't say so twice. So the person is locked instead: for each account,
- * until an operator or a login has enabled it. A sender's word alone is not enough. */
+/* Records a lock for each disabled account. Only its SCIM client can disable an account, and it does not send the
+ * change twice, so the person is locked instead. The lock is dropped if an operator or a login enabled the account
+ * later. An update from the SCIM client alone is not sufficient. */
 static void note_leaver(struct since *since, const char *type, const json_t *event)
 {
     const char *person = audit_text(event, "leaver.person");
@@ -95,16 +97,16 @@ static void note_roles(struct since *since, const json_t *event)
 {
     const char *member = audit_text(event, "roles.member");
     json_object_set(since->known[ROLES], member, audit_member(event, "roles"));
-    json_object_del(since->known[TERMS], member);
+    json_object_del(since->known[EXPIRIES], member);
     if (audit_member(event, "role_expiry") != NULL && audit_text(event, "role_expiry.ended")[0] == '\0')
-        json_object_set(since->known[TERMS], member, audit_member(event, "role_expiry"));
+        json_object_set(since->known[EXPIRIES], member, audit_member(event, "role_expiry"));
 }
 
 static void note_object(struct since *since, const char *type, const json_t *event)
 {
     const char *word = audit_word(event, "type"), *bulk_id = audit_text(event, "bulk_revocation.id");
     bool of_account = strncmp(type, "EVENT_ACCOUNT_", 14) == 0;
-    if (of_account && audit_text(event, "actor")[0] == '\0') /* bound by a login, and will be again */
+    if (of_account && audit_text(event, "actor")[0] == '\0') /* A login bound the account, and will bind it again. */
         return;
     for (size_t i = 0; i < ARRAY_LEN(removals); i++) {
         const char *name = audit_text(event, removals[i].name);
@@ -151,7 +153,7 @@ static void on_record(void *arg, const struct lapse_audit_record *record, const 
         json_object_set(since->known[is_login ? LOGOUTS : LOCKS],
                         audit_text(event, is_login ? "lock.subject" : "lock.name"), audit_member(event, "lock"));
     } else if (strcmp(type, "EVENT_UNLOCKED") == 0) {
-        /* The backup still has a lock that somebody lifted later: an operator may want to lift it again. */
+        /* The backup still has a lock that was removed later. An operator may want to remove it again. */
         const char *name = audit_text(event, "lock.name");
         if (json_object_del(since->known[LOCKS], name) != 0 && audit_text(event, "actor")[0] != '\0')
             note_by_hand(since, audit_word(event, "type"), name);
@@ -178,11 +180,11 @@ static lapse_result check_export(const struct since *since, const struct audit_v
     return lapse_ok();
 }
 
-/* --- what can't be done again ------------------------------------------------------------------------------------- */
+/* --- Changes that cannot be repeated ------------------------------------------------------------------------------ */
 
-/* Reports a refusal and continues: for example the cluster keeps its last operator. An object that doesn't exist needs
- * no removal. */
-static lapse_result go_on(lapse_result result, const struct lapse_error *error)
+/* Reports a rejected change and continues; for example, the cluster keeps its last operator. An object that does not
+ * exist needs no removal. */
+static lapse_result tolerate_rejection(lapse_result result, const struct lapse_error *error)
 {
     if (result.code == LAPSE_FAILED_PRECONDITION) {
         fputs("lapse: not done again: ", stderr);
@@ -192,16 +194,16 @@ static lapse_result go_on(lapse_result result, const struct lapse_error *error)
     return result.code == LAPSE_FAILED_PRECONDITION || result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;
 }
 
-static lapse_result finish(lapse_result result, struct lapse_change *change)
+static lapse_result release_change(lapse_result result, struct lapse_change *change)
 {
     if (lapse_is_ok(result))
         lapse_change_free(change);
     return result;
 }
 
-/* --- roles -------------------------------------------------------------------------------------------------------- */
+/* --- Roles -------------------------------------------------------------------------------------------------------- */
 
-static bool has_text(json_t *texts, const char *text)
+static bool has_string(json_t *texts, const char *text)
 {
     size_t i;
     json_t *one;
@@ -212,15 +214,15 @@ static bool has_text(json_t *texts, const char *text)
     return false;
 }
 
-/* The roles in `now` that `then` has, too. */
-static struct lapse_role_binding left_of(const struct lapse_role_binding *now, const json_t *then,
-                                         const char *room[ROLES_MAX])
+/* Returns the roles that are in both `now` and `then`. */
+static struct lapse_role_binding intersect_roles(const struct lapse_role_binding *now, const json_t *then,
+                                                 const char *role_names[ROLES_MAX])
 {
-    struct lapse_role_binding left = {.member = now->member, .roles = room};
+    struct lapse_role_binding left = {.member = now->member, .roles = role_names};
     for (size_t i = 0; i < now->n_roles && left.n_roles < ROLES_MAX; i++) {
-        if (!has_text(audit_member(then, "roles"), now->roles[i]))
+        if (!has_string(audit_member(then, "roles"), now->roles[i]))
             continue;
-        room[left.n_roles++] = now->roles[i];
+        role_names[left.n_roles++] = now->roles[i];
         if (strcmp(now->roles[i], "enforcer") == 0) {
             left.scope = now->scope;
             left.n_scope = now->n_scope;
@@ -235,20 +237,21 @@ static bool is_as_then(const struct lapse_role_binding *left, const json_t *then
     bool same =
         json_array_size(audit_member(then, "roles")) == left->n_roles && json_array_size(scope) == left->n_scope;
     for (size_t i = 0; i < left->n_scope && same; i++)
-        same = has_text(scope, left->scope[i]);
+        same = has_string(scope, left->scope[i]);
     return same;
 }
 
 static lapse_result compare_member(struct cli *cli, struct since *since, const struct lapse_role_binding *now,
                                    const json_t *then, bool acts, struct lapse_error *error)
 {
-    const char *room[ROLES_MAX];
+    const char *role_names[ROLES_MAX];
     struct lapse_roles_change change;
-    const struct lapse_set_roles_args args = {.binding = left_of(now, then, room)};
+    const struct lapse_set_roles_args args = {.binding = intersect_roles(now, then, role_names)};
     bool fewer = args.binding.n_roles < now->n_roles, own = strcmp(now->member, since->caller) == 0;
     if (acts)
-        return fewer && !own ? go_on(lapse_set_roles(cli->client, &args, cli->timeout_ms, &change, error), error)
-                             : lapse_ok();
+        return fewer && !own
+                   ? tolerate_rejection(lapse_set_roles(cli->client, &args, cli->timeout_ms, &change, error), error)
+                   : lapse_ok();
     if (fewer && !own)
         json_object_set_new(since->known[LOST_ROLES], now->member, json_true());
     if ((fewer && own) || !is_as_then(&args.binding, then))
@@ -256,8 +259,9 @@ static lapse_result compare_member(struct cli *cli, struct since *since, const s
     return lapse_ok();
 }
 
-/* Compares the backup's roles with the export's: notes lost roles or, with `acts`, removes them. Added roles, changed
- * scopes and the caller's own roles (somebody must be able to open the cluster) are left to an operator. */
+/* Compares the backup's roles with the export's. Records lost roles, or removes them if `acts` is set. Added roles and
+ * changed scopes are left to an operator. So are the caller's own roles, because an operator must remain able to open
+ * the cluster. */
 static lapse_result compare_roles(struct cli *cli, struct since *since, bool acts, struct lapse_error *error)
 {
     const char *member;
@@ -284,14 +288,15 @@ struct term_walk {
     bool acts;
 };
 
-/* Compares one of the backup's terms with the export's, and with `acts` sets an earlier end again. One that has passed
- * can't be named: then the roles end at once, by the shortest term. A later end is left to an operator. */
-static lapse_result compare_term(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+/* Compares a role expiry in the backup with the export's. If `acts` is set, restores an earlier expiry. A time in the
+ * past cannot be set, so such roles get the shortest duration and expire immediately. A later expiry is left to an
+ * operator. */
+static lapse_result compare_expiry(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
     const struct term_walk *walk = arg;
     const struct lapse_role_expiry *now = item;
     struct since *since = walk->since;
-    const json_t *then = json_object_get(since->known[TERMS], now->member);
+    const json_t *then = json_object_get(since->known[EXPIRIES], now->member);
     const int64_t expires_ms = audit_number(then, "expires_ms");
     if (then == NULL || (expires_ms == now->expires_ms && strcmp(audit_text(then, "owner"), now->owner) == 0))
         return lapse_ok();
@@ -308,26 +313,27 @@ static lapse_result compare_term(void *arg, const void *item, int64_t now_ms, st
                                               .owner = audit_text(then, "owner"),
                                               .expires_ms = expires_ms > now_ms ? expires_ms : -1};
     lapse_result result = lapse_set_role_expiry(cli->client, &args, cli->timeout_ms, &change, error);
-    if (result.code == LAPSE_OUT_OF_RANGE) { /* it has passed just now */
+    if (result.code == LAPSE_OUT_OF_RANGE) { /* The expiry has just passed. */
         args.expires_ms = -1;
         result = lapse_set_role_expiry(cli->client, &args, cli->timeout_ms, &change, error);
     }
-    return go_on(finish(result, &change), error);
+    return tolerate_rejection(release_change(result, &change), error);
 }
 
-static lapse_result compare_terms(struct cli *cli, struct since *since, bool acts, struct lapse_error *error)
+static lapse_result compare_expiries(struct cli *cli, struct since *since, bool acts, struct lapse_error *error)
 {
     const struct lapse_list_objects_args all = {.page_token = cli->page_token};
-    if (json_object_size(since->known[TERMS]) == 0)
+    if (json_object_size(since->known[EXPIRIES]) == 0)
         return lapse_ok();
-    return cli_list_each(cli, &cli_role_expiries, &all, compare_term, &(struct term_walk){cli, since, acts}, error);
+    return cli_list_each(cli, &cli_role_expiries, &all, compare_expiry, &(struct term_walk){cli, since, acts}, error);
 }
 
-/* --- logouts ------------------------------------------------------------------------------------------------------ */
+/* --- Logouts ------------------------------------------------------------------------------------------------------ */
 
-/* The nodes accept no login from before the restore. But enforcement points know an ended login by the lock on its key,
- * and the cluster can't set that lock again. So the person is locked until the certificate of that key has expired. */
-static lapse_result find_ends(struct cli *cli, struct since *since, struct lapse_error *error)
+/* Computes how long each logged-out user must be locked. The nodes accept no login from before the restore. Enforcement
+ * points, however, recognize an ended login by the lock on its key, which the cluster cannot set again. The user is
+ * therefore locked until the certificate of that key has expired. */
+static lapse_result find_certificate_expiries(struct cli *cli, struct since *since, struct lapse_error *error)
 {
     int64_t lasts_ms = HOUR_MS;
     const char *subject;
@@ -351,14 +357,14 @@ static lapse_result find_ends(struct cli *cli, struct since *since, struct lapse
     return result;
 }
 
-static lapse_result lock(struct cli *cli, const struct lapse_lock *what, struct lapse_error *error)
+static lapse_result set_lock(struct cli *cli, const struct lapse_lock *what, struct lapse_error *error)
 {
     struct lapse_change change;
     const struct lapse_lock_args args = {.lock = *what, .wait = LAPSE_WAIT_COMMITTED};
-    return finish(lapse_lock(cli->client, &args, cli->timeout_ms, &change, error), &change);
+    return release_change(lapse_lock(cli->client, &args, cli->timeout_ms, &change, error), &change);
 }
 
-/* Keeps an existing lock: it may last longer. */
+/* Locks the subject until `until_ms`. Keeps an existing lock, because it may last longer. */
 static lapse_result lock_out(struct cli *cli, const char *subject, int64_t until_ms, struct lapse_error *error)
 {
     char name[LIMIT_OBJECT_NAME + 1];
@@ -375,10 +381,10 @@ static lapse_result lock_out(struct cli *cli, const char *subject, int64_t until
         return result;
     bool locked = list.n_locks > 0 && strcmp(list.locks[0].name, name) == 0;
     lapse_lock_list_free(&list);
-    return locked ? result : go_on(lock(cli, &until, error), error);
+    return locked ? result : tolerate_rejection(set_lock(cli, &until, error), error);
 }
 
-/* --- taking away -------------------------------------------------------------------------------------------------- */
+/* --- Repeating revocations and removals --------------------------------------------------------------------------- */
 
 static lapse_result lock_again(struct cli *cli, const json_t *was, struct lapse_error *error)
 {
@@ -393,8 +399,8 @@ static lapse_result lock_again(struct cli *cli, const json_t *was, struct lapse_
         .subject = again.target, .reason = again.reason, .wait = LAPSE_WAIT_COMMITTED};
     struct lapse_change change;
     return json_is_true(json_object_get(was, "offboarded"))
-               ? finish(lapse_offboard(cli->client, &offboard, cli->timeout_ms, &change, error), &change)
-               : lock(cli, &again, error);
+               ? release_change(lapse_offboard(cli->client, &offboard, cli->timeout_ms, &change, error), &change)
+               : set_lock(cli, &again, error);
 }
 
 static lapse_result remove_again(struct cli *cli, const struct removal *removal, const char *name,
@@ -402,17 +408,18 @@ static lapse_result remove_again(struct cli *cli, const struct removal *removal,
 {
     struct lapse_change change;
     const struct lapse_remove_args args = {.name = name, .reason = "so it was after the backup"};
-    return go_on(finish(removal->call(cli->client, &args, cli->timeout_ms, &change, error), &change), error);
+    return tolerate_rejection(
+        release_change(removal->call(cli->client, &args, cli->timeout_ms, &change, error), &change), error);
 }
 
-/* A grant that is unknown or has ended needs no revocation. */
+/* Revokes or cancels a grant. An unknown or ended grant needs no revocation. */
 static lapse_result revoke_again(struct cli *cli, const char *id, struct lapse_error *error)
 {
     struct lapse_mutation mutation;
     const struct lapse_end_args args = {
         .grant_id = id, .reason = "had ended after the backup", .wait = LAPSE_WAIT_COMMITTED};
     lapse_result result = lapse_revoke(cli->client, &args, cli->timeout_ms, &mutation, error);
-    if (result.code == LAPSE_FAILED_PRECONDITION) /* perhaps it is still pending */
+    if (result.code == LAPSE_FAILED_PRECONDITION) /* The grant may still be pending. */
         result = lapse_cancel(cli->client, &args, cli->timeout_ms, &mutation, error);
     if (lapse_is_ok(result))
         lapse_mutation_free(&mutation);
@@ -425,7 +432,7 @@ static lapse_result revoke_again(struct cli *cli, const char *id, struct lapse_e
             (result) = (call);                                                                                         \
     }
 
-static lapse_result take_away_again(struct cli *cli, struct since *since, struct lapse_error *error)
+static lapse_result repeat_removals(struct cli *cli, struct since *since, struct lapse_error *error)
 {
     const char *name;
     json_t *value;
@@ -438,14 +445,14 @@ static lapse_result take_away_again(struct cli *cli, struct since *since, struct
         EACH(result, since->known[GRANTS], name, value, revoke_again(cli, name, error));
     if (lapse_is_ok(result))
         result = compare_roles(cli, since, true, error);
-    /* Last: roles that are set after their term has ended would get a new one. */
-    return lapse_is_ok(result) ? compare_terms(cli, since, true, error) : result;
+    /* Do this last, because setting roles after they have expired would give them a new expiry. */
+    return lapse_is_ok(result) ? compare_expiries(cli, since, true, error) : result;
 }
 
-/* --- all of it ---------------------------------------------------------------------------------------------------- */
+/* --- Entry point -------------------------------------------------------------------------------------------------- */
 
-/* Drops what no longer counts from the export, and compares the rest with the cluster. */
-static lapse_result compare(struct cli *cli, struct since *since, struct lapse_error *error)
+/* Drops expired entries from the export, and compares the rest with the cluster. */
+static lapse_result compare_with_cluster(struct cli *cli, struct since *since, struct lapse_error *error)
 {
     const char *name;
     json_t *value;
@@ -460,9 +467,9 @@ static lapse_result compare(struct cli *cli, struct since *since, struct lapse_e
     }
     lapse_result result = cli_own_name(cli, since->caller, error);
     if (lapse_is_ok(result) && json_object_size(since->known[LOGOUTS]) > 0)
-        result = find_ends(cli, since, error);
+        result = find_certificate_expiries(cli, since, error);
     if (lapse_is_ok(result))
-        result = compare_terms(cli, since, false, error);
+        result = compare_expiries(cli, since, false, error);
     return lapse_is_ok(result) ? compare_roles(cli, since, false, error) : result;
 }
 
@@ -477,7 +484,7 @@ static void print_names(FILE *out, const char *title, json_t *names)
     }
 }
 
-static void print(FILE *out, const struct since *since, const struct audit_verdict *verdict)
+static void print_report(FILE *out, const struct since *since, const struct audit_verdict *verdict)
 {
     fprintf(out, "After the backup, up to revision %" PRIu64 ":\n  grants revoked: %zu\n", verdict->last,
             json_object_size(since->known[GRANTS]));
@@ -504,11 +511,11 @@ int after_backup_repeat(struct cli *cli, const struct lapse_cluster_status *stat
     if (lapse_is_ok(result))
         result = check_export(&since, &proof.verdict, &error);
     if (lapse_is_ok(result))
-        result = compare(cli, &since, &error);
+        result = compare_with_cluster(cli, &since, &error);
     if (lapse_is_ok(result))
-        print(stderr, &since, &proof.verdict);
+        print_report(stderr, &since, &proof.verdict);
     if (lapse_is_ok(result) && acts)
-        result = take_away_again(cli, &since, &error);
+        result = repeat_removals(cli, &since, &error);
     record_flags_free(&source);
     for (size_t i = 0; i < KNOWN; i++)
         json_decref(since.known[i]);

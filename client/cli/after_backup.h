@@ -1,15 +1,16 @@
-/* Repeats, after a restore, what the cluster had removed since the backup, from an export of its audit. Gives no
+/* After a restore, uses an audit export to repeat the revocations and removals made since the backup. It never grants
  * access.
  *
- *   export --> what was taken away since --> told --> taken away again
- *                                             '----> what else has changed: somebody does that by hand */
+ *   export --> revocations and removals since the backup --> reported --> applied again
+ *                                                               '------> other changes: an operator repeats them
+ */
 #ifndef LAPSE_CLIENT_CLI_AFTER_BACKUP_H
 #define LAPSE_CLIENT_CLI_AFTER_BACKUP_H
 
 #include "client/cli/cli.h"
 
-/* Reads the flags --export and --keys. `acts`: false only reports. Returns an exit code, and has printed the error; can
- * be repeated after a failure. */
+/* Reports the changes, using the flags --export and --keys, and applies them if `acts` is set. Prints any error and
+ * returns an exit code. It is safe to retry after a failure. */
 int after_backup_repeat(struct cli *cli, const struct lapse_cluster_status *status, bool acts);
 
 #endif

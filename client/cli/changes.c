@@ -10,13 +10,13 @@
 #include "client/lib/api.h"
 #include "proto/model.h"
 
-/* Beside its items a set has its reason and source, and each policy has the source once more. */
+/* In addition to its items, a set has a reason and a source. Each policy repeats the source. */
 #define SET_REST_BYTES (LIMIT_REASON + LIMIT_CHANGE_SOURCE + 16u)
 #define POLICY_REST_BYTES (LIMIT_CHANGE_SOURCE + 8u)
-/* Names in one call of lapse_find_leavers(). */
-#define LEAVERS_ASKED 64u
+/* Maximum number of names in one call of lapse_find_leavers(). */
+#define LEAVER_BATCH_SIZE 64u
 
-/* ---- The cluster */
+/* --- Reading the cluster ------------------------------------------------------------------------------------------ */
 
 struct reading {
     struct changes *changes;
@@ -24,7 +24,7 @@ struct reading {
     const struct codec_message *schema;
 };
 
-/* A policy, an issuer or an eligibility. */
+/* Adds a policy, an issuer or an eligibility. */
 static lapse_result add_object(void *arg, const void *object, int64_t now_ms, struct lapse_error *error)
 {
     const struct reading *reading = arg;
@@ -35,7 +35,7 @@ static lapse_result add_object(void *arg, const void *object, int64_t now_ms, st
     struct buf bytes;
     (void)now_ms;
     buf_init(&bytes, 2 * LIMIT_MESSAGE_OUT);
-    CHECK(lapse_is_ok(codec_encode(reading->schema, object, &bytes))); /* it came in one message */
+    CHECK(lapse_is_ok(codec_encode(reading->schema, object, &bytes))); /* It arrived in one message. */
     if (reading->kind == ITEM_POLICY)
         item = (struct change_item){ITEM_POLICY, slice_str(policy->name), false, policy->version,
                                     .policy = buf_slice(&bytes)};
@@ -73,21 +73,22 @@ static lapse_result add_bindings(struct cli *cli, struct folder *cluster, struct
     return result;
 }
 
-static lapse_result add_term(void *arg, const void *object, int64_t now_ms, struct lapse_error *error)
+static lapse_result add_role_expiry(void *arg, const void *object, int64_t now_ms, struct lapse_error *error)
 {
     struct folder *cluster = arg;
-    const struct lapse_role_expiry *term = object;
-    const struct folder_entry *found = folder_find(cluster, ITEM_ROLES, slice_str(term->member));
+    const struct lapse_role_expiry *expiry = object;
+    const struct folder_entry *found = folder_find(cluster, ITEM_ROLES, slice_str(expiry->member));
     (void)now_ms, (void)error;
-    if (found == NULL || (member_roles_bits(&found->item.roles) & POWER_ROLES) == 0) /* bound a moment ago */
+    /* The roles have just been bound. */
+    if (found == NULL || (member_roles_bits(&found->item.roles) & POWER_ROLES) == 0)
         return lapse_ok();
     struct folder_entry *entry = &cluster->entries[found - cluster->entries];
-    entry->item.roles.owner = arena_copy(&cluster->arena, slice_str(term->owner));
-    entry->until_ms = entry->item.roles.expires_ms = term->expires_ms;
+    entry->item.roles.owner = arena_copy(&cluster->arena, slice_str(expiry->owner));
+    entry->until_ms = entry->item.roles.expires_ms = expiry->expires_ms;
     return lapse_ok();
 }
 
-/* The lists may be of different revisions: each item says for itself what it replaces. */
+/* The lists may be from different revisions, so each item records the state that it replaces. */
 lapse_result changes_read_cluster(struct cli *cli, struct changes *changes, struct lapse_error *error)
 {
     const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
@@ -99,7 +100,7 @@ lapse_result changes_read_cluster(struct cli *cli, struct changes *changes, stru
     for (enum item_kind kind = ITEM_ISSUER; kind <= ITEM_ELIGIBILITY && lapse_is_ok(result); kind++)
         result = cli_list_each(cli, lists[kind], &args, add_object, &(struct reading){changes, kind, lists[kind]->item},
                                error);
-    if (lapse_is_ok(result)) /* after the lists: by them the node has caught up */
+    if (lapse_is_ok(result)) /* Read the status after the lists, which have made the node catch up. */
         result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, error);
     if (!lapse_is_ok(result))
         return result;
@@ -109,8 +110,9 @@ lapse_result changes_read_cluster(struct cli *cli, struct changes *changes, stru
     for (struct slice rest = changes->domains; lapse_is_ok(result) && scope_next(&rest, &domain);)
         result = folder_add(&changes->cluster, &(struct change_item){ITEM_DOMAIN, domain}, NULL, error);
     folder_sort(&changes->cluster);
-    return lapse_is_ok(result) ? cli_list_each(cli, &cli_role_expiries, &args, add_term, &changes->cluster, error)
-                               : result;
+    return lapse_is_ok(result)
+               ? cli_list_each(cli, &cli_role_expiries, &args, add_role_expiry, &changes->cluster, error)
+               : result;
 }
 
 /* ---- Differences */
@@ -137,15 +139,15 @@ static bool differs(const struct change_item *item, const struct change_item *wa
     return !same;
 }
 
-static void compare(struct changes *changes, const struct folder_entry *was, const struct folder_entry *wanted,
-                    const char *left_out)
+static void compare_entry(struct changes *changes, const struct folder_entry *was, const struct folder_entry *wanted,
+                          const char *left_out)
 {
     struct change_item item =
         wanted != NULL ? wanted->item : (struct change_item){was->item.kind, was->item.name, true};
     if (was != NULL) {
         item.version = was->item.version;
         item.expected_roles = was->item.roles;
-        /* Naming an end certifies the roles, so an end that stays is not named. */
+        /* Sending an expiry certifies the roles, so an unchanged expiry is omitted. */
         if (item.roles.expires_ms == item.expected_roles.expires_ms)
             item.roles.expires_ms = 0;
         if (slice_equal(item.roles.owner, item.expected_roles.owner))
@@ -157,15 +159,15 @@ static void compare(struct changes *changes, const struct folder_entry *was, con
     changes->all[changes->n++] = (struct change){was, wanted, item, left_out};
 }
 
-/* ---- What a folder must not bring back */
+/* --- Entries that a folder must not restore ----------------------------------------------------------------------- */
 
-static bool is_over(const struct changes *changes, const struct folder_entry *entry)
+static bool is_expired(const struct changes *changes, const struct folder_entry *entry)
 {
     return entry->until_ms != 0 && entry->until_ms <= changes->now_ms;
 }
 
-/* Whether it gives somebody an eligibility or one of these roles that they don't have. */
-static bool gives(const struct change *change, uint32_t roles)
+/* Returns whether the change gives a member a new eligibility, or one of `roles` that the member lacks. */
+static bool adds_access(const struct change *change, uint32_t roles)
 {
     if (change->left_out != NULL || change->wanted == NULL)
         return false;
@@ -177,13 +179,13 @@ static lapse_result leave_out_leavers(struct cli *cli, struct changes *changes, 
 {
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < changes->n && lapse_is_ok(result);) {
-        struct change *asked[LEAVERS_ASKED];
-        char texts[LEAVERS_ASKED][LIMIT_PRINCIPAL + 1];
-        const char *names[LEAVERS_ASKED];
+        struct change *asked[LEAVER_BATCH_SIZE];
+        char texts[LEAVER_BATCH_SIZE][LIMIT_PRINCIPAL + 1];
+        const char *names[LEAVER_BATCH_SIZE];
         struct lapse_find_leavers_args args = {names, 0};
         struct lapse_leavers leavers = {0};
-        for (; i < changes->n && args.n_names < LEAVERS_ASKED; i++) {
-            if (!gives(&changes->all[i], ROLE_ALL))
+        for (; i < changes->n && args.n_names < LEAVER_BATCH_SIZE; i++) {
+            if (!adds_access(&changes->all[i], ROLE_ALL))
                 continue;
             asked[args.n_names] = &changes->all[i];
             CHECK(slice_to_cstr(changes->all[i].wanted->member, texts[args.n_names], sizeof texts[0]));
@@ -200,10 +202,10 @@ static lapse_result leave_out_leavers(struct cli *cli, struct changes *changes, 
     return result;
 }
 
-static const char lapsed[] =
+static const char not_certified[] =
     "it has ended because nobody certified it; give it a later `until`, or take it out of the file";
 
-/* The latest record that tells of a term or of an eligibility's end decides. */
+/* Processes one audit record. The latest record about a role expiry or the end of an eligibility takes precedence. */
 static void note_end(void *arg, const struct lapse_audit_record *record)
 {
     struct changes *changes = arg;
@@ -218,19 +220,20 @@ static void note_end(void *arg, const struct lapse_audit_record *record)
     const bool by_itself = strcmp(ended, "NOT_CERTIFIED") == 0 || strcmp(ended, "EXPIRED") == 0;
     for (struct change *change = changes->all; change < ARRAY_END(changes->all, changes->n); change++)
         if (change->item.kind == (of_roles ? ITEM_ROLES : ITEM_ELIGIBILITY) && slice_equal(change->item.name, name) &&
-            (change->left_out == lapsed || gives(change, POWER_ROLES)))
-            change->left_out = by_itself && change->wanted->until_ms <= was_ms ? lapsed : NULL;
+            (change->left_out == not_certified || adds_access(change, POWER_ROLES)))
+            change->left_out = by_itself && change->wanted->until_ms <= was_ms ? not_certified : NULL;
     codec_release(&schema_event, &event);
 }
 
-/* Otherwise the next run of a pipeline would undo each campaign. Only the audit log remembers what has ended. */
-static lapse_result leave_out_lapsed(struct cli *cli, struct changes *changes, struct lapse_error *error)
+/* Skips entries that expired or were not certified. Otherwise the next run of a pipeline would undo each campaign. Only
+ * the audit log records what has ended. */
+static lapse_result leave_out_uncertified(struct cli *cli, struct changes *changes, struct lapse_error *error)
 {
     static const enum lapse_event_type types[] = {LAPSE_EVENT_ROLES_CHANGED, LAPSE_EVENT_ELIGIBILITY_ENDED};
     static const struct lapse_audit_callbacks callbacks = {note_end, NULL};
     struct record_source source;
     uint32_t i = 0;
-    while (i < changes->n && !gives(&changes->all[i], POWER_ROLES))
+    while (i < changes->n && !adds_access(&changes->all[i], POWER_ROLES))
         i++;
     if (i == changes->n)
         return lapse_ok();
@@ -244,29 +247,29 @@ static lapse_result leave_out_lapsed(struct cli *cli, struct changes *changes, s
     return result;
 }
 
-/* Only what an entry gives is left out. What it takes away is taken: by an `until` that has passed, all that has an
- * end. Its line in the diff stays, to say why. */
-static void take_all_the_same(struct changes *changes, const struct folder_entry *was,
-                              const struct folder_entry *wanted)
+/* Applies the removals of a skipped entry, because only its additions are skipped. If its `until` has passed,
+ * everything that can expire is removed. The skipped change stays in the diff to show the reason. */
+static void keep_removals(struct changes *changes, const struct folder_entry *was, const struct folder_entry *wanted)
 {
-    const bool ends = is_over(changes, wanted) && !is_over(changes, was);
+    const bool ends = is_expired(changes, wanted) && !is_expired(changes, was);
     const uint32_t stay = roles_of(was) & roles_of(wanted) & ~(ends ? POWER_ROLES : 0u);
     if (was->item.kind == ITEM_ELIGIBILITY ? ends : stay == 0) {
-        compare(changes, was, NULL, NULL);
+        compare_entry(changes, was, NULL, NULL);
     } else if (was->item.kind == ITEM_ROLES) {
         struct folder_entry *rest = arena_alloc(&changes->folder.arena, sizeof *rest);
         *rest = (struct folder_entry){
             {ITEM_ROLES, was->item.name, .roles = folder_roles(&changes->folder, stay, NULL, 0)}, was->member};
         if ((stay & ROLE_ENFORCER) != 0)
             rest->item.roles.scope = wanted->item.roles.scope;
-        compare(changes, was, rest, NULL);
+        compare_entry(changes, was, rest, NULL);
     }
 }
 
-/* ---- The order */
+/* --- Ordering ----------------------------------------------------------------------------------------------------- */
 
-/* What is new comes before what it replaces: another operator before the last one goes. Names depend on domains. */
-static int rank(const struct change *change)
+/* Returns the sort rank of a change. Additions precede removals, so that a new operator is added before the last
+ * operator is removed. Domains come first, because names depend on them. */
+static int rank_change(const struct change *change)
 {
     const int kind = (int)change->item.kind;
     if (change->left_out != NULL)
@@ -279,8 +282,8 @@ static int rank(const struct change *change)
 static int compare_changes(const void *a, const void *b)
 {
     const struct change *left = a, *right = b;
-    if (rank(left) != rank(right))
-        return rank(left) - rank(right);
+    if (rank_change(left) != rank_change(right))
+        return rank_change(left) - rank_change(right);
     return left->item.kind != right->item.kind ? (int)left->item.kind - (int)right->item.kind
                                                : slice_compare(left->item.name, right->item.name);
 }
@@ -318,20 +321,22 @@ lapse_result changes_find(struct cli *cli, bool prune, struct changes *changes, 
     if (!lapse_is_ok(result))
         return result;
     for (const struct folder_entry *entry = folder->entries; entry < ARRAY_END(folder->entries, folder->n); entry++)
-        compare(changes, folder_find(cluster, entry->item.kind, entry->item.name), entry,
-                is_over(changes, entry) ? "its `until` has passed; give it a later one, or take it out of the file"
-                                        : NULL);
+        compare_entry(changes, folder_find(cluster, entry->item.kind, entry->item.name), entry,
+                      is_expired(changes, entry)
+                          ? "its `until` has passed; give it a later one, or take it out of the file"
+                          : NULL);
     for (uint32_t i = 0; i < cluster->n; i++) {
         const struct change_item *item = &cluster->entries[i].item;
         if ((folder->kinds & 1u << item->kind) != 0 && folder_find(folder, item->kind, item->name) == NULL)
-            compare(changes, &cluster->entries[i], NULL, prune ? NULL : "it is in no file, and stays without --prune");
+            compare_entry(changes, &cluster->entries[i], NULL,
+                          prune ? NULL : "it is in no file, and stays without --prune");
     }
     result = leave_out_leavers(cli, changes, error);
     if (lapse_is_ok(result))
-        result = leave_out_lapsed(cli, changes, error);
+        result = leave_out_uncertified(cli, changes, error);
     for (uint32_t i = 0, n = changes->n; i < n; i++)
         if (changes->all[i].left_out != NULL && changes->all[i].was != NULL && changes->all[i].wanted != NULL)
-            take_all_the_same(changes, changes->all[i].was, changes->all[i].wanted);
+            keep_removals(changes, changes->all[i].was, changes->all[i].wanted);
     put_in_order(changes);
     return result;
 }

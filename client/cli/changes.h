@@ -1,6 +1,7 @@
-/* What it takes to make a cluster as a folder says: for lapse diff, apply and export (docs/as-files.md).
+/* Computes the changes that make a cluster match a folder, for lapse diff, apply and export (docs/as-files.md).
  *
- *   folder, cluster --> changes_find() --> changes, in the order in which they can be done --> changes_send() */
+ *   folder, cluster --> changes_find() --> changes, in an order in which they can be applied --> changes_send()
+ */
 #ifndef LAPSE_CLIENT_CLI_CHANGES_H
 #define LAPSE_CLIENT_CLI_CHANGES_H
 
@@ -11,29 +12,31 @@
 #define CHANGES_ID_SIZE 17
 
 struct change {
-    const struct folder_entry *was, *wanted; /* NULL: it is new; it is removed */
+    const struct folder_entry *was, *wanted; /* `was` is NULL for a new entry, `wanted` for a removal. */
     struct change_item item;
-    const char *left_out; /* why it is not sent; NULL: it is */
+    const char *left_out; /* Reason why the change is not sent; NULL if it is sent. */
 };
 
-/* A zeroed one is empty. */
+/* The changes between a folder and a cluster. A zeroed struct is empty. */
 struct changes {
     struct folder folder, cluster;
-    struct slice domains; /* the cluster's own, and its time */
+    struct slice domains; /* The cluster's local domains. `now_ms` is the cluster time. */
     int64_t now_ms;
-    struct change *all; /* the first `n_sent` are to be sent, the others are left out */
+    struct change *all; /* The first `n_sent` changes are to be sent; the others are skipped. */
     uint32_t n, n_sent, capacity;
-    char id[CHANGES_ID_SIZE]; /* a hash of what is to be sent, and of what that replaces */
+    char id[CHANGES_ID_SIZE]; /* Hash of the changes to be sent and of the state that they replace. */
 };
 
-/* Reads `changes->cluster`, and the time. Needs the role operator or auditor. */
+/* Reads `changes->cluster` and the cluster time. Requires the operator or auditor role. */
 lapse_result changes_read_cluster(struct cli *cli, struct changes *changes, struct lapse_error *error) LAPSE_MUST_USE;
-/* Reads the operands and the cluster, and compares them. Only with `prune` anything is removed. */
+/* Reads the operands and the cluster, and compares them. Entries that are in no file are removed only if `prune` is
+ * set. */
 lapse_result changes_find(struct cli *cli, bool prune, struct changes *changes,
                           struct lapse_error *error) LAPSE_MUST_USE;
-/* How many changes from `from` on fit into one change set: at least one. */
+/* Returns how many changes, starting at `from`, fit into one change set (at least one). */
 uint32_t changes_fit(const struct changes *changes, uint32_t from);
-/* Sends `n` of them as one set; `args` has all but the items. `*revision`: that of its last event. */
+/* Sends `n` changes as one set. `args` holds everything except the items. Sets `*revision` to the revision of the set's
+ * last event. */
 lapse_result changes_send(struct cli *cli, const struct change *first, uint32_t n, struct lapse_apply_changes_args args,
                           uint64_t *revision, struct lapse_error *error) LAPSE_MUST_USE;
 void changes_free(struct changes *changes);

@@ -1,4 +1,4 @@
-/* Findings are printed as they come: a node that is silent takes the whole --timeout. */
+/* Findings are printed immediately, because an unresponsive node takes the whole --timeout. */
 #include "client/cli/checkup.h"
 
 #include <stdarg.h>
@@ -28,7 +28,7 @@ void checkup_say(struct checkup *checkup, enum checkup_result result, const char
     va_end(args);
     checkup->counts[result]++;
     if (cli_output(checkup->cli) == CLI_JSON) {
-        /* What a server has said need not be UTF-8: such a member is left out. */
+        /* A server's message may not be valid UTF-8. Such a member is omitted. */
         output_json_line(out, json_pack("{s:s, s:o*, s:s, s:o*, s:s*}", "check", checkup->check, "target",
                                         json_string(checkup->target), "result", names[result], "found",
                                         json_string(text), "remedy", remedy));

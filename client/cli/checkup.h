@@ -1,10 +1,10 @@
-/* `lapse cluster check`: tries a cluster from this machine, and says for each fault what to do.
+/* `lapse cluster check`: tests a cluster from this machine, and prints a remedy for each problem.
  *
- *   checkup_nodes.c   each endpoint alone: it answers, reads by a quorum, sees its peers; clocks, certificates, versions
+ *   checkup_nodes.c   each endpoint: reachability, quorum reads, peer links; clocks, certificates, versions
  *   checkup_ports.c   login ports and issuers, a backup, scrape targets
- *   checkup.c         findings: as a table or as JSON
+ *   checkup.c         prints findings as a table or as JSON
  *
- * Nothing here changes the cluster. A finding comes from a call that was made, never from a setting alone. */
+ * No check changes the cluster. Every finding is based on a real call, never on a setting alone. */
 #ifndef LAPSE_CLIENT_CLI_CHECKUP_H
 #define LAPSE_CLIENT_CLI_CHECKUP_H
 
@@ -13,45 +13,46 @@
 
 enum checkup_result {
     CHECKUP_OK,
-    CHECKUP_WARNING, /* the cluster works; or this machine can't tell */
+    CHECKUP_WARNING, /* The cluster works, or the result cannot be determined from this machine. */
     CHECKUP_FAILED,
     CHECKUP_RESULTS
 };
 
-/* An endpoint that has answered. */
+/* An endpoint that has responded. */
 struct checkup_node {
     char *endpoint;
-    struct lapse_client *client; /* speaks to this node alone */
+    struct lapse_client *client; /* Connects to this node only. */
     struct lapse_cluster_status status;
-    bool serves;            /* it has answered a read that a quorum confirmed */
-    int64_t clock_ahead_ms; /* of this machine's, at least; negative: behind */
+    bool serves;            /* The node has served a read that a quorum confirmed. */
+    int64_t clock_ahead_ms; /* Lower bound of its clock's offset from this machine's; negative if behind. */
 };
 
 struct checkup {
     struct cli *cli;
     struct checkup_node nodes[LINK_ENDPOINTS_MAX];
     size_t n_nodes;
-    const struct checkup_node *best; /* the first that serves, or else the first; NULL: none has answered */
+    /* The first node that serves, otherwise the first node; NULL if no node has responded. */
+    const struct checkup_node *best;
     size_t counts[CHECKUP_RESULTS];
-    const char *check; /* the name of what is being tried */
+    const char *check; /* Name of the current check. */
     char target[300];
 };
 
-/* Names what the next findings are about: "clock", "node 2". */
+/* Sets the check and the target of the next findings, such as "clock" and "node 2". */
 void checkup_about(struct checkup *checkup, const char *check, const char *target, ...) LAPSE_PRINTF(3, 4);
-/* Prints a finding at once. `remedy` is NULL for CHECKUP_OK, and only then. */
+/* Prints a finding immediately. `remedy` is NULL if and only if `result` is CHECKUP_OK. */
 void checkup_say(struct checkup *checkup, enum checkup_result result, const char *remedy, const char *found, ...)
     LAPSE_PRINTF(4, 5);
 
-/* Fills `nodes`. Call it first: the others need `best`. */
+/* Checks the nodes and fills `nodes`. Call it first, because the other checks need `best`. */
 void checkup_nodes(struct checkup *checkup);
 void checkup_close(struct checkup *checkup);
-/* Whether something accepts a TCP connection at HOST:PORT. */
+/* Returns whether HOST:PORT accepts a TCP connection. */
 bool checkup_port_is_open(const struct checkup *checkup, const char *address);
 void checkup_login_port(struct checkup *checkup, const char *address);
 void checkup_issuers(struct checkup *checkup);
 void checkup_backup(struct checkup *checkup);
-/* `file`: a configuration of Prometheus. */
+/* Scrapes the Lapse targets in `file`, a Prometheus configuration. */
 void checkup_scrape_targets(struct checkup *checkup, const char *file);
 
 #endif

@@ -1,4 +1,4 @@
-/* Asks each endpoint alone, and compares the answers. */
+/* Queries each endpoint separately, and compares the responses. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,9 +11,9 @@
 #include "client/lib/text/value.h"
 
 #define DAY_MS (24 * 3600 * 1000LL)
-/* As the alert LapseCertificateExpiring. */
+/* The same threshold as the alert LapseCertificateExpiring. */
 #define CERTIFICATE_WARNING_MS (30 * DAY_MS)
-/* Too short for a weekend. */
+/* A certificate with less time left may expire over a weekend. */
 #define CERTIFICATE_FAILED_MS (3 * DAY_MS)
 
 static const struct checkup_node *node_with_id(const struct checkup *checkup, uint64_t id)
@@ -24,8 +24,9 @@ static const struct checkup_node *node_with_id(const struct checkup *checkup, ui
     return NULL;
 }
 
-/* The node read its clock at some moment of the call. So a slow call can hide a difference, but never invent one. */
-static lapse_result ask_status(struct checkup_node *node, uint32_t timeout_ms, struct lapse_error *error)
+/* Queries the node's status and measures its clock offset. The node read its clock at some time during the call, so a
+ * slow call can hide an offset but never cause a false one. */
+static lapse_result query_status(struct checkup_node *node, uint32_t timeout_ms, struct lapse_error *error)
 {
     int64_t before_ms = clock_wall_ms();
     lapse_result result = lapse_cluster_status(node->client, NULL, timeout_ms, &node->status, error);
@@ -34,7 +35,8 @@ static lapse_result ask_status(struct checkup_node *node, uint32_t timeout_ms, s
     return result;
 }
 
-/* A node answers a read only when a quorum has confirmed the leader, and it has applied all that was committed. */
+/* Tests one endpoint. A node serves a read only after a quorum has confirmed the leader and the node has applied all
+ * committed entries. */
 static void try_endpoint(struct checkup *checkup, const char *endpoint, bool may_be_member)
 {
     const struct cli *cli = checkup->cli;
@@ -49,7 +51,7 @@ static void try_endpoint(struct checkup *checkup, const char *endpoint, bool may
     checkup_about(checkup, "node", "%s", endpoint);
     lapse_result result = lapse_client_new(&options, &node.client, &error);
     if (lapse_is_ok(result))
-        result = ask_status(&node, cli->timeout_ms, &error);
+        result = query_status(&node, cli->timeout_ms, &error);
     if (!lapse_is_ok(result) && !may_be_member) {
         checkup_say(checkup, CHECKUP_WARNING, "If this node was removed, remove it from your endpoints.",
                     "does not respond, and no member advertises this address");
@@ -124,7 +126,8 @@ static void check_voters(struct checkup *checkup)
                     "the cluster was restored, and serves only operators");
 }
 
-/* Peer ports let only nodes in, so each node is asked. A knock from here tells a closed port from a firewall. */
+/* Checks the peer links that a node reports, because peer ports admit only nodes. A connection attempt from this
+ * machine distinguishes a closed port from a firewall. */
 static void check_peers(struct checkup *checkup, const struct checkup_node *node)
 {
     size_t connected = 0;
@@ -161,7 +164,7 @@ static void check_clock(struct checkup *checkup, const struct checkup_node *node
         checkup_say(checkup, CHECKUP_OK, NULL, "agrees with this machine's");
 }
 
-static void say_end(struct checkup *checkup, const char *what, int64_t end_ms, const char *remedy)
+static void report_expiry(struct checkup *checkup, const char *what, int64_t end_ms, const char *remedy)
 {
     char when[96];
     int64_t now_ms = checkup->best->status.wall_ms, left_ms = end_ms - now_ms;
@@ -181,15 +184,15 @@ static void check_certificates(struct checkup *checkup)
     for (size_t i = 0; i < checkup->n_nodes; i++) {
         const struct checkup_node *node = &checkup->nodes[i];
         checkup_about(checkup, "certificate", "node %" PRIu64, node->status.node_id);
-        say_end(checkup, "the first of its certificates", node->status.first_certificate_expires_ms, renew);
+        report_expiry(checkup, "the first of its certificates", node->status.first_certificate_expires_ms, renew);
         authority_ms = min_i64(authority_ms, node->status.ca_expires_ms);
     }
     checkup_about(checkup, "certificate", "CA");
-    say_end(checkup, "the first of them", authority_ms,
-            "Replace it: docs/operations/certificates.md#replace-the-authority");
+    report_expiry(checkup, "the first of them", authority_ms,
+                  "Replace it: docs/operations/certificates.md#replace-the-authority");
     for (size_t i = 0; i < status->n_certificates; i++) {
         checkup_about(checkup, "certificate", "%s", status->certificates[i].name);
-        say_end(checkup, "the offline one", status->certificates[i].expires_ms, renew);
+        report_expiry(checkup, "the offline one", status->certificates[i].expires_ms, renew);
     }
 }
 
@@ -215,7 +218,7 @@ static void check_versions(struct checkup *checkup)
         checkup_say(checkup, CHECKUP_OK, NULL, "%s, feature level %" PRIu32, status->version, status->level);
 }
 
-static bool was_said_before(const struct checkup *checkup, const struct checkup_node *node, const char *warning)
+static bool was_reported(const struct checkup *checkup, const struct checkup_node *node, const char *warning)
 {
     for (const struct checkup_node *other = checkup->nodes; other < node; other++)
         for (size_t i = 0; i < other->status.n_warnings; i++)
@@ -224,7 +227,7 @@ static bool was_said_before(const struct checkup *checkup, const struct checkup_
     return false;
 }
 
-/* What a node says of itself. */
+/* Reports the node's own health warnings. */
 static void check_health(struct checkup *checkup, const struct checkup_node *node)
 {
     checkup_about(checkup, "health", "node %" PRIu64, node->status.node_id);
@@ -232,7 +235,7 @@ static void check_health(struct checkup *checkup, const struct checkup_node *nod
         checkup_say(checkup, CHECKUP_FAILED, "Make room: docs/operations/incidents.md#a-disk-is-full",
                     "its disk is nearly full");
     for (size_t i = 0; i < node->status.n_warnings; i++)
-        if (!was_said_before(checkup, node, node->status.warnings[i]))
+        if (!was_reported(checkup, node, node->status.warnings[i]))
             checkup_say(checkup, CHECKUP_WARNING, "See to it; this tells more: lapse cluster status", "%s",
                         node->status.warnings[i]);
 }

@@ -1,4 +1,4 @@
-/* What is around the nodes: logins, backups and monitoring. */
+/* Checks logins, backups and monitoring. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -19,9 +19,9 @@
 #include "net/http_client.h"
 
 #define URL_SIZE 400
-/* As the alert LapseBackupOld. */
+/* The same threshold as the alert LapseBackupOld. */
 #define BACKUP_OLD_MS (25 * 3600 * 1000LL)
-/* A node's page has some 30 KiB. */
+/* A node's metrics page is about 30 KiB. */
 #define METRICS_BYTES_MAX (4u << 20)
 
 bool checkup_port_is_open(const struct checkup *checkup, const char *address)
@@ -43,7 +43,7 @@ bool checkup_port_is_open(const struct checkup *checkup, const char *address)
 
 /* ---- Logins */
 
-/* People are sent on to the endpoints that the port names. Returns the first that is closed; NULL: none. */
+/* Returns the first closed endpoint among those to which the login port directs users, or NULL. */
 static const char *closed_endpoint(const struct checkup *checkup, char *endpoints)
 {
     char *rest = NULL;
@@ -57,8 +57,7 @@ static const char *closed_endpoint(const struct checkup *checkup, char *endpoint
     return NULL;
 }
 
-/* Makes the first call of `lapse login`. The port's certificate may be of the cluster's authority, or of a public one.
- */
+/* Sends the first call of `lapse login`. The port's certificate may be from the cluster's CA or from a public CA. */
 void checkup_login_port(struct checkup *checkup, const char *address)
 {
     struct login_port own = {.address = address, .ca_file = cli_text(checkup->cli, "ca")},
@@ -97,7 +96,7 @@ void checkup_login_port(struct checkup *checkup, const char *address)
     json_decref(answer);
 }
 
-/* Each node asks the provider itself: one may not reach it, or may have another secret. */
+/* Tests the issuer from each node, because a node may not reach the provider or may have a different secret. */
 static void try_issuer(struct checkup *checkup, const struct lapse_issuer *issuer)
 {
     static const char remedy[] = "Each node must reach the provider, and have its secret: docs/login.md";
@@ -143,7 +142,8 @@ void checkup_issuers(struct checkup *checkup)
 
 /* ---- Backups */
 
-/* It has all grants in clear text. So its file has no name, and is gone when this process ends, however that is. */
+/* A test backup. It contains all grants in clear text, so its file is unlinked and disappears however this process
+ * exits. */
 struct trial_backup {
     FILE *file;
     int fault; /* errno */
@@ -155,7 +155,7 @@ static bool on_chunk(void *arg, const struct lapse_backup_chunk *chunk)
     struct trial_backup *backup = arg;
     int fd = fileno(backup->file);
     backup->whole = *chunk;
-    errno = ENOSPC; /* of a short write */
+    errno = ENOSPC; /* For a short write. */
     if ((chunk->offset == 0 && ftruncate(fd, 0) != 0) ||
         (chunk->data.len > 0 &&
          pwrite(fd, chunk->data.data, chunk->data.len, (off_t)chunk->offset) != (ssize_t)chunk->data.len))
@@ -173,9 +173,9 @@ static bool reads_back(const struct trial_backup *backup)
     return size > 0 && size == backup->whole.size && checksum == backup->whole.checksum;
 }
 
-/* Has `lapsed inspect` restore it into memory, which tells its reasons on standard error. Returns its wait status; -1:
- * lapsed is not installed. */
-static int restore(const struct trial_backup *backup)
+/* Runs `lapsed inspect`, which restores the backup into memory and prints errors on standard error. Returns its wait
+ * status, or -1 if lapsed is not installed. */
+static int restore_backup(const struct trial_backup *backup)
 {
     char *const argv[] = {"lapsed", "inspect", "/dev/stdin", NULL};
     posix_spawn_file_actions_t files;
@@ -193,7 +193,7 @@ static int restore(const struct trial_backup *backup)
     return status;
 }
 
-/* The nodes aren't told of this one, since it isn't kept. */
+/* Takes a test backup. It is not confirmed to the nodes, because it is not kept. */
 static void take_backup(struct checkup *checkup)
 {
     struct trial_backup backup = {.file = tmpfile()};
@@ -210,7 +210,7 @@ static void take_backup(struct checkup *checkup)
                     error.code == LAPSE_PERMISSION_DENIED ? "Run this as an operator; who you are: lapse whoami"
                                                           : "Look for the reason on that node: journalctl -u lapsed",
                     "node %" PRIu64 " gives none: %s", checkup->best->status.node_id, error.message);
-    else if (!reads_back(&backup) || (status = restore(&backup)) > 0)
+    else if (!reads_back(&backup) || (status = restore_backup(&backup)) > 0)
         checkup_say(checkup, CHECKUP_FAILED,
                     "lapsed on this machine must be of the nodes' release. If it is, suspect the node's disk: "
                     "docs/operations/replace-node.md",
@@ -230,7 +230,7 @@ void checkup_backup(struct checkup *checkup)
     char when[96];
     checkup_about(checkup, "backup", "%s", "");
     take_backup(checkup);
-    for (size_t i = 0; i < checkup->n_nodes; i++) /* only one node is told of each */
+    for (size_t i = 0; i < checkup->n_nodes; i++) /* Each backup is confirmed to only one node. */
         last_ms = max_i64(last_ms, checkup->nodes[i].status.last_backup_ms);
     value_format_time(last_ms, now_ms, when, sizeof when);
     if (last_ms == 0)
@@ -248,8 +248,9 @@ static bool has_metric(const struct buf *page, const char *line)
     return page->len > 0 && memmem(page->data, page->len, line, strlen(line)) != NULL;
 }
 
-/* A target may let only Prometheus in. So silence is a warning, and a wrong page a failure. */
-static void scrape(struct checkup *checkup, struct slice target, bool of_node)
+/* Scrapes one target. A target may admit only Prometheus, so no response is a warning, whereas a wrong page is a
+ * failure. */
+static void scrape_target(struct checkup *checkup, struct slice target, bool of_node)
 {
     char url[URL_SIZE];
     struct http_client client = {0};
@@ -276,7 +277,7 @@ static void scrape(struct checkup *checkup, struct slice target, bool of_node)
     buf_free(&page);
 }
 
-/* The first item of the list under `key`; NULL: there is none. */
+/* Returns the first item of the list under `key`, or NULL. */
 static const struct yaml_at *first_of(const struct yaml_at *map, const char *key)
 {
     const struct yaml_at *list = map != NULL && map->kind == YAML_IS_MAP ? yaml_member(map, key) : NULL;
@@ -303,7 +304,7 @@ void checkup_scrape_targets(struct checkup *checkup, const char *file)
             for (const struct yaml_at *target = first_of(group, "targets"); target != NULL; target = target->next) {
                 if (target->kind != YAML_IS_TEXT || target->text.len == 0)
                     continue;
-                scrape(checkup, target->text, of_nodes);
+                scrape_target(checkup, target->text, of_nodes);
                 nodes += of_nodes;
             }
     }

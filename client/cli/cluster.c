@@ -12,14 +12,14 @@
 #include "client/lib/text/value.h"
 #include "net/resolver.h"
 
-/* Prints how old the answering node's state is. The client stays with that node. */
+/* Prints the age of the responding node's state. The client keeps using that node. */
 static int begin_stale(struct cli *cli)
 {
     struct lapse_cluster_status status;
     struct lapse_error error;
     if (!lapse_is_ok(lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, &error)))
         return cli_fail(&error);
-    /* On standard error, so that the output keeps its form. */
+    /* Print on standard error, so that the output keeps its format. */
     char time[VALUE_TIME_SIZE];
     fprintf(stderr, "STALE: what node %" PRIu64 " has, as of revision %" PRIu64 " and %s; no quorum was asked\n",
             status.node_id, status.revision, value_format_moment(status.applied_ms, false, time));
@@ -27,7 +27,7 @@ static int begin_stale(struct cli *cli)
     return CLI_OK;
 }
 
-/* The login's directory has the certificate and its other files. */
+/* Returns the login's directory, which contains the certificate and the login's other files. */
 static const char *login_directory(const struct cli *cli, char directory[LOGIN_PATH_SIZE])
 {
     const char *certificate = cli_text(cli, "cert");

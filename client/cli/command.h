@@ -1,6 +1,8 @@
-/* For the files in commands/, which define the commands. A command is one struct below the function that it runs: its
- * flags, its text for help, manual and completion, and examples, which a test runs. A new command also needs its line
- * below and in commands.c. */
+/* Shared definitions for the files in commands/.
+ *
+ * A command is one struct, placed after the function that it runs. The struct holds its flags, its text for help, the
+ * manual and completion, and its examples, which a test runs. A new command must also be declared below and listed in
+ * commands.c. */
 #ifndef LAPSE_CLIENT_CLI_COMMAND_H
 #define LAPSE_CLIENT_CLI_COMMAND_H
 
@@ -24,7 +26,7 @@
      .help = "its private key, PEM"}, \
     {.name = "ca", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_CA_FILE", .setting = PROFILE_AUTHORITIES, .required = true, \
      .help = "certificates of the authorities to trust, PEM"}
-/* Select grants: list, watch and revoke. */
+/* Flags that select grants for list, watch and revoke. */
 #define FILTER_FLAGS \
     {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants of this subject"}, \
     {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .help = "only this resource, or everything below it when it ends in /*"}, \
@@ -43,7 +45,7 @@
 #define REQUEST_ID_FLAG \
     {.name = "request-id", .value = "ID", .kind = CLI_TEXT, \
      .help = "an idempotency key: repeating the command with the same key returns the first outcome; otherwise random"}
-/* Of commands that have access for as long as they run. */
+/* Flags of the commands that hold access while they run. */
 #define ACCESS_FLAGS \
     {.name = "ticket", .value = "TICKET", .kind = CLI_TEXT, .help = "the ticket that this is about"}, \
     {.name = "policy", .value = "NAME", .kind = CLI_TEXT, .help = "use only this policy; otherwise the first that allows the request"}, \

@@ -1,8 +1,8 @@
 /* All commands, in the order of `lapse help`. */
 #include "client/cli/command.h"
 
-/* An empty line stands where a section of cli_sections begins. The first has ten commands, and no more.
- * A test runs the examples in this order, and some use the files of earlier ones. */
+/* An empty line marks the start of each section of cli_sections. The first section is limited to ten commands. A test
+ * runs the examples in this order, and some use the files of earlier examples. */
 /* clang-format off */
 const struct cli_command *const cli_commands[] = {
     &command_login,

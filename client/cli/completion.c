@@ -1,16 +1,18 @@
-/* Completion scripts for shells.
+/* Generates shell completion scripts.
  *
- * bash and zsh: a function with a case for each command, which offers its flags, or the values of the last flag. zsh
- * runs the script of bash by bashcompinit. fish: a `complete` line for each command and flag. All three get resources
- * and actions from `lapse completion`, which reads the command line for them (offers.h). */
+ * - bash: a function with a case for each command, which offers its flags or the values of the last flag.
+ * - zsh: the bash script, run through bashcompinit.
+ * - fish: a `complete` line for each command and flag.
+ *
+ * All three get resources and actions from `lapse completion`, which parses the command line for them (offers.h). */
 #include "client/cli/cli.h"
 
 #include <string.h>
 
 #define GROUP_SIZE 64
 
-/* Writes all but the last word of a command's name: "cluster roles". True if no command before it has these words, and
- * they are not a command themselves. */
+/* Writes all but the last word of a command's name, such as "cluster roles". Returns true if no earlier command is in
+ * this group, and the group is not itself a command. */
 static bool begins_group(const struct cli_command *const *each, char group[GROUP_SIZE])
 {
     const char *name = (*each)->name, *last = strrchr(name, ' ');
@@ -46,7 +48,7 @@ static void print_next_words(FILE *out, const char *prefix)
     }
 }
 
-/* Whether the cluster knows the flag's values. */
+/* Returns whether the flag's values come from the cluster's offers. */
 static bool is_offered(const struct cli_flag *flag)
 {
     return strcmp(flag->name, "resource") == 0 || strcmp(flag->name, "action") == 0;
@@ -67,7 +69,8 @@ static void print_bash_value(FILE *out, const struct cli_flag *flag)
         fprintf(out, "        --%s) return ;;\n", flag->name);
 }
 
-/* A flag takes the same values in all commands: its first command is enough. */
+/* Returns whether an earlier command has this flag. A flag accepts the same values in all commands, so one entry is
+ * enough. */
 static bool seen_before(const struct cli_command *command, const struct cli_flag *flag)
 {
     for (const struct cli_command *const *other = cli_commands; *other != command; other++)
@@ -77,7 +80,7 @@ static bool seen_before(const struct cli_command *command, const struct cli_flag
     return false;
 }
 
-/* Joins the words before the cursor, without flags and their values. */
+/* Prints the code that joins the words before the cursor, without flags and their values. */
 static void print_bash_words(FILE *out)
 {
     fputs(
@@ -158,7 +161,7 @@ static void print_bash(FILE *out)
     for (const struct cli_command *const *each = cli_commands; *each != NULL; each++)
         if (begins_group(each, group))
             print_bash_group(out, group);
-    /* The first case that matches counts: "sessions terminate" must stand before "sessions". */
+    /* The first matching case wins, so "sessions terminate" must precede "sessions". */
     for (int has_group = 1; has_group >= 0; has_group--)
         for (const struct cli_command *const *each = cli_commands, *command; (command = *each) != NULL; each++)
             if ((strchr(command->name, ' ') != NULL) == has_group)
@@ -166,7 +169,7 @@ static void print_bash(FILE *out)
     fputs("    esac\n    COMPREPLY=($(compgen -W \"$offer\" -- \"$cur\"))\n}\ncomplete -F _lapse lapse\n", out);
 }
 
-/* A single-quoted string of fish. */
+/* Prints a single-quoted fish string. */
 static void print_fish_text(FILE *out, const char *text)
 {
     fputc('\'', out);
@@ -194,7 +197,7 @@ static void print_fish_flag(FILE *out, const char *condition, const struct cli_f
     fputc('\n', out);
 }
 
-/* Offers the last word of `name` behind the words before it. */
+/* Offers the last word of `name` after the preceding words. */
 static void print_fish_word(FILE *out, const char *name, const char *description)
 {
     const char *last = strrchr(name, ' ');

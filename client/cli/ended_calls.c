@@ -14,9 +14,9 @@
 #include "client/audit/records/record_source.h"
 #include "client/audit/reports/calls.h"
 
-/* A gateway confirms a revocation first, and tells of each call afterwards: so long after the barrier at most. */
-#define TOLD_MS 5000
-#define LOOK_US 50000
+/* Maximum delay between a barrier and a gateway's reports of tool calls. A gateway confirms the revocation first. */
+#define REPORT_DELAY_MS 5000
+#define POLL_INTERVAL_US 50000
 
 struct lapse_get_barrier_args cli_barrier_named(const char *text)
 {
@@ -32,7 +32,7 @@ struct untold {
     int64_t now_ms;
 };
 
-static lapse_result count_untold(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+static lapse_result count_unreported(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
     const struct lapse_session *session = item;
     struct untold *untold = arg;
@@ -43,19 +43,20 @@ static lapse_result count_untold(void *arg, const void *item, int64_t now_ms, st
     return lapse_ok();
 }
 
-/* Waits for the sessions that are still open under revoked grants, at the barrier's points. `*open`: how many stay. */
-static lapse_result wait_until_told(struct cli *cli, const struct lapse_barrier_view *view, size_t *open,
-                                    struct lapse_error *error)
+/* Waits for the sessions of revoked grants that are still open at the barrier's points. Sets `*open` to the number that
+ * remain. */
+static lapse_result wait_for_reports(struct cli *cli, const struct lapse_barrier_view *view, size_t *open,
+                                     struct lapse_error *error)
 {
     static const enum lapse_grant_state revoked[] = {LAPSE_STATE_REVOKED};
     const struct lapse_list_sessions_args args = {
         .filter = {.states = revoked, .n_states = 1}, .page_size = LIMIT_PAGE, .page_token = cli->page_token};
-    for (;; (void)usleep(LOOK_US)) {
+    for (;; (void)usleep(POLL_INTERVAL_US)) {
         struct untold untold = {.view = view};
-        lapse_result result = cli_list_each(cli, &cli_sessions, &args, count_untold, &untold, error);
+        lapse_result result = cli_list_each(cli, &cli_sessions, &args, count_unreported, &untold, error);
         *open = untold.n;
         if (!lapse_is_ok(result) || untold.n == 0 ||
-            untold.now_ms > max_i64(view->barrier.done_ms, view->barrier.time_ms) + TOLD_MS)
+            untold.now_ms > max_i64(view->barrier.done_ms, view->barrier.time_ms) + REPORT_DELAY_MS)
             return result;
     }
 }
@@ -64,7 +65,7 @@ struct reading {
     struct cli *cli;
     const struct lapse_barrier *barrier;
     json_t *calls;
-    json_t *revoked; /* the ids of the grants that it has ended, as keys */
+    json_t *revoked; /* Its keys are the IDs of the grants that the barrier has revoked. */
 };
 
 static lapse_result note_revoked(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
@@ -73,14 +74,14 @@ static lapse_result note_revoked(void *arg, const void *item, int64_t now_ms, st
     const struct lapse_grant *grant = item;
     const struct lapse_barrier *barrier = reading->barrier;
     (void)now_ms, (void)error;
-    /* The barrier of one grant stands behind the ends that it is about, that of many before them. */
+    /* The barrier of a single grant follows its revocation events. The barrier of a bulk revocation precedes them. */
     const uint64_t first = *barrier->grant_id != '\0' ? barrier->id + 1 - barrier->grants : barrier->id;
     if (grant->ended_revision >= first && grant->ended_revision <= barrier->revision)
         json_object_set_new(reading->revoked, grant->id, json_true());
     return lapse_ok();
 }
 
-/* `grant` NULL: of all grants. */
+/* Collects the tool calls of the grant `item`, or of all grants if it is NULL. */
 static lapse_result read_calls(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
     const struct reading *reading = arg;
@@ -92,7 +93,7 @@ static lapse_result read_calls(void *arg, const void *item, int64_t now_ms, stru
         return lapse_ok();
     static const enum lapse_event_type types[] = {LAPSE_EVENT_SESSION_ENDED};
     char token[sizeof cli->page_token] = "";
-    /* A gateway gives up on a call long before that. */
+    /* A gateway times out a tool call long before `to_ms`. */
     const struct lapse_audit_query_args args = {
         .filter = {.grant_id = grant == NULL ? NULL : grant->id,
                    .types = types,
@@ -110,7 +111,7 @@ static lapse_result read_calls(void *arg, const void *item, int64_t now_ms, stru
             json_t *event =
                 audit_event_json(slice_of(page.records[i].event.data, page.records[i].event.len), NULL, error);
             json_t *session = audit_member(event, "session");
-            /* A gateway that has missed the event names no barrier. */
+            /* A gateway that has missed the event reports no barrier. */
             if ((uint64_t)audit_number(session, "barrier") == barrier->id ||
                 (json_object_get(reading->revoked, audit_text(session, "grant_id")) != NULL &&
                  *tool_call_outcome(session) != '\0' && audit_number(session, "ended_ms") >= barrier->time_ms)) {
@@ -126,7 +127,7 @@ static lapse_result read_calls(void *arg, const void *item, int64_t now_ms, stru
     return lapse_ok();
 }
 
-/* Who may not read all records gets those of sessions only grant by grant. */
+/* Collects all tool calls. A caller who may not read all records must query session records grant by grant. */
 static lapse_result read_all_calls(struct reading *reading, struct lapse_error *error)
 {
     static const enum lapse_grant_state states[] = {LAPSE_STATE_REVOKED, LAPSE_STATE_ACTIVE, LAPSE_STATE_EXPIRED,
@@ -177,7 +178,7 @@ int cli_print_ended_calls(struct cli *cli, const struct lapse_get_barrier_args *
         return always ? cli_fail(&error) : CLI_ERROR;
     json_t *calls = json_array(), *revoked = json_object(), *call;
     const int code = outcome_exit_code(&view.barrier, CLI_CONFLICT);
-    const bool read = lapse_is_ok(wait_until_told(cli, &view, &open, &error)) &&
+    const bool read = lapse_is_ok(wait_for_reports(cli, &view, &open, &error)) &&
                       lapse_is_ok(read_all_calls(&(struct reading){cli, &view.barrier, calls, revoked}, &error));
     json_decref(revoked);
     lapse_barrier_view_free(&view);
@@ -196,7 +197,7 @@ int cli_print_ended_calls(struct cli *cli, const struct lapse_get_barrier_args *
     fflush(cli->out);
     if (!read)
         return always ? cli_fail(&error) : CLI_ERROR;
-    /* Calls that were cancelled before it, or whose gateway is gone, have no record that names it. */
+    /* No record names the barrier for tool calls that were cancelled before it, or whose gateway is gone. */
     if (always && (code == CLI_CONFLICT || open > 0 || (code != CLI_OK && sum.asked == 0)))
         fprintf(stderr, "lapse: this may not be all: see `lapse barrier` and `lapse sessions`\n");
     return code;

@@ -61,9 +61,9 @@ static bool is_for_console(void)
     return form != NULL && strcmp(form, "json") == 0;
 }
 
-/* Prints JSON for the console, which runs commands: client/console/documents.c. The message may cite input that is not
- * UTF-8. */
-static void say(enum lapse_code code, const char *message, const char *ending)
+/* Prints an error, as JSON if the console runs the command (client/console/documents.c). The message may quote input
+ * that is not UTF-8. */
+static void print_error(enum lapse_code code, const char *message, const char *ending)
 {
     if (is_for_console()) {
         struct buf text;
@@ -79,8 +79,8 @@ static void say(enum lapse_code code, const char *message, const char *ending)
     fputc('\n', stderr);
 }
 
-/* Prints the next step after a call that failed, where it is known in full. */
-static void advise(const struct cli *cli, const struct lapse_error *error, bool is_not_ended)
+/* Prints the next step after a failed call, if the complete advice is available. */
+static void print_advice(const struct cli *cli, const struct lapse_error *error, bool is_not_ended)
 {
     const struct cli_command *command = cli->command;
     const bool names_grant =
@@ -90,10 +90,10 @@ static void advise(const struct cli *cli, const struct lapse_error *error, bool 
     for (const struct cli_flag *flag = command->flags; flag != NULL && flag->name != NULL; flag++)
         if (strcmp(flag->name, "request-id") == 0)
             about.request_id = last_call.request_id;
-    const bool is_open = cli_exit_code(error->code) == CLI_UNAVAILABLE; /* it may have been done */
+    const bool is_open = cli_exit_code(error->code) == CLI_UNAVAILABLE; /* The change may have been applied. */
     if (is_open && reason_advice("UNKNOWN", &about, advice))
         fprintf(stderr, "%s%s\n", log_priority(LOG_ERROR), advice);
-    /* With the prefix PENDING the cluster has answered: it waits for enforcement points. */
+    /* The prefix PENDING means that the cluster has responded, and is waiting for enforcement points. */
     if (is_open && (cli_given(cli, "stale") || strstr(error->message, "PENDING: ") != NULL))
         return;
     if (!reason_advice(is_not_ended ? "NOT_ENDED"
@@ -104,7 +104,7 @@ static void advise(const struct cli *cli, const struct lapse_error *error, bool 
     const char *suggested = strstr(advice, "lapse ");
     const bool is_the_same =
         !is_open && suggested != NULL && strncmp(suggested + 6, command->name, strlen(command->name)) == 0;
-    /* The cluster's own message knows better, if it names a command. */
+    /* Prefer the cluster's own message if it names a command. */
     if (!is_the_same && strstr(error->message, "lapse ") == NULL)
         fprintf(stderr, "%s%s\n", log_priority(LOG_ERROR), advice);
 }
@@ -115,10 +115,10 @@ int cli_fail_outcome(const struct lapse_error *error, enum lapse_outcome outcome
     char ending[sizeof last_call.request_id + 64];
     (void)snprintf(ending, sizeof ending, " (%s%s%s)", lapse_code_name(error->code), is_of_call ? ", request id " : "",
                    is_of_call ? last_call.request_id : "");
-    say(error->code, error->message, ending);
+    print_error(error->code, error->message, ending);
     const bool is_not_ended = outcome == LAPSE_OUTCOME_NOT_ENDED;
     if (is_of_call && !is_for_console() && cli_output(last_call.cli) != CLI_JSON)
-        advise(last_call.cli, error, is_not_ended);
+        print_advice(last_call.cli, error, is_not_ended);
     return is_not_ended ? CLI_NOT_ENDED : cli_exit_code(error->code);
 }
 
@@ -136,7 +136,7 @@ int cli_fail_records(const struct lapse_error *error)
     if (error->code != LAPSE_DATA_LOSS)
         return cli_fail(error);
     (void)snprintf(text, sizeof text, "BAD: %s", error->message);
-    say(error->code, text, "");
+    print_error(error->code, text, "");
     return CLI_DENIED;
 }
 
@@ -147,7 +147,7 @@ int cli_usage_error(const struct cli *cli, const char *format, ...)
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    say(LAPSE_INVALID_ARGUMENT, text, "");
+    print_error(LAPSE_INVALID_ARGUMENT, text, "");
     if (cli->command == NULL)
         fprintf(stderr, "Try: lapse --help\n");
     else
@@ -168,7 +168,7 @@ bool cli_node_id(const struct cli *cli, int operand, uint64_t *id)
     return true;
 }
 
-/* The reader has closed the pipe, as in `lapse list | head`. */
+/* Returns whether the reader has closed the pipe, as in `lapse list | head`. */
 static bool is_closed_pipe(FILE *out)
 {
     struct pollfd end = {.fd = fileno(out), .events = POLLOUT};

@@ -1,4 +1,4 @@
-/* Prints exposures for operators: what may be open, since when, why, and how to resolve it. */
+/* Prints exposures for operators: which sessions may be open, since when, why, and how to resolve each exposure. */
 #ifndef LAPSE_CLIENT_CLI_EXPOSURES_H
 #define LAPSE_CLIENT_CLI_EXPOSURES_H
 

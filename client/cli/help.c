@@ -17,8 +17,8 @@ static void print_summary(FILE *out, const struct cli_command *command)
     fprintf(out, "  %-28s  %s\n", command->name, command->summary);
 }
 
-/* Prints the commands from `each` on whose names differ only in the last word, as one entry: "scim  add, list, rotate".
- * Returns the last of them. */
+/* Prints one entry, such as "scim  add, list, rotate", for the commands starting at `each` whose names differ only in
+ * the last word. Returns the last of these commands. */
 static const struct cli_command *const *print_family(FILE *out, const struct cli_command *const *each)
 {
     const char *name = (*each)->name, *last = strrchr(name, ' ');
@@ -89,7 +89,8 @@ void cli_print_command(FILE *out, const struct cli_command *command)
         fprintf(out, "  # %s\n  %s\n", example->what, example->text);
 }
 
-/* Prints a line for each example: principal, state of $GRANT, exit code, command; "-" for none, or any exit code. */
+/* Prints a line for each example: principal, state of $GRANT, exit code and command. "-" means none, or any exit
+ * code. */
 void cli_print_examples(FILE *out)
 {
     for (const struct cli_command *const *each = cli_commands, *command; (command = *each) != NULL; each++)

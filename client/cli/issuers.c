@@ -6,11 +6,11 @@
 #include "base/bytes.h"
 #include "client/rpc.h"
 
-/* Longer than a node waits for a provider by default. */
+/* This timeout is longer than a node's default timeout for a provider. */
 #define TRY_MS 12000
 
-/* Returns false when nobody could log in by this issuer at that node. An unreachable node is reported and doesn't
- * count. */
+/* Returns false if logins through this issuer would fail at the node. An unreachable node is reported, but is not a
+ * failure. */
 static bool try_at(struct cli *cli, const char *endpoint, const struct lapse_try_issuer_args *args)
 {
     const struct lapse_client_options options = {.endpoints = endpoint,

@@ -4,8 +4,8 @@
 
 #include "client/cli/cli.h"
 
-/* Has each node contact the provider itself: one may not reach it, or may have another secret. FAILED_PRECONDITION:
- * nobody could log in at one of them; it has printed which and why. */
+/* Tests the issuer from each node, because a node may not reach the provider or may have a different secret. If logins
+ * would fail at a node, prints the node and the reason, and returns FAILED_PRECONDITION. */
 lapse_result issuer_try_everywhere(struct cli *cli, const struct lapse_issuer *issuer,
                                    struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -8,7 +8,7 @@
 #include "client/cli/nobody.h"
 #include "client/rpc.h"
 
-/* Defines a list: liblapse's call with `void *` for the types of its arguments and pages. */
+/* Defines a list by wrapping a liblapse call with `void *` for its arguments and pages. */
 #define LIST(items, function, type, id, id_type)                                                                       \
     static lapse_result call_##items(struct lapse_client *client, const void *args, uint32_t timeout_ms, void *page,   \
                                      struct lapse_error *error)                                                        \
@@ -39,7 +39,8 @@ LIST(scim_clients, lapse_list_scim_clients, scim_client, name, CLI_ID_STRING);
 LIST(sessions, lapse_list_sessions, session, id, CLI_ID_BYTES);
 LIST(tasks, lapse_list_tasks, task, id, CLI_ID_STRING);
 
-/* A page has one array (its items), one text (the next page's token) and, mostly, the cluster's time. */
+/* Visits the items of a page. A page has one array (the items), one string (the next page's token) and usually the
+ * cluster time. */
 static lapse_result visit_page(struct cli *cli, const struct cli_list *list, const char *page, cli_list_visit visit,
                                void *arg, struct lapse_error *error)
 {

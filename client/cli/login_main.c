@@ -15,10 +15,10 @@
 
 #define ADDRESSES_SIZE 2048
 #define CALL_TIMEOUT_MS 10000u
-/* Time to log in, in the browser. */
+/* Time that the user has to log in with the browser. */
 #define EXPECTED_MS (10LL * 60 * 1000)
 
-/* A profile made by a login is named after the address's host. */
+/* Determines the profile's name. By default, a profile that a login creates is named after the address's host. */
 static lapse_result find_profile(struct cli *cli, const char *address, char name[PROFILE_NAME_MAX + 1],
                                  struct lapse_error *error)
 {
@@ -33,7 +33,7 @@ static lapse_result find_profile(struct cli *cli, const char *address, char name
     return lapse_ok();
 }
 
-/* The login address of an existing profile. */
+/* Finds the login address of an existing profile. */
 static lapse_result find_address(struct cli *cli, const char *name, const char **address, struct lapse_error *error)
 {
     struct profile *profile;
@@ -66,8 +66,8 @@ static lapse_result read_token(const struct cli *cli, char **token, struct lapse
     return lapse_ok();
 }
 
-static lapse_result keep_profile(struct cli *cli, const char *name, const char *address, const char *directory,
-                                 const struct login_done *done, struct lapse_error *error)
+static lapse_result store_profile(struct cli *cli, const char *name, const char *address, const char *directory,
+                                  const struct login_done *done, struct lapse_error *error)
 {
     char authorities[LOGIN_PATH_SIZE], certificate[LOGIN_PATH_SIZE], key[LOGIN_PATH_SIZE];
     struct profile *old;
@@ -87,7 +87,7 @@ static lapse_result keep_profile(struct cli *cli, const char *name, const char *
     return lapse_is_ok(result) ? profiles_save(&cli->profiles, error) : result;
 }
 
-static void tell(struct cli *cli, const char *name, const struct login_done *done)
+static void print_login(struct cli *cli, const char *name, const struct login_done *done)
 {
     char until[VALUE_TIME_SIZE];
     if (cli_output(cli) == CLI_JSON) {
@@ -112,7 +112,7 @@ static void tell(struct cli *cli, const char *name, const struct login_done *don
         fprintf(stderr, "To use this cluster from now on: lapse profile use %s\n", name);
 }
 
-/* The certificate from --cert and --key, or from the profile in use. */
+/* Finds the certificate in --cert and --key, or in the profile in use. */
 static lapse_result find_certificate(struct cli *cli, struct lapse_client_options *options, struct lapse_error *error)
 {
     struct profile *profile = NULL;
@@ -130,7 +130,7 @@ static lapse_result find_certificate(struct cli *cli, struct lapse_client_option
                             "--with-certificate needs --cert and --key: the profile in use has no certificate");
 }
 
-/* The owner of a person's certificate binds the new account to the same person. */
+/* Binds the new account to the person who owns the client's certificate. */
 static lapse_result expect_account(struct lapse_client *client, const uint8_t *key, struct lapse_error *error)
 {
     struct lapse_found me;
@@ -162,7 +162,7 @@ static lapse_result expect_at(struct cli *cli, const struct login_announced *ann
     return result;
 }
 
-static lapse_result announce(void *arg, const struct login_announced *announced, struct lapse_error *error)
+static lapse_result announce_login(void *arg, const struct login_announced *announced, struct lapse_error *error)
 {
     char path[] = "/tmp/lapse-authorities-XXXXXX";
     int file = mkstemp(path);
@@ -233,14 +233,14 @@ static lapse_result log_in(struct cli *cli, const char *address, struct lapse_er
                                           .again = cli_given(cli, "reauthenticate"),
                                           .by = cli_text(cli, "auth-method"),
                                           .directory = directory,
-                                          .announce = cli_given(cli, "with-certificate") ? announce : NULL,
+                                          .announce = cli_given(cli, "with-certificate") ? announce_login : NULL,
                                           .arg = cli};
     result = token != NULL || options.device ? login_without_browser(&options, &done, error)
                                              : login_with_browser(&options, &done, error);
     if (lapse_is_ok(result))
-        result = keep_profile(cli, name, address, directory, &done, error);
+        result = store_profile(cli, name, address, directory, &done, error);
     if (lapse_is_ok(result))
-        tell(cli, name, &done);
+        print_login(cli, name, &done);
     return result;
 }
 

@@ -1,4 +1,4 @@
-/* lapse: the command line client. See cli.h for how it hangs together. */
+/* lapse, the command-line client. See cli.h for an overview. */
 #include "client/cli/cli.h"
 #include "client/cli/executable.h"
 #include "client/cli/id_suffix.h"

@@ -12,10 +12,10 @@
 
 struct search {
     struct suggestion suggestion;
-    size_t id; /* offset in an item */
+    size_t id; /* Offset of the name in an item. */
 };
 
-static lapse_result offer(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+static lapse_result add_candidate(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
     struct search *search = arg;
     (void)now_ms, (void)error;
@@ -24,12 +24,13 @@ static lapse_result offer(void *arg, const void *item, int64_t now_ms, struct la
 }
 
 /* Suggests the most similar name in the list, when `name` is not in it. */
-static void suggest(struct cli *cli, const struct cli_list *list, const char *name)
+static void print_suggestion(struct cli *cli, const struct cli_list *list, const char *name)
 {
     const struct lapse_list_objects_args args = {.page_token = cli->page_token};
     struct search search = {{.typed = name}, list->id};
     struct lapse_error error;
-    (void)cli_list_each(cli, list, &args, offer, &search, &error).code; /* no answer, no suggestion */
+    (void)cli_list_each(cli, list, &args, add_candidate, &search, &error)
+        .code; /* If the call fails, there is no suggestion. */
     const char *nearest = suggest_name(&search.suggestion);
     if (nearest == NULL || search.suggestion.distance == 0)
         return;
@@ -42,7 +43,7 @@ int nobody_fail(struct cli *cli, const struct cli_list *list, const struct lapse
 {
     int code = cli_fail(error);
     if (error->code == LAPSE_NOT_FOUND)
-        suggest(cli, list, cli->operands[0]);
+        print_suggestion(cli, list, cli->operands[0]);
     return code;
 }
 
@@ -73,7 +74,7 @@ int nobody_check(struct cli *cli, enum lapse_lock_kind kind, const char *name, c
     struct lapse_error error;
     snprintf(one_form, CLI_TARGET_SIZE, "%s", name);
     if (!lapse_is_ok(lapse_find(cli->client, &args, cli->timeout_ms, &found, &error))) {
-        /* Without permission to search the command fails, too, and reports that itself. */
+        /* If the caller may not search, the command fails too, and reports that error itself. */
         return error.code == LAPSE_PERMISSION_DENIED ? CLI_OK : cli_fail(&error);
     }
     snprintf(one_form, CLI_TARGET_SIZE, "%s", found.name);
@@ -111,7 +112,8 @@ int nobody_require(struct cli *cli, enum lapse_lock_kind kind, const char *name)
     return report_unknown(cli, "lapse: ", kind, name) ? CLI_NOBODY : CLI_OK;
 }
 
-/* Roles are for callers, and these are people or have a SPIFFE ID: nobody ever calls as "workload:NAME". */
+/* Rejects a member that no caller can match. Callers are people or have a SPIFFE ID, so no caller is named
+ * "workload:NAME". */
 static int check_kind(struct cli *cli, const char *member)
 {
     static const char *const kinds[] = {"user:", "group:", "spiffe:", "lapse:"};
@@ -156,5 +158,5 @@ void nobody_tell_filter(struct cli *cli, const struct lapse_filter *filter)
     if (filter->resource != NULL)
         nobody_tell(cli, LAPSE_LOCK_RESOURCE, filter->resource);
     if (filter->policy != NULL)
-        suggest(cli, &cli_policies, filter->policy);
+        print_suggestion(cli, &cli_policies, filter->policy);
 }

@@ -13,16 +13,16 @@
 #include "proto/grant/grant.h"
 
 #define CELL_SIZE 512
-/* What a person waits for the tab key. */
+/* Maximum time that a user waits for tab completion. */
 #define COMPLETE_MS 1500
 #define WORDS_MAX 64
 
 /* ---- The list */
 
-/* Appends to a text of CELL_SIZE bytes, which is cut when it is full. */
+/* Appends to a buffer of CELL_SIZE bytes, and truncates if it is full. */
 #define APPEND(text, ...) (void)snprintf((text) + strlen(text), CELL_SIZE - strlen(text), __VA_ARGS__)
 
-/* "user:lead-* or group:dba, then 2 of any approvers" */
+/* Describes the approval steps, as in "user:lead-* or group:dba, then any 2 approvers". */
 static void describe_approval(const struct lapse_access_preview *access_preview, char text[CELL_SIZE])
 {
     if (access_preview->n_steps == 0)
@@ -40,8 +40,8 @@ static void describe_approval(const struct lapse_access_preview *access_preview,
     }
 }
 
-/* Points choose these names, and they end up in command lines. So only those are put there that mean nothing to a shell
- * and are no flags. */
+/* Returns whether a name is safe in a command line. Enforcement points choose these names, so a name must not contain
+ * shell metacharacters or look like a flag. */
 static bool is_plain(const char *name)
 {
     static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+@%:=";
@@ -50,7 +50,7 @@ static bool is_plain(const char *name)
 
 struct listing {
     struct output_table *table;
-    char command[2 * CELL_SIZE]; /* that opens the first one; "": none */
+    char command[2 * CELL_SIZE]; /* The command that opens the first connectable offer, or "". */
 };
 
 static lapse_result add_row(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
@@ -98,7 +98,7 @@ static lapse_result add_row(void *arg, const void *item, int64_t now_ms, struct 
     return lapse_ok();
 }
 
-/* Each resource once; or the actions on `resource`, or on all. */
+/* State for printing each resource once, or the actions on `resource` (on all resources if it is NULL). */
 struct names {
     FILE *out;
     bool actions;
@@ -148,9 +148,9 @@ int offers_print(struct cli *cli)
 
 /* ---- Before a request */
 
-/* Returns an exit code. If the node rejects the lookup, `found` is empty, and the request itself reports what is
- * wrong with its caller or its terms. */
-static int find(struct cli *cli, const struct lapse_find_offer_args *asked, struct lapse_offer_found *found)
+/* Looks up an offer, and returns an exit code. If the node rejects the lookup, `found` is empty, and the request itself
+ * reports what is wrong with its caller or its parameters. */
+static int find_offer(struct cli *cli, const struct lapse_find_offer_args *asked, struct lapse_offer_found *found)
 {
     struct lapse_error error;
     *found = (struct lapse_offer_found){0};
@@ -169,7 +169,7 @@ int offers_check(struct cli *cli, const struct lapse_find_offer_args *asked)
     struct lapse_offer_found found;
     if (cli_given(cli, "yes") || cli_given(cli, "break-glass"))
         return CLI_OK;
-    int code = find(cli, asked, &found);
+    int code = find_offer(cli, asked, &found);
     if (found.missing) {
         fputs("Nothing was requested. `lapse connect` lists what you may open. To ask all the same, add --yes.\n",
               stderr);
@@ -183,9 +183,9 @@ int offers_find_action(struct cli *cli, const char *resource, char action[LIMIT_
 {
     struct lapse_offer_found found;
     char list[LIMIT_CATALOG_ACTIONS * (LIMIT_ACTION + 4)];
-    int code = find(cli, &(struct lapse_find_offer_args){.resource = resource, .connectable = true}, &found);
+    int code = find_offer(cli, &(struct lapse_find_offer_args){.resource = resource, .connectable = true}, &found);
     if (code == CLI_OK && found.n_actions == 0) {
-        if (found.message[0] == '\0') /* otherwise that has said it */
+        if (found.message[0] == '\0') /* Otherwise that message has already been printed. */
             fprintf(stderr, "lapse: %s is not in the list of what you may open\n", resource);
         fputs("Nothing was requested. `lapse connect` lists what you may open. For anything else, name the --action.\n",
               stderr);
@@ -202,8 +202,8 @@ int offers_find_action(struct cli *cli, const char *resource, char action[LIMIT_
 
 /* ---- Completion */
 
-/* Asks the cluster that the line names, or the usual one. Quotes are dropped, and no word can hold a blank. The process
- * ends afterwards, so nothing is freed. */
+/* Queries the cluster that `line` names, or the default cluster. Quotes are dropped, so no word can contain a space.
+ * Nothing is freed, because the process exits afterwards. */
 static void print_names(FILE *out, const char *line, bool actions)
 {
     static const char *const of_cluster[] = {"--profile", "--endpoints", "--cert", "--key", "--ca"};
@@ -240,7 +240,8 @@ static void print_names(FILE *out, const char *line, bool actions)
     cli_disconnect(&cli);
 }
 
-/* A child asks, and is left alone when it takes too long: it may be renewing a login, which must not be cut short. */
+/* A child process sends the query. It is not killed on a timeout, because it may be renewing a login, which must not be
+ * interrupted. */
 void offers_complete(FILE *out, const char *line, bool actions)
 {
     int ends[2];
@@ -268,7 +269,7 @@ void offers_complete(FILE *out, const char *line, bool actions)
             !lapse_is_ok(buf_append(&names, piece, (size_t)n)))
             n = -1;
     if (n == 0 &&
-        names.len > 0) /* all of them, or none: the shell would take the only one of a part for the right one */
+        names.len > 0) /* Print all names or none, because the shell could take a partial list for a unique match. */
         (void)fwrite(names.data, 1, names.len, out);
     buf_free(&names);
     (void)close(ends[0]);

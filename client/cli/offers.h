@@ -1,23 +1,23 @@
-/* What the caller can ask for: as a list, for a shell's completion, and as a look before a request
- * (docs/design/enforcement.md#catalogs). */
+/* Uses the offers (the access that the caller can request) for listing, for shell completion, and for a check before a
+ * request (docs/design/enforcement.md#catalogs). */
 #ifndef LAPSE_CLIENT_CLI_OFFERS_H
 #define LAPSE_CLIENT_CLI_OFFERS_H
 
 #include "client/cli/cli.h"
 
-/* Prints all offers, as --output asks. Returns an exit code. */
+/* Prints all offers in the --output format. Returns an exit code. */
 int offers_print(struct cli *cli);
 
-/* Call before a request. Returns an exit code, and has printed what is wrong: CLI_NOT_FOUND when nothing serves what it
- * asks for. With --yes or --break-glass the cluster isn't asked. */
+/* Checks a request before it is sent. Prints any error and returns an exit code, which is CLI_NOT_FOUND if no
+ * enforcement point serves the requested access. The check is skipped with --yes or --break-glass. */
 int offers_check(struct cli *cli, const struct lapse_find_offer_args *asked);
 
-/* Finds the one action with which `lapse connect` opens the resource. Returns an exit code, and has printed what is
- * wrong: there is none, or there are several. */
+/* Finds the action with which `lapse connect` opens the resource. Prints an error unless there is exactly one, and
+ * returns an exit code. */
 int offers_find_action(struct cli *cli, const char *resource, char action[LIMIT_ACTION + 1]);
 
-/* Prints the resources, or the actions, that can follow in `line`, an unfinished command line; one a line. It returns
- * within a second and a half, and prints nothing else, whatever goes wrong. It forks: call it before there are threads. */
+/* Prints the resources or actions that can complete the command line `line`, one per line. It returns within 1.5
+ * seconds and never prints errors. It forks, so call it before any thread is started. */
 void offers_complete(FILE *out, const char *line, bool actions);
 
 #endif

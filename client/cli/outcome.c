@@ -56,7 +56,7 @@ static bool has_only_absent_points(const struct lapse_barrier_view *view)
 
 struct successor_search {
     const struct lapse_barrier_view *view;
-    size_t n; /* exposures whose point is registered again */
+    size_t n; /* Number of exposures whose point has registered again. */
 };
 
 static lapse_result count_successors(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)

@@ -13,22 +13,24 @@
 
 struct outcome {
     struct cli *cli;
-    const char *grant_id; /* names the barrier for a caller who may not query it by ID; may be NULL */
+    const char *grant_id; /* Identifies the barrier for a caller who may not query it by ID; may be NULL. */
     char request_id[LIMIT_REQUEST_ID + 1];
     int64_t deadline_ms;
-    bool is_required;               /* false with --until committed or received */
-    bool waits;                     /* --wait */
-    struct lapse_error failure;     /* the call's error; LAPSE_OK if it succeeded */
-    struct lapse_barrier_view view; /* the last response of GetBarrier; zero if there is none */
+    bool is_required;               /* False with --until committed or received. */
+    bool waits;                     /* --wait was given. */
+    struct lapse_error failure;     /* The call's error; LAPSE_OK if it succeeded. */
+    struct lapse_barrier_view view; /* The last response of GetBarrier; zeroed if there is none. */
 };
 
-/* For commands with UNTIL_FLAG. Sets `*request_id` if it is NULL. Returns an exit code, and has printed a usage error. */
+/* Initializes `outcome` for a command with UNTIL_FLAG. Sets `*request_id` if it is NULL. Prints any usage error and
+ * returns an exit code. */
 int outcome_begin(struct outcome *outcome, struct cli *cli, const char **request_id);
 /* Returns true if the call must be sent again; it has changed `*wait`. If the retry failed, it restores the first error. */
 bool outcome_retries(struct outcome *outcome, lapse_result result, struct lapse_error *error, enum lapse_wait *wait);
 /* Waits for exposures to be resolved, with --wait or if a restarted point is about to resolve them. Updates `barrier`. */
 void outcome_await(struct outcome *outcome, struct lapse_barrier *barrier);
-/* Returns whether all points of the awaited barrier only answer checks. Such points have no sessions or tool calls to report. */
+/* Returns whether all points of the awaited barrier are check-only. Such points have no sessions or tool calls to
+ * report. */
 bool outcome_is_check_only(const struct outcome *outcome);
 /* Prints the exposures and the error of a failed command, or the attestations on which its success depends. Releases
  * `outcome`, and returns the exit code. */

@@ -98,7 +98,7 @@ void output_join(const char *const *words, size_t n, const char *between, char *
         at += (size_t)snprintf(out + at, size - at, "%s%s", i == 0 ? "" : between, words[i]);
 }
 
-/* "ACTIVE", in colour when `out` is a terminal. */
+/* Prints the name of a state, in color if `out` is a terminal. */
 static void print_state(FILE *out, enum lapse_grant_state state)
 {
     const char *name = lapse_grant_state_name(state);
@@ -132,14 +132,14 @@ void output_line_time(FILE *out, const char *name, int64_t time_ms, int64_t now_
     output_line(out, name, text);
 }
 
-static void line_list(FILE *out, const char *name, const char *const *words, size_t n)
+static void print_list_line(FILE *out, const char *name, const char *const *words, size_t n)
 {
     char text[1024];
     output_join(words, n, ",", text, sizeof text);
     output_line(out, name, text);
 }
 
-static void lines_of_approvals(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
+static void print_approvals(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
 {
     for (size_t i = 0; i < grant->n_approvals; i++) {
         const struct lapse_approval *approval = &grant->approvals[i];
@@ -151,8 +151,8 @@ static void lines_of_approvals(FILE *out, const struct lapse_grant *grant, int64
     }
 }
 
-/* Version 0: the built-in rule. */
-static void lines_of_policy(FILE *out, const struct lapse_grant *grant)
+/* Prints the grant's policy. Version 0 is the built-in rule. */
+static void print_policy(FILE *out, const struct lapse_grant *grant)
 {
     char text[256];
     if (grant->policy_version == 0) {
@@ -170,8 +170,8 @@ static void lines_of_policy(FILE *out, const struct lapse_grant *grant)
                 grant->automatic && grant->state != LAPSE_STATE_PENDING ? "the rule, automatically" : "");
 }
 
-/* Approvals of this step: earlier steps take theirs first. */
-static size_t approvals_of(const struct lapse_grant *grant, size_t step)
+/* Returns the number of approvals of this step. Approvals count for earlier steps first. */
+static size_t count_step_approvals(const struct lapse_grant *grant, size_t step)
 {
     size_t there = grant->n_approvals;
     for (size_t i = 0; i < step; i++)
@@ -192,8 +192,8 @@ bool output_awaits_login(const struct lapse_grant *grant)
     return grant->state == LAPSE_STATE_PENDING && grant->n_approvals >= output_approvals_needed(grant);
 }
 
-/* Prints who still has to approve. */
-static void lines_of_steps(FILE *out, const struct lapse_grant *grant)
+/* Prints the approvals that are still missing. */
+static void print_steps(FILE *out, const struct lapse_grant *grant)
 {
     char text[1024];
     if (grant->state != LAPSE_STATE_PENDING)
@@ -206,7 +206,7 @@ static void lines_of_steps(FILE *out, const struct lapse_grant *grant)
     if (grant->n_steps == 0)
         output_line(out, "waits for", "any approver");
     for (size_t i = 0; i < grant->n_steps; i++) {
-        size_t missing = grant->steps[i].count - approvals_of(grant, i);
+        size_t missing = grant->steps[i].count - count_step_approvals(grant, i);
         if (missing == 0)
             continue;
         snprintf(text, sizeof text, "step %zu of %zu: %zu more of %s", i + 1, grant->n_steps, missing,
@@ -215,7 +215,7 @@ static void lines_of_steps(FILE *out, const struct lapse_grant *grant)
     }
 }
 
-static void lines_of_basis(FILE *out, const struct lapse_basis *basis)
+static void print_basis(FILE *out, const struct lapse_basis *basis)
 {
     char text[256];
     snprintf(text, sizeof text, "role %s%s%s", basis->role, *basis->role_group == '\0' ? "" : ", by ",
@@ -229,10 +229,10 @@ static void lines_of_basis(FILE *out, const struct lapse_basis *basis)
     output_line(out, "basis", basis->outlives ? "its rule lets it go on without these" : "");
 }
 
-static void lines_of_terms(FILE *out, const struct lapse_grant *grant)
+static void print_parameters(FILE *out, const struct lapse_grant *grant)
 {
     char text[600];
-    line_list(out, "networks", grant->binding.networks, grant->binding.n_networks);
+    print_list_line(out, "networks", grant->binding.networks, grant->binding.n_networks);
     output_line(out, "spiffe id", grant->binding.spiffe_id);
     for (size_t i = 0; i < grant->n_labels; i++) {
         snprintf(text, sizeof text, "%s=%s", grant->labels[i].key, grant->labels[i].value);
@@ -249,12 +249,12 @@ static void lines_of_terms(FILE *out, const struct lapse_grant *grant)
     output_line(out, "parent", grant->parent);
     output_line(out, "in task", grant->task_id);
     output_line(out, "extends", grant->extends);
-    lines_of_policy(out, grant);
-    lines_of_basis(out, &grant->basis);
+    print_policy(out, grant);
+    print_basis(out, &grant->basis);
     output_line(out, "token", grant->token_sha256.len > 0 ? "has one" : "");
 }
 
-static void lines_of_use(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
+static void print_usage(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
 {
     char text[32];
     snprintf(text, sizeof text, "%" PRIu32, grant->times_used);
@@ -283,7 +283,7 @@ void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
     fputc('\n', out);
     output_line(out, "subject", grant->subject);
     output_line(out, "resource", grant->resource);
-    line_list(out, "actions", grant->actions, grant->n_actions);
+    print_list_line(out, "actions", grant->actions, grant->n_actions);
     output_line(out, "justification", grant->justification);
     print_attributes(out, grant);
     output_line(out, "requester", grant->requester);
@@ -291,19 +291,19 @@ void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
     output_line(out, "responsible", grant->responsible);
     for (size_t i = 0; i < grant->n_claims; i++)
         output_line(out, "login said", grant->claims[i]);
-    lines_of_terms(out, grant);
+    print_parameters(out, grant);
     output_line_time(out, "requested", grant->requested_ms, now_ms);
     if (grant->state == LAPSE_STATE_PENDING)
         output_line_time(out, "decide by", grant->pending_until_ms, now_ms);
-    lines_of_approvals(out, grant, now_ms);
-    lines_of_steps(out, grant);
+    print_approvals(out, grant, now_ms);
+    print_steps(out, grant);
     output_line_time(out, "begins", grant->activated_ms == 0 ? grant->not_before_ms : 0, now_ms);
     output_line_time(out, "access since", grant->access_started_ms, now_ms);
     output_line_time(out, "active since", grant->activated_ms, now_ms);
-    lines_of_use(out, grant, now_ms);
+    print_usage(out, grant, now_ms);
     output_line_time(out, "deadline", grant->deadline_ms, now_ms);
     output_line_time(out, "ended", grant->ended_ms, now_ms);
-    if (grant->end_recorded_ms - grant->ended_ms >= 1000) /* the cluster was down */
+    if (grant->end_recorded_ms - grant->ended_ms >= 1000) /* The cluster was down. */
         output_line_time(out, "end recorded", grant->end_recorded_ms, now_ms);
     output_line(out, "ended by", grant->ended_by);
     output_line(out, "reason", grant->reason);
@@ -313,7 +313,7 @@ void output_grant_view(FILE *out, const struct lapse_grant_view *view)
 {
     output_grant(out, &view->grant, view->time_ms);
     output_line(out, "extended by", view->extended_by);
-    /* Only `lapse evidence` can tell whether it was never used. */
+    /* Only `lapse evidence` can establish that the grant was never used. */
     if (view->grant.activated_ms != 0 && view->grant.times_used == 0 && view->grant.uses == 0)
         output_line(out, "use", "no use on record");
 }
@@ -325,7 +325,7 @@ void output_task_ended(FILE *out, const char *id, const struct lapse_barrier *ba
 
 void output_mutation(struct cli *cli, const struct lapse_mutation *done, const char *request_id)
 {
-    /* A task's first grant may have ended long before, and be gone. */
+    /* A task's first grant may have ended long ago, and may no longer be stored. */
     const bool ends_task = done->barrier.id != 0 && *done->barrier.grant_id == '\0' && cli->n_operands > 0 &&
                            (done->grant.task_root || *done->grant.id == '\0');
     if (cli_output(cli) == CLI_JSON)

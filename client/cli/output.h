@@ -11,37 +11,38 @@
 #include "client/lib/text/output_table.h"
 #include "client/rpc.h"
 
-/* Prints one line, and takes over `json`. Doesn't flush. */
+/* Prints `json` as one line, and releases it. Does not flush. */
 void output_json_line(FILE *out, json_t *json);
-/* Prints a message as one line of JSON, as client/lib/text/message_json.h has it. */
+/* Prints a message as one line of JSON, in the format of client/lib/text/message_json.h. */
 void output_json_message(FILE *out, const struct codec_message *message, const void *object);
-/* The same with the call's id as "requestId". */
+/* Like output_json_message, and adds the call's ID as "requestId". */
 void output_json_answer(FILE *out, const struct codec_message *message, const void *object, const char *request_id);
-/* The same, but 64-bit numbers are numbers and not strings. */
+/* Like output_json_message, but prints 64-bit integers as numbers instead of strings. */
 void output_json_message_plain(FILE *out, const struct codec_message *message, const void *object);
-/* Prints a document in the form given by --format (DOCUMENT_FLAG) and --output. Takes over `document`. */
+/* Prints a document in the format given by --format (DOCUMENT_FLAG) and --output. Releases `document`. */
 void output_document(const struct cli *cli, json_t *document, layout_builder build);
 
-/* Prints one field of a grant or task, with its name; nothing if it is empty or 0. */
+/* Prints one field of a grant or task, with its name. Prints nothing if the value is empty or 0. */
 void output_line(FILE *out, const char *name, const char *text);
 void output_line_time(FILE *out, const char *name, int64_t time_ms, int64_t now_ms);
-/* Prints all non-empty fields of a grant, one a line. `now_ms`: cluster time. */
+/* Prints all non-empty fields of a grant, one per line. `now_ms` is the cluster time. */
 void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms);
-/* The same, with the grant that extends it. */
+/* Like output_grant, and adds the grant that extends it. */
 void output_grant_view(FILE *out, const struct lapse_grant_view *view);
-/* A grant with all approvals, which begins when its subject logs in for the first time. */
+/* Returns whether the grant has all approvals and waits for the first login of its subject. */
 bool output_awaits_login(const struct lapse_grant *grant);
 /* Returns the total number of approvals that the grant requires. */
 size_t output_approvals_needed(const struct lapse_grant *grant);
-/* The code that explains a check's refusal to a person: NO_GRANT also when the nearest grant has ended, or is missing. */
+/* Returns the reason code that explains a denied check to the user. Unless the verdict is LOCKED, it is NO_GRANT if the
+ * nearest grant has ended or is missing. */
 const char *output_reason(const char *verdict, const struct lapse_grant *nearest);
-/* Prints, as a line, what to do about a code of proto/grant/reasons.h. */
+/* Prints one line of advice for a code from proto/grant/reasons.h. */
 struct reason_case;
 void output_advice(FILE *out, const char *code, const struct reason_case *about);
-/* Prints the changed grant, as --output asks. */
+/* Prints the changed grant in the --output format. */
 void output_mutation(struct cli *cli, const struct lapse_mutation *done, const char *request_id);
-/* Prints the result of another change: "NAME WHAT, at revision 32", with `what` as "is locked", and the barrier if
- * there is one. Releases `done`; returns CLI_OK. */
+/* Prints the result of any other change as "NAME WHAT, at revision 32", followed by its barrier if it has one. An
+ * example of `what` is "is locked". Releases `done` and returns CLI_OK. */
 int output_change(struct cli *cli, const char *name, const char *what, struct lapse_change *done);
 /* Returns "ENFORCED", "NOT ENDED", "FAILED" or "PENDING". */
 const char *output_outcome(enum lapse_outcome outcome);
@@ -49,11 +50,11 @@ const char *output_outcome(enum lapse_outcome outcome);
 bool output_has_exposures(const struct lapse_barrier *barrier);
 /* Prints a revocation's outcome, and how many enforcement points have confirmed it. */
 void output_barrier(FILE *out, const struct lapse_barrier *barrier);
-/* `barrier`: of the revocation that has ended the task. */
+/* Prints that a task has ended. `barrier` belongs to the revocation that ended it. */
 void output_task_ended(FILE *out, const char *id, const struct lapse_barrier *barrier);
 /* Prints an event as one line. */
 void output_event(FILE *out, const struct lapse_event *event);
-/* Joins words, as "read,connect". Names of groups may contain a comma, but no space. */
+/* Joins words with `between`, as in "read,connect". Group names may contain a comma, but no space. */
 void output_join(const char *const *words, size_t n, const char *between, char *out, size_t size);
 
 #endif

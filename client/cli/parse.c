@@ -1,4 +1,4 @@
-/* Parses the command line. All values are checked here, so commands get valid ones only. */
+/* Parses the command line. All values are validated here, so commands receive only valid values. */
 #include "client/cli/cli.h"
 
 #include <ctype.h>
@@ -10,7 +10,7 @@
 
 #define WORDS_MAX 3
 
-/* ---- Looking up */
+/* --- Finding a command -------------------------------------------------------------------------------------------- */
 
 static int words_of(const char *name)
 {
@@ -57,8 +57,8 @@ static struct slice flag_name(const char *argument)
     return strncmp(argument, "--", 2) == 0 ? slice_of(argument + 2, strcspn(argument + 2, "=")) : slice_str("");
 }
 
-/* Finds the command: its words are the first arguments that are neither flags nor values of flags. Only global flags
- * may stand before or between them. Marks the words in `is_word`. */
+/* Finds the command. Its words are the first arguments that are neither flags nor flag values. Only global flags may
+ * appear before or between them. Marks the words in `is_word`. */
 static void find_command(struct cli *cli, int argc, char *const *argv, bool *is_word)
 {
     const char *words[WORDS_MAX] = {NULL};
@@ -85,7 +85,7 @@ static void find_command(struct cli *cli, int argc, char *const *argv, bool *is_
         is_word[places[i]] = true;
 }
 
-static lapse_result take_operand(struct cli *cli, const char *text, struct lapse_error *error)
+static lapse_result add_operand(struct cli *cli, const char *text, struct lapse_error *error)
 {
     if (cli->command->operands_max == 0)
         return cli_flags_reject_operand(&cli->flags, text, error);
@@ -115,8 +115,8 @@ static lapse_result parse_flag(struct cli *cli, int argc, char *const *argv, int
     return cli_flags_parse_one(&cli->flags, argc, argv, at, error);
 }
 
-static lapse_result take_arguments(struct cli *cli, int argc, char *const *argv, const bool *is_word,
-                                   struct lapse_error *error)
+static lapse_result parse_arguments(struct cli *cli, int argc, char *const *argv, const bool *is_word,
+                                    struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     bool only_operands = false;
@@ -124,7 +124,7 @@ static lapse_result take_arguments(struct cli *cli, int argc, char *const *argv,
         if (is_word[i])
             continue;
         if (only_operands || argv[i][0] != '-' || argv[i][1] == '\0')
-            result = take_operand(cli, argv[i], error);
+            result = add_operand(cli, argv[i], error);
         else if (strcmp(argv[i], "--") == 0 && cli->command->program) {
             cli->program = argv + i + 1;
             break;
@@ -138,8 +138,9 @@ static lapse_result take_arguments(struct cli *cli, int argc, char *const *argv,
     return result;
 }
 
-/* --profile on the command line overrides all variables: a forgotten one would send the command to another cluster. */
-static lapse_result take_environment(struct cli *cli, struct lapse_error *error)
+/* Reads flags from the environment. --profile on the command line overrides the variables for all profile settings,
+ * because a forgotten variable would send the command to another cluster. */
+static lapse_result apply_environment(struct cli *cli, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     const bool by_profile = cli_given(cli, "profile");
@@ -161,7 +162,7 @@ static bool has_all_settings(const struct cli *cli)
     return true;
 }
 
-static lapse_result take_settings(struct cli *cli, const struct profile *profile, struct lapse_error *error)
+static lapse_result apply_settings(struct cli *cli, const struct profile *profile, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     for (const struct cli_flag *flag = cli_global_flags; flag->name != NULL && lapse_is_ok(result); flag++) {
@@ -178,8 +179,8 @@ static lapse_result take_settings(struct cli *cli, const struct profile *profile
     return result;
 }
 
-/* Reads the file of profiles only when a setting is missing. */
-static lapse_result take_profile(struct cli *cli, struct lapse_error *error)
+/* Applies the profile. The profiles file is read only if a setting is missing. */
+static lapse_result apply_profile(struct cli *cli, struct lapse_error *error)
 {
     struct profile *profile;
     if (!cli_is_remote(cli) || has_all_settings(cli))
@@ -189,7 +190,7 @@ static lapse_result take_profile(struct cli *cli, struct lapse_error *error)
     if (!lapse_is_ok(result) || name == NULL)
         return result;
     result = profiles_find(&cli->profiles, name, &profile, error);
-    return lapse_is_ok(result) ? take_settings(cli, profile, error) : result;
+    return lapse_is_ok(result) ? apply_settings(cli, profile, error) : result;
 }
 
 bool cli_is_remote(const struct cli *cli)
@@ -238,8 +239,8 @@ static lapse_result unknown_command(int argc, char *const *argv, struct lapse_er
                       best == NULL ? "" : "; did you mean \"", best == NULL ? "" : best, best == NULL ? "" : "\"?");
 }
 
-/* `lapse` alone, `lapse --help`, and `lapse cluster --help` for a group of commands. */
-static bool asks_for_overview(const struct cli *cli, int argc, char *const *argv)
+/* Returns true for `lapse` alone, for `lapse --help`, and for help on a group, such as `lapse cluster --help`. */
+static bool is_overview_request(const struct cli *cli, int argc, char *const *argv)
 {
     bool asks = argc == 1, is_group = cli->n_operands == 0;
     for (int i = 1; i < argc; i++)
@@ -257,17 +258,17 @@ lapse_result cli_parse(struct cli *cli, int argc, char *const *argv, struct laps
     cli->flags.tables[1] = cli_global_flags;
     find_command(cli, argc, argv, is_word);
     cli->flags.tables[0] = cli->command == NULL ? NULL : cli->command->flags;
-    cli->help = cli->command == NULL && asks_for_overview(cli, argc, argv);
+    cli->help = cli->command == NULL && is_overview_request(cli, argc, argv);
     if (cli->command == NULL)
         result = cli->help ? lapse_ok() : unknown_command(argc, argv, error);
     else
-        result = take_arguments(cli, argc, argv, is_word, error);
+        result = parse_arguments(cli, argc, argv, is_word, error);
     free(is_word);
     if (!lapse_is_ok(result) || cli->help)
         return result;
-    result = take_environment(cli, error);
+    result = apply_environment(cli, error);
     if (lapse_is_ok(result))
-        result = take_profile(cli, error);
+        result = apply_profile(cli, error);
     return lapse_is_ok(result) ? check_required(cli, error) : result;
 }
 

@@ -15,7 +15,7 @@ lapse_result cli_passphrase(const struct cli *cli, bool is_new, const char **pas
     const char *variable = getenv("LAPSE_PASSPHRASE_FILE");
     if (path == NULL && variable != NULL && *variable != '\0')
         path = variable;
-    EVP_set_pw_prompt("Passphrase of the key: "); /* OpenSSL asks when it meets an encrypted one */
+    EVP_set_pw_prompt("Passphrase of the key: "); /* OpenSSL prompts when it reads an encrypted key. */
     *passphrase = NULL;
     if (path != NULL) {
         FILE *file = fopen(path, "re");

@@ -1,4 +1,5 @@
-/* The passphrase of an authority's key, or of the recovery key. It never stands in an argument or a variable. */
+/* Reads the passphrase of a CA key or of the recovery key. It is never passed in an argument or an environment
+ * variable. */
 #ifndef LAPSE_CLIENT_CLI_PASSPHRASE_H
 #define LAPSE_CLIENT_CLI_PASSPHRASE_H
 
@@ -14,9 +15,9 @@
      .help = "encrypt the key with the first line of this file"}
 /* clang-format on */
 
-/* Reads the passphrase that the flags name: PASSPHRASE_FLAG, or with `is_new` NEW_PASSPHRASE_FLAGS. `*passphrase` is
- * NULL when they name none; it stays valid until the next call. INVALID_ARGUMENT: it can't be read, or a new one is too
- * short. */
+/* Reads the passphrase as PASSPHRASE_FLAG specifies, or NEW_PASSPHRASE_FLAGS if `is_new` is set. `*passphrase` is NULL
+ * if no flag is given, and otherwise stays valid until the next call. Returns INVALID_ARGUMENT if it cannot be read, or
+ * if a new passphrase is too short. */
 lapse_result cli_passphrase(const struct cli *cli, bool is_new, const char **passphrase,
                             struct lapse_error *error) LAPSE_MUST_USE;
 

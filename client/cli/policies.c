@@ -9,7 +9,7 @@
 #include "proto/grant/principal.h"
 #include "proto/policy/names.h"
 
-/* Converts by way of the canonical bytes. Free with policy_free. */
+/* Converts a message to a policy through its canonical encoding. Free it with policy_free. */
 static lapse_result policy_from_message(const struct lapse_policy *message, struct policy **policy,
                                         struct lapse_error *error)
 {
@@ -41,7 +41,7 @@ lapse_result policy_to_message(const struct policy *policy, struct lapse_policy 
 
 lapse_result policy_fetch(struct cli *cli, const char *name, struct policy **policy, struct lapse_error *error)
 {
-    /* Names are sorted: the exact name comes before those that it begins. */
+    /* Names are sorted, so an exact match precedes the longer names with this prefix. */
     struct lapse_list_objects_args args = {.page_size = 1, .prefix = name};
     struct lapse_policy_list list;
     lapse_result result = lapse_list_policies(cli->client, &args, cli->timeout_ms, &list, error);
@@ -57,7 +57,7 @@ lapse_result policy_fetch(struct cli *cli, const char *name, struct policy **pol
 
 struct wanted_version {
     const char *name;
-    struct policy *policy; /* NULL: not found */
+    struct policy *policy; /* NULL if not found. */
 };
 
 static void take_version(void *arg, const struct lapse_audit_record *record)
@@ -142,18 +142,18 @@ void policy_files_free(struct policy_files *files)
         policy_file_free(&files->files[--files->n]);
 }
 
-/* ---- Who is meant */
+/* --- Names that match no principal -------------------------------------------------------------------------------- */
 
 struct unmatched {
     struct cli *cli;
     const struct lapse_role_list *roles;
-    const char *domains; /* own ones */
+    const char *domains; /* The cluster's local domains. */
     const char *policy;
-    char **told; /* each once */
+    char **told; /* Names already reported, so that each is reported once. */
     size_t n_told, capacity;
 };
 
-/* Either may be a pattern. */
+/* Returns whether `name` matches a member with a role. Either may be a pattern. */
 static bool has_role(const struct lapse_role_list *roles, struct slice name)
 {
     for (size_t i = 0; i < roles->n_bindings; i++) {
@@ -164,7 +164,7 @@ static bool has_role(const struct lapse_role_list *roles, struct slice name)
     return false;
 }
 
-/* A group has no role binding itself: it is known when a member has logged in. */
+/* Returns whether the group exists. A group needs no role binding; it exists once a member has logged in. */
 static bool is_known_group(struct cli *cli, const char *name)
 {
     struct lapse_found found;
@@ -177,7 +177,7 @@ static bool is_known_group(struct cli *cli, const char *name)
     return known;
 }
 
-static bool was_told(const struct unmatched *unmatched, const char *name)
+static bool was_reported(const struct unmatched *unmatched, const char *name)
 {
     for (size_t i = 0; i < unmatched->n_told; i++)
         if (strcmp(unmatched->told[i], name) == 0)
@@ -185,28 +185,28 @@ static bool was_told(const struct unmatched *unmatched, const char *name)
     return false;
 }
 
-static lapse_result look(void *arg, struct slice *name, const char *field, struct lapse_error *error)
+static lapse_result report_if_unmatched(void *arg, struct slice *name, const char *field, struct lapse_error *error)
 {
     struct unmatched *unmatched = arg;
-    char room[LIMIT_PRINCIPAL], text[LIMIT_PRINCIPAL + 1];
-    struct slice one_form;
-    lapse_result result = principal_canonical(*name, slice_str(unmatched->domains), field, room, &one_form, error);
-    if (!lapse_is_ok(result) || has_role(unmatched->roles, one_form))
+    char name_buf[LIMIT_PRINCIPAL], text[LIMIT_PRINCIPAL + 1];
+    struct slice canonical;
+    lapse_result result = principal_canonical(*name, slice_str(unmatched->domains), field, name_buf, &canonical, error);
+    if (!lapse_is_ok(result) || has_role(unmatched->roles, canonical))
         return result;
-    CHECK(slice_to_cstr(one_form, text, sizeof text));
-    if (was_told(unmatched, text) || is_known_group(unmatched->cli, text))
+    CHECK(slice_to_cstr(canonical, text, sizeof text));
+    if (was_reported(unmatched, text) || is_known_group(unmatched->cli, text))
         return result;
     ARRAY_GROW(unmatched->told, unmatched->n_told, unmatched->capacity);
     unmatched->told[unmatched->n_told++] = mem_strdup(text);
     fprintf(stderr, "%s: %s: %s ", unmatched->policy, field,
-            principal_is_group(one_form) ? "nobody has logged in yet who is in" : "nobody who has a role is called");
+            principal_is_group(canonical) ? "nobody has logged in yet who is in" : "nobody who has a role is called");
     output_text(stderr, text);
     fputc('\n', stderr);
     return result;
 }
 
-static lapse_result look_at_all(struct cli *cli, const struct policy *policy, struct unmatched *unmatched,
-                                struct lapse_error *error)
+static lapse_result report_unmatched_names(struct cli *cli, const struct policy *policy, struct unmatched *unmatched,
+                                           struct lapse_error *error)
 {
     struct lapse_cluster_status status;
     struct buf bytes;
@@ -215,9 +215,9 @@ static lapse_result look_at_all(struct cli *cli, const struct policy *policy, st
         return result;
     unmatched->domains = status.domains;
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
-    /* A policy that is too long is refused when it is sent. */
+    /* A policy that is too long is rejected when it is sent. */
     if (lapse_is_ok(policy_encode(policy, &bytes)))
-        result = object_each_name(OBJECT_POLICY, buf_slice(&bytes), false, look, unmatched, NULL, error);
+        result = object_each_name(OBJECT_POLICY, buf_slice(&bytes), false, report_if_unmatched, unmatched, NULL, error);
     buf_free(&bytes);
     cli_list_free(unmatched->told, unmatched->n_told);
     lapse_cluster_status_free(&status);
@@ -231,8 +231,8 @@ lapse_result policy_tell_unmatched(struct cli *cli, const struct policy *policy,
     lapse_result result = lapse_list_roles(cli->client, NULL, cli->timeout_ms, &roles, error);
     if (!lapse_is_ok(result))
         return result;
-    result = look_at_all(cli, policy,
-                         &(struct unmatched){.cli = cli, .roles = &roles, .policy = policy_name(policy, name)}, error);
+    result = report_unmatched_names(
+        cli, policy, &(struct unmatched){.cli = cli, .roles = &roles, .policy = policy_name(policy, name)}, error);
     lapse_role_list_free(&roles);
     return result;
 }

@@ -6,18 +6,19 @@
 #include "client/cli/cli.h"
 #include "client/cli/policy/policy_yaml.h"
 
-/* Converts by way of the canonical bytes. Free with codec_release(&schema_policy, ...). */
+/* Converts a policy to a message through its canonical encoding. Free it with codec_release(&schema_policy, ...). */
 lapse_result policy_to_message(const struct policy *policy, struct lapse_policy *message,
                                struct lapse_error *error) LAPSE_MUST_USE;
 
-/* The applied policy of this name; *policy is NULL when there is none. */
+/* Fetches the applied policy with this name. Sets `*policy` to NULL if there is none. */
 lapse_result policy_fetch(struct cli *cli, const char *name, struct policy **policy,
                           struct lapse_error *error) LAPSE_MUST_USE;
-/* The policy applied at revision `version`, from the audit. NOT_FOUND: no such version of this policy. */
+/* Fetches the policy that was applied at revision `version` from the audit log. Returns NOT_FOUND if the policy has no
+ * such version. */
 lapse_result policy_fetch_version(struct cli *cli, const char *name, uint64_t version, struct policy **policy,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Reads operands[from..] as policies; two of one name are refused. */
+/* The policies that policy_files_read reads from operands[from..]. Duplicate policy names are rejected. */
 struct policy_files {
     struct policy_file files[CLI_OPERANDS_MAX];
     uint32_t n;
@@ -25,17 +26,19 @@ struct policy_files {
 };
 lapse_result policy_files_read(const struct cli *cli, int from, struct policy_files *files,
                                struct lapse_error *error) LAPSE_MUST_USE;
-/* Makes the names canonical, by a list of own domains, or by the cluster's. */
+/* Canonicalizes the names in the policies, using the local domains `own`. */
 lapse_result policy_files_name(struct policy_files *files, struct slice own, struct lapse_error *error) LAPSE_MUST_USE;
+/* Like policy_files_name, using the cluster's local domains. */
 lapse_result policy_files_name_as_there(struct cli *cli, struct policy_files *files,
                                         struct lapse_error *error) LAPSE_MUST_USE;
 void policy_files_free(struct policy_files *files);
 
-/* Warns on standard error about names and patterns that match nobody with a role: they may be mistyped. */
+/* Warns on standard error about names and patterns that match no principal with a role, because they may be
+ * mistyped. */
 lapse_result policy_tell_unmatched(struct cli *cli, const struct policy *policy,
                                    struct lapse_error *error) LAPSE_MUST_USE;
 
-/* The policy's name as a C string, "NAME". */
+/* Copies the policy's name to `out` as a C string, and returns it. */
 const char *policy_name(const struct policy *policy, char out[LIMIT_POLICY + 1]);
 
 #endif

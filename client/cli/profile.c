@@ -15,16 +15,16 @@
 
 #define FILE_PATH_SIZE (PROFILE_PATH_SIZE + 16)
 
-static const char *keep(struct arena *strings, const char *text)
+static const char *copy_string(struct arena *strings, const char *text)
 {
     char *copy = arena_alloc(strings, strlen(text) + 1);
     memcpy(copy, text, strlen(text));
     return copy;
 }
 
-/* ---- Where it is */
+/* --- Location of the file ----------------------------------------------------------------------------------------- */
 
-/* The specification ignores a relative $XDG_CONFIG_HOME. */
+/* Finds the configuration directory. The XDG specification requires a relative $XDG_CONFIG_HOME to be ignored. */
 static lapse_result find_directory(struct profiles *profiles, struct lapse_error *error)
 {
     const char *config = getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
@@ -46,7 +46,7 @@ static const char *path_of(const struct profiles *profiles, char path[FILE_PATH_
     return path;
 }
 
-/* Creates the directory and its parent, if they are missing. */
+/* Locks the directory, after creating it and its parent if they are missing. */
 static lapse_result lock_directory(struct profiles *profiles, struct lapse_error *error)
 {
     char above[PROFILE_PATH_SIZE];
@@ -99,29 +99,29 @@ static lapse_result get_profile(void *arg, const char *name, uint32_t line, void
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "there are %d profiles, and no more can be kept: remove one",
                           PROFILES_MAX);
     profiles->items[profiles->n] =
-        (struct profile){.name = keep(&profiles->strings, name), .strings = &profiles->strings};
+        (struct profile){.name = copy_string(&profiles->strings, name), .strings = &profiles->strings};
     *profile = &profiles->items[profiles->n++];
     return lapse_ok();
 }
 
-static lapse_result take_use(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
+static lapse_result set_in_use(const struct setting *setting, const char *value, void *config,
+                               struct lapse_error *error)
 {
     struct profiles *profiles = config;
     (void)setting, (void)error;
-    profiles->in_use = keep(&profiles->strings, value);
+    profiles->in_use = copy_string(&profiles->strings, value);
     return lapse_ok();
 }
 
-static lapse_result take_value(const struct setting *setting, const char *value, void *config,
-                               struct lapse_error *error)
+static lapse_result set_value(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
     (void)error;
-    *(const char **)setting_member(setting, config) = keep(((struct profile *)config)->strings, value);
+    *(const char **)setting_member(setting, config) = copy_string(((struct profile *)config)->strings, value);
     return lapse_ok();
 }
 
-#define VALUE(setting) take_value, SETTING_MEMBER(struct profile, values[setting])
-static const struct setting file_settings[] = {{"", "use", take_use, .fallback = ""}, {.key = NULL}};
+#define VALUE(setting) set_value, SETTING_MEMBER(struct profile, values[setting])
+static const struct setting file_settings[] = {{"", "use", set_in_use, .fallback = ""}, {.key = NULL}};
 static const struct setting profile_settings[] = {{NULL, "endpoints", VALUE(PROFILE_ENDPOINTS)},
                                                   {NULL, "ca-file", VALUE(PROFILE_AUTHORITIES)},
                                                   {NULL, "certificate", VALUE(PROFILE_CERTIFICATE)},
@@ -178,8 +178,8 @@ void profiles_close(struct profiles *profiles)
 
 /* ---- Writing */
 
-/* Reads the new file before it replaces the old one: a value with a comment, or a line that is too long, would make it
- * invalid. */
+/* Parses the new file before it replaces the old file. A value that contains a comment, or an overlong line, would make
+ * it invalid. */
 static lapse_result read_back(const char *path, struct lapse_error *error)
 {
     struct profiles again = {0};
@@ -218,7 +218,7 @@ lapse_result profiles_save(struct profiles *profiles, struct lapse_error *error)
     char path[FILE_PATH_SIZE], fresh[FILE_PATH_SIZE];
     CHECK(profiles->lock > 0);
     (void)snprintf(fresh, sizeof fresh, "%s/config.XXXXXX", profiles->directory);
-    int fd = mkostemp(fresh, O_CLOEXEC); /* readable by its owner only */
+    int fd = mkostemp(fresh, O_CLOEXEC); /* Only the owner can read the file. */
     if (fd < 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: no file can be made there: %s", profiles->directory,
                           strerror(errno));
@@ -232,7 +232,7 @@ lapse_result profiles_save(struct profiles *profiles, struct lapse_error *error)
     return result;
 }
 
-/* ---- What is in it */
+/* --- Finding, adding and removing profiles ------------------------------------------------------------------------ */
 
 lapse_result profiles_find(struct profiles *profiles, const char *name, struct profile **profile,
                            struct lapse_error *error)
@@ -267,7 +267,7 @@ lapse_result profiles_add(struct profiles *profiles, const struct profile *profi
         return result;
     for (const struct setting *setting = profile_settings; setting->key != NULL; setting++)
         if (value_of(setting, profile) != NULL)
-            (void)take_value(setting, value_of(setting, profile), added, error).code;
+            (void)set_value(setting, value_of(setting, profile), added, error).code;
     if (profiles->n == 1)
         profiles->in_use = ((struct profile *)added)->name;
     return lapse_ok();

@@ -7,7 +7,7 @@
 #include "client/lib/program/keeper.h"
 #include "client/lib/program/program.h"
 
-#define ASK_MS 2000
+#define POLL_INTERVAL_MS 2000
 #define WARN_US (60ll * 1000 * 1000)
 /* Time for the program to clean up after SIGTERM. */
 #define GRACE_MS 10000
@@ -16,13 +16,13 @@ struct run {
     struct access *access;
     pid_t program;
     bool warned;
-    int64_t kill_us; /* when the program is killed; 0: it was not asked to end */
+    int64_t kill_us; /* Time at which the program is killed; 0 if it has not been sent SIGTERM. */
 };
 
 /* ---- Access */
 
-/* Returns false when access has ended. Warns a minute before. */
-static bool look_after_access(struct run *run)
+/* Returns false if access has ended. Prints a warning one minute before the access expires. */
+static bool monitor_access(struct run *run)
 {
     if (!access_holds(run->access))
         return false;
@@ -38,10 +38,10 @@ static bool look_after_access(struct run *run)
     return true;
 }
 
-/* Time until the next check, the end of access, or the end of the program's time. */
+/* Returns the time until the next check, the expiry of access, or the end of the program's grace period. */
 static int64_t pause_ms(const struct run *run)
 {
-    const int64_t now_us = clock_boot_us(), next_us = now_us + ASK_MS * 1000ll;
+    const int64_t now_us = clock_boot_us(), next_us = now_us + POLL_INTERVAL_MS * 1000ll;
     int64_t due_us = run->kill_us != 0 ? run->kill_us : run->access->until_us;
     if (due_us > next_us)
         due_us = next_us;
@@ -50,13 +50,13 @@ static int64_t pause_ms(const struct run *run)
 
 static struct run run_of(struct access *access)
 {
-    /* No warning when less than a minute was requested. */
+    /* Do not warn if less than a minute was requested. */
     return (struct run){.access = access, .warned = access->until_us - clock_boot_us() <= WARN_US};
 }
 
-/* ---- A program */
+/* --- Running a program -------------------------------------------------------------------------------------------- */
 
-static void end_program(struct run *run)
+static void terminate_program(struct run *run)
 {
     if (run->kill_us != 0)
         return;
@@ -65,25 +65,25 @@ static void end_program(struct run *run)
     run->kill_us = clock_boot_us() + GRACE_MS * 1000ll;
 }
 
-/* The terminal has sent a key's signal to the program, too. A signal that ends this command ends the program, with time
- * to clean up. */
-static void pass_on(struct run *run, const struct keeper_news *news)
+/* Forwards a signal, unless the terminal has already sent it to the program. SIGTERM and SIGHUP terminate the program
+ * with a grace period. */
+static void forward_signal(struct run *run, const struct keeper_news *news)
 {
     if (news->signal == SIGCHLD || news->by_key)
         return;
     if (news->signal == SIGTERM || news->signal == SIGHUP)
-        end_program(run);
+        terminate_program(run);
     else
         (void)kill(run->program, news->signal);
 }
 
-/* Returns false when the program's time is over. */
-static bool look_after(struct run *run)
+/* Terminates the program if access has ended. Returns false when its grace period has expired. */
+static bool supervise_program(struct run *run)
 {
     if (run->kill_us != 0)
         return clock_boot_us() < run->kill_us;
-    if (!look_after_access(run))
-        end_program(run);
+    if (!monitor_access(run))
+        terminate_program(run);
     return true;
 }
 
@@ -94,9 +94,9 @@ static int wait_for_program(struct run *run)
     while (has_time && !program_has_ended(run->program, &exit_code)) {
         struct keeper_news news = keeper_wait(pause_ms(run));
         if (news.signal != 0)
-            pass_on(run, &news);
+            forward_signal(run, &news);
         if (news.signal != SIGCHLD)
-            has_time = look_after(run);
+            has_time = supervise_program(run);
     }
     return exit_code;
 }
@@ -110,7 +110,7 @@ int run_program(struct access *access, char *const *argv)
     if (!lapse_is_ok(program_start(argv, (const char *[]){grant, NULL}, &run.program, &error)))
         return cli_fail(&error);
     int exit_code = wait_for_program(&run);
-    /* The program may have failed because access has ended: a proxy notices it first. */
+    /* The program may have failed because access has ended, which a proxy detects first. */
     if (exit_code != 0 && run.kill_us == 0)
         (void)access_holds(access);
     /* Processes that ignored SIGTERM are killed. */
@@ -120,7 +120,7 @@ int run_program(struct access *access, char *const *argv)
     return CLI_NOT_ENDED;
 }
 
-/* ---- Nothing */
+/* --- Waiting without a program ------------------------------------------------------------------------------------ */
 
 int run_nothing(struct access *access)
 {
@@ -129,7 +129,7 @@ int run_nothing(struct access *access)
         struct keeper_news news = keeper_wait(pause_ms(&run));
         if (news.signal != 0 && news.signal != SIGCHLD)
             return CLI_OK;
-        if (!look_after_access(&run))
+        if (!monitor_access(&run))
             return CLI_CONFLICT;
     }
 }

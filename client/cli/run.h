@@ -1,12 +1,12 @@
-/* Shared by `lapse run` and `lapse connect`: a program or a wait that ends with its access, and the other way round.
- * Runs in the keeper. */
+/* Runs a program, or waits, for as long as access lasts. `lapse run` and `lapse connect` call these functions in the
+ * supervisor process, and release the access when they return. */
 #ifndef LAPSE_CLIENT_CLI_RUN_H
 #define LAPSE_CLIENT_CLI_RUN_H
 
 #include "client/cli/access.h"
 
-/* Runs a program with LAPSE_GRANT in its environment, and ends it when access ends. Returns its exit code when all its
- * processes have ended. CLI_NOT_ENDED: a process of another user goes on. */
+/* Runs a program with LAPSE_GRANT in its environment, and terminates it when access ends. Returns its exit code after
+ * all its processes have exited, or CLI_NOT_ENDED if a process of another user is still running. */
 int run_program(struct access *access, char *const *argv);
 
 /* Waits for a signal (CLI_OK) or for the end of access (CLI_CONFLICT). */

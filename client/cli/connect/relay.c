@@ -13,10 +13,11 @@
 #define ADDRESS_SIZE 160
 #define LISTENERS_MAX 2
 #define CONNECTIONS_MAX 200
-/* Whoever has not shown the password by then makes room for others. */
-#define LOOK_MS 5000
+/* Every TIMEOUT_SCAN_MS, connections that have not sent the password within OPENING_MS are closed to free their
+ * slots. */
+#define TIMEOUT_SCAN_MS 5000
 #define OPENING_MS 60000
-/* Somebody may read the first page of a result, and go home. */
+/* A user may read the first page of a result, and leave the rest unread overnight. */
 #define STALL_MS (24u * 3600 * 1000)
 
 struct relay {
@@ -44,7 +45,7 @@ static bool on_accept(void *arg, struct stream *client)
     return true;
 }
 
-static void on_look(uv_timer_t *timer)
+static void on_timeout_scan(uv_timer_t *timer)
 {
     struct relay *relay = timer->data;
     struct relay_connection *connection;
@@ -69,15 +70,15 @@ static lapse_result start_listening(struct relay *relay, struct lapse_error *err
 {
     char address[ADDRESS_SIZE];
     if (relay->shared.options->directory == NULL) {
-        /* Clients that connect to "localhost" may try IPv6 first: another program with that port would get the
-         * password. */
+        /* Listen on IPv6 too. Clients that connect to "localhost" may try it first, and another program on that port
+         * would receive the password. */
         struct tcp_listener *any;
         (void)snprintf(address, sizeof address, "127.0.0.1:%u", relay->shared.options->port);
         lapse_result result = listen_on(relay, address, error);
         if (!lapse_is_ok(result))
             return result;
         if (!lapse_is_ok(tcp_listen(&relay->loop, "[::1]:0", NULL, on_accept, relay, &any, NULL)))
-            return result; /* there is no IPv6 here */
+            return result; /* This machine has no IPv6. */
         tcp_listener_close(any);
         (void)snprintf(address, sizeof address, "[::1]:%u", tcp_listener_port(relay->listeners[0]));
         return listen_on(relay, address, error);
@@ -91,7 +92,7 @@ uint16_t relay_port(const struct relay *relay)
     return tcp_listener_port(relay->listeners[0]);
 }
 
-/* ---- Beginning and end */
+/* --- Starting and stopping ---------------------------------------------------------------------------------------- */
 
 static void on_stop(struct async_notify *stop)
 {
@@ -109,14 +110,14 @@ static void on_stop(struct async_notify *stop)
     async_notify_close(stop, NULL);
 }
 
-static void release(struct relay *relay)
+static void free_relay(struct relay *relay)
 {
     CHECK(uv_run(&relay->loop, UV_RUN_DEFAULT) == 0);
     CHECK(uv_loop_close(&relay->loop) == 0);
     free(relay);
 }
 
-static void *run(void *arg)
+static void *run_relay(void *arg)
 {
     struct relay *relay = arg;
     thread_set_name("relay");
@@ -133,14 +134,14 @@ lapse_result relay_start(const struct relay_options *options, struct relay **rel
     CHECK(async_notify_init(&started->stop, &started->loop, on_stop));
     CHECK(uv_timer_init(&started->loop, &started->timer) == 0);
     started->timer.data = started;
-    CHECK(uv_timer_start(&started->timer, on_look, LOOK_MS, LOOK_MS) == 0);
+    CHECK(uv_timer_start(&started->timer, on_timeout_scan, TIMEOUT_SCAN_MS, TIMEOUT_SCAN_MS) == 0);
     lapse_result result = start_listening(started, error);
     if (!lapse_is_ok(result)) {
         on_stop(&started->stop);
-        release(started);
+        free_relay(started);
         return result;
     }
-    CHECK(pthread_create(&started->thread, NULL, run, started) == 0);
+    CHECK(pthread_create(&started->thread, NULL, run_relay, started) == 0);
     *relay = started;
     return result;
 }
@@ -151,5 +152,5 @@ void relay_stop(struct relay *relay)
         return;
     async_notify_send(&relay->stop);
     CHECK(pthread_join(relay->thread, NULL) == 0);
-    release(relay);
+    free_relay(relay);
 }

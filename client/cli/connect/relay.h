@@ -1,10 +1,10 @@
-/* From a PostgreSQL client on this machine to the proxy that guards its database: TLS with one's own certificate, which
- * the client doesn't have to know of.
+/* Relays a local PostgreSQL client to the proxy that guards its database. The relay adds TLS with the user's
+ * certificate, so the client needs no certificate settings.
  *
  *   psql --- unix socket, or loopback --- relay --- TLS --- lapse proxy --- server
  *
- * It leads to one resource, as one action: a client that names another user or database is refused. Requests to cancel go
- * the same way, on connections of their own. It runs on a thread of its own. */
+ * A relay serves one resource and one action. A client that names another user or database is rejected. Cancel requests
+ * take the same path, on separate connections. The relay runs on its own thread. */
 #ifndef LAPSE_CLIENT_CLI_CONNECT_RELAY_H
 #define LAPSE_CLIENT_CLI_CONNECT_RELAY_H
 
@@ -12,19 +12,20 @@
 #include "net/tls/tls.h"
 
 struct relay_options {
-    struct tls_files files; /* read for each connection: they may have been renewed */
-    /* With "postgresql://" addresses; the first that answers is taken. Believed only with a certificate of the principal. */
+    struct tls_files files; /* Read for each connection, because they may have been renewed. */
+    /* Proxies with "postgresql://" addresses. The first proxy that responds is used. It must present a certificate of
+     * its principal. */
     const struct lapse_point_address *proxies;
     size_t n_proxies;
     const char *action, *resource;
-    const char *directory; /* listens on a socket in it, where libpq looks for port 5432 */
-    uint16_t port;         /* without a directory: on this port of loopback; 0: any */
-    const char *password;  /* every client is asked for it; NULL: whoever can open the socket may come in */
+    const char *directory; /* Directory of the Unix socket, which is named as libpq expects for port 5432. */
+    uint16_t port;         /* Loopback port, used if `directory` is NULL; 0: any port. */
+    const char *password;  /* Required from every client. If NULL, any process that can open the socket is admitted. */
 };
 
 struct relay;
-/* Listens when it returns. What `options` points to lives until relay_stop. UNAVAILABLE when somebody else has the port,
- * INVALID_ARGUMENT for an address that can't be used. */
+/* Starts a relay, which is listening on return. The data that `options` points to must stay valid until relay_stop.
+ * Returns UNAVAILABLE if the port is in use, or INVALID_ARGUMENT for an unusable address. */
 lapse_result relay_start(const struct relay_options *options, struct relay **relay,
                          struct lapse_error *error) LAPSE_MUST_USE;
 uint16_t relay_port(const struct relay *relay);

@@ -11,22 +11,23 @@
 #include "client/enforce/db/postgres/pg_message.h"
 
 #define SCHEME "postgresql://"
-#define ASKS_FOR_PASSWORD 3u /* AuthenticationCleartextPassword */
-/* A server may leave what it was sent lying for as long as a statement waits for a lock; a connection whose other end
- * is gone is found out by the kernel in that time, too. */
-#define PATIENCE_MS (15u * 60 * 1000)
-/* We have access, says the cluster: a proxy that denies it will hear of that in a moment. */
+#define PASSWORD_REQUEST 3u /* AuthenticationCleartextPassword */
+/* Timeout of a connection to a proxy. A server may leave its input unread while a statement waits for a lock. The
+ * kernel also detects a dead peer within this time. */
+#define PROXY_TIMEOUT_MS (15u * 60 * 1000)
+/* How long a proxy's denial is retried. The cluster has confirmed the access, so the proxy will receive the grant
+ * shortly. */
 #define BEHIND_MS 5000
-#define AGAIN_MS 100
+#define RETRY_INTERVAL_MS 100
 
-static void dial(struct relay_connection *connection);
+static void dial_proxy(struct relay_connection *connection);
 
 static struct relay_connection *owner(const struct stream *stream)
 {
     return stream->owner;
 }
 
-/* ---- End */
+/* --- Closing ------------------------------------------------------------------------------------------------------ */
 
 static void free_if_closed(struct relay_connection *connection)
 {
@@ -46,7 +47,7 @@ void relay_connection_close(struct relay_connection *connection)
         stream_close(connection->proxy, NULL);
 }
 
-static void refuse(struct relay_connection *connection, const char *sqlstate, const char *message)
+static void reject_client(struct relay_connection *connection, const char *sqlstate, const char *message)
 {
     struct buf out;
     const struct pg_complaint complaint = {.severity = "FATAL", .sqlstate = sqlstate, .message = message};
@@ -58,10 +59,10 @@ static void refuse(struct relay_connection *connection, const char *sqlstate, co
     relay_connection_close(connection);
 }
 
-/* ---- Bytes */
+/* --- Forwarding --------------------------------------------------------------------------------------------------- */
 
-/* Reading goes on when the other side has taken most of it: on_drain. */
-static void pass(struct stream *from, struct stream *to, struct slice bytes)
+/* Forwards bytes, and pauses reading while the receiver has a backlog. on_drain resumes reading. */
+static void forward_bytes(struct stream *from, struct stream *to, struct slice bytes)
 {
     if (to == NULL)
         return;
@@ -90,7 +91,7 @@ static void on_proxy_open(struct stream *proxy, const struct stream_peer *peer)
     struct relay_connection *connection = owner(proxy);
     (void)peer;
     connection->state = RELAY_OPEN;
-    /* `said` has what came right behind the startup packet. */
+    /* `said` holds the bytes that followed the startup packet. */
     if (connection->client == NULL || !lapse_is_ok(stream_write(proxy, buf_slice(&connection->beginning))) ||
         !lapse_is_ok(stream_write(proxy, buf_slice(&connection->said)))) {
         relay_connection_close(connection);
@@ -99,20 +100,20 @@ static void on_proxy_open(struct stream *proxy, const struct stream_peer *peer)
     stream_pause_reading(connection->client, false);
 }
 
-static void on_again(uv_timer_t *timer)
+static void on_retry(uv_timer_t *timer)
 {
     struct relay_shared *shared = timer->data;
     struct relay_connection *connection;
     TAILQ_FOREACH (connection, &shared->connections, entry)
         if (connection->state == RELAY_BEHIND && connection->proxy == NULL && connection->client != NULL)
-            dial(connection);
+            dial_proxy(connection);
 }
 
 static void on_proxy_data(struct stream *proxy, struct slice bytes)
 {
     struct relay_connection *connection = owner(proxy);
-    /* The proxy has not heard of the new grant yet, and so refuses: its first word is an error of the class "invalid
-     * authorization". */
+    /* A proxy that has not received the new grant yet rejects the connection. Its first message is then an error of the
+     * class "invalid authorization". */
     static const char code[] = "C28000";
     if (!connection->heard && bytes.len > 0 && bytes.data[0] == 'E' &&
         memmem(bytes.data, bytes.len, code, sizeof code) != NULL &&
@@ -123,10 +124,10 @@ static void on_proxy_data(struct stream *proxy, struct slice bytes)
     }
     connection->heard = true;
     connection->shared->first = connection->at;
-    pass(proxy, connection->client, bytes);
+    forward_bytes(proxy, connection->client, bytes);
 }
 
-/* One that has not said a word may have refused us, or be gone: the next one may be better. */
+/* A proxy that closes without sending data may have rejected the connection or may be down, so try the next proxy. */
 static void on_proxy_close(struct stream *proxy, const struct lapse_error *why)
 {
     struct relay_connection *connection = owner(proxy);
@@ -134,16 +135,17 @@ static void on_proxy_close(struct stream *proxy, const struct lapse_error *why)
     if (connection->client == NULL) {
         free_if_closed(connection);
     } else if (connection->state == RELAY_BEHIND) {
-        (void)uv_timer_start(&connection->shared->again, on_again, AGAIN_MS, 0); /* fails when the relay ends */
+        (void)uv_timer_start(&connection->shared->again, on_retry, RETRY_INTERVAL_MS,
+                             0); /* Fails while the relay stops. */
     } else if (connection->heard || why->code == LAPSE_OK) {
         stream_close(connection->client, NULL);
     } else if (!connection->is_cancel && ++connection->tried < connection->shared->options->n_proxies) {
         connection->at = (connection->at + 1) % connection->shared->options->n_proxies;
-        dial(connection);
+        dial_proxy(connection);
     } else {
         char message[LAPSE_ERROR_MESSAGE_SIZE + 64];
         (void)snprintf(message, sizeof message, "the proxy can't be reached: %s", why->message);
-        refuse(connection, "08001", message);
+        reject_client(connection, "08001", message);
     }
 }
 
@@ -157,7 +159,7 @@ static lapse_result dial_one(struct relay_connection *connection, const struct l
     uint16_t port = 0;
     struct tls_identity *identity;
     const struct tls_options options = {
-        .alpn = "postgresql", .connect_timeout_ms = PATIENCE_MS, .stall_timeout_ms = PATIENCE_MS};
+        .alpn = "postgresql", .connect_timeout_ms = PROXY_TIMEOUT_MS, .stall_timeout_ms = PROXY_TIMEOUT_MS};
     lapse_result result = link_endpoint_parse(slice_str(proxy->address + strlen(SCHEME)), host, &port, error);
     if (lapse_is_ok(result))
         result = tls_identity_load(&connection->shared->options->files, &identity, error);
@@ -169,43 +171,44 @@ static lapse_result dial_one(struct relay_connection *connection, const struct l
     return result;
 }
 
-static void dial(struct relay_connection *connection)
+static void dial_proxy(struct relay_connection *connection)
 {
     struct lapse_error error;
     connection->state = RELAY_DIALLING;
     stream_pause_reading(connection->client, true);
     if (!lapse_is_ok(dial_one(connection, &connection->shared->options->proxies[connection->at], &error)))
-        refuse(connection, "08001", error.message);
+        reject_client(connection, "08001", error.message);
 }
 
 static void dial_first(struct relay_connection *connection)
 {
     connection->started_ms = uv_now(connection->shared->loop);
     if (connection->refusal[0] == '\0')
-        dial(connection);
+        dial_proxy(connection);
     else
-        refuse(connection, "28000", connection->refusal);
+        reject_client(connection, "28000", connection->refusal);
 }
 
-/* ---- How a client begins */
+/* --- Client startup ----------------------------------------------------------------------------------------------- */
 
-/* Its own wishes, as the action. A database that it names is for the proxy to judge, which knows what the resource's
- * are called. Who names none says the user again. */
-static lapse_result begin_session(struct relay_connection *connection, struct slice wishes)
+/* Builds the startup packet from the client's parameters, with the action as the user. The proxy validates a database
+ * that the client names, because it has the names of the resource's databases. A client that names no database sends
+ * the user name as the database. */
+static lapse_result begin_session(struct relay_connection *connection, struct slice client_parameters)
 {
     const struct relay_options *options = connection->shared->options;
-    struct pg_parameter *parameters = mem_calloc(wishes.len / 2 + 4, sizeof *parameters);
+    struct pg_parameter *parameters = mem_calloc(client_parameters.len / 2 + 4, sizeof *parameters);
     const char *user = "", *database = "";
     size_t n = 0;
-    while (pg_parameter_next(&wishes, &parameters[n]))
+    while (pg_parameter_next(&client_parameters, &parameters[n]))
         if (strcmp(parameters[n].name, "user") == 0)
             user = parameters[n].value;
         else if (strcmp(parameters[n].name, "database") == 0)
             database = parameters[n].value;
         else
             n++;
-    /* A client that names no user says the account's name (libpq does). A wrong name is refused only after the
-     * password, because other people are on this machine, too. */
+    /* A client that names no user sends the local account's name, as libpq does. A wrong name is rejected only after
+     * the password has been checked, because other users share this machine. */
     if (*user != '\0' && strcasecmp(user, options->action) != 0 && strcmp(user, connection->shared->account) != 0)
         (void)snprintf(
             connection->refusal, sizeof connection->refusal,
@@ -221,11 +224,11 @@ static lapse_result begin_session(struct relay_connection *connection, struct sl
     return result;
 }
 
-static lapse_result ask_for_password(struct relay_connection *connection)
+static lapse_result request_password(struct relay_connection *connection)
 {
     struct buf out;
     buf_init(&out, PG_HEADER_BYTES + 4);
-    lapse_result result = pg_write_number(&out, 'R', ASKS_FOR_PASSWORD);
+    lapse_result result = pg_write_number(&out, 'R', PASSWORD_REQUEST);
     if (lapse_is_ok(result))
         result = stream_write(connection->client, buf_slice(&out));
     buf_free(&out);
@@ -233,13 +236,13 @@ static lapse_result ask_for_password(struct relay_connection *connection)
     return result;
 }
 
-static lapse_result take_opening(struct relay_connection *connection, const struct pg_opening *opening)
+static lapse_result handle_opening(struct relay_connection *connection, const struct pg_opening *opening)
 {
     lapse_result result;
     switch (opening->kind) {
     case PG_ASKS_TLS:
     case PG_ASKS_GSS:
-        return stream_write(connection->client, slice_str("N")); /* not on this machine */
+        return stream_write(connection->client, slice_str("N")); /* The local connection is not encrypted. */
     case PG_ASKS_CANCEL:
         connection->is_cancel = true;
         result = pg_write_cancel(&connection->beginning, opening->pid, opening->secret);
@@ -247,7 +250,7 @@ static lapse_result take_opening(struct relay_connection *connection, const stru
     default:
         result = begin_session(connection, opening->parameters);
         if (lapse_is_ok(result) && connection->shared->options->password != NULL)
-            return ask_for_password(connection);
+            return request_password(connection);
     }
     if (lapse_is_ok(result))
         dial_first(connection);
@@ -263,15 +266,15 @@ static void read_openings(struct relay_connection *connection)
     while (lapse_is_ok(result) && connection->state == RELAY_OPENING && connection->said.len > 0 && used > 0) {
         result = pg_opening_read(buf_slice(&connection->said), &opening, &used, &error);
         if (lapse_is_ok(result) && used > 0)
-            result = take_opening(connection, &opening);
+            result = handle_opening(connection, &opening);
         if (lapse_is_ok(result) && used > 0)
             buf_consume(&connection->said, used);
     }
     if (!lapse_is_ok(result))
-        refuse(connection, "08P01", error.message);
+        reject_client(connection, "08P01", error.message);
 }
 
-/* Others are on the machine, too, and could try bytes by their time. */
+/* Compares the password in constant time, because other local users could mount a timing attack. */
 static bool is_password(const struct relay_connection *connection, struct slice body)
 {
     struct slice right =
@@ -283,11 +286,11 @@ static void on_client_data(struct stream *client, struct slice bytes)
 {
     struct relay_connection *connection = owner(client);
     if (connection->state == RELAY_OPEN) {
-        pass(client, connection->proxy, bytes);
+        forward_bytes(client, connection->proxy, bytes);
         return;
     }
     if (!lapse_is_ok(buf_append(&connection->said, bytes.data, bytes.len))) {
-        refuse(connection, "08P01", "the connection's beginning is too long");
+        reject_client(connection, "08P01", "the connection's beginning is too long");
     } else if (connection->state == RELAY_OPENING) {
         read_openings(connection);
     } else if (connection->state == RELAY_PASSWORD) {
@@ -301,7 +304,7 @@ static void on_client_data(struct stream *client, struct slice bytes)
             if (right)
                 dial_first(connection);
             else
-                refuse(connection, "28P01", "this is not the password that lapse connect has printed");
+                reject_client(connection, "28P01", "this is not the password that lapse connect has printed");
         }
     }
 }

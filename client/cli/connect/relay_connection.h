@@ -1,10 +1,10 @@
 /* One client's connection through the relay.
  *
  *   OPENING --startup--> PASSWORD --> DIALLING --> OPEN
- *       \--cancel, or no password is asked for--^ |
- *                                       ^--BEHIND--/ the proxy hasn't heard of the grant yet
+ *       \--cancel, or no password is required--^    |
+ *                                        ^--BEHIND--/ the proxy has not received the grant yet
  *
- * Each side that closes takes the other one with it, behind what is still queued. */
+ * When either side closes, the other side is closed after its queued data has been sent. */
 #ifndef LAPSE_CLIENT_CLI_CONNECT_RELAY_CONNECTION_H
 #define LAPSE_CLIENT_CLI_CONNECT_RELAY_CONNECTION_H
 
@@ -14,32 +14,33 @@
 
 enum relay_state { RELAY_OPENING, RELAY_PASSWORD, RELAY_DIALLING, RELAY_OPEN, RELAY_BEHIND };
 
-/* What the connections of one relay share. */
+/* State shared by the connections of one relay. */
 struct relay_shared {
     TAILQ_HEAD(relay_connections, relay_connection) connections;
     const struct relay_options *options;
     uv_loop_t *loop;
-    char account[LIMIT_PRINCIPAL + 1]; /* ours, at this machine */
-    uv_timer_t again;                  /* dials for those that are BEHIND */
-    size_t first; /* the proxy that has answered last; a request to cancel must reach the one that has the session */
+    char account[LIMIT_PRINCIPAL + 1]; /* Name of the local user account that runs the relay. */
+    uv_timer_t again;                  /* Reconnects the connections in RELAY_BEHIND. */
+    /* Index of the proxy that responded last. A cancel request must reach the proxy that has the session. */
+    size_t first;
 };
 
 struct relay_connection {
     TAILQ_ENTRY(relay_connection) entry;
     struct relay_shared *shared;
-    struct stream *client, *proxy; /* NULL: closed, or not there yet */
+    struct stream *client, *proxy; /* NULL if closed or not yet connected. */
     enum relay_state state;
     bool is_cancel;
-    bool heard;                                        /* the proxy has said something: it has let us in */
-    size_t at, tried;                                  /* which proxy; how many have failed */
-    uint64_t started_ms;                               /* uv_now; then when it was first dialled */
-    struct buf said;                                   /* by the client, and not understood yet */
-    struct buf beginning;                              /* what the proxy hears first */
-    char refusal[LIMIT_RESOURCE + LIMIT_ACTION + 256]; /* it wants to be somebody else; "": it doesn't */
+    bool heard;           /* The proxy has sent data, so it has accepted the connection. */
+    size_t at, tried;     /* Index of the current proxy; number of proxies that have failed. */
+    uint64_t started_ms;  /* uv_now at accept, and later at the first attempt to reach a proxy. */
+    struct buf said;      /* Bytes from the client that have not been parsed yet. */
+    struct buf beginning; /* The first message to send to the proxy. */
+    char refusal[LIMIT_RESOURCE + LIMIT_ACTION + 256]; /* Error for a client that names another user, or "". */
 };
 
 void relay_shared_init(struct relay_shared *shared, uv_loop_t *loop, const struct relay_options *options);
-/* Takes `client` over, which has just been accepted. It frees itself when both sides are closed. */
+/* Takes ownership of `client`, which has just been accepted. The connection frees itself when both sides are closed. */
 void relay_connection_new(struct relay_shared *shared, struct stream *client);
 void relay_connection_close(struct relay_connection *connection);
 

@@ -21,13 +21,13 @@
 #define ENTRANCE "login"
 
 struct browser {
-    int fd;        /* that listens; -1: the daemon has it */
-    bool is_other; /* than the registered port, which was taken */
+    int fd;        /* The listening socket; -1 once the HTTP daemon owns it. */
+    bool is_other; /* The registered port was in use, so another port was chosen. */
     char redirect_uri[40];
     struct MHD_Daemon *daemon;
     char *state, *url;
     sem_t answered;
-    /* The server's thread until `answered`. */
+    /* Owned by the server's thread until `answered` is posted. */
     char *code, *refusal;
 };
 
@@ -35,7 +35,7 @@ struct page {
     const char *title, *html;
 };
 
-/* The browser comes back before the cluster has been asked, so only the terminal knows how the login ends. */
+/* The browser returns before the cluster is contacted, so only the terminal shows the result of the login. */
 static const struct page page_done = {
     "Go back to the terminal", "Your provider has said who you are. <code>lapse login</code> now finishes the login."};
 static const struct page page_refused = {"That did not work",
@@ -44,8 +44,9 @@ static const struct page page_foreign = {
     "Open the address that the terminal shows",
     "This browser runs as another user than <code>lapse login</code>, so it isn't sent on to your provider."};
 
-/* `page` NULL: none. `to`: where the browser goes on; NULL: nowhere. */
-static enum MHD_Result say(struct MHD_Connection *connection, unsigned status, const struct page *page, const char *to)
+/* Sends a response with `page` as its body and `to` as its redirect location. Either may be NULL. */
+static enum MHD_Result send_page(struct MHD_Connection *connection, unsigned status, const struct page *page,
+                                 const char *to)
 {
     const char *const headers[][2] = {
         {"Referrer-Policy", "no-referrer"},
@@ -68,8 +69,8 @@ static enum MHD_Result say(struct MHD_Connection *connection, unsigned status, c
     return said;
 }
 
-/* Lets in only the person's own browser: otherwise another user could read the issuer's address here, and log in first.
- */
+/* Redirects only a browser of the same user. Otherwise another user could read the issuer's URL here, and log in
+ * first. */
 static enum MHD_Result send_to_issuer(const struct browser *browser, struct MHD_Connection *connection)
 {
     const struct local_http_caller caller = {
@@ -77,11 +78,11 @@ static enum MHD_Result send_to_issuer(const struct browser *browser, struct MHD_
     int fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
     uid_t uid;
     if (!lapse_is_ok(local_http_check(&caller, "", NULL)) || !peer_user_find(fd, &uid) || uid != geteuid())
-        return say(connection, MHD_HTTP_FORBIDDEN, &page_foreign, NULL);
-    return say(connection, MHD_HTTP_FOUND, NULL, browser->url);
+        return send_page(connection, MHD_HTTP_FORBIDDEN, &page_foreign, NULL);
+    return send_page(connection, MHD_HTTP_FOUND, NULL, browser->url);
 }
 
-/* Any page can send a browser here, but only the issuer knows `state`. The first answer counts. */
+/* Handles a request. Any page can send a browser here, but only the issuer has `state`. The first response is used. */
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
                                   const char *version, const char *upload, size_t *upload_size, void **seen)
 {
@@ -95,19 +96,19 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
         return send_to_issuer(browser, connection);
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 || strcmp(url, "/") != 0 || state == NULL ||
         strcmp(state, browser->state) != 0)
-        return say(connection, MHD_HTTP_NOT_FOUND, &page_refused, NULL);
+        return send_page(connection, MHD_HTTP_NOT_FOUND, &page_refused, NULL);
     if (browser->code != NULL || browser->refusal != NULL)
-        return say(connection, MHD_HTTP_OK, browser->code != NULL ? &page_done : &page_refused, NULL);
+        return send_page(connection, MHD_HTTP_OK, browser->code != NULL ? &page_done : &page_refused, NULL);
     if (code != NULL)
         browser->code = mem_strdup(code);
     else
         browser->refusal = mem_strdup(detail != NULL ? detail : fault != NULL ? fault : "it gave no code");
-    enum MHD_Result done = say(connection, MHD_HTTP_OK, code != NULL ? &page_done : &page_refused, NULL);
+    enum MHD_Result done = send_page(connection, MHD_HTTP_OK, code != NULL ? &page_done : &page_refused, NULL);
     CHECK(sem_post(&browser->answered) == 0);
     return done;
 }
 
-/* -1: the port is taken. `port` 0: any. */
+/* Returns a socket that listens on `port` (0: any port), or -1 if the port is in use. */
 static int listen_at(uint16_t port)
 {
     char address[32];
@@ -138,7 +139,7 @@ lapse_result browser_listen(uint16_t port, struct browser **out, const char **re
     return lapse_ok();
 }
 
-/* Runs $BROWSER, or the desktop's choice, without its output. Nobody waits for it: the process may be the browser
+/* Runs $BROWSER or xdg-open, and discards its output. The child is not awaited, because it may be the browser
  * itself. */
 void browser_open(const char *url)
 {

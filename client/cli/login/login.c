@@ -1,11 +1,12 @@
-/* Logging in, and staying logged in.
+/* Logs in and renews a login.
  *
- *   prepare: which issuers has the cluster? which one is meant? a key
- *      --> finish_browser, by_token or by_device: the issuer says who it is, the cluster signs a certificate for the key
- *      --> finish: all of it into the login's directory (login.h)
+ *   prepare_login: fetch the cluster's issuers, choose one, and generate a key
+ *      --> finish_browser, log_in_with_token or log_in_with_device_code: the issuer authenticates the caller,
+ *          and the cluster signs a certificate for the key
+ *      --> store_login: write the files to the login's directory (login.h)
  *
- * login_keep renews the certificate when half of its time is over. While a command goes on, the keeper's thread does
- * so: it has a thread of its own because an issuer may take its time. */
+ * login_keep renews the certificate after half of its lifetime. While a command runs, a separate thread calls it,
+ * because an issuer may be slow. */
 #include "client/cli/login/login.h"
 
 #include <errno.h>
@@ -37,27 +38,27 @@
 #define URL_MAX 8192
 #define SLOWER_MS 5000 /* RFC 8628, section 3.5 */
 #define SECRET_SIZE BASE64_SIZE(SHA256_BYTES)
-/* The keeper looks so often whether the certificate is due, and pauses longer after each failure. */
-#define LOOK_MS 1000
+/* Interval at which the renewal thread checks whether the certificate is due. It backs off after each failure. */
+#define CHECK_INTERVAL_MS 1000
 #define PAUSE_MS_MAX 60000
 #define TOKEN_LOST "the provider rejected the refresh token after a renewal was interrupted; log in again (lapse login)"
 
 struct login_attempt {
-    struct login_options options; /* its texts are in `strings`, and those of the login port in `port` */
+    struct login_options options; /* Its strings are in `strings`; those of the login port are in `port`. */
     struct login_port port;
     struct arena strings;
-    int lock; /* on the directory, with a workload's token; 0: none */
+    int lock; /* Locks the directory during a workload's login; 0: not locked. */
     EVP_PKEY *key;
-    bool has_old_key;  /* the token was shown for it before, or may have been */
-    bool is_key_kept;  /* it is in key.pem, not in key.new.pem */
-    const char *usual; /* the issuer of the login before; NULL: none is known */
-    /* With a browser: what it brings back, and to where. */
+    bool has_old_key;  /* The token has been presented with this key before, or may have been. */
+    bool is_key_kept;  /* The key is in key.pem, not in key.new.pem. */
+    const char *usual; /* Issuer of the previous login, or NULL if unknown. */
+    /* Parameters of the redirect in a browser login. */
     const char *redirect_uri;
     char state[SECRET_SIZE], verifier[SECRET_SIZE];
     struct buf url;
-    json_t *described; /* the cluster */
-    json_t *issuer;    /* in the above */
-    json_t *answer;    /* a LogInResponse */
+    json_t *described; /* The cluster's DescribeLoginResponse. */
+    json_t *issuer;    /* Points into `described`. */
+    json_t *answer;    /* The LogInResponse. */
 };
 
 const char *login_file(const char *directory, const char *name, char path[LOGIN_PATH_SIZE])
@@ -72,14 +73,14 @@ static const char *text_of(const json_t *object, const char *name)
     return text == NULL ? "" : text;
 }
 
-/* 64-bit numbers are texts in protobuf's JSON. */
+/* Returns an integer member. Protobuf's JSON mapping encodes 64-bit integers as strings. */
 static int64_t number_of(const json_t *object, const char *name)
 {
     const json_t *value = json_object_get(object, name);
     return json_is_string(value) ? strtoll(json_string_value(value), NULL, 10) : json_integer_value(value);
 }
 
-/* --- the key, and secrets ----------------------------------------------------------------------------------------- */
+/* --- Keys and secrets --------------------------------------------------------------------------------------------- */
 
 static void hash_secret(const char *secret, char hash[SECRET_SIZE])
 {
@@ -110,8 +111,8 @@ static lapse_result read_key(const char *path, EVP_PKEY **key, struct lapse_erro
     return lapse_ok();
 }
 
-/* Into key.new.pem. */
-static lapse_result make_key(struct login_attempt *attempt, struct lapse_error *error)
+/* Generates a key and writes it to key.new.pem. */
+static lapse_result generate_key(struct login_attempt *attempt, struct lapse_error *error)
 {
     char path[LOGIN_PATH_SIZE];
     EVP_PKEY_free(attempt->key);
@@ -123,7 +124,7 @@ static lapse_result make_key(struct login_attempt *attempt, struct lapse_error *
     return pki_key_write(path, attempt->key, NULL, error);
 }
 
-/* A certificate request for the key: PKCS #10, DER, in base64. The caller frees it. */
+/* Returns a certificate request for the key (PKCS #10, DER, in base64). The caller frees it. */
 static char *request_certificate(EVP_PKEY *key)
 {
     uint8_t *der = NULL;
@@ -138,15 +139,15 @@ static char *request_certificate(EVP_PKEY *key)
     return text;
 }
 
-/* --- before anybody is asked who they are ------------------------------------------------------------------------- */
+/* --- Preparation -------------------------------------------------------------------------------------------------- */
 
-static const char *copy(struct login_attempt *attempt, const char *text)
+static const char *copy_string(struct login_attempt *attempt, const char *text)
 {
     return text == NULL ? NULL : (const char *)arena_copy(&attempt->strings, slice_of(text, strlen(text) + 1)).data;
 }
 
-/* The login before, in the same directory, tells which authorities were trusted for this address, and by which issuer
- * the person logged in: both hold again, unless the options say otherwise. */
+/* Creates an attempt. Unless the options override them, it reuses the CA file and the issuer of the previous login to
+ * the same address in this directory. */
 static struct login_attempt *attempt_new(const struct login_options *options, const char *redirect_uri)
 {
     struct login_attempt *attempt = mem_calloc(1, sizeof *attempt);
@@ -154,19 +155,19 @@ static struct login_attempt *attempt_new(const struct login_options *options, co
     char *ca_file = options->ca_file == NULL ? NULL : realpath(options->ca_file, NULL);
     json_t *before = json_load_file(login_file(options->directory, "login.json", path), 0, NULL);
     attempt->options = *options;
-    attempt->options.issuer = copy(attempt, options->issuer);
-    attempt->options.token = copy(attempt, options->token);
-    attempt->options.by = copy(attempt, options->by);
-    attempt->options.directory = copy(attempt, options->directory);
-    attempt->redirect_uri = copy(attempt, redirect_uri);
+    attempt->options.issuer = copy_string(attempt, options->issuer);
+    attempt->options.token = copy_string(attempt, options->token);
+    attempt->options.by = copy_string(attempt, options->by);
+    attempt->options.directory = copy_string(attempt, options->directory);
+    attempt->redirect_uri = copy_string(attempt, redirect_uri);
     attempt->port.waits_for_quorum = true;
-    attempt->port.address = copy(attempt, options->address);
-    attempt->port.ca_file = copy(attempt, ca_file == NULL ? options->ca_file : ca_file);
+    attempt->port.address = copy_string(attempt, options->address);
+    attempt->port.ca_file = copy_string(attempt, ca_file == NULL ? options->ca_file : ca_file);
     if (strcmp(text_of(before, "address"), options->address) == 0) {
         attempt->port.directory = attempt->options.directory;
-        attempt->usual = copy(attempt, json_string_value(json_object_get(before, "issuer")));
+        attempt->usual = copy_string(attempt, json_string_value(json_object_get(before, "issuer")));
         if (options->ca_file == NULL)
-            attempt->port.ca_file = copy(attempt, json_string_value(json_object_get(before, "ca_file")));
+            attempt->port.ca_file = copy_string(attempt, json_string_value(json_object_get(before, "ca_file")));
     }
     if (options->nodes != NULL)
         attempt->port.nodes = json_deep_copy(options->nodes);
@@ -193,7 +194,8 @@ void login_close(struct login_attempt *attempt)
     free(attempt);
 }
 
-/* The one that was asked for, or the only one for people, or for workloads; of several the usual one. */
+/* Chooses the requested issuer, or else the only issuer for people or for workloads. If there are several, chooses that
+ * of the previous login. */
 static lapse_result choose_issuer(struct login_attempt *attempt, struct lapse_error *error)
 {
     const char *wanted = attempt->options.issuer;
@@ -223,9 +225,10 @@ static lapse_result choose_issuer(struct login_attempt *attempt, struct lapse_er
                       "apply`");
 }
 
-/* A workload's token counts for one key only. A container that starts again shows the token of before, so it needs the
- * key of before: that of its login, or of an attempt whose answer never came, because the cluster may have taken the
- * token then. Containers that share the directory log in one after the other. */
+/* Loads the key with which a workload's token may already have been used, because a token is valid for one key only. A
+ * restarted container presents the same token, so it needs the same key. That key is from its login, or from an attempt
+ * without a response, in which the cluster may have consumed the token. Containers that share the directory log in
+ * sequentially. */
 static void find_old_key(struct login_attempt *attempt)
 {
     const char *directory = attempt->options.directory;
@@ -246,7 +249,7 @@ static void find_old_key(struct login_attempt *attempt)
     json_decref(before);
 }
 
-static lapse_result prepare(struct login_attempt *attempt, struct lapse_error *error)
+static lapse_result prepare_login(struct login_attempt *attempt, struct lapse_error *error)
 {
     const struct login_options *options = &attempt->options;
     uint8_t key[SHA256_BYTES];
@@ -259,7 +262,7 @@ static lapse_result prepare(struct login_attempt *attempt, struct lapse_error *e
     if (lapse_is_ok(result))
         result = choose_issuer(attempt, error);
     if (lapse_is_ok(result) && !attempt->has_old_key)
-        result = make_key(attempt, error);
+        result = generate_key(attempt, error);
     if (!lapse_is_ok(result) || options->announce == NULL)
         return result;
     hash_key(attempt->key, key);
@@ -268,10 +271,10 @@ static lapse_result prepare(struct login_attempt *attempt, struct lapse_error *e
     return options->announce(options->arg, &announced, error);
 }
 
-/* --- who is it? --------------------------------------------------------------------------------------------------- */
+/* --- Authentication ----------------------------------------------------------------------------------------------- */
 
-/* A LogInRequest, to which each way adds its proof. */
-static json_t *request_of(const struct login_attempt *attempt)
+/* Returns a LogInRequest, to which each login method adds its credential. */
+static json_t *build_login_request(const struct login_attempt *attempt)
 {
     char *request = request_certificate(attempt->key);
     json_t *object = json_pack("{s:s, s:s}", "issuer", text_of(attempt->issuer, "name"), "request", request);
@@ -280,9 +283,9 @@ static json_t *request_of(const struct login_attempt *attempt)
     return object;
 }
 
-/* Where the browser goes: OpenID Connect Core, section 3.1.2.1, with RFC 7636. The issuer gives the identity token for
- * our key alone, since that is the nonce. */
-static void make_url(struct login_attempt *attempt)
+/* Builds the authorization URL (OpenID Connect Core, section 3.1.2.1, with RFC 7636). The nonce is the hash of the key,
+ * which binds the identity token to that key. */
+static void build_authorization_url(struct login_attempt *attempt)
 {
     const struct login_options *options = &attempt->options;
     struct buf *url = &attempt->url;
@@ -305,7 +308,7 @@ static void make_url(struct login_attempt *attempt)
         {"prompt", !consent         ? (options->again ? "login" : NULL)
                    : options->again ? "login consent"
                                     : "consent"},
-        {"max_age", options->again ? "0" : NULL}, /* some tell when somebody proved who they are only if asked for it */
+        {"max_age", options->again ? "0" : NULL}, /* Some issuers report the authentication time only on request. */
         {"acr_values", options->by},
     };
     CHECK(escaper != NULL && lapse_is_ok(buf_printf(url, "%s", text_of(attempt->issuer, "authorization_endpoint"))));
@@ -321,7 +324,7 @@ static void make_url(struct login_attempt *attempt)
     curl_easy_cleanup(escaper);
 }
 
-/* The cluster knows the issuer's address only after it has asked the issuer: so only the chosen one is described in
+/* Starts a browser login. The cluster has to query an issuer for its address, so only the chosen issuer is described in
  * full. */
 static lapse_result begin_browser(struct login_attempt *attempt, struct lapse_error *error)
 {
@@ -338,7 +341,7 @@ static lapse_result begin_browser(struct login_attempt *attempt, struct lapse_er
     base64url_encode(slice_of(secrets[0], SHA256_BYTES), attempt->state);
     base64url_encode(slice_of(secrets[1], SHA256_BYTES), attempt->verifier);
     if (lapse_is_ok(result))
-        make_url(attempt);
+        build_authorization_url(attempt);
     return result;
 }
 
@@ -352,26 +355,27 @@ static lapse_result send_code(struct login_attempt *attempt, json_t *body, struc
 
 static lapse_result finish_browser(struct login_attempt *attempt, const char *code, struct lapse_error *error)
 {
-    json_t *request = request_of(attempt);
+    json_t *request = build_login_request(attempt);
     CHECK(json_object_set_new(request, "code", json_string(code)) == 0 &&
           json_object_set_new(request, "code_verifier", json_string(attempt->verifier)) == 0 &&
           json_object_set_new(request, "redirect_uri", json_string(attempt->redirect_uri)) == 0);
     return send_code(attempt, request, error);
 }
 
-/* Who was logged out needs a new key. The cluster says whether the token is good for that. */
-static lapse_result by_token(struct login_attempt *attempt, struct lapse_error *error)
+/* Logs in with a workload's token. A workload that was logged out needs a new key. The cluster decides whether the
+ * token is valid for that key. */
+static lapse_result log_in_with_token(struct login_attempt *attempt, struct lapse_error *error)
 {
     char path[LOGIN_PATH_SIZE];
     for (;;) {
-        json_t *request = request_of(attempt);
+        json_t *request = build_login_request(attempt);
         CHECK(json_object_set_new(request, "token", json_string(attempt->options.token)) == 0);
         lapse_result result = login_call(&attempt->port, &(struct login_request){.method = "LogIn", .body = request},
                                          &attempt->answer, error);
         if (result.code != LAPSE_PERMISSION_DENIED && result.code != LAPSE_ALREADY_EXISTS)
             return result;
         if (attempt->has_old_key)
-            result = make_key(attempt, error);
+            result = generate_key(attempt, error);
         else
             (void)unlink(login_file(attempt->options.directory, "key.new.pem", path));
         if (!lapse_is_ok(result))
@@ -379,11 +383,11 @@ static lapse_result by_token(struct login_attempt *attempt, struct lapse_error *
     }
 }
 
-/* The person types a code in, in a browser anywhere. The cluster is asked again and again until they have. */
-static lapse_result by_device(struct login_attempt *attempt, struct lapse_error *error)
+/* Logs in with a code that the user enters in a browser on any device. Polls the cluster until the user has done so. */
+static lapse_result log_in_with_device_code(struct login_attempt *attempt, struct lapse_error *error)
 {
     json_t *device;
-    const struct login_request begin = {.method = "BeginDevice", .body = request_of(attempt)};
+    const struct login_request begin = {.method = "BeginDevice", .body = build_login_request(attempt)};
     lapse_result result = login_call(&attempt->port, &begin, &device, error);
     if (!lapse_is_ok(result))
         return result;
@@ -395,7 +399,7 @@ static lapse_result by_device(struct login_attempt *attempt, struct lapse_error 
     while ((result.code == LAPSE_UNAVAILABLE || result.code == LAPSE_RESOURCE_EXHAUSTED) &&
            clock_boot_ms() < until_ms) {
         (void)usleep((useconds_t)(pause_ms * 1000));
-        json_t *request = request_of(attempt);
+        json_t *request = build_login_request(attempt);
         CHECK(json_object_set_new(request, "device_code", json_string(text_of(device, "device_code"))) == 0);
         result = send_code(attempt, request, error);
         pause_ms += result.code == LAPSE_RESOURCE_EXHAUSTED ? SLOWER_MS : 0;
@@ -404,9 +408,10 @@ static lapse_result by_device(struct login_attempt *attempt, struct lapse_error 
     return result;
 }
 
-/* --- what is kept ------------------------------------------------------------------------------------------------- */
+/* --- Storing the login -------------------------------------------------------------------------------------------- */
 
-static lapse_result keep_text(const char *directory, const char *name, const char *text, struct lapse_error *error)
+static lapse_result write_login_file(const char *directory, const char *name, const char *text,
+                                     struct lapse_error *error)
 {
     char path[LOGIN_PATH_SIZE];
     return replace_file(login_file(directory, name, path), slice_str(text), error);
@@ -416,14 +421,14 @@ static lapse_result write_state(const char *directory, const json_t *state, stru
 {
     char *text = json_dumps(state, JSON_INDENT(2));
     CHECK(text != NULL);
-    lapse_result result = keep_text(directory, "login.json", text, error);
+    lapse_result result = write_login_file(directory, "login.json", text, error);
     explicit_bzero(text, strlen(text));
     free(text);
     return result;
 }
 
-/* `shown`: the hash of a workload's token; NULL: a person's login. */
-static lapse_result keep_state(const struct login_attempt *attempt, const char *shown, struct lapse_error *error)
+/* Writes login.json. `shown` is the hash of a workload's token, or NULL for a person's login. */
+static lapse_result store_state(const struct login_attempt *attempt, const char *shown, struct lapse_error *error)
 {
     const struct login_port *port = &attempt->port;
     const json_t *login = json_object_get(attempt->answer, "login");
@@ -436,8 +441,8 @@ static lapse_result keep_state(const struct login_attempt *attempt, const char *
     return result;
 }
 
-/* The certificate is written last: until then the old login is whole, or there is none. */
-static lapse_result finish(const struct login_attempt *attempt, struct login_done *done, struct lapse_error *error)
+/* Stores the login. The certificate is written last; until then, either the old login is complete or there is none. */
+static lapse_result store_login(const struct login_attempt *attempt, struct login_done *done, struct lapse_error *error)
 {
     const char *directory = attempt->options.directory, *token = attempt->options.token;
     const json_t *login = json_object_get(attempt->answer, "login");
@@ -448,14 +453,14 @@ static lapse_result finish(const struct login_attempt *attempt, struct login_don
         hash_secret(token, shown);
     (void)unlink(login_file(directory, LOGIN_MEMBERS_FILE, path)); /* This may be another cluster. */
     lapse_result result =
-        keep_text(directory, "authorities.pem", text_of(attempt->described, "ca_certificates"), error);
+        write_login_file(directory, "authorities.pem", text_of(attempt->described, "ca_certificates"), error);
     if (lapse_is_ok(result))
-        result = keep_state(attempt, token != NULL ? shown : NULL, error);
+        result = store_state(attempt, token != NULL ? shown : NULL, error);
     if (lapse_is_ok(result) && !attempt->is_key_kept &&
         rename(login_file(directory, "key.new.pem", fresh), login_file(directory, "key.pem", path)) != 0)
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s: can't be written: %s", path, strerror(errno));
     if (lapse_is_ok(result))
-        result = keep_text(directory, "certificate.pem", text_of(attempt->answer, "certificate"), error);
+        result = write_login_file(directory, "certificate.pem", text_of(attempt->answer, "certificate"), error);
     if (!lapse_is_ok(result))
         return result;
     *done = (struct login_done){.until_ms = number_of(login, "until_ms"),
@@ -469,17 +474,17 @@ static lapse_result finish(const struct login_attempt *attempt, struct login_don
     return lapse_ok();
 }
 
-/* --- all of it, or in two steps ----------------------------------------------------------------------------------- */
+/* --- Logging in, in one or two steps ------------------------------------------------------------------------------ */
 
 lapse_result login_without_browser(const struct login_options *options, struct login_done *done,
                                    struct lapse_error *error)
 {
     struct login_attempt *attempt = attempt_new(options, NULL);
-    lapse_result result = prepare(attempt, error);
+    lapse_result result = prepare_login(attempt, error);
     if (lapse_is_ok(result))
-        result = options->token != NULL ? by_token(attempt, error) : by_device(attempt, error);
+        result = options->token != NULL ? log_in_with_token(attempt, error) : log_in_with_device_code(attempt, error);
     if (lapse_is_ok(result))
-        result = finish(attempt, done, error);
+        result = store_login(attempt, done, error);
     login_close(attempt);
     return result;
 }
@@ -488,7 +493,7 @@ lapse_result login_open(const struct login_options *options, const char *redirec
                         struct lapse_error *error)
 {
     struct login_attempt *attempt = attempt_new(options, redirect_uri);
-    lapse_result result = prepare(attempt, error);
+    lapse_result result = prepare_login(attempt, error);
     if (lapse_is_ok(result))
         result = begin_browser(attempt, error);
     if (lapse_is_ok(result))
@@ -522,10 +527,10 @@ lapse_result login_finish(struct login_attempt *attempt, const char *code, struc
                           struct lapse_error *error)
 {
     lapse_result result = finish_browser(attempt, code, error);
-    return lapse_is_ok(result) ? finish(attempt, done, error) : result;
+    return lapse_is_ok(result) ? store_login(attempt, done, error) : result;
 }
 
-/* --- staying logged in -------------------------------------------------------------------------------------------- */
+/* --- Renewal ------------------------------------------------------------------------------------------------------ */
 
 /* Returns NULL if there is no certificate. The caller frees it. */
 static X509 *read_certificate(const char *directory)
@@ -537,8 +542,8 @@ static X509 *read_certificate(const char *directory)
     return certificate;
 }
 
-/* Zeros when there is no certificate. */
-static struct validity times_of(const char *directory)
+/* Returns the certificate's validity period, or zeros if there is no certificate. */
+static struct validity read_validity(const char *directory)
 {
     X509 *certificate = read_certificate(directory);
     const struct validity times = certificate != NULL ? certificate_validity(certificate) : (struct validity){0, 0};
@@ -574,14 +579,14 @@ bool login_is_signer_removed(const char *directory)
 
 static bool is_fresh(const char *directory)
 {
-    struct validity times = times_of(directory);
+    struct validity times = read_validity(directory);
     return clock_wall_ms() / 1000 < times.from_s + (times.until_s - times.from_s) / 2 &&
            !login_is_signer_removed(directory);
 }
 
 static bool is_valid(const char *directory)
 {
-    return clock_wall_ms() / 1000 < times_of(directory).until_s;
+    return clock_wall_ms() / 1000 < read_validity(directory).until_s;
 }
 
 struct renewal {
@@ -591,7 +596,8 @@ struct renewal {
     bool is_sent;
 };
 
-/* `is_unanswered`: a node may have exchanged the stored refresh token for one that this client has not received. */
+/* Writes login.json. `is_unanswered` means that a node may have exchanged the stored refresh token for one that this
+ * client has not received. */
 static lapse_result write_renewal(const struct renewal *renewal, bool is_unanswered, struct lapse_error *error)
 {
     (void)json_object_set(renewal->state, "nodes", renewal->port.nodes);
@@ -608,7 +614,8 @@ static lapse_result before_renewal(void *arg, json_t *body, struct lapse_error *
     return write_renewal(renewal, true, error);
 }
 
-/* The refresh token is written before the certificate: an issuer may take each one only once. */
+/* Stores a renewal. The refresh token is written before the certificate, because an issuer may accept each token only
+ * once. */
 static lapse_result store_renewal(struct renewal *renewal, const json_t *answer, struct lapse_error *error)
 {
     const char *token = text_of(answer, "refresh_token");
@@ -616,12 +623,13 @@ static lapse_result store_renewal(struct renewal *renewal, const json_t *answer,
     if (*token != '\0')
         CHECK(json_object_set_new(renewal->state, "refresh_token", json_string(token)) == 0);
     lapse_result result = write_renewal(renewal, renewal->port.is_unanswered && !is_token_valid, error);
-    return lapse_is_ok(result) ? keep_text(renewal->directory, "certificate.pem", text_of(answer, "certificate"), error)
-                               : result;
+    return lapse_is_ok(result)
+               ? write_login_file(renewal->directory, "certificate.pem", text_of(answer, "certificate"), error)
+               : result;
 }
 
 /* Returns ABORTED if the refresh token was lost. The current certificate then stays valid until it expires. */
-static lapse_result renew(const char *directory, json_t *state, struct lapse_error *error)
+static lapse_result renew_certificate(const char *directory, json_t *state, struct lapse_error *error)
 {
     char path[LOGIN_PATH_SIZE];
     EVP_PKEY *key;
@@ -670,10 +678,10 @@ lapse_result login_keep(const char *directory, struct lapse_error *error)
     if (lock < 0 || flock(lock, LOCK_EX) != 0)
         return lapse_fail(error, LAPSE_UNAUTHENTICATED, "you are not logged in (%s: %s): lapse login", directory,
                           strerror(errno));
-    if (!is_fresh(directory)) { /* no other command has renewed it meanwhile */
+    if (!is_fresh(directory)) { /* No other command has renewed it in the meantime. */
         json_t *state = json_load_file(login_file(directory, "login.json", path), 0, NULL);
         result = state == NULL ? lapse_fail(error, LAPSE_UNAUTHENTICATED, "you are not logged in: lapse login")
-                               : renew(directory, state, error);
+                               : renew_certificate(directory, state, error);
         json_decref(state);
     }
     (void)close(lock);
@@ -686,17 +694,17 @@ lapse_result login_keep(const char *directory, struct lapse_error *error)
 
 struct login_keeper {
     pthread_t thread;
-    pthread_mutex_t lock; /* guards `stop` */
+    pthread_mutex_t lock; /* Protects `stop`. */
     pthread_cond_t stopped;
     bool stop;
     char *directory;
 };
 
-/* It says nothing of a failure: the next call that needs another certificate does. */
+/* Runs the renewal thread. It does not report failures; the next call that needs a new certificate does. */
 static void *run_keeper(void *arg)
 {
     struct login_keeper *keeper = arg;
-    uint32_t pause_ms = LOOK_MS;
+    uint32_t pause_ms = CHECK_INTERVAL_MS;
     thread_set_name("lapse-login");
     for (;;) {
         const struct timespec until = clock_moment_after(pause_ms);
@@ -708,7 +716,7 @@ static void *run_keeper(void *arg)
         if (stops)
             return NULL;
         bool kept = lapse_is_ok(login_keep(keeper->directory, NULL));
-        pause_ms = kept ? LOOK_MS : pause_ms < PAUSE_MS_MAX / 2 ? pause_ms * 2 : PAUSE_MS_MAX;
+        pause_ms = kept ? CHECK_INTERVAL_MS : pause_ms < PAUSE_MS_MAX / 2 ? pause_ms * 2 : PAUSE_MS_MAX;
     }
 }
 

@@ -1,15 +1,15 @@
-/* Logging in from a terminal or a job, and staying logged in.
+/* Logs in from a terminal or a job, and renews the login.
  *
- * What a login consists of lies in a directory of its own (0700):
+ * Each login is stored in its own directory (mode 0700):
  *
- *   key.pem           never leaves it
- *   certificate.pem   for an hour or so
- *   authorities.pem   by which the nodes are known
- *   login.json        where to renew it, and with what
+ *   key.pem           the private key, which never leaves the directory
+ *   certificate.pem   valid for about an hour
+ *   authorities.pem   the CA certificates that verify the nodes
+ *   login.json        the address and the credentials for renewal
  *   members           the cluster's membership, which the login's clients store (client/lib/membership.h)
  *
- * Commands call login_keep() before they connect: it renews the certificate when half of its time is over, or when
- * the node that has signed it was removed. */
+ * Commands call login_keep() before they connect. It renews the certificate after half of its lifetime, or when the
+ * node that signed it has been removed. */
 #ifndef LAPSE_CLIENT_CLI_LOGIN_LOGIN_H
 #define LAPSE_CLIENT_CLI_LOGIN_LOGIN_H
 
@@ -23,37 +23,37 @@
 #define LOGIN_PATH_SIZE 640
 #define LOGIN_MEMBERS_FILE "members"
 
-/* By what the cluster will know the login; told before anybody is asked who they are. */
+/* Identifies the new login. It is passed to the `announce` callback before the user authenticates. */
 struct login_announced {
-    const char *endpoints, *authorities; /* of the cluster; PEM */
-    const uint8_t *key;                  /* SHA-256 of the new public key, 32 bytes */
+    const char *endpoints, *authorities; /* The cluster's endpoints, and its CA certificates in PEM. */
+    const uint8_t *key;                  /* SHA-256 of the new public key, 32 bytes. */
 };
 typedef lapse_result (*login_announce)(void *arg, const struct login_announced *announced, struct lapse_error *error);
 
 struct login_options {
-    const char *address;     /* of the login port; several are separated by commas */
-    const char *ca_file;     /* authorities to trust for it; NULL: the system's */
+    const char *address;     /* Address of the login port, or several separated by commas. */
+    const char *ca_file;     /* CA certificates to trust for `address`; NULL: the system's. */
     const json_t *nodes;     /* From login_copy_nodes. NULL: use what the previous login in `directory` learned. */
-    const char *issuer;      /* NULL: the only one there is for this */
-    const char *token;       /* a workload's identity token; NULL: a person */
-    uint16_t port;           /* that the browser comes back to, and no other; 0: the usual one, or any that is free */
-    bool device;             /* type a code elsewhere, instead of a browser on this machine */
-    bool again;              /* prove who you are, also when the issuer remembers you */
-    const char *by;          /* in which way, as the issuer names it (acr); NULL: any */
-    const char *directory;   /* is made; what is there is replaced */
-    login_announce announce; /* NULL: nobody has to know */
+    const char *issuer;      /* NULL: the only suitable issuer, or that of the previous login. */
+    const char *token;       /* A workload's identity token; NULL for a person. */
+    uint16_t port;           /* Port for the browser's redirect; 0: the registered port, or any free port. */
+    bool device;             /* Use a device code instead of a browser on this machine. */
+    bool again;              /* Authenticate again, even if the issuer has a session. */
+    const char *by;          /* Authentication method, as the issuer names it (acr); NULL: any. */
+    const char *directory;   /* Created if missing. An existing login in it is replaced. */
+    login_announce announce; /* May be NULL. */
     void *arg;
 };
 
 struct login_done {
     char endpoints[512];
     char subject[257];
-    char groups[1024]; /* with commas between */
+    char groups[1024]; /* Separated by spaces. */
     int64_t until_ms;
     uint32_t groups_omitted;
 };
 
-/* DIRECTORY/NAME. */
+/* Writes DIRECTORY/NAME to `path`, and returns it. */
 const char *login_file(const char *directory, const char *name, char path[LOGIN_PATH_SIZE]);
 /* Logs in with `options->token`, or else with a device code, for which it prints instructions on standard error. */
 lapse_result login_without_browser(const struct login_options *options, struct login_done *done,
@@ -62,39 +62,42 @@ lapse_result login_without_browser(const struct login_options *options, struct l
 lapse_result login_with_browser(const struct login_options *options, struct login_done *done,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 
-/* ---- The same in two steps, for a program with a page of its own: the issuer sends the browser back to
+/* Browser login in two steps, for a program that serves its own page. The issuer redirects the browser to
  * REDIRECT-URI?code=...&state=... */
 
 struct login_attempt;
 
-/* `redirect_uri` is registered with the issuer. All is copied. */
+/* Starts a login attempt. `redirect_uri` must be registered with the issuer. The strings are copied. */
 lapse_result login_open(const struct login_options *options, const char *redirect_uri, struct login_attempt **attempt,
                         struct lapse_error *error) LAPSE_MUST_USE;
-/* Where the browser has to go. */
+/* Returns the issuer's URL, which the browser must open. */
 const char *login_url(const struct login_attempt *attempt);
 /* Returns the `state` parameter of that URL. */
 const char *login_state(const struct login_attempt *attempt);
 /* Returns what the attempt has learned about the nodes, for login_options.nodes. The caller releases it. */
 json_t *login_copy_nodes(const struct login_attempt *attempt);
-/* Whether the issuer's answer belongs to this attempt, and not to one that somebody else began. */
+/* Returns whether the issuer's response with `state` belongs to this attempt. */
 bool login_has_state(const struct login_attempt *attempt, const char *state);
 lapse_result login_finish(struct login_attempt *attempt, const char *code, struct login_done *done,
                           struct lapse_error *error) LAPSE_MUST_USE;
-/* Accepts NULL. */
+/* Frees the attempt. Accepts NULL. */
 void login_close(struct login_attempt *attempt);
 
-/* ---- Staying logged in */
+/* --- Renewal ------------------------------------------------------------------------------------------------------ */
 
 /* Returns whether the node that has signed the certificate is known to have left the cluster. */
 bool login_is_signer_removed(const char *directory);
-/* UNAUTHENTICATED: log in again. While the certificate is good for some time, failures don't count. */
+/* Renews the certificate if it is due. Returns UNAUTHENTICATED if the user must log in again. Other renewal failures
+ * are ignored while the certificate is valid. */
 lapse_result login_keep(const char *directory, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* A thread that calls login_keep while a command goes on, so that new calls and connections have a good certificate. */
+/* A thread that calls login_keep while a command runs, so that new calls and connections have a valid certificate. */
 struct login_keeper;
-/* `directory` is copied. NULL when there can't be a thread: then the login lasts only as long as its certificate. */
+/* Starts the thread, and copies `directory`. Returns NULL if no thread can be created; the login then expires with its
+ * certificate. */
 struct login_keeper *login_keeper_start(const char *directory);
-/* Waits for a renewal that is under way: an issuer takes each token once. Accepts NULL. */
+/* Stops the thread. Waits for a renewal in progress, because an issuer accepts each refresh token only once. Accepts
+ * NULL. */
 void login_keeper_stop(struct login_keeper *keeper);
 
 #endif

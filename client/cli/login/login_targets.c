@@ -5,7 +5,7 @@
 
 #include "net/resolver.h"
 
-/* As in dist/lapsed.conf. */
+/* The same port as in dist/lapsed.conf. */
 #define DEFAULT_PORT ":7403"
 #define SEPARATORS ", "
 /* Time to wait for DNS when there are other names to try. libcurl resolves a slower name while they are tried. */

@@ -12,7 +12,7 @@
 #define DIGITS "0123456789"
 #define NODE_ID_MAX 1000000
 
-/* A kind of value. It begins with one of `first`, so that no program takes it for a flag. */
+/* The syntax of a value. A value starts with a character from `first`, so that no program mistakes it for a flag. */
 struct form {
     const char *first, *others, *accepted;
 };
@@ -25,7 +25,8 @@ static const struct form networks_form = {DIGITS "abcdef:", "./,",
 static const struct form path_form = {"/", LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZ" DIGITS " ._+-@~",
                                       "a full path of letters, digits, spaces and ._+-@~"};
 
-static lapse_result take(const struct form *form, struct slice value, char *out, size_t size, struct lapse_error *error)
+static lapse_result parse_value(const struct form *form, struct slice value, char *out, size_t size,
+                                struct lapse_error *error)
 {
     bool fits = value.len > 0;
     for (size_t i = 0; i < value.len; i++)
@@ -44,8 +45,8 @@ static const struct plan_machine *find_host(const struct plan_machines *list, co
     return NULL;
 }
 
-static lapse_result append(struct plan_machines *list, const struct plan_machine *machine, uint32_t max,
-                           struct lapse_error *error)
+static lapse_result append_machine(struct plan_machines *list, const struct plan_machine *machine, uint32_t max,
+                                   struct lapse_error *error)
 {
     if (list->n >= max)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "no room for %s: a plan has at most %u of its kind",
@@ -54,7 +55,7 @@ static lapse_result append(struct plan_machines *list, const struct plan_machine
     return lapse_ok();
 }
 
-/* "1=lapse1.example.org" */
+/* Adds a node given as "1=lapse1.example.org". */
 static lapse_result add_numbered(struct plan_machines *list, const char *item, struct lapse_error *error)
 {
     struct plan_machine node = {0};
@@ -63,20 +64,21 @@ static lapse_result add_numbered(struct plan_machines *list, const char *item, s
     if (*end != '=' || id == 0 || id > NODE_ID_MAX)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is not accepted: use NUMBER=HOST", item);
     node.id = (uint32_t)id;
-    lapse_result result = take(&host_form, slice_str(end + 1), node.host, sizeof node.host, error);
-    return lapse_is_ok(result) ? append(list, &node, PLAN_MACHINES_MAX, error) : result;
+    lapse_result result = parse_value(&host_form, slice_str(end + 1), node.host, sizeof node.host, error);
+    return lapse_is_ok(result) ? append_machine(list, &node, PLAN_MACHINES_MAX, error) : result;
 }
 
-/* "db1.example.org/orders" */
+/* Adds a database given as "db1.example.org/orders". */
 static lapse_result add_database(struct plan_machines *list, const char *item, struct lapse_error *error)
 {
     struct plan_machine new = {0};
     const char *slash = strchr(item, '/');
     if (slash == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is not accepted: use HOST/DATABASE", item);
-    lapse_result result = take(&host_form, slice_of(item, (size_t)(slash - item)), new.host, sizeof new.host, error);
+    lapse_result result =
+        parse_value(&host_form, slice_of(item, (size_t)(slash - item)), new.host, sizeof new.host, error);
     if (lapse_is_ok(result))
-        result = take(&database_form, slice_str(slash + 1), new.database, sizeof new.database, error);
+        result = parse_value(&database_form, slice_str(slash + 1), new.database, sizeof new.database, error);
     for (uint32_t i = 0; i < list->n && lapse_is_ok(result); i++) {
         const struct plan_machine *there = &list->at[i];
         bool same_host = strcmp(there->host, new.host) == 0, same_name = strcmp(there->database, new.database) == 0;
@@ -88,14 +90,14 @@ static lapse_result add_database(struct plan_machines *list, const char *item, s
                 "the plan has %s/%s, and one proxy for each host and each name: add %s to %s-db/proxy.conf by hand",
                 there->host, there->database, item, there->database);
     }
-    return lapse_is_ok(result) ? append(list, &new, PLAN_MACHINES_MAX, error) : result;
+    return lapse_is_ok(result) ? append_machine(list, &new, PLAN_MACHINES_MAX, error) : result;
 }
 
 lapse_result plan_set(struct plan *plan, const char *key, const char *value, struct lapse_error *error)
 {
     const struct {
         const char *key;
-        const struct form *form; /* NULL: a list */
+        const struct form *form; /* NULL for a list. */
         size_t offset, size;
     } keys[] = {
 #define KEY(member, form) {#member, form, SETTING_MEMBER(struct plan, member)}
@@ -119,7 +121,7 @@ lapse_result plan_set(struct plan *plan, const char *key, const char *value, str
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a plan has no setting \"%s\": take it out", key);
     void *member = (char *)plan + keys[i].offset;
     if (keys[i].form != NULL)
-        return take(keys[i].form, slice_str(value), member, keys[i].size, error);
+        return parse_value(keys[i].form, slice_str(value), member, keys[i].size, error);
 
     lapse_result result = lapse_ok();
     char *items = mem_strdup(value), *rest = items;
@@ -142,10 +144,10 @@ static uint32_t last_id(const struct plan *plan)
 lapse_result plan_add_node(struct plan *plan, const char *host, struct lapse_error *error)
 {
     struct plan_machine node = {.id = last_id(plan) + 1};
-    lapse_result result = take(&host_form, slice_str(host), node.host, sizeof node.host, error);
+    lapse_result result = parse_value(&host_form, slice_str(host), node.host, sizeof node.host, error);
     if (!lapse_is_ok(result) || find_host(&plan->nodes, host) != NULL)
         return result;
-    return append(&plan->nodes, &node, LIMIT_PEERS, error);
+    return append_machine(&plan->nodes, &node, LIMIT_PEERS, error);
 }
 
 lapse_result plan_replace_node(struct plan *plan, const char *dir, const char *old, const char *host,
@@ -168,7 +170,7 @@ lapse_result plan_replace_node(struct plan *plan, const char *dir, const char *o
     if (nodes->n < 3)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "without this node the others are no majority: see the runbook \"Bring a cluster back\"");
-    lapse_result result = append(&plan->removed, leaves, PLAN_MACHINES_MAX, error);
+    lapse_result result = append_machine(&plan->removed, leaves, PLAN_MACHINES_MAX, error);
     if (!lapse_is_ok(result))
         return result;
     size_t at = (size_t)(leaves - nodes->at);
@@ -176,7 +178,7 @@ lapse_result plan_replace_node(struct plan *plan, const char *dir, const char *o
     return plan_add_node(plan, host, error);
 }
 
-/* KEY=VALUE or KEY='VALUE', as a shell reads it. */
+/* Parses KEY=VALUE or KEY='VALUE', as a shell would. */
 static lapse_result read_line(struct plan *plan, char *line, struct lapse_error *error)
 {
     line[strcspn(line, "\n")] = '\0';

@@ -1,7 +1,7 @@
-/* A plan's files: templates/ with a value for each @WORD@.
+/* Writes a plan's files from templates/, replacing each @WORD@ with a value.
  *
- * Scripts are ours, and written anew each time. Configurations are the operator's from their first version on: only
- * the lines that name nodes are kept up to date. */
+ * Scripts are regenerated each time. A configuration file belongs to the operator once it exists, so only the lines
+ * that name nodes are updated. */
 #include "client/cli/plan/plan.h"
 
 #include <errno.h>
@@ -17,9 +17,9 @@
 struct writer {
     const char *dir;
     const struct plan *plan;
-    const struct plan_machine *machine; /* whose files these are */
-    char part[PLAN_NAME_SIZE + 8];      /* their directory */
-    lapse_result result;                /* after a failure nothing more is written */
+    const struct plan_machine *machine; /* The machine whose files are being written. */
+    char part[PLAN_NAME_SIZE + 8];      /* The directory of these files. */
+    lapse_result result;                /* Nothing more is written after a failure. */
     struct lapse_error *error;
 };
 
@@ -48,7 +48,7 @@ static bool is_first(const struct plan *plan, uint32_t id)
     return false;
 }
 
-/* False: it is not a word of ours. */
+/* Writes the value of a placeholder. Returns false if `word` is not a placeholder. */
 static bool put_value(FILE *out, const struct writer *writer, struct slice word)
 {
     const struct plan *plan = writer->plan;
@@ -57,7 +57,7 @@ static bool put_value(FILE *out, const struct writer *writer, struct slice word)
     char id[16];
     (void)snprintf(id, sizeof id, "%u", machine->id);
     const struct {
-        const char *word, *text; /* of a list: what follows each host; NULL: its database */
+        const char *word, *text; /* For a list, `text` follows each host; if it is NULL, the host's database does. */
         const struct plan_machines *list;
         int form;
     } values[] = {
@@ -104,12 +104,12 @@ static void put_template(FILE *out, const struct writer *writer, const char *at)
     }
 }
 
-/* Copies a configuration, with today's values in the lines that name nodes. */
+/* Copies a configuration file, with current values in the lines that name nodes. */
 static void put_updated(FILE *out, const struct writer *writer, FILE *old)
 {
     static const char *const lines[] = {"endpoints = @ENDPOINTS@\n", "LAPSE_ENDPOINTS=@ENDPOINTS@\n", "join = @JOIN@\n",
                                         "id = @ID@\n"};
-    size_t size = 0, n = writer->machine->id == 0 ? 2 : 4; /* a proxy's id is its own */
+    size_t size = 0, n = writer->machine->id == 0 ? 2 : 4; /* A proxy's `id` is not a node ID, and is kept. */
     char *line = NULL;
     while (getline(&line, &size, old) >= 0) {
         size_t i = 0;
@@ -123,14 +123,15 @@ static void put_updated(FILE *out, const struct writer *writer, FILE *old)
     free(line);
 }
 
-static void fail(struct writer *writer, const char *path)
+static void record_write_error(struct writer *writer, const char *path)
 {
     writer->result = lapse_fail(writer->error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
 }
 
-enum file_kind { OURS, SCRIPT, THEIRS };
+enum file_kind { GENERATED, SCRIPT, OPERATOR_OWNED };
 
-/* `model`: a file that is taken instead of the template, if it is there and this one isn't; may be NULL. */
+/* Writes one file. If it does not exist and the file `model` does, `model` is used instead of the template. `model` may
+ * be NULL. */
 static void write_file(struct writer *writer, const char *name, const char *template, enum file_kind kind,
                        const char *model)
 {
@@ -139,9 +140,9 @@ static void write_file(struct writer *writer, const char *name, const char *temp
     if (!lapse_is_ok(writer->result))
         return;
     (void)snprintf(path, sizeof path, "%s/%s/%s", writer->dir, writer->part, name);
-    FILE *old = kind == THEIRS ? fopen(path, "re") : NULL;
-    if (kind == THEIRS && old == NULL && errno != ENOENT) {
-        fail(writer, path);
+    FILE *old = kind == OPERATOR_OWNED ? fopen(path, "re") : NULL;
+    if (kind == OPERATOR_OWNED && old == NULL && errno != ENOENT) {
+        record_write_error(writer, path);
         return;
     }
     if (old == NULL && model != NULL)
@@ -157,34 +158,34 @@ static void write_file(struct writer *writer, const char *name, const char *temp
     CHECK(fclose(out) == 0);
     writer->result = replace_file(path, slice_of(text, len), writer->error);
     if (lapse_is_ok(writer->result) && chmod(path, kind == SCRIPT ? 0755 : 0644) != 0)
-        fail(writer, path);
+        record_write_error(writer, path);
     free(text);
 }
 
-/* Goes on in the directory writer->part. */
+/* Creates the directory writer->part, and writes the files that every machine needs. */
 static void begin_part(struct writer *writer, const struct plan_machine *machine, const char *install)
 {
     char path[PATH_MAX];
     writer->machine = machine;
     (void)snprintf(path, sizeof path, "%s/%s", writer->dir, writer->part);
     if (lapse_is_ok(writer->result) && mkdir(path, 0700) != 0 && errno != EEXIST)
-        fail(writer, path);
+        record_write_error(writer, path);
     write_file(writer, "install.sh", install, SCRIPT, NULL);
-    write_file(writer, "common.sh", template_common_sh, OURS, NULL);
+    write_file(writer, "common.sh", template_common_sh, GENERATED, NULL);
 }
 
-/* A removed node's directory goes out of the way, so that nobody installs it again. */
+/* Moves the directories of removed nodes aside, so that they are not installed again. */
 static void put_removed_aside(struct writer *writer)
 {
     char from[PATH_MAX], to[PATH_MAX];
     const struct plan_machines *removed = &writer->plan->removed;
     for (uint32_t i = 0; i < removed->n && lapse_is_ok(writer->result); i++) {
         (void)snprintf(to, sizeof to, "%s/removed", writer->dir);
-        (void)mkdir(to, 0700); /* rename says what is wrong */
+        (void)mkdir(to, 0700); /* If this fails, rename reports the error. */
         (void)snprintf(from, sizeof from, "%s/node%u", writer->dir, removed->at[i].id);
         (void)snprintf(to, sizeof to, "%s/removed/node%u", writer->dir, removed->at[i].id);
         if (access(from, F_OK) == 0 && rename(from, to) != 0)
-            fail(writer, to);
+            record_write_error(writer, to);
     }
 }
 
@@ -192,34 +193,34 @@ lapse_result plan_write(const char *dir, const struct plan *plan, struct lapse_e
 {
     struct plan_machine backup = {0};
     struct writer writer = {dir, plan, &backup, ".", lapse_ok(), error};
-    char model[PATH_MAX]; /* a new node gets the settings of the others */
+    char model[PATH_MAX]; /* A new node copies the settings of the first node. */
     memcpy(backup.host, plan->backup, sizeof backup.host);
     (void)snprintf(model, sizeof model, "%s/node%u/lapsed.conf", dir, plan->nodes.at[0].id);
 
-    write_file(&writer, "plan.conf", template_plan_conf, OURS, NULL);
-    write_file(&writer, ".gitignore", "*.key\n", THEIRS, NULL);
-    write_file(&writer, "prometheus.yml", template_prometheus_yml, OURS, NULL);
-    write_file(&writer, "lapse-alerts.yml", template_lapse_alerts_yml, OURS, NULL);
+    write_file(&writer, "plan.conf", template_plan_conf, GENERATED, NULL);
+    write_file(&writer, ".gitignore", "*.key\n", OPERATOR_OWNED, NULL);
+    write_file(&writer, "prometheus.yml", template_prometheus_yml, GENERATED, NULL);
+    write_file(&writer, "lapse-alerts.yml", template_lapse_alerts_yml, GENERATED, NULL);
     put_removed_aside(&writer);
     for (uint32_t i = 0; i < plan->nodes.n; i++) {
         (void)snprintf(writer.part, sizeof writer.part, "node%u", plan->nodes.at[i].id);
         begin_part(&writer, &plan->nodes.at[i], template_node_sh);
-        write_file(&writer, "lapsed.conf", template_lapsed_conf, THEIRS, model);
-        write_file(&writer, "names", "@HOST@\n", THEIRS, NULL);
+        write_file(&writer, "lapsed.conf", template_lapsed_conf, OPERATOR_OWNED, model);
+        write_file(&writer, "names", "@HOST@\n", OPERATOR_OWNED, NULL);
     }
     for (uint32_t i = 0; i < plan->databases.n; i++) {
         (void)snprintf(writer.part, sizeof writer.part, "%s-db", plan->databases.at[i].database);
         begin_part(&writer, &plan->databases.at[i], template_proxy_sh);
-        write_file(&writer, "proxy.conf", template_proxy_conf, THEIRS, NULL);
-        write_file(&writer, "roles.sql", template_roles_sql, THEIRS, NULL);
-        write_file(&writer, "names", "@HOST@\n", THEIRS, NULL);
+        write_file(&writer, "proxy.conf", template_proxy_conf, OPERATOR_OWNED, NULL);
+        write_file(&writer, "roles.sql", template_roles_sql, OPERATOR_OWNED, NULL);
+        write_file(&writer, "names", "@HOST@\n", OPERATOR_OWNED, NULL);
     }
     if (*plan->backup != '\0') {
         (void)snprintf(writer.part, sizeof writer.part, "backup");
         begin_part(&writer, &backup, template_backup_sh);
-        write_file(&writer, "backup.env", template_backup_env, THEIRS, NULL);
+        write_file(&writer, "backup.env", template_backup_env, OPERATOR_OWNED, NULL);
     }
-    /* Last: a plan that was interrupted the first time has nothing to run. */
+    /* Write run.sh last, so that an interrupted first run leaves nothing to execute. */
     (void)snprintf(writer.part, sizeof writer.part, ".");
     write_file(&writer, "run.sh", template_run_sh, SCRIPT, NULL);
     return writer.result;

@@ -23,7 +23,7 @@
 /* An item of `roles` or of `eligibility`. */
 struct form {
     struct slice name, member, owner, until, reason;
-    bool roles[ITEM_ROLES_MAX]; /* by the bits of enum role */
+    bool roles[ITEM_ROLES_MAX]; /* Indexed by the bit positions of enum role. */
     struct policy_patterns scope, resources, actions;
 };
 
@@ -44,7 +44,8 @@ static const struct yaml_key eligibility_keys[] = {
     {"reason", NULL, YAML_TEXT, AT(reason), .required = true},
     {"until", NULL, YAML_TEXT, AT(until), .required = true},
     {.name = NULL}};
-/* Of a file with lists. The last two are never there, and are named for a file that has mistyped them. */
+/* Keys of a file with lists. The last two never occur in such a file; they are listed as suggestions for a mistyped
+ * key. */
 static const struct yaml_key file_keys[] = {
     {"domains", NULL, YAML_OWN}, {"eligibility", NULL, YAML_OWN}, {"roles", NULL, YAML_OWN},
     {"policy", NULL, YAML_OWN}, {"issuer", NULL, YAML_OWN},
@@ -53,7 +54,7 @@ static const struct yaml_key file_keys[] = {
 
 /* ---- Entries */
 
-static struct slice keep(struct folder *folder, struct slice text)
+static struct slice copy_slice(struct folder *folder, struct slice text)
 {
     return text.len == 0 ? (struct slice){0} : arena_copy(&folder->arena, text);
 }
@@ -79,12 +80,12 @@ struct member_roles folder_roles(struct folder *folder, uint32_t bits, const str
     for (uint32_t i = 0; i < n_scope; i++)
         if (i == 0 || !slice_equal(sorted[i - 1], sorted[i]))
             CHECK(lapse_is_ok(buf_printf(&joined, "%s%.*s", i > 0 ? " " : "", (int)sorted[i].len, sorted[i].data)));
-    roles.scope = keep(folder, buf_slice(&joined));
+    roles.scope = copy_slice(folder, buf_slice(&joined));
     buf_free(&joined);
     return roles;
 }
 
-/* Encodes the item's policy, issuer or eligibility without what the store adds. */
+/* Encodes the item's policy, issuer or eligibility without the fields that the store adds. */
 static lapse_result encode_bare(struct folder_entry *entry, bool stored, struct buf *bare, struct lapse_error *error)
 {
     struct policy *policy = NULL;
@@ -130,10 +131,10 @@ lapse_result folder_add(struct folder *folder, const struct change_item *item, c
     buf_init(&bare, LIMIT_MESSAGE_OUT);
     lapse_result result = encode_bare(&entry, place == NULL, &bare, error);
     if (lapse_is_ok(result)) {
-        *value_of(&entry.item) = keep(folder, buf_slice(&bare));
-        entry.item.name = keep(folder, item->name);
-        entry.item.roles.owner = keep(folder, item->roles.owner);
-        entry.member = keep(folder, entry.member);
+        *value_of(&entry.item) = copy_slice(folder, buf_slice(&bare));
+        entry.item.name = copy_slice(folder, item->name);
+        entry.item.roles.owner = copy_slice(folder, item->roles.owner);
+        entry.member = copy_slice(folder, entry.member);
         ARRAY_GROW(folder->entries, folder->n, folder->capacity);
         folder->entries[folder->n++] = entry;
         folder->kinds |= 1u << item->kind;
@@ -181,9 +182,9 @@ static lapse_result add_at(struct folder *folder, const struct yaml_tree *tree, 
                                                               : yaml_fail(tree, at, error, "%s", why.message);
 }
 
-/* A file must mean the same tomorrow, so its times are never relative. */
-static lapse_result take_until(const struct yaml_tree *tree, const struct yaml_at *map, int64_t *until_ms,
-                               struct lapse_error *error)
+/* Parses `until`. Relative times are rejected, because the meaning of a file must not depend on when it is read. */
+static lapse_result parse_until(const struct yaml_tree *tree, const struct yaml_at *map, int64_t *until_ms,
+                                struct lapse_error *error)
 {
     const struct yaml_at *at = yaml_member(map, "until");
     char text[VALUE_TIME_SIZE + sizeof MIDNIGHT];
@@ -196,8 +197,8 @@ static lapse_result take_until(const struct yaml_tree *tree, const struct yaml_a
     return yaml_fail(tree, at, error, "until is a day like 2027-06-30, or a moment like 2027-06-30T18:00:00Z");
 }
 
-static lapse_result take_roles(struct folder *folder, struct yaml_tree *tree, const struct yaml_at *at,
-                               struct lapse_error *error)
+static lapse_result parse_roles(struct folder *folder, struct yaml_tree *tree, const struct yaml_at *at,
+                                struct lapse_error *error)
 {
     struct form form = {0};
     struct lapse_error why;
@@ -220,20 +221,21 @@ static lapse_result take_roles(struct folder *folder, struct yaml_tree *tree, co
     item.roles.owner = form.owner;
     if (!lapse_is_ok(scope_validate(item.roles.scope, &why)))
         return yaml_fail(tree, at, error, "%s", why.message);
-    result = take_until(tree, at, &item.roles.expires_ms, error);
+    result = parse_until(tree, at, &item.roles.expires_ms, error);
     return lapse_is_ok(result) ? add_at(folder, tree, at, &item, error) : result;
 }
 
-/* A group's blanks are escaped before its name is checked; the other names wait for the own domains. */
-static lapse_result take_eligibility(struct folder *folder, struct yaml_tree *tree, const struct yaml_at *at,
-                                     struct lapse_error *error)
+/* Parses an eligibility. Spaces in a group name are escaped before the name is validated. Other names are canonicalized
+ * later, when the local domains are known. */
+static lapse_result parse_eligibility(struct folder *folder, struct yaml_tree *tree, const struct yaml_at *at,
+                                      struct lapse_error *error)
 {
     struct form form = {0};
     struct buf bytes;
     lapse_result result = yaml_take(tree, at, eligibility_keys, &form, error);
     struct eligibility one = {.name = form.name, .member = form.member, .reason = form.reason};
     if (lapse_is_ok(result))
-        result = take_until(tree, at, &one.expires_ms, error);
+        result = parse_until(tree, at, &one.expires_ms, error);
     if (lapse_is_ok(result) && principal_is_group(one.member))
         result = name_canonical(&one.member, "member", (struct slice){0}, &folder->arena, error);
     if (!lapse_is_ok(result))
@@ -246,15 +248,15 @@ static lapse_result take_eligibility(struct folder *folder, struct yaml_tree *tr
     for (; one.n_actions < form.actions.n; one.n_actions++)
         one.actions[one.n_actions] = form.actions.items[one.n_actions];
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
-    CHECK(lapse_is_ok(eligibility_encode(&one, &bytes))); /* it is shorter than its file */
+    CHECK(lapse_is_ok(eligibility_encode(&one, &bytes))); /* The encoding is shorter than the file. */
     result = add_at(folder, tree, at,
                     &(struct change_item){ITEM_ELIGIBILITY, one.name, .eligibility = buf_slice(&bytes)}, error);
     buf_free(&bytes);
     return result;
 }
 
-static lapse_result take_domain(struct folder *folder, struct yaml_tree *tree, const struct yaml_at *at,
-                                struct lapse_error *error)
+static lapse_result parse_domain(struct folder *folder, struct yaml_tree *tree, const struct yaml_at *at,
+                                 struct lapse_error *error)
 {
     struct lapse_error why;
     if (!lapse_is_ok(domain_validate(at->text, &why)))
@@ -262,15 +264,15 @@ static lapse_result take_domain(struct folder *folder, struct yaml_tree *tree, c
     return add_at(folder, tree, at, &(struct change_item){ITEM_DOMAIN, at->text}, error);
 }
 
-static lapse_result take_lists(struct folder *folder, struct yaml_tree *tree, struct lapse_error *error)
+static lapse_result parse_lists(struct folder *folder, struct yaml_tree *tree, struct lapse_error *error)
 {
     static const struct {
         const char *key;
         enum item_kind kind;
         lapse_result (*take)(struct folder *, struct yaml_tree *, const struct yaml_at *, struct lapse_error *);
-    } lists[] = {{"domains", ITEM_DOMAIN, take_domain},
-                 {"eligibility", ITEM_ELIGIBILITY, take_eligibility},
-                 {"roles", ITEM_ROLES, take_roles}};
+    } lists[] = {{"domains", ITEM_DOMAIN, parse_domain},
+                 {"eligibility", ITEM_ELIGIBILITY, parse_eligibility},
+                 {"roles", ITEM_ROLES, parse_roles}};
     lapse_result result = yaml_take(tree, yaml_root(tree), file_keys, folder, error);
     for (size_t i = 0; i < ARRAY_LEN(lists) && lapse_is_ok(result); i++) {
         const struct yaml_at *list = yaml_member(yaml_root(tree), lists[i].key);
@@ -285,9 +287,9 @@ static lapse_result take_lists(struct folder *folder, struct yaml_tree *tree, st
     return result;
 }
 
-/* A file of one policy or one issuer. */
-static lapse_result take_document(struct folder *folder, struct yaml_tree *tree, enum item_kind kind,
-                                  struct lapse_error *error)
+/* Parses a file that contains one policy or one issuer. */
+static lapse_result parse_document(struct folder *folder, struct yaml_tree *tree, enum item_kind kind,
+                                   struct lapse_error *error)
 {
     struct policy_file policy = {0};
     struct issuer_file issuer = {0};
@@ -321,13 +323,13 @@ static lapse_result read_file(struct folder *folder, const char *path, struct la
     const struct yaml_at *root = yaml_root(tree);
     const bool is_map = root->kind == YAML_IS_MAP;
     if (is_map && yaml_member(root, "policy") != NULL)
-        result = take_document(folder, tree, ITEM_POLICY, error);
+        result = parse_document(folder, tree, ITEM_POLICY, error);
     else if (is_map && yaml_member(root, "issuer") != NULL)
-        result = take_document(folder, tree, ITEM_ISSUER, error);
-    /* A policy's tests are skipped. They may have `domains`, but no other list. */
+        result = parse_document(folder, tree, ITEM_ISSUER, error);
+    /* Policy test files are skipped. They may have `domains`, but no other list. */
     else if (!is_map || yaml_member(root, "tests") == NULL || yaml_member(root, "roles") != NULL ||
              yaml_member(root, "eligibility") != NULL)
-        result = take_lists(folder, tree, error);
+        result = parse_lists(folder, tree, error);
     yaml_tree_free(tree);
     return result;
 }
@@ -340,7 +342,8 @@ static bool is_yaml(const char *path)
     return ending != NULL && (strcmp(ending, ".yaml") == 0 || strcmp(ending, ".yml") == 0);
 }
 
-/* What can't be read is an error: with --prune, a file that is missed would be a removal. */
+/* Reads a file or a directory. An unreadable path is an error, because --prune would remove the entries of a skipped
+ * file. */
 static lapse_result read_path(struct folder *folder, const char *path, uint32_t depth, struct lapse_error *error)
 {
     struct stat status;
@@ -375,12 +378,12 @@ lapse_result folder_read(struct folder *folder, const char *path, struct lapse_e
 
 /* ---- Names */
 
-static lapse_result name_entry(struct folder *folder, struct folder_entry *entry, struct slice own,
+static lapse_result name_entry(struct folder *folder, struct folder_entry *entry, struct slice local_domains,
                                struct lapse_error *error)
 {
-    lapse_result result = change_item_canonical(&entry->item, own, &folder->arena, error);
+    lapse_result result = change_item_canonical(&entry->item, local_domains, &folder->arena, error);
     if (lapse_is_ok(result) && entry->member.len > 0)
-        result = name_canonical(&entry->member, "member", own, &folder->arena, error);
+        result = name_canonical(&entry->member, "member", local_domains, &folder->arena, error);
     if (lapse_is_ok(result) && entry->member.len > 0)
         result = member_validate(entry->member, error);
     if (lapse_is_ok(result) && entry->item.roles.owner.len > 0)
@@ -388,12 +391,12 @@ static lapse_result name_entry(struct folder *folder, struct folder_entry *entry
     return result;
 }
 
-lapse_result folder_name(struct folder *folder, struct slice own, struct lapse_error *error)
+lapse_result folder_name(struct folder *folder, struct slice local_domains, struct lapse_error *error)
 {
     struct buf domains;
     struct lapse_error why;
     buf_init(&domains, SIZE_MAX / 2);
-    lapse_result result = buf_append(&domains, own.data, own.len);
+    lapse_result result = buf_append(&domains, local_domains.data, local_domains.len);
     for (uint32_t i = 0; i < folder->n && lapse_is_ok(result); i++) {
         const struct change_item *item = &folder->entries[i].item;
         if (item->kind == ITEM_DOMAIN)

@@ -4,10 +4,10 @@
 #include "base/check.h"
 
 #define TESTS_MAX 16
-/* What a plain pattern may have, and a regular expression only behind a backslash. */
+/* Characters that are literal in a plain pattern, and must be escaped in a regular expression. */
 #define ESCAPED ".\\+{}]()|^$"
 
-/* Arrays are inside the structs, as YAML_STEPS needs them. */
+/* The arrays are embedded in the structs, as YAML_STEPS requires. */
 struct tests {
     struct claim_test items[TESTS_MAX];
     uint32_t n;
@@ -81,7 +81,8 @@ static bool is_one_of(const char *set, uint8_t c)
     return c != '\0' && strchr(set, c) != NULL;
 }
 
-/* Signs of a regular expression: a class, an escaped character, a repetition. Names may contain dots and plus signs. */
+/* Returns whether a regular expression's class, escape or repetition starts at `i`. Names may contain dots and plus
+ * signs. */
 static bool is_special(struct slice text, size_t i)
 {
     uint8_t c = text.data[i], next = i + 1 < text.len ? text.data[i + 1] : '\0';
@@ -98,11 +99,11 @@ static bool is_expression(struct slice text)
 }
 
 /* Converts a pattern to the cluster's regular expression. */
-static lapse_result take_pattern(struct issuer_file *file, const struct yaml_at *at, struct slice *pattern,
-                                 struct lapse_error *error)
+static lapse_result convert_pattern(struct issuer_file *file, const struct yaml_at *at, struct slice *pattern,
+                                    struct lapse_error *error)
 {
     struct slice text = *pattern;
-    uint8_t *made = yaml_memory(file->tree, 2 * text.len + 1);
+    uint8_t *regex = yaml_memory(file->tree, 2 * text.len + 1);
     size_t n = 0;
     if (is_expression(text))
         return yaml_fail(
@@ -116,40 +117,40 @@ static lapse_result take_pattern(struct issuer_file *file, const struct yaml_at 
             return yaml_fail(file->tree, at, error,
                              "a pattern has one asterisk at most, at its end: it stands for whatever follows");
         if (open || is_one_of(ESCAPED, text.data[i]))
-            made[n++] = open ? '.' : '\\';
-        made[n++] = text.data[i];
+            regex[n++] = open ? '.' : '\\';
+        regex[n++] = text.data[i];
     }
-    *pattern = slice_of(made, n);
+    *pattern = slice_of(regex, n);
     return lapse_ok();
 }
 
-static lapse_result take_tests(struct issuer_file *file, const struct yaml_at *map, struct tests *tests,
-                               struct lapse_error *error)
+static lapse_result convert_tests(struct issuer_file *file, const struct yaml_at *map, struct tests *tests,
+                                  struct lapse_error *error)
 {
     const struct yaml_at *when = yaml_member(map, "when"), *at = when == NULL ? NULL : when->first;
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < tests->n && lapse_is_ok(result); i++, at = at->next)
-        result = take_pattern(file, yaml_member(at, "pattern"), &tests->items[i].pattern, error);
+        result = convert_pattern(file, yaml_member(at, "pattern"), &tests->items[i].pattern, error);
     return result;
 }
 
-static lapse_result take_patterns(struct issuer_file *file, struct issuer_form *form, struct lapse_error *error)
+static lapse_result convert_patterns(struct issuer_file *file, struct issuer_form *form, struct lapse_error *error)
 {
     const struct yaml_at *root = yaml_root(file->tree), *person = yaml_member(root, "person"),
                          *workloads = yaml_member(root, "workloads"),
                          *groups = person == NULL ? NULL : yaml_member(person, "only_groups"),
                          *at = groups == NULL ? NULL : groups->first;
     struct policy_patterns *only = &form->issuer.person.only_groups;
-    lapse_result result = person == NULL ? lapse_ok() : take_tests(file, person, &form->when, error);
+    lapse_result result = person == NULL ? lapse_ok() : convert_tests(file, person, &form->when, error);
     for (uint32_t i = 0; i < only->n && lapse_is_ok(result); i++, at = at->next)
-        result = take_pattern(file, at, &only->items[i], error);
+        result = convert_pattern(file, at, &only->items[i], error);
     at = workloads == NULL ? NULL : workloads->first;
     for (uint32_t i = 0; i < form->n_workloads && lapse_is_ok(result); i++, at = at->next)
-        result = take_tests(file, at, &form->workloads[i].when, error);
+        result = convert_tests(file, at, &form->workloads[i].when, error);
     return result;
 }
 
-/* The issuer's arrays live as long as the tree. */
+/* Converts the form to an issuer, whose arrays the tree owns. */
 static struct issuer issuer_of(struct yaml_tree *tree, struct issuer_form *form)
 {
     struct issuer issuer = form->issuer;
@@ -182,7 +183,7 @@ lapse_result issuer_yaml_read(const char *path, struct issuer_file *file, struct
     result = yaml_take(tree, yaml_root(tree), issuer_keys, form, error);
     struct issuer_file taken = {.tree = tree};
     if (lapse_is_ok(result))
-        result = take_patterns(&taken, form, error);
+        result = convert_patterns(&taken, form, error);
     if (lapse_is_ok(result)) {
         taken.issuer = issuer_of(tree, form);
         result = issuer_validate(&taken.issuer, &fault);
@@ -204,7 +205,7 @@ void issuer_file_free(struct issuer_file *file)
 
 /* ---- Writing */
 
-/* The reverse of take_pattern(): the plain form of a regular expression if it has one, or else the expression. */
+/* Reverses convert_pattern(). Returns the plain form of a regular expression if it has one, or else the expression. */
 static struct slice pattern_in_file(struct slice pattern, struct arena *arena)
 {
     uint8_t *plain = arena_alloc(arena, pattern.len + 1);

@@ -15,17 +15,19 @@
 #include "client/cli/policy/yaml_keys.h"
 #include "proto/policy/issuer.h"
 
-/* An issuer, whose texts belong to the tree of its file. */
+/* An issuer and the YAML tree that owns its strings. */
 struct issuer_file {
     struct yaml_tree *tree;
     struct issuer issuer;
 };
 
-/* INVALID_ARGUMENT with "FILE:LINE:COLUMN: ..."; NOT_FOUND: no such file. `file` is unchanged on failure. */
+/* Reads an issuer. Returns INVALID_ARGUMENT with "FILE:LINE:COLUMN: ...", or NOT_FOUND if the file is missing. `file`
+ * is unchanged on failure. */
 lapse_result issuer_yaml_read(const char *path, struct issuer_file *file, struct lapse_error *error) LAPSE_MUST_USE;
-void issuer_file_free(struct issuer_file *file); /* accepts a zeroed one */
+void issuer_file_free(struct issuer_file *file); /* Accepts a zeroed struct. */
 
-/* Appends the issuer as a file. RESOURCE_EXHAUSTED: at the buffer's bound, or it has more rules than a file may. */
+/* Appends the issuer as a file. Returns RESOURCE_EXHAUSTED if the buffer is full, or if the issuer has more rules than
+ * a file allows. */
 lapse_result issuer_yaml_put(const struct issuer *issuer, struct buf *out) LAPSE_MUST_USE;
 
 #endif

@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 
-/* The longest text of one key. */
+/* Maximum size, in bytes, of the lines of one key. */
 #define LINES_MAX (64u * 1024)
 
 /* ---- Rules */
@@ -17,7 +17,7 @@ static const struct policy_rule *rule_find(const struct policy *policy, struct s
     return NULL;
 }
 
-/* Writes each line with a sign in front. */
+/* Writes each line prefixed with `sign`. */
 static lapse_result put_signed(char sign, struct slice lines, struct buf *out)
 {
     lapse_result result = lapse_ok();
@@ -31,7 +31,7 @@ static lapse_result put_signed(char sign, struct slice lines, struct buf *out)
     return result;
 }
 
-/* Writes the differences of one key. NULL: no such object. */
+/* Writes the differences of one key. `before` or `after` is NULL if that object does not exist. */
 static lapse_result key_diff(const struct yaml_key *key, const void *before, const void *after, unsigned indent,
                              struct buf *out)
 {
@@ -84,7 +84,7 @@ static lapse_result rule_diff(const struct policy_rule *before, const struct pol
     return result;
 }
 
-/* The order of rules matters: the first one that allows a request decides. Compares the order of the common rules. */
+/* Returns whether the common rules are in a different order. The first rule that allows a request decides it. */
 static bool order_differs(const struct policy *before, const struct policy *after)
 {
     uint32_t i = 0;
@@ -126,8 +126,8 @@ bool policy_same(const struct policy *a, const struct policy *b)
 
 /* ---- Grants */
 
-/* Converts what policy_still_allows needs. */
-static void grant_take(const struct lapse_grant *from, struct grant *grant)
+/* Converts the fields of a grant that policy_still_allows needs. */
+static void convert_grant(const struct lapse_grant *from, struct grant *grant)
 {
     *grant = (struct grant){.state = (enum grant_state)from->state,
                             .subject = slice_str(from->subject),
@@ -164,7 +164,7 @@ static void grant_take(const struct lapse_grant *from, struct grant *grant)
 enum policy_fate policy_fate_of(const struct policy *after, const struct lapse_grant *from)
 {
     struct grant grant;
-    grant_take(from, &grant);
+    convert_grant(from, &grant);
     if (policy_still_allows(after, &grant))
         return POLICY_STAYS;
     return after->revoke_disallowed ? POLICY_ENDS : POLICY_OUTLIVES;

@@ -7,7 +7,7 @@
 #include "proto/policy/names.h"
 #include "client/lib/text/value.h"
 
-/* Any time: rules depend on durations only. */
+/* An arbitrary time. Rules depend only on durations. */
 #define NOW_MS 1800000000000
 #define CASE(member_) offsetof(struct policy_case, member_)
 #define TEST(member_) offsetof(struct policy_test, member_)
@@ -53,7 +53,7 @@ const struct yaml_key policy_case_keys[] = {
     {"policy", NULL, YAML_TEXT, CASE(policy)},
     {"passes_on", NULL, YAML_FLAG, CASE(passes_on)},
     {"extends", NULL, YAML_DURATION, CASE(extends_ms)},
-    {"eligible", NULL, YAML_FLAG, CASE(eligible)},
+    {"eligible", NULL, YAML_FLAG, CASE(look_up_eligibility)},
     {"history", NULL, YAML_KEYS, .keys = history_keys},
     END};
 const struct yaml_key policy_test_keys[] = {
@@ -101,7 +101,7 @@ static lapse_result workload_check(const struct policy_case *asked, struct lapse
     return result;
 }
 
-/* Checks the request as a cluster would before any policy. */
+/* Validates the request as a cluster does before it evaluates policies. */
 static lapse_result case_check(const struct policy_case *asked, struct lapse_error *error)
 {
     uint8_t thumbprint[32];
@@ -128,7 +128,7 @@ static lapse_result case_check(const struct policy_case *asked, struct lapse_err
     return result;
 }
 
-/* Refuses contradictory expectations: such a test could never fail, or never pass. */
+/* Rejects contradictory expectations, because such a test could never fail or never pass. */
 static lapse_result expectation_check(const struct policy_tests *tests, const struct policy_test *test,
                                       struct lapse_error *error)
 {
@@ -141,8 +141,8 @@ static lapse_result expectation_check(const struct policy_tests *tests, const st
     return lapse_ok();
 }
 
-static lapse_result test_take(struct policy_tests *tests, const struct yaml_at *at, struct policy_test *test,
-                              struct lapse_error *error)
+static lapse_result parse_test(struct policy_tests *tests, const struct yaml_at *at, struct policy_test *test,
+                               struct lapse_error *error)
 {
     const struct yaml_at *defaults = yaml_member(yaml_root(tests->tree), "request");
     struct lapse_error fault;
@@ -160,7 +160,7 @@ static lapse_result test_take(struct policy_tests *tests, const struct yaml_at *
     return result;
 }
 
-static lapse_result tests_take(struct policy_tests *tests, struct lapse_error *error)
+static lapse_result parse_tests(struct policy_tests *tests, struct lapse_error *error)
 {
     const struct yaml_at *root = yaml_root(tests->tree);
     lapse_result result = yaml_take(tests->tree, root, file_keys, tests, error);
@@ -171,14 +171,14 @@ static lapse_result tests_take(struct policy_tests *tests, struct lapse_error *e
         return yaml_fail(tests->tree, list, error, "\"tests\" is a list of at least one test");
     tests->tests = yaml_memory(tests->tree, list->n * sizeof *tests->tests);
     for (const struct yaml_at *at = list->first; at != NULL && lapse_is_ok(result); at = at->next)
-        result = test_take(tests, at, &tests->tests[tests->n++], error);
+        result = parse_test(tests, at, &tests->tests[tests->n++], error);
     return result;
 }
 
 static lapse_result tree_to_tests(struct yaml_tree *tree, struct policy_tests *tests, struct lapse_error *error)
 {
     struct policy_tests taken = {.tree = tree};
-    lapse_result result = tests_take(&taken, error);
+    lapse_result result = parse_tests(&taken, error);
     if (lapse_is_ok(result))
         *tests = taken;
     else
@@ -209,23 +209,24 @@ void policy_tests_free(struct policy_tests *tests)
 
 /* ---- Deciding */
 
-lapse_result policy_case_name(struct policy_case *asked, struct slice own, struct arena *arena,
+lapse_result policy_case_name(struct policy_case *asked, struct slice local_domains, struct arena *arena,
                               struct lapse_error *error)
 {
-    lapse_result result = name_canonical(&asked->requester, "requester", own, arena, error);
+    lapse_result result = name_canonical(&asked->requester, "requester", local_domains, arena, error);
     if (lapse_is_ok(result))
-        result = name_canonical(&asked->subject, "subject", own, arena, error);
+        result = name_canonical(&asked->subject, "subject", local_domains, arena, error);
     if (lapse_is_ok(result))
-        result = name_canonical(&asked->responsible, "responsible", own, arena, error);
+        result = name_canonical(&asked->responsible, "responsible", local_domains, arena, error);
     if (lapse_is_ok(result))
-        result = name_canonical(&asked->login_responsible, "responsible", own, arena, error);
+        result = name_canonical(&asked->login_responsible, "responsible", local_domains, arena, error);
     for (uint32_t i = 0; i < asked->responsible_groups.n && lapse_is_ok(result); i++)
-        result = name_canonical(&asked->responsible_groups.items[i], "responsible_groups", own, arena, error);
+        result = name_canonical(&asked->responsible_groups.items[i], "responsible_groups", local_domains, arena, error);
     for (uint32_t i = 0; i < asked->groups.n && lapse_is_ok(result); i++)
-        result = name_canonical(&asked->groups.items[i], "groups", own, arena, error);
+        result = name_canonical(&asked->groups.items[i], "groups", local_domains, arena, error);
     for (uint32_t i = 0; i < asked->subject_groups.n && lapse_is_ok(result); i++)
-        result = name_canonical(&asked->subject_groups.items[i], "subject_groups", own, arena, error);
-    return lapse_is_ok(result) ? name_canonical(&asked->spiffe_id, "binding.spiffe_id", own, arena, error) : result;
+        result = name_canonical(&asked->subject_groups.items[i], "subject_groups", local_domains, arena, error);
+    return lapse_is_ok(result) ? name_canonical(&asked->spiffe_id, "binding.spiffe_id", local_domains, arena, error)
+                               : result;
 }
 
 static int by_text(const void *a, const void *b)
@@ -234,7 +235,7 @@ static int by_text(const void *a, const void *b)
 }
 
 /* Converts the request as the store does: sorts actions, fills in the subject. */
-static void terms_fill(const struct policy_case *asked, uint8_t thumbprint[32], struct grant *terms)
+static void fill_grant(const struct policy_case *asked, uint8_t thumbprint[32], struct grant *terms)
 {
     *terms = (struct grant){.subject = asked->subject.len > 0 ? asked->subject : asked->requester,
                             .requester = asked->requester,
@@ -265,14 +266,14 @@ static void terms_fill(const struct policy_case *asked, uint8_t thumbprint[32], 
     }
 }
 
-static bool eligible(void *arg, const struct policy_request *request)
+static bool look_up_eligibility(void *arg, const struct policy_request *request)
 {
     (void)request;
     return ((const struct policy_case *)arg)->eligible;
 }
 
-static void usage(void *arg, const struct policy_request *request, const struct policy *policy,
-                  const struct policy_rule *rule, struct policy_usage *used)
+static void look_up_usage(void *arg, const struct policy_request *request, const struct policy *policy,
+                          const struct policy_rule *rule, struct policy_usage *used)
 {
     const struct policy_case *asked = arg;
     (void)request, (void)policy, (void)rule;
@@ -290,12 +291,12 @@ static struct login login_of(const struct policy_patterns *groups)
     return login;
 }
 
-static lapse_result decide(struct policy_case *asked, const struct policy *const *policies, uint32_t n,
-                           struct policy_decision *decision, struct lapse_error *error)
+static lapse_result decide_case(struct policy_case *asked, const struct policy *const *policies, uint32_t n,
+                                struct policy_decision *decision, struct lapse_error *error)
 {
     uint8_t thumbprint[32];
     struct grant terms;
-    terms_fill(asked, thumbprint, &terms);
+    fill_grant(asked, thumbprint, &terms);
     bool is_own = slice_equal(terms.subject, asked->requester);
     bool logged_in = asked->groups.n > 0 || asked->login_by.len > 0 || asked->login_age_ms >= 0 || asked->claims.n > 0;
     struct login requester = login_of(&asked->groups), subject = login_of(&asked->subject_groups);
@@ -312,15 +313,16 @@ static lapse_result decide(struct policy_case *asked, const struct policy *const
         .responsible_groups = {.names = asked->responsible_groups.items, .n = asked->responsible_groups.n}};
     if (terms.responsible_by == RESPONSIBLE_BY_REQUESTER)
         request.responsible_groups = request.groups;
-    struct policy_lookups lookups = {asked, eligible, usage};
+    struct policy_lookups lookups = {asked, look_up_eligibility, look_up_usage};
     return policy_decide(policies, n, &request, &lookups, decision, error);
 }
 
-/* ---- Judging */
+/* --- Comparing with the expectation ------------------------------------------------------------------------------- */
 
 static const char *const expect_words[] = {"refused", "allowed", "allowed at once", "allowed after approval", "held"};
 
-/* `wanted`: "RULE" or "POLICY/RULE". */
+/* Returns whether `wanted`, which is "RULE" or "POLICY/RULE", names the deciding rule. An empty string matches any
+ * rule. */
 static bool rule_is(struct slice wanted, const struct policy_decision *decision)
 {
     struct slice policy = decision->policy->name, rule = decision->rule->name;
@@ -363,7 +365,7 @@ void policy_test_run(const struct policy_test *test, const struct policy *const 
 {
     struct policy_case asked = test->request;
     *outcome = (struct policy_outcome){.got = POLICY_DENY};
-    if (lapse_is_ok(decide(&asked, policies, n, &outcome->decision, &outcome->refusal)))
+    if (lapse_is_ok(decide_case(&asked, policies, n, &outcome->decision, &outcome->refusal)))
         outcome->got = outcome->decision.needs_manual_approval ? POLICY_HOLD
                        : outcome->decision.rule->automatic     ? POLICY_AUTOMATIC
                                                                : POLICY_APPROVAL;

@@ -1,5 +1,5 @@
-/* The keys of a policy, and the conversion from and to a file: policy_yaml.h. lapse-policy(5) explains each key; a test
- * compares it with these tables. */
+/* The keys of a policy, and its conversion from and to a file; see policy_yaml.h. lapse-policy(5) documents each key,
+ * and a test compares it with these tables. */
 #include "client/cli/policy/policy_yaml.h"
 
 #include <inttypes.h>
@@ -15,7 +15,7 @@
         .name = NULL                                                                                                   \
     }
 
-/* YAML_FLAGS needs these members side by side. */
+/* YAML_FLAGS requires these members to be consecutive. */
 _Static_assert(RULE(bind_certificate) == RULE(bind_spiffe_id) + sizeof(bool), "binding");
 _Static_assert(RULE(bind_network) == RULE(bind_spiffe_id) + 2 * sizeof(bool), "binding");
 _Static_assert(sizeof(enum token_rule) == sizeof(int), "token");
@@ -112,7 +112,7 @@ const struct yaml_key policy_keys[] = {
 
 /* ---- Reading */
 
-static lapse_result rules_take(struct policy_file *file, struct lapse_error *error)
+static lapse_result parse_rules(struct policy_file *file, struct lapse_error *error)
 {
     const struct yaml_at *list = yaml_member(yaml_root(file->tree), "rules");
     struct policy *policy = &file->policy;
@@ -127,7 +127,7 @@ static lapse_result rules_take(struct policy_file *file, struct lapse_error *err
     return result;
 }
 
-/* Finds the place in the file for a fault of policy_validate, as exactly as possible. */
+/* Returns the most specific node in the file for an error of policy_validate. */
 static const struct yaml_at *place_find(const struct yaml_at *root, const struct policy_place *place)
 {
     const struct yaml_at *map = root, *found = NULL;
@@ -141,8 +141,8 @@ static const struct yaml_at *place_find(const struct yaml_at *root, const struct
     return found != NULL ? found : map;
 }
 
-/* Reports a fault with the file's name for the member: "max_duration" for "max_duration_ms". */
-static lapse_result fail_in_words(const struct policy_file *file, const struct policy_place *place, const char *message,
+/* Reports an error with the member's key in the file, such as "max_duration" for "max_duration_ms". */
+static lapse_result fail_with_key(const struct policy_file *file, const struct policy_place *place, const char *message,
                                   struct lapse_error *error)
 {
     const struct yaml_at *at = place_find(yaml_root(file->tree), place);
@@ -156,30 +156,30 @@ static lapse_result fail_in_words(const struct policy_file *file, const struct p
                      found + strlen(wanted));
 }
 
-/* Makes the names of groups canonical: they don't depend on the own domains. policy_validate refuses invalid ones, with
- * their place. */
-static lapse_result make_group(void *arg, struct slice *name, const char *field, struct lapse_error *error)
+/* Canonicalizes a group name, which does not depend on the local domains. policy_validate rejects invalid names, with
+ * their position. */
+static lapse_result canonicalize_group(void *arg, struct slice *name, const char *field, struct lapse_error *error)
 {
-    char room[LIMIT_PRINCIPAL];
-    struct slice made;
+    char name_buf[LIMIT_PRINCIPAL];
+    struct slice canonical;
     (void)error;
     if (!principal_is_group(*name) ||
-        !lapse_is_ok(principal_canonical(*name, (struct slice){0}, field, room, &made, NULL)))
+        !lapse_is_ok(principal_canonical(*name, (struct slice){0}, field, name_buf, &canonical, NULL)))
         return lapse_ok();
-    uint8_t *copy = yaml_memory(arg, made.len);
-    memcpy(copy, made.data, made.len);
-    *name = slice_of(copy, made.len);
+    uint8_t *copy = yaml_memory(arg, canonical.len);
+    memcpy(copy, canonical.data, canonical.len);
+    *name = slice_of(copy, canonical.len);
     return lapse_ok();
 }
 
-static lapse_result validate(struct policy_file *file, struct lapse_error *error)
+static lapse_result validate_file(struct policy_file *file, struct lapse_error *error)
 {
     struct policy_place place = {-1, NULL, -1};
     struct lapse_error found;
-    lapse_result result = policy_each_name(&file->policy, make_group, file->tree, error);
+    lapse_result result = policy_each_name(&file->policy, canonicalize_group, file->tree, error);
     if (lapse_is_ok(result))
         result = policy_validate(&file->policy, &place, &found);
-    return lapse_is_ok(result) ? result : fail_in_words(file, &place, found.message, error);
+    return lapse_is_ok(result) ? result : fail_with_key(file, &place, found.message, error);
 }
 
 static lapse_result tree_to_policy(struct yaml_tree *tree, struct policy_file *file, struct lapse_error *error)
@@ -187,9 +187,9 @@ static lapse_result tree_to_policy(struct yaml_tree *tree, struct policy_file *f
     struct policy_file taken = {.tree = tree};
     lapse_result result = yaml_take(tree, yaml_root(tree), policy_keys, &taken.policy, error);
     if (lapse_is_ok(result))
-        result = rules_take(&taken, error);
+        result = parse_rules(&taken, error);
     if (lapse_is_ok(result))
-        result = validate(&taken, error);
+        result = validate_file(&taken, error);
     if (lapse_is_ok(result))
         *file = taken;
     else

@@ -1,4 +1,4 @@
-/* Writes YAML by a table of keys: yaml_keys.h. */
+/* Writes YAML using a table of keys; see yaml_keys.h. */
 #include "client/cli/policy/yaml_keys.h"
 #include "client/lib/text/value.h"
 
@@ -13,7 +13,8 @@
 
 static const char plain_text[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./@:*";
 
-/* Whether a text needs no quotes: words, except those that YAML readers take for a boolean, a number or null. */
+/* Returns whether a string needs no quotes. Words that YAML parsers interpret as a boolean, a number or null need
+ * quotes. */
 static bool is_plain(struct slice text)
 {
     static const char *const words[] = {"true", "false", "yes", "no", "on", "off", "null", "y", "n"};
@@ -28,7 +29,7 @@ static bool is_plain(struct slice text)
     return true;
 }
 
-/* A character of three bytes that YAML takes for a line break, or refuses; 0: another one. */
+/* Returns the three-byte character at `at` if YAML treats it as a line break or rejects it, and otherwise 0. */
 static unsigned special_at(struct slice text, size_t at)
 {
     if (at + 3 > text.len || (text.data[at] != 0xE2 && text.data[at] != 0xEF))
@@ -190,7 +191,7 @@ static lapse_result put_steps(const struct yaml_key *key, const void *object, un
     for (uint32_t i = 0; i < n && lapse_is_ok(result); i++, step += key->size) {
         size_t dash = out->len + indent + 2;
         if (are_empty(key->keys, step))
-            result = buf_printf(out, "%*scount: 1\n", (int)indent + 4, ""); /* what 0 stands for */
+            result = buf_printf(out, "%*scount: 1\n", (int)indent + 4, ""); /* A count of 0 means 1. */
         else
             result = yaml_put(key->keys, step, indent + 4, out);
         if (lapse_is_ok(result))

@@ -1,4 +1,4 @@
-/* Reads YAML by a table of keys: yaml_keys.h. */
+/* Reads YAML using a table of keys; see yaml_keys.h. */
 #include "base/time_parse.h"
 #include "client/cli/policy/yaml_keys.h"
 #include "base/suggest.h"
@@ -7,9 +7,9 @@
 
 #define SHOWN_MAX 60
 
-/* ---- Texts */
+/* --- Scalars ------------------------------------------------------------------------------------------------------ */
 
-/* Text for messages, without control characters. */
+/* Returns `text` for use in a message, or "..." if it is too long or has control characters. */
 static const char *shown(struct slice text, char out[SHOWN_MAX + 1])
 {
     if (!slice_is_text(text, false) || text.len > SHOWN_MAX)
@@ -40,7 +40,7 @@ static bool is_word(const struct yaml_at *at, const char *word)
     return slice_equal(at->text, slice_str(word));
 }
 
-/* A text may not be empty or null: that is always a mistake here. */
+/* Validates a string. An empty or null value is always a mistake in these files. */
 static lapse_result text_check(const struct yaml_tree *tree, const struct yaml_at *at, struct lapse_error *error)
 {
     lapse_result result = kind_check(tree, at, YAML_IS_TEXT, error);
@@ -53,14 +53,14 @@ static lapse_result text_check(const struct yaml_tree *tree, const struct yaml_a
     return lapse_ok();
 }
 
-/* Texts of the tree end with a NUL. */
+/* Returns the node's string, which the tree stores with a terminating NUL. */
 static const char *cstr(const struct yaml_at *at)
 {
     return (const char *)at->text.data;
 }
 
-static lapse_result take_flag(const struct yaml_tree *tree, const struct yaml_at *at, bool *value,
-                              struct lapse_error *error)
+static lapse_result parse_flag(const struct yaml_tree *tree, const struct yaml_at *at, bool *value,
+                               struct lapse_error *error)
 {
     char text[SHOWN_MAX + 1];
     lapse_result result = text_check(tree, at, error);
@@ -72,8 +72,8 @@ static lapse_result take_flag(const struct yaml_tree *tree, const struct yaml_at
     return lapse_ok();
 }
 
-static lapse_result take_number(const struct yaml_tree *tree, const struct yaml_at *at, uint32_t *value,
-                                struct lapse_error *error)
+static lapse_result parse_number(const struct yaml_tree *tree, const struct yaml_at *at, uint32_t *value,
+                                 struct lapse_error *error)
 {
     char text[SHOWN_MAX + 1];
     uint64_t number = 0;
@@ -91,8 +91,8 @@ static lapse_result take_number(const struct yaml_tree *tree, const struct yaml_
     return lapse_ok();
 }
 
-static lapse_result take_duration(const struct yaml_tree *tree, const struct yaml_at *at, int64_t *value,
-                                  struct lapse_error *error)
+static lapse_result parse_duration(const struct yaml_tree *tree, const struct yaml_at *at, int64_t *value,
+                                   struct lapse_error *error)
 {
     char text[SHOWN_MAX + 1];
     lapse_result result = text_check(tree, at, error);
@@ -105,7 +105,7 @@ static lapse_result take_duration(const struct yaml_tree *tree, const struct yam
 
 /* ---- Choices */
 
-static lapse_result choice_place(const struct yaml_tree *tree, const struct yaml_at *at, const char *choices,
+static lapse_result parse_choice(const struct yaml_tree *tree, const struct yaml_at *at, const char *choices,
                                  int *place, struct lapse_error *error)
 {
     char word[SHOWN_MAX + 1], text[SHOWN_MAX + 1];
@@ -125,13 +125,13 @@ static lapse_result choice_place(const struct yaml_tree *tree, const struct yaml
     return yaml_fail(tree, at, error, "\"%s\" is not one of: %s", shown(at->text, text), choices);
 }
 
-static lapse_result take_flags(const struct yaml_tree *tree, const struct yaml_at *list, const char *choices,
-                               bool *flags, struct lapse_error *error)
+static lapse_result parse_flags(const struct yaml_tree *tree, const struct yaml_at *list, const char *choices,
+                                bool *flags, struct lapse_error *error)
 {
     int place;
     lapse_result result = kind_check(tree, list, YAML_IS_LIST, error);
     for (const struct yaml_at *at = list->first; at != NULL && lapse_is_ok(result); at = at->next) {
-        result = choice_place(tree, at, choices, &place, error);
+        result = parse_choice(tree, at, choices, &place, error);
         if (lapse_is_ok(result) && flags[place])
             result = yaml_fail(tree, at, error, "\"%s\" is here twice", cstr(at));
         if (lapse_is_ok(result))
@@ -142,8 +142,8 @@ static lapse_result take_flags(const struct yaml_tree *tree, const struct yaml_a
 
 /* ---- Lists and maps */
 
-static lapse_result take_texts(struct yaml_tree *tree, const struct yaml_at *list, struct policy_patterns *patterns,
-                               struct lapse_error *error)
+static lapse_result parse_strings(struct yaml_tree *tree, const struct yaml_at *list, struct policy_patterns *patterns,
+                                  struct lapse_error *error)
 {
     struct policy_patterns taken = {0};
     lapse_result result = kind_check(tree, list, YAML_IS_LIST, error);
@@ -162,8 +162,8 @@ static lapse_result take_texts(struct yaml_tree *tree, const struct yaml_at *lis
     return lapse_ok();
 }
 
-static lapse_result take_steps(struct yaml_tree *tree, const struct yaml_at *list, const struct yaml_key *key,
-                               void *object, struct lapse_error *error)
+static lapse_result parse_steps(struct yaml_tree *tree, const struct yaml_at *list, const struct yaml_key *key,
+                                void *object, struct lapse_error *error)
 {
     uint32_t *n = (uint32_t *)((char *)object + key->n_offset);
     char *step = (char *)object + key->offset;
@@ -179,8 +179,8 @@ static lapse_result take_steps(struct yaml_tree *tree, const struct yaml_at *lis
     return result;
 }
 
-static lapse_result take_value(struct yaml_tree *tree, const struct yaml_at *at, const struct yaml_key *key,
-                               void *object, struct lapse_error *error)
+static lapse_result parse_value(struct yaml_tree *tree, const struct yaml_at *at, const struct yaml_key *key,
+                                void *object, struct lapse_error *error)
 {
     void *value = (char *)object + key->offset;
     int place = 0;
@@ -192,25 +192,25 @@ static lapse_result take_value(struct yaml_tree *tree, const struct yaml_at *at,
             *(struct slice *)value = at->text;
         return result;
     case YAML_FLAG:
-        return take_flag(tree, at, value, error);
+        return parse_flag(tree, at, value, error);
     case YAML_NUMBER:
-        return take_number(tree, at, value, error);
+        return parse_number(tree, at, value, error);
     case YAML_DURATION:
-        return take_duration(tree, at, value, error);
+        return parse_duration(tree, at, value, error);
     case YAML_TEXTS:
-        return take_texts(tree, at, value, error);
+        return parse_strings(tree, at, value, error);
     case YAML_CHOICE:
-        return choice_place(tree, at, key->choices, value, error);
+        return parse_choice(tree, at, key->choices, value, error);
     case YAML_CHOICE_FLAG:
-        result = choice_place(tree, at, key->choices, &place, error);
+        result = parse_choice(tree, at, key->choices, &place, error);
         *(bool *)value = place == 1;
         return result;
     case YAML_FLAGS:
-        return take_flags(tree, at, key->choices, value, error);
+        return parse_flags(tree, at, key->choices, value, error);
     case YAML_KEYS:
         return yaml_take(tree, at, key->keys, object, error);
     case YAML_STEPS:
-        return take_steps(tree, at, key, object, error);
+        return parse_steps(tree, at, key, object, error);
     case YAML_OWN:
         return result;
     }
@@ -246,7 +246,8 @@ lapse_result yaml_take(struct yaml_tree *tree, const struct yaml_at *map, const 
         const struct yaml_key *key = keys;
         while (key->name != NULL && !slice_equal(at->key->text, slice_str(key->name)))
             key++;
-        result = key->name == NULL ? unknown_key(tree, at->key, keys, error) : take_value(tree, at, key, object, error);
+        result =
+            key->name == NULL ? unknown_key(tree, at->key, keys, error) : parse_value(tree, at, key, object, error);
     }
     for (const struct yaml_key *key = keys; key->name != NULL && lapse_is_ok(result); key++)
         if (key->required && yaml_member(map, key->name) == NULL)
@@ -254,7 +255,7 @@ lapse_result yaml_take(struct yaml_tree *tree, const struct yaml_at *map, const 
     return result;
 }
 
-/* ---- Places */
+/* --- Locating members --------------------------------------------------------------------------------------------- */
 
 static const struct yaml_at *item_of(const struct yaml_at *list, int item)
 {
@@ -264,7 +265,7 @@ static const struct yaml_at *item_of(const struct yaml_at *list, int item)
     return at == NULL ? list : at;
 }
 
-/* Whether the key stands for this member. "bind_network" is one of the flags of "bind_spiffe_id". */
+/* Returns whether the key represents `member`. For example, "bind_network" is one of the flags of "bind_spiffe_id". */
 static bool is_member(const struct yaml_key *key, const char *member)
 {
     const char *own = key->member == NULL ? key->name : key->member;

@@ -10,7 +10,7 @@
 #include "client/limits.h"
 #include "client/cli/policy/limits.h"
 
-/* Of a message, to leave room for the fault. */
+/* Maximum length of a file name in a message, which leaves space for the error itself. */
 #define FILE_SHOWN_MAX 120
 
 struct chunk {
@@ -24,7 +24,7 @@ struct yaml_tree {
     struct chunk *chunks;
 };
 
-/* The state while a document is read. */
+/* Parser state for one document. */
 struct reader {
     yaml_parser_t parser;
     yaml_event_t event;
@@ -79,7 +79,7 @@ const struct yaml_at *yaml_member(const struct yaml_at *map, const char *key)
     return NULL;
 }
 
-/* ---- What is wrong, and where */
+/* --- Errors and their positions ----------------------------------------------------------------------------------- */
 
 static lapse_result fail_at(const struct yaml_tree *tree, uint32_t line, uint32_t column, struct lapse_error *error,
                             const char *format, va_list args)
@@ -112,7 +112,7 @@ static lapse_result fail_mark(struct reader *reader, yaml_mark_t mark, const cha
     return result;
 }
 
-/* libyaml reports invalid bytes without a line: find it. */
+/* Returns the line and column of a byte offset. libyaml reports invalid bytes without a line. */
 static yaml_mark_t mark_at(const struct reader *reader, size_t offset)
 {
     yaml_mark_t mark = {.index = offset};
@@ -124,7 +124,7 @@ static yaml_mark_t mark_at(const struct reader *reader, size_t offset)
     return mark;
 }
 
-/* libyaml's message, with advice for common mistakes. */
+/* Fails with libyaml's message, and adds advice for common mistakes. */
 static lapse_result syntax_error(struct reader *reader)
 {
     const yaml_parser_t *parser = &reader->parser;
@@ -193,11 +193,11 @@ static lapse_result node_new(struct reader *reader, uint32_t depth, struct yaml_
     return lapse_ok();
 }
 
-/* ---- The tree. The depth is bounded, so it is built by recursion. */
+/* --- Building the tree, by recursion of bounded depth ------------------------------------------------------------- */
 
 static lapse_result value_read(struct reader *reader, uint32_t depth, struct yaml_at **node);
 
-static void text_take(struct reader *reader, struct yaml_at *node)
+static void copy_scalar(struct reader *reader, struct yaml_at *node)
 {
     const yaml_event_t *event = &reader->event;
     size_t len = event->data.scalar.length;
@@ -228,7 +228,7 @@ static lapse_result key_read(struct reader *reader, uint32_t depth, const struct
         return result;
     if (reader->event.type != YAML_SCALAR_EVENT)
         return yaml_fail(reader->tree, *key, reader->error, "a key is a word, not a list or a map");
-    text_take(reader, *key);
+    copy_scalar(reader, *key);
     if (map->n == LIMIT_YAML_KEYS)
         return yaml_fail(reader->tree, *key, reader->error, "more than %u keys in one map", LIMIT_YAML_KEYS);
     if (memchr((*key)->text.data, '\0', (*key)->text.len) != NULL || !slice_is_text((*key)->text, false))
@@ -269,7 +269,7 @@ static lapse_result value_read(struct reader *reader, uint32_t depth, struct yam
         return result;
     if (reader->event.type == YAML_SCALAR_EVENT) {
         made->kind = YAML_IS_TEXT;
-        text_take(reader, made);
+        copy_scalar(reader, made);
     } else if (reader->event.type == YAML_SEQUENCE_START_EVENT) {
         made->kind = YAML_IS_LIST;
         result = list_read(reader, depth, made);
@@ -286,7 +286,7 @@ static lapse_result value_read(struct reader *reader, uint32_t depth, struct yam
 
 static lapse_result document_read(struct reader *reader)
 {
-    lapse_result result = next_event(reader); /* the stream's beginning */
+    lapse_result result = next_event(reader); /* The start of the stream. */
     if (lapse_is_ok(result))
         result = next_event(reader);
     if (!lapse_is_ok(result))
@@ -297,7 +297,7 @@ static lapse_result document_read(struct reader *reader)
     if (lapse_is_ok(result))
         result = value_read(reader, 1, &reader->tree->root);
     if (lapse_is_ok(result))
-        result = next_event(reader); /* the document's end */
+        result = next_event(reader); /* The end of the document. */
     if (lapse_is_ok(result))
         result = next_event(reader);
     if (lapse_is_ok(result) && reader->event.type != YAML_STREAM_END_EVENT)
