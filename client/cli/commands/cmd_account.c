@@ -1,4 +1,4 @@
-/* lapse account: which account at an issuer belongs to which person. */
+/* lapse account: manages the mapping from accounts at issuers to people. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,8 +13,6 @@
 #include "client/rpc.h"
 
 #define ACCOUNT_SIZE (LIMIT_OBJECT_NAME + 1)
-
-/* ---- list */
 
 /* ---- list */
 
@@ -58,7 +56,7 @@ static int cmd_account_list(struct cli *cli)
 
 /* ---- add, remove */
 
-/* The cluster's form of "certificate": a name that no issuer can have. */
+/* Returns the issuer's name in the cluster. "certificate" maps to a name that no issuer can have. */
 static const char *issuer_of(const char *typed)
 {
     return strcmp(typed, "certificate") == 0 ? "certificate:" : typed;
@@ -100,7 +98,7 @@ static int cmd_account_remove(struct cli *cli)
 struct moving {
     struct cli *cli;
     const char *to;
-    json_t *ids; /* old ids to new ones; NULL: the ids stay the same */
+    json_t *ids; /* Maps old IDs to new IDs; NULL if the IDs stay the same. */
     uint32_t moved, left;
 };
 
@@ -126,8 +124,9 @@ static lapse_result read_ids(const char *path, json_t **ids, struct lapse_error 
     return result;
 }
 
-/* Adds the new account first, and accepts one that exists: an interrupted command can be repeated. */
-static lapse_result move_one(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+/* Moves one account. It adds the new account first and accepts an existing one, so an interrupted command can be
+ * retried. */
+static lapse_result move_account(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
     struct moving *moving = arg;
     const struct lapse_account *account = item;
@@ -157,7 +156,7 @@ static lapse_result move_one(void *arg, const void *item, int64_t now_ms, struct
 static int cmd_account_move(struct cli *cli)
 {
     struct moving moving = {.cli = cli, .to = cli->operands[1]};
-    char prefix[LIMIT_POLICY + 2]; /* of the accounts' names */
+    char prefix[LIMIT_POLICY + 2]; /* Prefix of the accounts' names. */
     const struct lapse_list_objects_args args = {
         .page_size = LIMIT_PAGE, .page_token = cli->page_token, .prefix = prefix};
     (void)snprintf(prefix, sizeof prefix, "%.*s ", LIMIT_POLICY, cli->operands[0]);
@@ -165,7 +164,7 @@ static int cmd_account_move(struct cli *cli)
     const char *path = cli_text(cli, "ids");
     lapse_result result = path == NULL ? lapse_ok() : read_ids(path, &moving.ids, &error);
     if (lapse_is_ok(result))
-        result = cli_list_each(cli, &cli_accounts, &args, move_one, &moving, &error);
+        result = cli_list_each(cli, &cli_accounts, &args, move_account, &moving, &error);
     json_decref(moving.ids);
     if (moving.left > 0)
         fprintf(stderr, "lapse: %" PRIu32 " account%s not moved: no new id was given\n", moving.left,
@@ -180,7 +179,7 @@ static int cmd_account_move(struct cli *cli)
     return CLI_OK;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag list_flags[] = {YES_FLAG, END};

@@ -1,6 +1,6 @@
-/* lapse export, diff and apply: roles, eligibility, policies, issuers and domains as files (docs/as-files.md).
+/* lapse export, diff and apply: manage roles, eligibility, policies, issuers and domains as files (docs/as-files.md).
  *
- * diff and apply go the same way, so that a diff tells what would happen; at its end diff sends a dry run. */
+ * diff and apply share their code, so that a diff predicts what apply would do. diff finishes with a dry run. */
 #include <dirent.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -23,7 +23,7 @@
 #include "client/lib/api.h"
 #include "proto/policy/power.h"
 
-/* A list is written to several files of so many entries and bytes, so that each can be read again. */
+/* A long list is split into files of about this many entries and bytes, so that each file can be read back. */
 #define EXPORT_ENTRIES 500u
 #define EXPORT_BYTES (LIMIT_YAML_FILE / 2)
 #define GRANTS_SHOWN 20u
@@ -48,7 +48,7 @@ static lapse_result write_file(const char *dir, const char *below, const char *n
     char path[PATH_MAX];
     (void)snprintf(path, sizeof path, "%s%s", dir, below);
     (void)mkdir(path, 0777);
-    /* A name may begin with a dot, and hidden files are not read. */
+    /* Prefix a name that starts with a dot, because hidden files are not read. */
     (void)snprintf(path, sizeof path, "%s%s/%s%s.yaml", dir, below, name[0] == '.' ? "+" : "", name);
     FILE *file = fopen(path, "wxe");
     bool good = file != NULL && fwrite(text->data, 1, text->len, file) == text->len;
@@ -129,7 +129,7 @@ static struct slice next_line(struct slice *text)
     return line;
 }
 
-/* Leaves out the lines that both begin and end with. */
+/* Appends a diff that omits the lines common to the start and the end of both texts. */
 static void put_line_diff(struct slice before, struct slice after, struct buf *out)
 {
     size_t begin = 0, end = 0;
@@ -167,7 +167,7 @@ static void note_grant(void *arg, const struct lapse_grant *grant)
                                      grant->resource, policy_fate_words(fate, grant))));
 }
 
-/* Rule by rule, and the live grants that it would not allow. */
+/* Appends the differences of each rule, and the live grants that the new policy would not allow. */
 static lapse_result put_policy_diff(struct cli *cli, const struct change *change, struct buf *out,
                                     struct lapse_error *error)
 {
@@ -202,7 +202,7 @@ static lapse_result put_diff(struct cli *cli, const struct change *change, struc
     buf_init(&after, LIMIT_YAML_FILE);
     lapse_result result = change->was == NULL ? lapse_ok() : folder_entry_put(change->was, &before);
     if (lapse_is_ok(result) && change->wanted != NULL) {
-        /* An owner or an end that the file doesn't name stays. */
+        /* An owner or expiry that the file omits stays unchanged. */
         struct folder_entry wanted = *change->wanted;
         const bool keeps = (member_roles_bits(&wanted.item.roles) & POWER_ROLES) != 0;
         if (keeps && wanted.until_ms == 0)
@@ -217,8 +217,8 @@ static lapse_result put_diff(struct cli *cli, const struct change *change, struc
     return lapse_is_ok(result) ? result : lapse_fail(error, LAPSE_INTERNAL, "an issuer is too long for a file");
 }
 
-/* Prints the change, or adds it to `list`, which may be NULL. */
-static lapse_result show(struct cli *cli, const struct change *change, json_t *list, struct lapse_error *error)
+/* Adds the change to `list`, or prints it if `list` is NULL. */
+static lapse_result show_change(struct cli *cli, const struct change *change, json_t *list, struct lapse_error *error)
 {
     const char *what = change->was == NULL ? "new" : change->wanted == NULL ? "removed" : "changed";
     char name[LIMIT_PRINCIPAL + 1];
@@ -246,9 +246,9 @@ static lapse_result show(struct cli *cli, const struct change *change, json_t *l
     return result;
 }
 
-/* ---- What the single commands look at before they send */
+/* --- The checks that the individual commands perform before they send --------------------------------------------- */
 
-/* Whether the files give a role to somebody whom the member of `asked` stands for. */
+/* Returns whether another entry in the files gives a role to a principal that the member of `asked` matches. */
 static bool has_role_in(const struct folder *folder, const struct folder_entry *asked)
 {
     for (const struct folder_entry *entry = folder->entries; entry < ARRAY_END(folder->entries, folder->n); entry++)
@@ -257,11 +257,11 @@ static bool has_role_in(const struct folder *folder, const struct folder_entry *
     return false;
 }
 
-/* Returns an exit code, and has printed what is wrong. */
+/* Checks one change. Prints any error and returns an exit code. */
 static int check_change(struct cli *cli, const struct changes *changes, const struct change *change)
 {
     const struct folder_entry *entry = change->wanted;
-    char name[LIMIT_PRINCIPAL + 1], one_form[CLI_TARGET_SIZE];
+    char name[LIMIT_PRINCIPAL + 1], canonical[CLI_TARGET_SIZE];
     struct lapse_issuer issuer;
     struct lapse_error error;
     if (entry == NULL || cli_given(cli, "yes"))
@@ -279,12 +279,13 @@ static int check_change(struct cli *cli, const struct changes *changes, const st
     if (has_role_in(&changes->folder, entry) && entry->item.kind != ITEM_ROLES)
         return CLI_OK;
     if (entry->item.kind != ITEM_ROLES)
-        return nobody_check(cli, LAPSE_LOCK_SUBJECT, name, one_form);
+        return nobody_check(cli, LAPSE_LOCK_SUBJECT, name, canonical);
     return strchr(name, '*') != NULL && has_role_in(&changes->folder, entry) ? CLI_OK : nobody_check_member(cli, name);
 }
 
-/* Names in policies are compared with the cluster's roles: that says something only when those are as in the files. */
-static lapse_result tell_unmatched(struct cli *cli, const struct changes *changes, bool applied,
+/* Warns about names in policies that match none of the cluster's roles. This is meaningful only once those roles match
+ * the files. */
+static lapse_result warn_unmatched(struct cli *cli, const struct changes *changes, bool applied,
                                    struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
@@ -304,7 +305,7 @@ static lapse_result tell_unmatched(struct cli *cli, const struct changes *change
 
 /* ---- diff */
 
-/* Auditors may compare, but only operators may try. */
+/* Sends a dry run. Auditors may compare, but only operators may send a dry run. */
 static int try_changes(struct cli *cli, const struct changes *changes)
 {
     const struct lapse_apply_changes_args args = {.changes = {.reason = "a dry run"}, .dry_run = true};
@@ -317,7 +318,7 @@ static int try_changes(struct cli *cli, const struct changes *changes)
     for (size_t i = 0; i < me.n_roles; i++)
         is_operator = is_operator || strcmp(me.roles[i], "operator") == 0;
     lapse_found_free(&me);
-    lapse_result result = tell_unmatched(cli, changes, false, &error);
+    lapse_result result = warn_unmatched(cli, changes, false, &error);
     if (!is_operator)
         fputs("Note: only an operator's diff tells whether the cluster would refuse this.\n", stderr);
     else if (lapse_is_ok(result))
@@ -332,7 +333,7 @@ struct barriers {
     uint32_t n;
 };
 
-static void take_barriers(void *arg, const struct lapse_audit_record *record)
+static void collect_barriers(void *arg, const struct lapse_audit_record *record)
 {
     struct barriers *barriers = arg;
     struct lapse_event event;
@@ -348,7 +349,7 @@ static void take_barriers(void *arg, const struct lapse_audit_record *record)
 /* Waits for the revocations that the change set at `revision` has started. Returns an exit code. */
 static int await_barriers(struct cli *cli, uint64_t revision)
 {
-    static const struct lapse_audit_callbacks callbacks = {take_barriers, NULL};
+    static const struct lapse_audit_callbacks callbacks = {collect_barriers, NULL};
     const struct lapse_audit_tail_args args = {.from_revision = revision, .to_revision = revision};
     struct barriers barriers = {.n = 0};
     struct lapse_error error;
@@ -391,13 +392,13 @@ static int send_changes(struct cli *cli, const struct changes *changes, uint64_t
         if (has_policy)
             outcome = outcome_worst(outcome, await_barriers(cli, *revision));
     }
-    (void)tell_unmatched(cli, changes, true, &error).code; /* only notes */
+    (void)warn_unmatched(cli, changes, true, &error).code; /* It prints only warnings. */
     if (may_take && cli_output(cli) == CLI_TABLE)
         fputs("If this ends the access of many people, it waits for you: see `lapse lifecycle show`.\n", stderr);
     return outcome;
 }
 
-/* ---- Both */
+/* --- Shared by diff and apply ------------------------------------------------------------------------------------- */
 
 static int check_and_send(struct cli *cli, const struct changes *changes, uint64_t *revision)
 {
@@ -433,7 +434,7 @@ static int cmd_diff_or_apply(struct cli *cli)
     json_t *list = cli_output(cli) == CLI_JSON ? json_array() : NULL;
     lapse_result result = changes_find(cli, cli_given(cli, "prune"), &changes, &error);
     for (uint32_t i = 0; i < changes.n && lapse_is_ok(result) && cli_output(cli) != CLI_ID; i++)
-        result = show(cli, &changes.all[i], list, &error);
+        result = show_change(cli, &changes.all[i], list, &error);
     fflush(cli->out);
     int code = !lapse_is_ok(result)  ? cli_fail(&error)
                : changes.n_sent == 0 ? CLI_OK
@@ -455,7 +456,7 @@ static int cmd_diff_or_apply(struct cli *cli)
     return code;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 EXAMPLES(export_examples) = {

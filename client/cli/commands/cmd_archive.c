@@ -1,8 +1,8 @@
-/* lapse audit archive: keeps records for years, in files that can each be verified alone.
+/* lapse audit archive: stores records for years, in files that can each be verified separately.
  *
- *   what is there --verified--> the next records --written beside, synced, read back--> renamed --> the next ...
+ *   existing files --verified--> next records --written to a temporary file, synced, read back--> renamed --> ...
  *
- * One verifier reads the existing and the new files, so they form one chain. A file gets its name when it is
+ * One verifier reads both the existing and the new files, so they form one chain. A file gets its final name once it is
  * complete and a node has signed its last record. */
 #include <errno.h>
 #include <fcntl.h>
@@ -25,7 +25,7 @@
 #include "client/cli/flags.h"
 #include "client/lib/api.h"
 
-/* Each file has the records of one segment of the nodes, so that they can delete it. */
+/* Each file holds the records of one audit segment, so that the nodes can delete that segment. */
 _Static_assert(LIMIT_AUDIT_SEGMENT == 65536, "the default of --records, below");
 
 #define PATH_SIZE 4096
@@ -33,10 +33,10 @@ _Static_assert(LIMIT_AUDIT_SEGMENT == 65536, "the default of --records, below");
 struct archiving {
     struct cli *cli;
     const char *directory;
-    int fd; /* of the directory, locked */
+    int fd; /* The locked directory. */
     struct lapse_audit_head newest;
-    struct audit_source source;  /* of which it has the keys */
-    struct audit_verify *verify; /* of all that lies there */
+    struct audit_source source;  /* Provides the keys. */
+    struct audit_verify *verify; /* Verifies all files in the directory. */
     struct audit_verdict verdict;
     uint64_t written;
 };
@@ -57,7 +57,8 @@ static lapse_result open_directory(struct archiving *archiving, struct lapse_err
     return lapse_ok();
 }
 
-/* Verifies the whole archive each time: a damaged file is found while the cluster may still have its records. */
+/* Verifies the whole archive on each run, so that a damaged file is found while the cluster may still have its
+ * records. */
 static lapse_result verify_existing(struct archiving *archiving, struct lapse_error *error)
 {
     const struct lapse_signed_head *head = &archiving->newest.head;
@@ -75,7 +76,7 @@ static lapse_result verify_existing(struct archiving *archiving, struct lapse_er
 
 struct output {
     gzFile file;
-    int cause; /* the first failure; 0: none */
+    int cause; /* errno of the first failure; 0: none. */
 };
 
 static void write_text(void *arg, struct slice line)
@@ -125,7 +126,8 @@ static lapse_result write_records(struct archiving *archiving, int fd, uint64_t 
     return result;
 }
 
-/* Renames the file after it was written, read back and verified: a file with an archive's name is complete. */
+/* Writes one file. It is renamed only after it has been read back and verified, so a file with an archive name is
+ * complete. */
 static lapse_result write_file(struct archiving *archiving, uint64_t from, uint64_t to, struct lapse_error *error)
 {
     char name[AUDIT_ARCHIVE_NAME_SIZE], path[PATH_SIZE], fresh[PATH_SIZE];
@@ -136,7 +138,7 @@ static lapse_result write_file(struct archiving *archiving, uint64_t from, uint6
     if (fd < 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "can't write %s: %s", fresh, strerror(errno));
     lapse_result result = write_records(archiving, fd, from, to, error);
-    (void)close(fd); /* it is synced */
+    (void)close(fd); /* The file has been synced. */
     if (lapse_is_ok(result))
         result = audit_archive_read(archiving->verify, fresh, error);
     if (lapse_is_ok(result))
@@ -148,9 +150,9 @@ static lapse_result write_file(struct archiving *archiving, uint64_t from, uint6
     return result;
 }
 
-/* ---- Which records */
+/* --- Selecting records -------------------------------------------------------------------------------------------- */
 
-static void take_time(void *arg, const struct lapse_audit_record *record)
+static void read_record_time(void *arg, const struct lapse_audit_record *record)
 {
     json_t *event = audit_event_json(slice_of(record->event.data, record->event.len), NULL, NULL);
     if (event != NULL)
@@ -158,7 +160,7 @@ static void take_time(void *arg, const struct lapse_audit_record *record)
     json_decref(event);
 }
 
-/* Continues the archive, or begins with the first record that the nodes still have. */
+/* Finds the first record to write: the record after the archive's last, or else the first that the nodes still have. */
 static lapse_result find_begin(const struct archiving *archiving, uint64_t *from, struct lapse_error *error)
 {
     struct record_range kept = {0};
@@ -174,10 +176,11 @@ static lapse_result find_begin(const struct archiving *archiving, uint64_t *from
     return result;
 }
 
-/* Writes all complete files up to --before. Files end where the nodes' segments do, wherever the first one begins. */
+/* Writes all complete files up to --before. Files end at the nodes' segment boundaries, wherever the first file
+ * starts. */
 static lapse_result write_due(struct archiving *archiving, struct lapse_error *error)
 {
-    static const struct lapse_audit_callbacks callbacks = {take_time, NULL};
+    static const struct lapse_audit_callbacks callbacks = {read_record_time, NULL};
     struct cli *cli = archiving->cli;
     const struct lapse_signed_head *newest = &archiving->newest.head;
     const uint64_t records = (uint64_t)cli_number(cli, "records");
@@ -209,7 +212,7 @@ static lapse_result write_due(struct archiving *archiving, struct lapse_error *e
     return result;
 }
 
-/* ---- What it says */
+/* --- Output ------------------------------------------------------------------------------------------------------- */
 
 static void print_outcome(const struct archiving *archiving)
 {
@@ -258,7 +261,7 @@ static int cmd_audit_archive(struct cli *cli)
     return lapse_is_ok(result) ? CLI_OK : cli_fail_records(&error);
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag audit_archive_flags[] = {

@@ -1,4 +1,4 @@
-/* Commands about records: query, tail, export, verify, head, keys. */
+/* lapse audit query, export, verify, head and keys. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,9 +19,9 @@
 #include "client/audit/reports/exposure_trail.h"
 #include "client/lib/api.h"
 
-/* ---- Records on the terminal */
+/* --- Printing records --------------------------------------------------------------------------------------------- */
 
-/* Prints what the event is about. */
+/* Prints the objects that the event concerns. */
 static void print_about(FILE *out, const json_t *event)
 {
     static const char *const paths[] = {"grant.id",
@@ -78,7 +78,7 @@ static void print_about(FILE *out, const json_t *event)
     }
 }
 
-/* A type that this build doesn't know is shown as a number. */
+/* Returns the name of the event's type, or its number if this build does not support the type. */
 static const char *type_of(const json_t *event, char number[32])
 {
     if (json_is_string(audit_member(event, "type")))
@@ -122,8 +122,8 @@ struct audit_terms {
     enum lapse_event_type types[TYPES_MAX];
 };
 
-/* Takes the flags; borrows from the command line. Returns an exit code. */
-static int take_terms(struct cli *cli, struct audit_terms *terms)
+/* Parses the filter flags. The result borrows from the command line. Returns an exit code. */
+static int parse_filter(struct cli *cli, struct audit_terms *terms)
 {
     char **names;
     size_t n = cli_list(cli, "type", &names);
@@ -195,8 +195,8 @@ static int query_all(struct cli *cli, struct lapse_audit_filter *filter, bool in
 
 struct tail {
     struct cli *cli;
-    uint64_t next; /* revision */
-    int64_t left;  /* records left of --limit; negative: no limit */
+    uint64_t next; /* The next revision. */
+    int64_t left;  /* Records remaining under --limit; negative: no limit. */
 };
 
 static void tail_record(void *arg, const struct lapse_audit_record *record)
@@ -207,7 +207,7 @@ static void tail_record(void *arg, const struct lapse_audit_record *record)
         return;
     tail->left -= tail->left > 0;
     print_record(tail->cli, record);
-    fflush(tail->cli->out); /* somebody waits for it */
+    fflush(tail->cli->out); /* A reader is waiting for it. */
 }
 
 static void tail_head(void *arg, const struct lapse_signed_head *head)
@@ -218,7 +218,7 @@ static void tail_head(void *arg, const struct lapse_signed_head *head)
     fflush(tail->cli->out);
 }
 
-/* Without --from-revision a tail begins behind the newest record. */
+/* Finds the first revision to follow. Without --from-revision, that is the revision after the newest record. */
 static int tail_begin(struct cli *cli, uint64_t *next)
 {
     struct lapse_audit_head newest;
@@ -234,9 +234,9 @@ static int tail_begin(struct cli *cli, uint64_t *next)
     return CLI_OK;
 }
 
-/* A call ends at its deadline, a tail doesn't: call again behind the last record. With --limit the calls are short,
- * since a callback can't end them. */
-static int follow(struct cli *cli, const struct lapse_audit_filter *filter, int64_t limit)
+/* Follows the audit log. When a call reaches its deadline, the next call resumes after the last record. With --limit
+ * the calls are short, because a callback cannot cancel them. */
+static int follow_records(struct cli *cli, const struct lapse_audit_filter *filter, int64_t limit)
 {
     static const struct lapse_audit_callbacks callbacks = {tail_record, tail_head};
     struct tail tail = {.cli = cli, .left = limit};
@@ -264,11 +264,11 @@ static int cmd_audit_query(struct cli *cli)
                                    of_the_past[i]);
     if (!follows && cli_given(cli, "from-revision"))
         return cli_usage_error(cli, "--from-revision needs --follow; a time is given with --from");
-    int code = take_terms(cli, &terms);
+    int code = parse_filter(cli, &terms);
     if (code != CLI_OK)
         return code;
     if (follows)
-        return follow(cli, &terms.filter, limit);
+        return follow_records(cli, &terms.filter, limit);
     const bool in_force = cli_given(cli, "resource") || cli_given(cli, "subject") || cli_given(cli, "grant");
     const size_t most = limit < 0 ? SIZE_MAX : (size_t)limit;
     return record_flags_given(cli) ? query_all(cli, &terms.filter, in_force, most)
@@ -277,14 +277,14 @@ static int cmd_audit_query(struct cli *cli)
 
 /* ---- export */
 
-/* Doesn't flush each line: there may be millions. main() reports a failed write. */
+/* Writes a line without flushing, because there may be millions. main() reports a failed write. */
 static void write_text(void *out, struct slice line)
 {
     (void)fwrite(line.data, 1, line.len, out);
 }
 
-/* An exit code. */
-static int take_range(struct cli *cli, const struct lapse_audit_head *newest, struct audit_export *export)
+/* Sets the range of revisions to export. Returns an exit code. */
+static int parse_range(struct cli *cli, const struct lapse_audit_head *newest, struct audit_export *export)
 {
     struct lapse_error error;
     struct record_range kept = {0};
@@ -314,7 +314,7 @@ static int cmd_audit_export(struct cli *cli)
                                   .ocsf = strcmp(cli_text(cli, "format"), "ocsf") == 0,
                                   .write = write_text,
                                   .arg = cli->out};
-    int code = take_range(cli, &newest, &export);
+    int code = parse_range(cli, &newest, &export);
     if (code == CLI_OK && !lapse_is_ok(audit_export_write(&export, &signed_to, &error)))
         code = cli_fail(&error);
     else if (code == CLI_OK && signed_to < export.to && !export.ocsf)
@@ -329,7 +329,7 @@ static int cmd_audit_export(struct cli *cli)
 struct found {
     struct audit_verdict records;
     struct audit_statements_verdict statements;
-    bool has_statements; /* somebody has given files */
+    bool has_statements; /* --statements was given. */
 };
 
 struct expecting {
@@ -362,7 +362,7 @@ static lapse_result expect_heads(const struct cli *cli, struct audit_verify *ver
     for (size_t i = 0; i < n && lapse_is_ok(result); i++) {
         struct expecting expecting = {verify, paths[i], 0};
         result = audit_file_read(paths[i], on_head_line, &expecting, error);
-        if (lapse_is_ok(result) && expecting.heads == 0) /* a file without a head must not pass as a check */
+        if (lapse_is_ok(result) && expecting.heads == 0) /* A file without a head must not count as a passed check. */
             result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                                 "there is no signed head in %s; \"lapse audit head\" prints one", paths[i]);
     }
@@ -420,7 +420,7 @@ static void print_statements(FILE *out, const struct audit_statements_verdict *v
                 v->elsewhere);
 }
 
-/* `*out` stays NULL without --statements. */
+/* Reads the files of --statements. `*out` stays NULL without that flag. */
 static lapse_result read_statements(const struct cli *cli, struct audit_statements **out, struct lapse_error *error)
 {
     char **paths;
@@ -483,7 +483,7 @@ static int cmd_audit_verify(struct cli *cli)
     record_flags_free(&source);
     if (!lapse_is_ok(result)) {
         json_t *why = json_string(error.message);
-        if (why == NULL) /* the message cites invalid UTF-8 */
+        if (why == NULL) /* The message quotes invalid UTF-8. */
             why = json_string("the file is not valid text");
         if (error.code == LAPSE_DATA_LOSS && cli_output(cli) == CLI_JSON)
             output_json_line(cli->out, json_pack("{s:b, s:O}", "verified", false, "bad", why));
@@ -520,7 +520,7 @@ static int cmd_audit_keys(struct cli *cli)
     return CLI_OK;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 #define RECORD_FLAGS \

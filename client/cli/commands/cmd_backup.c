@@ -1,8 +1,8 @@
 /* lapse cluster backup: writes the cluster's whole state to a file.
  *
- *   pieces --> FILE.partial, locked --whole, and its checksum right--> synced --> FILE --> a node is told
+ *   chunks --> FILE.partial, locked --complete, checksum correct--> synced --> FILE --> confirmed to a node
  *
- * A file with its final name can be restored. The next backup overwrites an incomplete one. */
+ * A file that has its final name can be restored. The next backup overwrites an incomplete file. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -21,11 +21,11 @@
 #include "client/lib/api.h"
 #include "client/lib/text/value.h"
 
-/* Names of backups in a directory, by their time. */
+/* Backups in a directory are named after their time. */
 #define NAME_FORMAT "lapse-%Y%m%dT%H%M%SZ.backup"
 #define NAME_SIZE sizeof "lapse-20260131T180000Z.backup"
 
-/* Syncs in pieces: one large sync would delay the log of a node on the same disk. */
+/* The file is synced after this many bytes, because one large sync would delay the log of a node on the same disk. */
 #define SYNC_BYTES (8u * 1024 * 1024)
 
 struct backup {
@@ -34,11 +34,11 @@ struct backup {
     int fd;
     uint64_t written, synced;
     uint32_t checksum;
-    struct lapse_backup_chunk whole; /* the backup's description, as in each chunk; without data */
-    struct lapse_error fault;        /* on this side */
+    struct lapse_backup_chunk whole; /* The backup's description, as in each chunk, without the data. */
+    struct lapse_error fault;        /* A local failure. */
 };
 
-/* By errno. */
+/* Fails with a code and message derived from errno. */
 static lapse_result fail_file(const char *verb, const char *path, struct lapse_error *error)
 {
     bool is_full = errno == ENOSPC || errno == EDQUOT || errno == EFBIG;
@@ -46,7 +46,7 @@ static lapse_result fail_file(const char *verb, const char *path, struct lapse_e
                       strerror(errno));
 }
 
-/* ---- Pieces */
+/* --- Receiving chunks --------------------------------------------------------------------------------------------- */
 
 static bool write_all(int fd, const uint8_t *data, size_t len)
 {
@@ -62,8 +62,9 @@ static bool write_all(int fd, const uint8_t *data, size_t len)
     return true;
 }
 
-/* The client lost its node, and another node begins the backup anew. */
-static bool begin_anew(struct backup *backup)
+/* Starts the backup from offset 0. This also happens when the client loses its node and another node restarts the
+ * backup. */
+static bool restart_backup(struct backup *backup)
 {
     if (backup->to_stdout && backup->written > 0) {
         (void)lapse_fail(&backup->fault, LAPSE_UNAVAILABLE,
@@ -75,7 +76,7 @@ static bool begin_anew(struct backup *backup)
     return backup->to_stdout || (ftruncate(backup->fd, 0) == 0 && lseek(backup->fd, 0, SEEK_SET) == 0);
 }
 
-static bool append(struct backup *backup, const struct lapse_backup_chunk *chunk)
+static bool append_chunk(struct backup *backup, const struct lapse_backup_chunk *chunk)
 {
     if (!write_all(backup->fd, chunk->data.data, chunk->data.len))
         return false;
@@ -92,18 +93,18 @@ static bool append(struct backup *backup, const struct lapse_backup_chunk *chunk
 static bool on_chunk(void *arg, const struct lapse_backup_chunk *chunk)
 {
     struct backup *backup = arg;
-    bool taken = chunk->offset > 0 || begin_anew(backup);
+    bool taken = chunk->offset > 0 || restart_backup(backup);
     if (taken && chunk->offset != backup->written) {
         (void)lapse_fail(&backup->fault, LAPSE_DATA_LOSS, "the node left a part of the backup out: make it again");
         return false;
     }
-    taken = taken && append(backup, chunk);
+    taken = taken && append_chunk(backup, chunk);
     if (!taken && backup->fault.code == LAPSE_OK)
         (void)fail_file("write", backup->to_stdout ? "to standard output" : backup->partial, &backup->fault);
     return taken;
 }
 
-static lapse_result receive(struct cli *cli, struct backup *backup, struct lapse_error *error)
+static lapse_result receive_backup(struct cli *cli, struct backup *backup, struct lapse_error *error)
 {
     lapse_result result = lapse_backup(cli->client, cli->timeout_ms, on_chunk, backup, error);
     if (backup->fault.code != LAPSE_OK)
@@ -117,7 +118,7 @@ static lapse_result receive(struct cli *cli, struct backup *backup, struct lapse
 
 /* ---- The file */
 
-/* The former owner of the lock may have renamed the file meanwhile. */
+/* Returns whether `path` still refers to `fd`. The previous holder of the lock may have renamed the file. */
 static bool has_name(int fd, const char *path)
 {
     struct stat opened, named;
@@ -164,23 +165,23 @@ static lapse_result name_file(struct backup *backup, struct lapse_error *error)
     return result;
 }
 
-/* Removes an incomplete file. */
+/* Writes the backup to a file, and removes the file if it is incomplete. */
 static lapse_result write_file(struct cli *cli, struct backup *backup, struct lapse_error *error)
 {
     lapse_result result = open_partial(backup, error);
     if (lapse_is_ok(result)) {
-        result = receive(cli, backup, error);
+        result = receive_backup(cli, backup, error);
         if (lapse_is_ok(result))
             result = name_file(backup, error);
         if (!lapse_is_ok(result))
-            (void)unlink(backup->partial); /* after a rename there is no such file */
+            (void)unlink(backup->partial); /* After a rename, this file does not exist. */
     }
     if (backup->fd >= 0)
-        (void)close(backup->fd); /* it is synced */
+        (void)close(backup->fd); /* The file has been synced. */
     return result;
 }
 
-/* ---- The oldest go */
+/* --- Removing the oldest backups ---------------------------------------------------------------------------------- */
 
 static int is_backup(const struct dirent *entry)
 {
@@ -223,8 +224,8 @@ static void print_backup(struct cli *cli, const struct backup *backup)
                 whole->live_grants == 1 ? "" : "s", whole->size, backup->path);
 }
 
-/* Without this the backup is still valid. */
-static void tell_node(struct cli *cli, const struct backup *backup)
+/* Confirms the backup to a node. The backup is valid even if this fails. */
+static void confirm_backup(struct cli *cli, const struct backup *backup)
 {
     const struct lapse_confirm_backup_args args = {backup->whole.time_ms};
     struct lapse_backup_confirmation confirmation;
@@ -261,21 +262,21 @@ static int cmd_backup(struct cli *cli)
     lapse_result result;
     if (backup.to_stdout) {
         backup.fd = STDOUT_FILENO;
-        result = receive(cli, &backup, &error);
+        result = receive_backup(cli, &backup, &error);
     } else {
         result = write_file(cli, &backup, &error);
     }
     if (!lapse_is_ok(result))
         return cli_fail(&error);
     if (!backup.to_stdout)
-        tell_node(cli, &backup);
+        confirm_backup(cli, &backup);
     print_backup(cli, &backup);
     if (cli_given(cli, "keep"))
         remove_oldest(cli->operands[0], cli_number(cli, "keep"));
     return CLI_OK;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag backup_flags[] = {

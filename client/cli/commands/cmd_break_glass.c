@@ -50,7 +50,7 @@ static int cmd_break_glass_close(struct cli *cli)
     return output_change(cli, args.grant_id, misused ? "is reviewed as misused" : "is reviewed as justified", &change);
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag break_glass_list_flags[] = {

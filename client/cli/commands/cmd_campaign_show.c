@@ -1,4 +1,5 @@
-/* lapse campaign show: the eligibility that a campaign still waits for, beginning with what was never used. */
+/* lapse campaign show: lists the eligibility that still needs certification in a campaign, starting with unused
+ * entries. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -28,7 +29,7 @@ static int cmd_campaign_show(struct cli *cli)
     if (!lapse_is_ok(lapse_list_campaigns(cli->client, &args, cli->timeout_ms, &list, &error)))
         return cli_fail(&error);
     struct unused *unused = unused_new();
-    /* Names are sorted: the exact name comes before those that it begins. */
+    /* Names are sorted, so an exact match precedes the longer names with this prefix. */
     lapse_result result = list.n_campaigns == 1 && strcmp(list.campaigns[0].name, cli->operands[0]) == 0
                               ? use_source_all(cli->client, cli->timeout_ms, cli_number(cli, "since"), unused, &error)
                               : lapse_fail(&error, LAPSE_NOT_FOUND,
@@ -43,7 +44,7 @@ static int cmd_campaign_show(struct cli *cli)
     return lapse_is_ok(result) ? CLI_OK : nobody_fail(cli, &cli_campaigns, &error);
 }
 
-/* --- what the command takes, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag campaign_show_flags[] = {

@@ -15,7 +15,8 @@
 
 #define WAIT_POLL_MS 250
 
-static int finish(struct cli *cli, lapse_result result, struct lapse_mutation *done, const struct lapse_error *error)
+static int report_mutation(struct cli *cli, lapse_result result, struct lapse_mutation *done,
+                           const struct lapse_error *error)
 {
     if (!lapse_is_ok(result))
         return cli_fail(error);
@@ -33,7 +34,7 @@ struct request_lists {
     uint8_t thumbprint[32];
 };
 
-/* Splits "KEY=VALUE" in place. Returns false for another form. */
+/* Splits each "KEY=VALUE" in place. Returns false if a label has another form. */
 static bool labels_split(struct request_lists *lists)
 {
     lists->labels = mem_calloc(lists->n_label_texts + 1, sizeof *lists->labels);
@@ -98,7 +99,7 @@ static int request_check(struct cli *cli, struct request_lists *lists)
     return CLI_OK;
 }
 
-/* The grant is active, has ended, or is approved and begins later. */
+/* Returns whether the grant is active, has ended, or is approved with a later start. */
 static bool is_settled(const struct lapse_grant *grant, int64_t now_ms)
 {
     return grant->state == LAPSE_STATE_ACTIVE || lapse_grant_state_is_terminal(grant->state) ||
@@ -135,7 +136,7 @@ static int request_send(struct cli *cli, const struct lapse_request_args *args)
     char request_id[LIMIT_REQUEST_ID + 1];
     if (!lapse_is_ok(lapse_request(cli->client, args, cli->timeout_ms, &done, &error)))
         return cli_fail(&error);
-    (void)snprintf(request_id, sizeof request_id, "%s", cli_request_id()); /* of this call, not of later ones */
+    (void)snprintf(request_id, sizeof request_id, "%s", cli_request_id()); /* Later calls replace it. */
     int code = cli_given(cli, "wait") ? wait_until_settled(cli, &done) : CLI_OK;
     output_mutation(cli, &done, request_id);
     lapse_mutation_free(&done);
@@ -149,7 +150,8 @@ static int cmd_request(struct cli *cli)
     int code = request_check(cli, &lists);
     if (code == CLI_OK) {
         request_fill(cli, &lists, &args);
-        /* A repetition has the first outcome, whatever has changed since. */
+        /* Skip the check with --request-id, because a retry must return the first outcome regardless of later
+         * changes. */
         if (args.request_id == NULL)
             code = offers_check(cli, &(struct lapse_find_offer_args){args.resource, args.actions, args.n_actions});
     }
@@ -176,7 +178,7 @@ static int cmd_extend(struct cli *cli)
     return request_send(cli, &args);
 }
 
-/* ---- the others */
+/* --- approve, deny, drop, use ------------------------------------------------------------------------------------- */
 
 /* Runs `lapse approve` and `lapse deny`. */
 static int cmd_decide(struct cli *cli)
@@ -187,7 +189,7 @@ static int cmd_decide(struct cli *cli)
     lapse_result result = cli->command == &command_approve
                               ? lapse_approve(cli->client, &args, cli->timeout_ms, &done, &error)
                               : lapse_deny(cli->client, &args, cli->timeout_ms, &done, &error);
-    return finish(cli, result, &done, &error);
+    return report_mutation(cli, result, &done, &error);
 }
 
 /* Drops a grant that the caller may not read, such as the grant of a locked user. A rejected call changes nothing, so
@@ -211,16 +213,16 @@ static int cmd_drop(struct cli *cli)
     struct lapse_grant_view view;
     if (!lapse_is_ok(lapse_get(cli->client, &(struct lapse_get_args){args.grant_id}, cli->timeout_ms, &view, &error)))
         return error.code == LAPSE_PERMISSION_DENIED
-                   ? finish(cli, drop_unreadable(cli, &args, &done, &error), &done, &error)
+                   ? report_mutation(cli, drop_unreadable(cli, &args, &done, &error), &done, &error)
                    : cli_fail(&error);
     const enum lapse_grant_state state = view.grant.state;
-    /* CANCELLED: a repetition with the same --request-id must be the same call. */
+    /* CANCELLED is included because a retry with the same --request-id must send the same call. */
     const bool cancels =
         state == LAPSE_STATE_PENDING || state == LAPSE_STATE_APPROVED || state == LAPSE_STATE_CANCELLED;
     lapse_grant_view_free(&view);
     lapse_result result = cancels ? lapse_cancel(cli->client, &args, cli->timeout_ms, &done, &error)
                                   : lapse_complete(cli->client, &args, cli->timeout_ms, &done, &error);
-    return finish(cli, result, &done, &error);
+    return report_mutation(cli, result, &done, &error);
 }
 
 static int cmd_use(struct cli *cli)
@@ -228,10 +230,10 @@ static int cmd_use(struct cli *cli)
     struct lapse_use_args args = {cli_text(cli, "request-id"), cli->operands[0], (uint32_t)cli_number(cli, "count")};
     struct lapse_mutation done;
     struct lapse_error error;
-    return finish(cli, lapse_use(cli->client, &args, cli->timeout_ms, &done, &error), &done, &error);
+    return report_mutation(cli, lapse_use(cli->client, &args, cli->timeout_ms, &done, &error), &done, &error);
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 /* `request` and `extend` have a flag for each attribute of a grant. */

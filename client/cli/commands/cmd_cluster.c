@@ -1,4 +1,4 @@
-/* lapse cluster ..., lapse whoami */
+/* lapse whoami, and the `lapse cluster` commands that have no file of their own. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +19,7 @@
 #include "client/rpc.h"
 #include "proto/policy/login.h"
 
-/* The id for `lapsed join`: the cluster's name and, after a restore, its epoch. */
+/* Buffer size for the ID that `lapsed join` requires: the cluster's name and, after a restore, its epoch. */
 #define CLUSTER_ID_SIZE (LIMIT_CLUSTER + 18)
 static const char *cluster_id(const struct lapse_cluster_status *status, char id[CLUSTER_ID_SIZE])
 {
@@ -30,7 +30,7 @@ static const char *cluster_id(const struct lapse_cluster_status *status, char id
     return id;
 }
 
-/* Prints cluster time, and how far it is off. */
+/* Prints the cluster time, and its offset from the node's clock. */
 static void print_clock(FILE *out, const struct lapse_cluster_status *status)
 {
     char by[VALUE_TIME_SIZE], moment[VALUE_TIME_SIZE];
@@ -50,7 +50,7 @@ static void print_clock(FILE *out, const struct lapse_cluster_status *status)
     fprintf(out, "\n");
 }
 
-/* Certificates that operators keep offline for the case that nobody can log in. */
+/* Prints the certificates that operators keep offline in case logins are unavailable. */
 static void print_certificates(FILE *out, const struct lapse_cluster_status *status)
 {
     char ends[96];
@@ -63,7 +63,7 @@ static void print_certificates(FILE *out, const struct lapse_cluster_status *sta
     }
 }
 
-/* "node 2, then 3" */
+/* Prints the preferred nodes, as in "node 2, then 3". */
 static void print_preferred(FILE *out, const char *before, const struct lapse_preferred_node *nodes, size_t n,
                             const char *after)
 {
@@ -112,7 +112,7 @@ static void print_status(FILE *out, const struct lapse_cluster_status *status)
     output_table_free(table);
 }
 
-static int64_t voters_there(const struct lapse_cluster_status *status)
+static int64_t count_connected_voters(const struct lapse_cluster_status *status)
 {
     int64_t n = 0;
     for (size_t i = 0; i < status->n_nodes; i++)
@@ -120,9 +120,10 @@ static int64_t voters_there(const struct lapse_cluster_status *status)
     return n;
 }
 
-#define LOOK_MS 200
+#define POLL_INTERVAL_MS 200
 
-/* Returns OK after --timeout, too: the caller compares the number. */
+/* Waits until `wanted` voters are connected. It also returns OK after --timeout, so the caller must check the
+ * number. */
 static lapse_result wait_for_voters(struct cli *cli, int64_t wanted, struct lapse_error *error)
 {
     int64_t until_ms = clock_boot_ms() + cli->timeout_ms;
@@ -131,11 +132,11 @@ static lapse_result wait_for_voters(struct cli *cli, int64_t wanted, struct laps
         lapse_result result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, error);
         if (!lapse_is_ok(result))
             return result;
-        bool is_over = voters_there(&status) == wanted || clock_boot_ms() >= until_ms;
+        bool is_over = count_connected_voters(&status) == wanted || clock_boot_ms() >= until_ms;
         lapse_cluster_status_free(&status);
         if (is_over)
             return result;
-        (void)usleep(LOOK_MS * 1000);
+        (void)usleep(POLL_INTERVAL_MS * 1000);
     }
 }
 
@@ -149,7 +150,7 @@ static int cmd_cluster_status(struct cli *cli)
         result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, &error);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
-    /* On standard error, so that the output keeps its form. */
+    /* Print on standard error, so that the output keeps its format. */
     for (size_t i = 0; i < status.n_warnings; i++) {
         fputs("WARNING: ", stderr);
         output_text(stderr, status.warnings[i]);
@@ -159,7 +160,7 @@ static int cmd_cluster_status(struct cli *cli)
         output_json_message(cli->out, &schema_cluster_status, &status);
     else
         print_status(cli->out, &status);
-    there = voters_there(&status);
+    there = count_connected_voters(&status);
     lapse_cluster_status_free(&status);
     if (wanted == 0 || there == wanted)
         return CLI_OK;
@@ -208,7 +209,7 @@ static int cmd_whoami(struct cli *cli)
     return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
 }
 
-/* One domain a line, for scripts. */
+/* Prints one domain per line, for scripts. */
 static int cmd_domains_list(struct cli *cli)
 {
     struct lapse_cluster_status status;
@@ -294,15 +295,15 @@ static bool is_role(const char *name)
     return false;
 }
 
-static bool names_term(const struct cli *cli)
+static bool has_expiry_flags(const struct cli *cli)
 {
     return cli_given(cli, "owner") || cli_given(cli, "expires") || cli_given(cli, "duration") ||
            cli_given(cli, "reason");
 }
 
-/* `expires_ms`: where no flag names an end. */
-static lapse_result send_term(struct cli *cli, const struct lapse_set_roles_args *roles, int64_t expires_ms,
-                              struct lapse_roles_change *done, struct lapse_error *error)
+/* Sets a member's roles with an owner and an expiry. `expires_ms` is used if no flag specifies an expiry. */
+static lapse_result send_role_expiry(struct cli *cli, const struct lapse_set_roles_args *roles, int64_t expires_ms,
+                                     struct lapse_roles_change *done, struct lapse_error *error)
 {
     const struct lapse_set_role_expiry_args args = {.request_id = roles->request_id,
                                                     .binding = roles->binding,
@@ -333,11 +334,12 @@ static int send_roles(struct cli *cli, const struct lapse_set_roles_args *args)
     if (cli_given(cli, "duration") && cli_number(cli, "duration") == 0)
         return cli_usage_error(cli,
                                "--duration must be longer than 0; to end roles now, set the others or use --remove");
-    lapse_result result = certifies || names_term(cli)
-                              ? send_term(cli, args, certifies ? -LIMIT_ROLE_EXPIRY_MS_DEFAULT : 0, &change, &error)
-                              : lapse_set_roles(cli->client, args, cli->timeout_ms, &change, &error);
+    lapse_result result =
+        certifies || has_expiry_flags(cli)
+            ? send_role_expiry(cli, args, certifies ? -LIMIT_ROLE_EXPIRY_MS_DEFAULT : 0, &change, &error)
+            : lapse_set_roles(cli->client, args, cli->timeout_ms, &change, &error);
     if (!lapse_is_ok(result)) {
-        /* There are no roles to take away: the name may be mistyped. */
+        /* NOT_FOUND means that the member has no roles, so the name may be mistyped. */
         int code = cli_fail(&error);
         if (error.code != LAPSE_NOT_FOUND)
             return code;
@@ -372,7 +374,7 @@ static int cmd_roles_set(struct cli *cli)
             return cli_usage_error(cli,
                                    "\"%s\" is not a role: requester, approver, operator, auditor, enforcer, prober",
                                    cli->operands[i]);
-    if (cli_given(cli, "remove") && names_term(cli))
+    if (cli_given(cli, "remove") && has_expiry_flags(cli))
         return cli_usage_error(cli,
                                "--remove ends the roles now: leave out --owner, --expires, --duration and --reason");
     if (cli_given(cli, "scope") && !names_enforcer(cli))
@@ -404,13 +406,14 @@ static int print_time(struct cli *cli)
     return CLI_OK;
 }
 
-/* Cluster time can't go back: a mistyped year could not be corrected. */
+/* Maximum difference from this machine's clock. Cluster time cannot go back, so a mistyped year could not be
+ * corrected. */
 #define TYPED_DIFFERS_MS (24ll * 3600 * 1000)
 
 static int64_t now_ms(void)
 {
     struct timespec now;
-    (void)clock_gettime(CLOCK_REALTIME, &now); /* can't fail */
+    (void)clock_gettime(CLOCK_REALTIME, &now); /* Cannot fail. */
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
@@ -486,8 +489,8 @@ static int print_change(struct cli *cli, const struct lapse_node_change *change,
     return CLI_OK;
 }
 
-/* The state of the answering node's link to this one; "" when it doesn't know that node yet. */
-static void look_at_link(struct cli *cli, uint64_t id, const char *address, char link[16])
+/* Writes the state of the responding node's link to node `id`, or "" if it does not list that node yet. */
+static void query_link(struct cli *cli, uint64_t id, const char *address, char link[16])
 {
     struct lapse_cluster_status status;
     struct lapse_error error;
@@ -500,17 +503,17 @@ static void look_at_link(struct cli *cli, uint64_t id, const char *address, char
     lapse_cluster_status_free(&status);
 }
 
-#define ANSWERS_MS 5000
+#define CONNECT_WAIT_MS 5000
 
-/* Waits a moment for the node to answer, and warns if it doesn't. */
-static void warn_unless_it_answers(struct cli *cli, uint64_t id, const char *address)
+/* Waits briefly for the node to connect, and prints a warning if it does not. */
+static void warn_unless_connected(struct cli *cli, uint64_t id, const char *address)
 {
     char link[16];
-    for (int waited_ms = 0; waited_ms < ANSWERS_MS; waited_ms += LOOK_MS) {
-        look_at_link(cli, id, address, link);
+    for (int waited_ms = 0; waited_ms < CONNECT_WAIT_MS; waited_ms += POLL_INTERVAL_MS) {
+        query_link(cli, id, address, link);
         if (strcmp(link, "connected") == 0 || strcmp(link, "self") == 0)
             return;
-        (void)usleep(LOOK_MS * 1000);
+        (void)usleep(POLL_INTERVAL_MS * 1000);
     }
     fprintf(stderr,
             "lapse: node %" PRIu64
@@ -532,7 +535,7 @@ static int cmd_add_node(struct cli *cli)
     if (!lapse_is_ok(lapse_add_node(cli->client, &args, cli->timeout_ms, &change, &error)))
         return cli_fail(&error);
     int code = print_change(cli, &change, moves ? "The address is being changed" : "The node is being added");
-    warn_unless_it_answers(cli, args.node_id, args.address);
+    warn_unless_connected(cli, args.node_id, args.address);
     return code;
 }
 
@@ -560,7 +563,7 @@ static lapse_result wait_for_removal(struct cli *cli, uint64_t id, int64_t until
 {
     struct lapse_error why;
     (void)lapse_fail(&why, LAPSE_DEADLINE_EXCEEDED, "the timeout has expired");
-    for (int64_t left_ms; (left_ms = until_ms - clock_boot_ms()) > 0; (void)usleep(LOOK_MS * 1000)) {
+    for (int64_t left_ms; (left_ms = until_ms - clock_boot_ms()) > 0; (void)usleep(POLL_INTERVAL_MS * 1000)) {
         struct membership membership;
         if (!lapse_is_ok(list_members(cli, left_ms, &membership, &why)))
             break;
@@ -590,7 +593,7 @@ static int cmd_remove_node(struct cli *cli)
     return CLI_OK;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 EXAMPLES(whoami_examples) = {
@@ -637,7 +640,7 @@ const struct cli_command command_cluster_roles_list = {
     roles_list_flags, roles_list_examples, cmd_roles_list, true, .reads = true};
 
 #define ROLES "requester approver operator auditor enforcer prober"
-#define TERM_FLAGS \
+#define EXPIRY_FLAGS \
     {.name = "owner", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "who answers for the roles approver, operator and auditor; otherwise as before, or you"}, \
     {.name = "expires", .value = "TIME", .kind = CLI_TIME, .help = "when these roles end, at most 366 days away"}, \
     {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "the same as a duration, for example 90d"}, \
@@ -645,7 +648,7 @@ const struct cli_command command_cluster_roles_list = {
 static const struct cli_flag roles_set_flags[] = {
     {.name = "remove", .kind = CLI_SWITCH, .help = "take all roles away"},
     {.name = "scope", .value = "RESOURCE,...", .kind = CLI_LIST, .help = "the paths or subtrees that an enforcer may guard; otherwise everything"},
-    TERM_FLAGS,
+    EXPIRY_FLAGS,
     YES_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(roles_set_examples) = {
     {"a proxy that may guard one part of the resources", "lapse cluster roles set spiffe://dev.lapse/proxy/edge1 enforcer --scope 'web/*'", OPERATOR, NULL, 0},
@@ -656,7 +659,7 @@ const struct cli_command command_cluster_roles_set = {
     "cluster roles set", "MEMBER [ROLE...]", 1, 7, "set all roles of a principal",
     "MEMBER is a principal, or a prefix of principals that ends in an asterisk. The principal needn't exist yet; a prefix that matches nobody yet needs --yes. People who use single sign-on must log in once before they can get more than the role requester. Roles: " ROLES ". The roles approver, operator and auditor end after 365 days, unless you name another end; setting them again without one keeps the end that they have (lapse cluster roles list --standing). A user who loses the role requester loses their grants just after this command, unless they are held (lapse lifecycle show). Needs the role operator; a temporary one gives and takes only the role requester.", roles_set_flags, roles_set_examples, cmd_roles_set, true};
 
-static const struct cli_flag roles_certify_flags[] = {TERM_FLAGS, REQUEST_ID_FLAG, END};
+static const struct cli_flag roles_certify_flags[] = {EXPIRY_FLAGS, REQUEST_ID_FLAG, END};
 EXAMPLES(roles_certify_examples) = {
     {"for another half a year", "lapse cluster roles certify user:oncall --duration 180d --reason \"still on call\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_roles_certify = {

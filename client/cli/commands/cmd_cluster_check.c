@@ -12,12 +12,12 @@
 #include "client/cli/plan/plan.h"
 
 struct login_setting {
-    char port[16]; /* with its colon; "": the node has no login port */
+    char port[16]; /* Includes the colon; "" if the node has no login port. */
     uint64_t node_id;
 };
 
-static lapse_result take_setting(void *arg, const char *section, const char *key, const char *value, uint32_t line,
-                                 struct lapse_error *error)
+static lapse_result read_login_setting(void *arg, const char *section, const char *key, const char *value,
+                                       uint32_t line, struct lapse_error *error)
 {
     struct login_setting *login = arg;
     (void)line, (void)error;
@@ -28,7 +28,8 @@ static lapse_result take_setting(void *arg, const char *section, const char *key
     return lapse_ok();
 }
 
-/* A node listens on all of its addresses, so the host is that of the endpoint at which it has answered. */
+/* Checks the login ports in the plan. A node listens on all its addresses, so the host of its responding endpoint is
+ * used. */
 static void check_planned_logins(struct checkup *checkup, const char *directory)
 {
     char path[PATH_MAX], address[sizeof checkup->target];
@@ -43,7 +44,7 @@ static void check_planned_logins(struct checkup *checkup, const char *directory)
         if (!is_part || access(path, F_OK) != 0)
             continue;
         checkup_about(checkup, "login", "%s", "");
-        if (!lapse_is_ok(ini_read(path, take_setting, &login, &error)))
+        if (!lapse_is_ok(ini_read(path, read_login_setting, &login, &error)))
             checkup_say(checkup, CHECKUP_FAILED, "Correct that file: lapsed.conf(5)", "%s", error.message);
         if (login.port[0] == '\0')
             continue;
@@ -69,7 +70,8 @@ static bool is_on(const char *address, const char *host)
     return strncmp(address, host, strlen(host)) == 0 && address[strlen(host)] == ':';
 }
 
-/* The endpoints come from the profile, which may be that of another cluster, even of the same name. */
+/* Checks that the cluster matches the plan. The endpoints come from the profile, which may belong to another cluster,
+ * even one with the same name. */
 static void check_planned_hosts(struct checkup *checkup, const char *directory)
 {
     struct lapse_error error;
@@ -134,7 +136,7 @@ static int cmd_cluster_check(struct cli *cli)
     return code;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag check_flags[] = {

@@ -1,5 +1,5 @@
-/* lapse connect: opens a database behind `lapse proxy` in psql or another client, for as long as the caller has
- * access. Alone it lists what they may open. */
+/* lapse connect: opens a database through `lapse proxy`, in psql or another client, for as long as the caller has
+ * access. Without arguments, it lists the databases that the caller may open. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,15 +22,15 @@
 #define CONNINFO_SIZE (2 * LIMIT_RESOURCE + 256)
 
 struct connect {
-    struct access access; /* first */
-    char directory[32];   /* of the socket; "": none */
+    struct access access; /* Must be the first member. */
+    char directory[32];   /* Directory of the socket, or "". */
 };
 
 /* ---- psql */
 
-static lapse_result make_directory(struct connect *connect, struct lapse_error *error)
+static lapse_result create_socket_directory(struct connect *connect, struct lapse_error *error)
 {
-    char name[] = "/tmp/lapse-XXXXXX"; /* short: a socket's path has at most 107 bytes */
+    char name[] = "/tmp/lapse-XXXXXX"; /* A socket's path is limited to 107 bytes. */
     if (mkdtemp(name) == NULL)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "can't make a directory in /tmp: %s", strerror(errno));
     memcpy(connect->directory, name, sizeof name);
@@ -48,7 +48,7 @@ static void remove_directory(struct connect *connect)
     connect->directory[0] = '\0';
 }
 
-/* The database's name is the resource, so that psql's prompt shows it. */
+/* Writes psql's connection string. The resource is the database name, so that psql's prompt shows it. */
 static void write_conninfo(const char *resource, char out[CONNINFO_SIZE])
 {
     int n = snprintf(out, CONNINFO_SIZE, "dbname='");
@@ -60,8 +60,9 @@ static void write_conninfo(const char *resource, char out[CONNINFO_SIZE])
     memcpy(out + n, "'", 2);
 }
 
-/* Makes the relay psql's default by its environment. So the relay also sees the user and database given behind "--" or
- * with \c, and can refuse them; in the conninfo psql would ignore them, or connect to a server on this machine. */
+/* Runs psql, with the relay as the default server in its environment. The relay then also sees a user or database given
+ * after "--" or with \c, and can reject it. With the relay in the connection string, psql would ignore these values or
+ * connect to a local server. */
 static int run_psql(struct connect *connect)
 {
     char conninfo[CONNINFO_SIZE], host[sizeof connect->directory + 8], user[LIMIT_ACTION + 8];
@@ -81,7 +82,7 @@ static int run_psql(struct connect *connect)
 
 /* ---- Other clients */
 
-static int let_clients_come(struct connect *connect, const struct relay *relay, const char *password)
+static int serve_other_clients(struct connect *connect, const struct relay *relay, const char *password)
 {
     FILE *out = connect->access.cli->out;
     if (cli_output(connect->access.cli) == CLI_JSON)
@@ -96,16 +97,16 @@ static int let_clients_come(struct connect *connect, const struct relay *relay, 
     return run_nothing(&connect->access);
 }
 
-/* ---- Both */
+/* --- Shared by psql and other clients ----------------------------------------------------------------------------- */
 
-static int serve(struct connect *connect, const struct lapse_point_address *proxies, size_t n)
+static int run_relay(struct connect *connect, const struct lapse_point_address *proxies, size_t n)
 {
     const struct cli *cli = connect->access.cli;
     char password[PASSWORD_SIZE];
     const bool listens = cli_given(cli, "listen");
     struct relay *relay;
     struct lapse_error error;
-    lapse_result result = listens ? lapse_ok() : make_directory(connect, &error);
+    lapse_result result = listens ? lapse_ok() : create_socket_directory(connect, &error);
     const struct relay_options options = {.files = {.certificate = cli_text(cli, "cert"),
                                                     .key = cli_text(cli, "key"),
                                                     .authorities = cli_text(cli, "ca")},
@@ -123,12 +124,12 @@ static int serve(struct connect *connect, const struct lapse_point_address *prox
         result = relay_start(&options, &relay, &error);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
-    int code = listens ? let_clients_come(connect, relay, password) : run_psql(connect);
+    int code = listens ? serve_other_clients(connect, relay, password) : run_psql(connect);
     relay_stop(relay);
     return code;
 }
 
-static int work_with(struct connect *connect)
+static int connect_through_proxy(struct connect *connect)
 {
     struct lapse_point_address proxies[PROXIES_MAX];
     struct lapse_points_found found;
@@ -139,13 +140,13 @@ static int work_with(struct connect *connect)
         lapse_is_ok(lapse_find_points(cli->client, &args, cli->timeout_ms, &found, &error)) ? CLI_OK : cli_fail(&error);
     if (code != CLI_OK)
         return code;
-    /* Only addresses of proxies that speak PostgreSQL's protocol. */
+    /* Use only proxies for the PostgreSQL protocol. */
     size_t n = 0;
     for (size_t i = 0; i < found.n_points && n < PROXIES_MAX; i++)
         if (strncmp(found.points[i].address, SCHEME, strlen(SCHEME)) == 0)
             proxies[n++] = found.points[i];
     if (n > 0) {
-        code = serve(connect, proxies, n);
+        code = run_relay(connect, proxies, n);
     } else {
         fprintf(stderr,
                 "lapse: no database proxy guards %s: start `lapse proxy` there, with an address in its settings\n",
@@ -156,7 +157,7 @@ static int work_with(struct connect *connect)
     return code;
 }
 
-static int keep(void *arg)
+static int supervise_access(void *arg)
 {
     struct connect *connect = arg;
     struct cli *cli = connect->access.cli;
@@ -165,13 +166,13 @@ static int keep(void *arg)
         return code;
     code = access_begin(cli, cli->operands[0], true, &connect->access);
     if (code == CLI_OK)
-        code = work_with(connect);
+        code = connect_through_proxy(connect);
     access_end(&connect->access);
     remove_directory(connect);
     return code;
 }
 
-static void keeper_was_killed(void *arg)
+static void on_supervisor_killed(void *arg)
 {
     struct connect *connect = arg;
     remove_directory(connect);
@@ -196,13 +197,13 @@ static int cmd_connect(struct cli *cli)
             stderr);
         return PROGRAM_NOT_FOUND;
     }
-    /* The keeper connects by itself: threads don't survive a fork. */
+    /* The supervisor opens its own connection, because threads do not survive a fork. */
     cli_disconnect(cli);
-    return keeper_run(&(struct keeper_job){keep, keeper_was_killed, sizeof(struct connect)},
+    return keeper_run(&(struct keeper_job){supervise_access, on_supervisor_killed, sizeof(struct connect)},
                       &(struct connect){.access = {.cli = cli}});
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag connect_flags[] = {

@@ -1,4 +1,4 @@
-/* The flags and help of lapse console. Its code is in client/cli/executables/console.c. */
+/* The flags and help of lapse console. Its code is in client/console/. */
 #include "client/cli/command.h"
 
 /* clang-format off */

@@ -1,4 +1,4 @@
-/* lapse eligibility and lapse campaign: who may request what, and regular reviews of that. */
+/* lapse eligibility and lapse campaign: manage which access members may request, and its periodic recertification. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,7 +31,7 @@ static int cmd_eligibility_put(struct cli *cli)
     struct lapse_change change;
     struct lapse_error error;
     for (size_t i = 0; i < n_resources && !cli_given(cli, "yes"); i++)
-        nobody_tell(cli, LAPSE_LOCK_RESOURCE, resources[i]); /* it may well come later */
+        nobody_tell(cli, LAPSE_LOCK_RESOURCE, resources[i]); /* The resource may be added later. */
     lapse_result result = lapse_put_eligibility(cli->client, &args, cli->timeout_ms, &change, &error);
     cli_list_free(resources, n_resources);
     cli_list_free(actions, n_actions);
@@ -52,7 +52,7 @@ static int cmd_eligibility_certify(struct cli *cli)
                                : nobody_fail(cli, &cli_eligibilities, &error);
 }
 
-/* A campaign without any eligibility in its scope has no effect: report that. */
+/* Reports a campaign that has no eligibility in its scope, and therefore no effect. */
 static int check_scope(struct cli *cli)
 {
     const struct lapse_list_objects_args args = {.page_size = 1, .prefix = cli->operands[0]};
@@ -60,7 +60,7 @@ static int check_scope(struct cli *cli)
     struct lapse_error error;
     if (!lapse_is_ok(lapse_list_campaigns(cli->client, &args, cli->timeout_ms, &list, &error)))
         return cli_fail(&error);
-    /* Names are sorted: the exact name comes before those that it begins. */
+    /* Names are sorted, so an exact match precedes the longer names with this prefix. */
     bool empty =
         list.n_campaigns == 1 && strcmp(list.campaigns[0].name, cli->operands[0]) == 0 && list.campaigns[0].items == 0;
     lapse_campaign_list_free(&list);
@@ -166,7 +166,7 @@ static int cmd_campaign_list(struct cli *cli)
                           &(struct cli_table){7, titles, add_campaign, "There are no open campaigns."});
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag eligibility_put_flags[] = {

@@ -46,7 +46,7 @@ struct leaver_search {
     bool found, ending;
 };
 
-static lapse_result look_for_leaver(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+static lapse_result match_leaver(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
     struct leaver_search *search = arg;
     const struct lapse_leaver *leaver = item;
@@ -56,13 +56,13 @@ static lapse_result look_for_leaver(void *arg, const void *item, int64_t now_ms,
     return lapse_ok();
 }
 
-/* The newest revocation of a person whom an identity provider has disabled. */
+/* Finds the newest revocation of a person whom an identity provider has disabled. */
 static lapse_result find_leaver(struct cli *cli, const char *person, struct lapse_get_barrier_args *barrier,
                                 struct lapse_error *error)
 {
     const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
     struct leaver_search search = {person};
-    lapse_result result = cli_list_each(cli, &cli_leavers, &args, look_for_leaver, &search, error);
+    lapse_result result = cli_list_each(cli, &cli_leavers, &args, match_leaver, &search, error);
     if (!lapse_is_ok(result))
         return result;
     if (!search.found)
@@ -106,10 +106,10 @@ static int cmd_barrier(struct cli *cli)
 struct following {
     struct cli *cli;
     const char *request_id;
-    bool shows;   /* print each step on standard error */
-    bool matches; /* grants are selected by a filter, which may match none */
-    bool nothing; /* and it was */
-    bool defers;  /* a last message with exposures is printed after outcome_await */
+    bool shows;   /* Print each step on standard error. */
+    bool matches; /* A filter selects the grants, and may match none. */
+    bool nothing; /* The filter matched no grant. */
+    bool defers;  /* A final message with exposures is printed only after outcome_await. */
     struct lapse_revoke_progress deferred;
 };
 
@@ -181,7 +181,7 @@ static int finish_deferred(struct following *following, struct outcome *outcome)
     return outcome_finish(outcome, &progress->barrier);
 }
 
-static int follow(struct cli *cli, struct lapse_follow_args *args)
+static int revoke_and_follow(struct cli *cli, struct lapse_follow_args *args)
 {
     struct outcome outcome;
     const bool matches = args->revoke.grant_id == NULL;
@@ -229,10 +229,11 @@ static int cmd_revoke(struct cli *cli)
     if (matches) {
         struct cli_filter filter;
         cli_filter_take(cli, &filter);
-        return follow(cli, &(struct lapse_follow_args){.bulk_revoke = {.request_id = cli_text(cli, "request-id"),
-                                                                       .filter = filter.filter,
-                                                                       .reason = cli_text(cli, "reason"),
-                                                                       .wait = cli_wait(cli)}});
+        return revoke_and_follow(cli,
+                                 &(struct lapse_follow_args){.bulk_revoke = {.request_id = cli_text(cli, "request-id"),
+                                                                             .filter = filter.filter,
+                                                                             .reason = cli_text(cli, "reason"),
+                                                                             .wait = cli_wait(cli)}});
     }
     struct lapse_end_args args = {.request_id = cli_text(cli, "request-id"),
                                   .grant_id = cli->operands[0],
@@ -241,7 +242,7 @@ static int cmd_revoke(struct cli *cli)
     struct lapse_mutation done;
     struct lapse_error error;
     if (cli_given(cli, "progress"))
-        return follow(cli, &(struct lapse_follow_args){.revoke = args});
+        return revoke_and_follow(cli, &(struct lapse_follow_args){.revoke = args});
     struct outcome outcome;
     int code = outcome_begin(&outcome, cli, &args.request_id);
     if (code != CLI_OK)
@@ -295,7 +296,7 @@ static int cmd_points(struct cli *cli)
     return cli_list_print(cli, &cli_points, &args, &(struct cli_table){8, titles, add_point, "No enforcement points."});
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag revoke_flags[] = {

@@ -15,70 +15,71 @@
 #include "client/audit/reports/audit_evidence.h"
 #include "client/lib/api.h"
 
-/* Reads all records since the grant's first one when there are at most CHAIN_MIN, plus CHAIN_PER_RECORD for each record
- * about the grant: that is faster than to have a node sign each of these. */
+/* The command reads all records since the grant's first record if there are at most CHAIN_MIN, plus CHAIN_PER_RECORD
+ * for each record about the grant. That is faster than having a node sign each of the grant's records. */
 #define CHAIN_MIN 1000u
 #define CHAIN_PER_RECORD 200u
 
-struct story {
+struct timeline {
     const char *grant_id;
     struct audit_source source;
-    struct evidence *evidence; /* NULL: no record has come */
+    struct evidence *evidence; /* NULL until the first record arrives. */
     struct audit_proof proof;
-    uint64_t *revisions; /* revisions of the grant's records */
+    uint64_t *revisions; /* Revisions of the grant's records. */
     size_t n, capacity;
-    uint64_t ended;        /* revision of the grant's end; 0: it has not ended */
-    struct unused *points; /* for what enforcement points have reported */
+    uint64_t ended;        /* Revision at which the grant ended; 0 if it has not ended. */
+    struct unused *points; /* Collects the reports of enforcement points. */
 };
 
-/* The first record tells whether the records begin with revision 1. */
-static void add(void *arg, const struct lapse_audit_record *record, const json_t *event)
+/* Adds a record. The first record shows whether the history starts at revision 1. */
+static void add_record(void *arg, const struct lapse_audit_record *record, const json_t *event)
 {
-    struct story *story = arg;
-    if (story->evidence == NULL)
-        story->evidence = evidence_new(story->grant_id, record->revision == 1);
-    evidence_add(story->evidence, record, event);
-    if (story->source.client == NULL && audit_member(event, "grant") == NULL && audit_member(event, "use") == NULL)
-        unused_add_record(story->points, record);
+    struct timeline *timeline = arg;
+    if (timeline->evidence == NULL)
+        timeline->evidence = evidence_new(timeline->grant_id, record->revision == 1);
+    evidence_add(timeline->evidence, record, event);
+    if (timeline->source.client == NULL && audit_member(event, "grant") == NULL && audit_member(event, "use") == NULL)
+        unused_add_record(timeline->points, record);
 }
 
-/* ---- From the cluster: what is about the grant, then the same again with its proof */
+/* --- From the cluster: the grant's records, and then the same records with their proof ---------------------------- */
 
 static void add_revision(void *arg, const struct lapse_audit_record *record)
 {
-    struct story *story = arg;
-    ARRAY_GROW(story->revisions, story->n, story->capacity);
-    story->revisions[story->n++] = record->revision;
+    struct timeline *timeline = arg;
+    ARRAY_GROW(timeline->revisions, timeline->n, timeline->capacity);
+    timeline->revisions[timeline->n++] = record->revision;
 }
 
 static void add_streamed(void *arg, const struct lapse_audit_record *record)
 {
-    struct story *story = arg;
+    struct timeline *timeline = arg;
     json_t *event = audit_event_json(slice_of(record->event.data, record->event.len), NULL, NULL);
     if (event != NULL)
-        add(story, record, event);
-    if (strcmp(audit_text(event, "grant.id"), story->grant_id) == 0 && audit_number(event, "grant.ended_ms") != 0)
-        story->ended = record->revision;
-    add_revision(story, record);
+        add_record(timeline, record, event);
+    if (strcmp(audit_text(event, "grant.id"), timeline->grant_id) == 0 && audit_number(event, "grant.ended_ms") != 0)
+        timeline->ended = record->revision;
+    add_revision(timeline, record);
     json_decref(event);
 }
 
-static int compare(const void *a, const void *b)
+static int compare_revisions(const void *a, const void *b)
 {
     uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
     return (x > y) - (x < y);
 }
 
-/* Locks affect other grants, too, so a node doesn't return them with this grant's records. */
-static lapse_result add_locks(struct story *story, uint64_t first, uint64_t newest, struct lapse_error *error)
+/* Adds the revisions of lock events. Locks also affect other grants, so a node does not return them with this grant's
+ * records. */
+static lapse_result add_locks(struct timeline *timeline, uint64_t first, uint64_t newest, struct lapse_error *error)
 {
     static const enum lapse_event_type types[] = {LAPSE_EVENT_LOCKED, LAPSE_EVENT_UNLOCKED};
     static const struct lapse_audit_callbacks callbacks = {add_revision, NULL};
     const struct lapse_audit_tail_args locks = {
-        {.types = types, .n_types = ARRAY_LEN(types)}, first, story->ended != 0 ? story->ended : newest};
+        {.types = types, .n_types = ARRAY_LEN(types)}, first, timeline->ended != 0 ? timeline->ended : newest};
     lapse_result result =
-        record_source_read(story->source.client, story->source.timeout_ms, &locks, &callbacks, story, error);
-    qsort(story->revisions, story->n, sizeof *story->revisions, compare);
+        record_source_read(timeline->source.client, timeline->source.timeout_ms, &locks, &callbacks, timeline, error);
+    qsort(timeline->revisions, timeline->n, sizeof *timeline->revisions, compare_revisions);
     return result;
 }
 
@@ -91,7 +92,7 @@ static void follow_exposure(void *arg, const struct lapse_audit_record *record)
 }
 
 /* An exposure may concern many grants, so a node does not return its events with this grant's records either. */
-static lapse_result add_exposures(struct story *story, struct evidence *streamed, uint64_t newest,
+static lapse_result add_exposures(struct timeline *timeline, struct evidence *streamed, uint64_t newest,
                                   struct lapse_error *error)
 {
     static const enum lapse_event_type types[] = {LAPSE_EVENT_EXPOSURE_OPENED, LAPSE_EVENT_EXPOSURE_RESOLVED};
@@ -99,7 +100,7 @@ static lapse_result add_exposures(struct story *story, struct evidence *streamed
     const struct lapse_audit_tail_args args = {
         {.types = types, .n_types = ARRAY_LEN(types)}, evidence_first(streamed), newest};
     lapse_result result =
-        record_source_read(story->source.client, story->source.timeout_ms, &args, &callbacks, streamed, error);
+        record_source_read(timeline->source.client, timeline->source.timeout_ms, &args, &callbacks, streamed, error);
     const char *id;
     json_t *exposure;
     json_object_foreach (evidence_exposures(streamed), id, exposure) {
@@ -107,49 +108,50 @@ static lapse_result add_exposures(struct story *story, struct evidence *streamed
         const int64_t revisions[] = {audit_number(exposure, "id"), audit_number(exposure, "resolved_revision")};
         for (size_t i = 0; i < ARRAY_LEN(revisions); i++)
             if ((uint64_t)revisions[i] >= args.from_revision)
-                add_revision(story, &(struct lapse_audit_record){.revision = (uint64_t)revisions[i]});
+                add_revision(timeline, &(struct lapse_audit_record){.revision = (uint64_t)revisions[i]});
     }
     return result;
 }
 
-/* Auditors may read all records in between. Everybody else gets each of their own records signed. */
-static lapse_result read_cluster(struct story *story, struct lapse_error *error)
+/* Reads the evidence from the cluster. Auditors may read all intermediate records. For other callers, a node signs each
+ * record that they may read. */
+static lapse_result read_cluster(struct timeline *timeline, struct lapse_error *error)
 {
     static const struct lapse_audit_callbacks callbacks = {add_streamed, NULL};
-    const struct lapse_evidence_args args = {story->grant_id};
-    struct audit_source *source = &story->source;
+    const struct lapse_evidence_args args = {timeline->grant_id};
+    struct audit_source *source = &timeline->source;
     struct lapse_audit_head newest = {0};
-    lapse_result result = lapse_audit_evidence(source->client, &args, source->timeout_ms, &callbacks, story, error);
-    if (lapse_is_ok(result) && story->evidence != NULL)
+    lapse_result result = lapse_audit_evidence(source->client, &args, source->timeout_ms, &callbacks, timeline, error);
+    if (lapse_is_ok(result) && timeline->evidence != NULL)
         result = lapse_audit_head(source->client, NULL, source->timeout_ms, &newest, error);
-    if (!lapse_is_ok(result) || story->evidence == NULL)
+    if (!lapse_is_ok(result) || timeline->evidence == NULL)
         return result;
-    struct evidence *streamed = story->evidence;
+    struct evidence *streamed = timeline->evidence;
     const uint64_t first = evidence_first(streamed);
     const bool is_auditor =
         record_source_check(source->client, source->timeout_ms, first, error).code != LAPSE_PERMISSION_DENIED;
-    const bool is_near = newest.head.revision - first <= CHAIN_MIN + CHAIN_PER_RECORD * story->n;
+    const bool is_near = newest.head.revision - first <= CHAIN_MIN + CHAIN_PER_RECORD * timeline->n;
     struct signed_records wanted = {source->client, source->timeout_ms, &newest, source->keys};
-    story->evidence = NULL;
+    timeline->evidence = NULL;
     if (is_auditor && (source->keys != NULL || is_near)) {
         source->from = first;
-        result = audit_source_read(source, add, story, &story->proof, error);
+        result = audit_source_read(source, add_record, timeline, &timeline->proof, error);
     } else {
         if (is_auditor)
-            result = add_exposures(story, streamed, newest.head.revision, error);
+            result = add_exposures(timeline, streamed, newest.head.revision, error);
         if (is_auditor && lapse_is_ok(result))
-            result = add_locks(story, first, newest.head.revision, error);
-        wanted.grant_id = is_auditor ? NULL : story->grant_id;
-        wanted.revisions = story->revisions;
-        wanted.n = story->n;
+            result = add_locks(timeline, first, newest.head.revision, error);
+        wanted.grant_id = is_auditor ? NULL : timeline->grant_id;
+        wanted.revisions = timeline->revisions;
+        wanted.n = timeline->n;
         if (lapse_is_ok(result))
-            result = signed_records_read(&wanted, add, story, &story->proof, error);
+            result = signed_records_read(&wanted, add_record, timeline, &timeline->proof, error);
     }
     if (!is_auditor && result.code == LAPSE_UNIMPLEMENTED) {
-        evidence_free(story->evidence);
-        story->evidence = streamed;
+        evidence_free(timeline->evidence);
+        timeline->evidence = streamed;
         streamed = NULL;
-        snprintf(story->proof.text, sizeof story->proof.text,
+        snprintf(timeline->proof.text, sizeof timeline->proof.text,
                  "not verified: the node doesn't sign for all of these records; an auditor can verify them");
         result = lapse_ok();
     }
@@ -158,49 +160,51 @@ static lapse_result read_cluster(struct story *story, struct lapse_error *error)
     return result;
 }
 
-/* ---- Together */
+/* --- Assembling the evidence -------------------------------------------------------------------------------------- */
 
-/* Adds the revocation's progress, which a node keeps for a while. */
-static void add_barrier(struct story *story)
+/* Adds the revocation's progress, which a node keeps for a limited time. */
+static void add_barrier(struct timeline *timeline)
 {
     /* A bulk revocation can be queried only by its ID, and an ancestor's revocation may be visible only through the grant. */
-    const struct lapse_get_barrier_args by_grant = {.grant_id = story->grant_id},
-                                        by_id = {.barrier = evidence_barrier_id(story->evidence)};
-    const struct audit_source *source = &story->source;
+    const struct lapse_get_barrier_args by_grant = {.grant_id = timeline->grant_id},
+                                        by_id = {.barrier = evidence_barrier_id(timeline->evidence)};
+    const struct audit_source *source = &timeline->source;
     struct lapse_barrier_view view;
     struct lapse_error error;
     if (source->client == NULL || by_id.barrier == 0 ||
         (!lapse_is_ok(lapse_get_barrier(source->client, &by_id, source->timeout_ms, &view, &error)) &&
          !lapse_is_ok(lapse_get_barrier(source->client, &by_grant, source->timeout_ms, &view, &error))))
         return;
-    evidence_barrier(story->evidence, &view.barrier);
+    evidence_barrier(timeline->evidence, &view.barrier);
     lapse_barrier_view_free(&view);
 }
 
 /* The first page is enough to show that the evidence is not complete. */
-static lapse_result add_open_exposures(struct story *story, struct lapse_error *error)
+static lapse_result add_open_exposures(struct timeline *timeline, struct lapse_error *error)
 {
-    const struct lapse_list_exposures_args args = {.selector.grant_id = story->grant_id, .page_size = LIMIT_PAGE};
+    const struct lapse_list_exposures_args args = {.selector.grant_id = timeline->grant_id, .page_size = LIMIT_PAGE};
     struct lapse_exposure_list list;
-    lapse_result result = lapse_list_exposures(story->source.client, &args, story->source.timeout_ms, &list, error);
+    lapse_result result =
+        lapse_list_exposures(timeline->source.client, &args, timeline->source.timeout_ms, &list, error);
     if (lapse_is_ok(result)) {
-        evidence_set_open_exposures(story->evidence, list.exposures, list.n_exposures);
+        evidence_set_open_exposures(timeline->evidence, list.exposures, list.n_exposures);
         lapse_exposure_list_free(&list);
     }
     /* The cluster keeps a grant while an exposure lists it. Only operators and auditors may name a dropped grant. */
     return result.code == LAPSE_PERMISSION_DENIED ? lapse_ok() : result;
 }
 
-/* Who may not see the enforcement points learns only that there is no use on record. */
-static void judge_use(struct story *story, bool is_listed)
+/* Evaluates whether the grant was used. A caller who may not list enforcement points sees only that no use is on
+ * record. */
+static void evaluate_use(struct timeline *timeline, bool is_listed)
 {
     struct lapse_error error;
-    if (is_listed && !lapse_is_ok(use_source_gaps(story->source.client, story->source.timeout_ms,
-                                                  evidence_first(story->evidence), story->points, &error))) {
-        unused_free(story->points);
-        story->points = unused_new();
+    if (is_listed && !lapse_is_ok(use_source_gaps(timeline->source.client, timeline->source.timeout_ms,
+                                                  evidence_first(timeline->evidence), timeline->points, &error))) {
+        unused_free(timeline->points);
+        timeline->points = unused_new();
     }
-    evidence_judge_use(story->evidence, unused_gaps(story->points));
+    evidence_judge_use(timeline->evidence, unused_gaps(timeline->points));
 }
 
 static int exit_code_of(const json_t *document)
@@ -215,17 +219,17 @@ static int exit_code_of(const json_t *document)
                                                               : CLI_CONFLICT;
 }
 
-static int print(struct cli *cli, const struct story *story)
+static int print_evidence(struct cli *cli, const struct timeline *timeline)
 {
-    const struct audit_verdict *v = &story->proof.verdict;
-    const struct evidence_proof proof = {.verified = story->proof.with_keys && v->signed_to == v->last,
-                                         .text = story->proof.text,
+    const struct audit_verdict *v = &timeline->proof.verdict;
+    const struct evidence_proof proof = {.verified = timeline->proof.with_keys && v->signed_to == v->last,
+                                         .text = timeline->proof.text,
                                          .cluster = v->cluster,
                                          .from = v->first,
                                          .signed_to = v->signed_to,
                                          .node_id = v->signed_by,
                                          .signed_ms = v->signed_ms};
-    json_t *document = evidence_document(story->evidence, &proof, clock_wall_ms());
+    json_t *document = evidence_document(timeline->evidence, &proof, clock_wall_ms());
     const int code = exit_code_of(document);
     output_document(cli, document, evidence_layout);
     return code;
@@ -233,33 +237,33 @@ static int print(struct cli *cli, const struct story *story)
 
 static int cmd_evidence(struct cli *cli)
 {
-    struct story story = {.grant_id = cli->operands[0], .points = unused_new()};
+    struct timeline timeline = {.grant_id = cli->operands[0], .points = unused_new()};
     struct lapse_error error;
-    lapse_result result = record_flags_take(cli, &story.source, &error);
-    const bool is_listed =
-        lapse_is_ok(result) && story.source.client != NULL && !cli_given(cli, "export") &&
-        lapse_is_ok(use_source_points(story.source.client, story.source.timeout_ms, unused_gaps(story.points), &error));
+    lapse_result result = record_flags_take(cli, &timeline.source, &error);
+    const bool is_listed = lapse_is_ok(result) && timeline.source.client != NULL && !cli_given(cli, "export") &&
+                           lapse_is_ok(use_source_points(timeline.source.client, timeline.source.timeout_ms,
+                                                         unused_gaps(timeline.points), &error));
     if (lapse_is_ok(result))
         result = cli_given(cli, "export") || cli_given(cli, "archive")
-                     ? audit_source_read(&story.source, add, &story, &story.proof, &error)
-                     : read_cluster(&story, &error);
-    if (lapse_is_ok(result) && (story.evidence == NULL || !evidence_found(story.evidence)))
-        result = lapse_fail(&error, LAPSE_NOT_FOUND, "no record is about grant %s", story.grant_id);
+                     ? audit_source_read(&timeline.source, add_record, &timeline, &timeline.proof, &error)
+                     : read_cluster(&timeline, &error);
+    if (lapse_is_ok(result) && (timeline.evidence == NULL || !evidence_found(timeline.evidence)))
+        result = lapse_fail(&error, LAPSE_NOT_FOUND, "no record is about grant %s", timeline.grant_id);
     if (lapse_is_ok(result))
-        add_barrier(&story);
-    if (lapse_is_ok(result) && story.source.client != NULL && !cli_given(cli, "stale"))
-        result = add_open_exposures(&story, &error);
-    if (lapse_is_ok(result) && evidence_lacks_use(story.evidence))
-        judge_use(&story, is_listed);
-    int code = lapse_is_ok(result) ? print(cli, &story) : cli_fail_records(&error);
-    record_flags_free(&story.source);
-    evidence_free(story.evidence);
-    unused_free(story.points);
-    free(story.revisions);
+        add_barrier(&timeline);
+    if (lapse_is_ok(result) && timeline.source.client != NULL && !cli_given(cli, "stale"))
+        result = add_open_exposures(&timeline, &error);
+    if (lapse_is_ok(result) && evidence_lacks_use(timeline.evidence))
+        evaluate_use(&timeline, is_listed);
+    int code = lapse_is_ok(result) ? print_evidence(cli, &timeline) : cli_fail_records(&error);
+    record_flags_free(&timeline.source);
+    evidence_free(timeline.evidence);
+    unused_free(timeline.points);
+    free(timeline.revisions);
     return code;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag evidence_flags[] = {DOCUMENT_FLAG, EXPORT_FLAG, ARCHIVE_FLAG, KEYS_FLAG, END};

@@ -10,7 +10,7 @@
 #include "client/cli/nobody.h"
 #include "client/rpc.h"
 
-/* Returns an exit code, and has printed the error. */
+/* Parses the selector flags. Prints any error and returns an exit code. */
 static int parse_selector(const struct cli *cli, struct lapse_exposure_selector *selector)
 {
     static const char *const flags[] = {"grant", "subject", "resource", "point"};

@@ -1,4 +1,4 @@
-/* lapse issuer: OpenID providers by which people and workloads log in. */
+/* lapse issuer: manages the OpenID providers through which people and workloads log in. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,7 +16,7 @@
 
 /* ---- apply */
 
-/* Converts by way of the canonical bytes, as for policies. */
+/* Converts an issuer to a message through its canonical encoding, as for policies. */
 static lapse_result to_message(const struct issuer *issuer, struct lapse_issuer *message, struct lapse_error *error)
 {
     struct buf bytes;
@@ -69,12 +69,12 @@ static lapse_result remove_account(void *cli_, const void *item, int64_t now_ms,
     return result;
 }
 
-/* Runs `lapse issuer release-name`, too. */
+/* Runs `lapse issuer remove` and `lapse issuer release-name`. */
 static int cmd_issuer_remove(struct cli *cli)
 {
     const struct lapse_remove_args args = {
         .request_id = cli_text(cli, "request-id"), .name = cli->operands[0], .reason = cli_text(cli, "reason")};
-    char prefix[LIMIT_POLICY + 2]; /* of its accounts' names */
+    char prefix[LIMIT_POLICY + 2]; /* Prefix of its accounts' names. */
     const struct lapse_list_objects_args accounts = {
         .page_size = LIMIT_PAGE, .page_token = cli->page_token, .prefix = prefix};
     struct lapse_change done;
@@ -113,7 +113,7 @@ static int cmd_issuer_list(struct cli *cli)
 
 /* ---- test */
 
-static int tell_identity(struct cli *cli, const struct issuer_identity *identity)
+static int print_identity(struct cli *cli, const struct issuer_identity *identity)
 {
     if (cli_output(cli) == CLI_JSON) {
         json_t *groups = json_array(), *claims = json_array();
@@ -154,14 +154,14 @@ static int cmd_issuer_test(struct cli *cli)
         const struct claims claims = claims_of_json(token);
         result = issuer_identify(&file.issuer, slice_str(cli_text(cli, "domain")), &claims, identity, &error);
     }
-    int code = lapse_is_ok(result) ? tell_identity(cli, identity) : cli_fail(&error);
+    int code = lapse_is_ok(result) ? print_identity(cli, identity) : cli_fail(&error);
     json_decref(token);
     free(identity);
     issuer_file_free(&file);
     return code;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag issuer_apply_flags[] = {

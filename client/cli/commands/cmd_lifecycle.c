@@ -1,4 +1,5 @@
-/* lapse lifecycle show, set, confirm, dismiss: changes that would hit too many people wait for an operator. */
+/* lapse lifecycle show, set, confirm and dismiss. A change that would affect too many people is held for an
+ * operator. */
 #include <inttypes.h>
 
 #include "base/duration.h"
@@ -141,7 +142,7 @@ static int cmd_dismiss(struct cli *cli)
     return output_change(cli, cli->operands[0], "is dismissed", &done);
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag show_flags[] = {

@@ -59,7 +59,7 @@ static int cmd_pki_init(struct cli *cli)
     return CLI_OK;
 }
 
-static void print_made(struct cli *cli, const char *name, const char *whom)
+static void print_created_files(struct cli *cli, const char *name, const char *whom)
 {
     const char *dir = cli_text(cli, "dir");
     if (cli_given(cli, "request"))
@@ -89,7 +89,7 @@ static int cmd_pki_issue(struct cli *cli)
     cli_list_free(hosts, n);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
-    print_made(cli, name, cli->operands[0]);
+    print_created_files(cli, name, cli->operands[0]);
     return CLI_OK;
 }
 
@@ -120,7 +120,7 @@ static int cmd_pki_login_signer(struct cli *cli)
         return cli_fail(&error);
     (void)snprintf(name, sizeof name, "login-signer-%" PRIu64, node);
     (void)snprintf(whom, sizeof whom, "node %" PRIu64, node);
-    print_made(cli, name, whom);
+    print_created_files(cli, name, whom);
     return CLI_OK;
 }
 
@@ -152,7 +152,7 @@ static int cmd_pki_recovery_key(struct cli *cli)
     return CLI_OK;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 #define REQUEST_FLAG \

@@ -29,7 +29,7 @@ static int cmd_lock(struct cli *cli)
                  .target = target,
                  .reason = cli_text(cli, "reason"),
                  .until_ms = -cli_number(cli, "duration")},
-        /* A locked point denies by itself once its lease has run out: it confirms nothing. */
+        /* A locked point sends no confirmation. It denies all access once its lease expires. */
         .wait = kind == LAPSE_LOCK_POINT ? LAPSE_WAIT_COMMITTED : cli_wait(cli)};
     struct lapse_change done;
     struct lapse_error error;
@@ -83,7 +83,7 @@ static int cmd_locks(struct cli *cli)
     return cli_list_print(cli, &cli_locks, &args, &(struct cli_table){5, titles, add_lock, "No locks."});
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag lock_flags[] = {

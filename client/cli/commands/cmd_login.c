@@ -1,4 +1,4 @@
-/* lapse logins and logout, and the flags and help of lapse login, whose code is in client/cli/executables/login.c. */
+/* lapse logins and logout, and the flags and help of lapse login, whose code is in client/cli/login_main.c. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,7 +18,7 @@
 struct ending {
     struct cli *cli;
     unsigned n;
-    uint64_t *barriers; /* one for each of the `n` logins */
+    uint64_t *barriers; /* One for each of the `n` logins. */
 };
 
 static lapse_result end_login(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
@@ -38,10 +38,10 @@ static lapse_result end_login(void *arg, const void *item, int64_t now_ms, struc
         ending->barriers[ending->n++] = done.barrier.id;
         lapse_change_free(&done);
     }
-    return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result; /* it has just ended */
+    return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result; /* The login has just ended. */
 }
 
-/* An issuer may have thousands of logins. They end one by one, so that other people's changes aren't held up. */
+/* Ends all logins of an issuer. There may be thousands, so they end one at a time and do not delay other changes. */
 static int log_out_issuer(struct cli *cli)
 {
     const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
@@ -124,7 +124,7 @@ static int cmd_logins(struct cli *cli)
     return cli_list_print(cli, &cli_logins, &args, &(struct cli_table){5, titles, add_login, "Nobody is logged in."});
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag login_flags[] = {

@@ -1,10 +1,7 @@
-/* lapse offboard: one command, then its evidence, read from the events that it caused.
+/* lapse offboard: sends one command, and then prints the events that it caused as evidence.
  *
- *   LOCKED  OFFBOARDED  ROLES_CHANGED...  ELIGIBILITY_ENDED...  BULK_REVOCATION_STARTED  REVOKED, CANCELLED ...  BULK_REVOCATION_COMPLETED
- *   '------------- one command: all of them -------------'      '---- among other events: only the grants' ends
- *
- * The events begin with the lock's revision, and end with BULK_REVOCATION_COMPLETED. Callbacks print on the client's thread while
- * the main thread waits. */
+ * The events start at the lock's revision and end with BULK_REVOCATION_COMPLETED. Callbacks print on the client's
+ * thread while the main thread waits. */
 #include <inttypes.h>
 #include <pthread.h>
 #include <string.h>
@@ -21,14 +18,14 @@
 
 struct evidence {
     struct cli *cli;
-    char subject[CLI_TARGET_SIZE]; /* in canonical form, as in the lock's name */
-    uint64_t bulk_revocation_id;   /* revision of BULK_REVOCATION_STARTED */
+    char subject[CLI_TARGET_SIZE]; /* In canonical form, as in the lock's name. */
+    uint64_t bulk_revocation_id;   /* Revision of BULK_REVOCATION_STARTED. */
     char by[LIMIT_PRINCIPAL + 1];
     uint64_t revoked, cancelled;
     pthread_mutex_t lock;
     pthread_cond_t ended;
     bool done;
-    struct lapse_error why; /* code OK: all events were printed */
+    struct lapse_error why; /* LAPSE_OK if all events were printed. */
 };
 
 static void done(struct evidence *evidence, enum lapse_code code, const char *message)
@@ -51,8 +48,8 @@ static bool is_done(struct evidence *evidence)
     return ended;
 }
 
-/* Events of other commands may follow BULK_REVOCATION_STARTED: skip them. */
-static bool belongs(const struct evidence *evidence, const struct lapse_event *event)
+/* Returns whether this offboarding caused the event. Events of other commands may follow BULK_REVOCATION_STARTED. */
+static bool is_own_event(const struct evidence *evidence, const struct lapse_event *event)
 {
     if (event->revision <= evidence->bulk_revocation_id || event->bulk_revocation.id == evidence->bulk_revocation_id)
         return true;
@@ -64,7 +61,7 @@ static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *
 {
     const struct lapse_event *event = watch_event_details(summary);
     struct evidence *evidence = arg;
-    if (is_done(evidence) || !belongs(evidence, event))
+    if (is_done(evidence) || !is_own_event(evidence, event))
         return;
     FILE *out = evidence->cli->out;
     if (cli_output(evidence->cli) == CLI_JSON) {
@@ -95,8 +92,8 @@ static void on_end(void *arg, const struct lapse_error *why)
 
 static const struct lapse_watch_callbacks callbacks = {.on_event = on_event, .on_resync = on_resync, .on_end = on_end};
 
-/* `since`: the revision of the lock. */
-static int collect(struct evidence *evidence, uint64_t epoch, uint64_t since)
+/* Prints the events from `since`, the revision of the lock. Returns an exit code. */
+static int collect_evidence(struct evidence *evidence, uint64_t epoch, uint64_t since)
 {
     struct cli *cli = evidence->cli;
     const struct lapse_watch_options options = {.epoch = epoch, .revision = since - 1};
@@ -128,7 +125,7 @@ static lapse_result find_lock(struct cli *cli, struct evidence *evidence, uint64
     lapse_result result = lapse_list_locks(cli->client, &args, cli->timeout_ms, &list, error);
     if (!lapse_is_ok(result))
         return result;
-    /* Names are sorted: the exact name comes before those that it begins. */
+    /* Names are sorted, so an exact match precedes the longer names with this prefix. */
     if (list.n_locks == 1 && strcmp(list.locks[0].name, name) == 0 &&
         list.locks[0].revision < evidence->bulk_revocation_id) {
         *since = list.locks[0].revision;
@@ -168,7 +165,7 @@ static int cmd_offboard(struct cli *cli)
     evidence.bulk_revocation_id = change.revision;
     code = lapse_is_ok(find_lock(cli, &evidence, &since, &error)) ? CLI_OK : cli_fail(&error);
     if (code == CLI_OK)
-        code = collect(&evidence, change.epoch, since);
+        code = collect_evidence(&evidence, change.epoch, since);
     if (code == CLI_OK) {
         FILE *out = evidence.cli->out;
         if (cli_output(evidence.cli) == CLI_JSON) {
@@ -190,7 +187,7 @@ static int cmd_offboard(struct cli *cli)
     return code;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag offboard_flags[] = {

@@ -1,7 +1,8 @@
-/* lapse cluster open: opens a restored cluster to everybody. The operator first sees which grants would be active,
- * and confirms that the old nodes are off: their last leases to enforcement points are then waited out.
+/* lapse cluster open: opens a restored cluster to all users. The operator first sees which grants would be active, and
+ * confirms that the old nodes are stopped. The cluster then waits until their last leases to enforcement points have
+ * expired.
  *
- * With an export that is newer than the backup, first repeats what was removed since (after_backup.h). */
+ * Given an export that is newer than the backup, the command first repeats the later removals (after_backup.h). */
 #include <inttypes.h>
 #include <string.h>
 
@@ -13,8 +14,8 @@
 #include "net/pki/recovery_key.h"
 
 /* Signs the new epoch, and checks the signature with the cluster's recovery key. */
-static lapse_result sign(const struct lapse_cluster_status *status, const char *key_path, const char *passphrase,
-                         uint8_t signature[EPOCH_SIGNATURE_BYTES], struct lapse_error *error)
+static lapse_result sign_epoch(const struct lapse_cluster_status *status, const char *key_path, const char *passphrase,
+                               uint8_t signature[EPOCH_SIGNATURE_BYTES], struct lapse_error *error)
 {
     const struct lapse_epoch_start *start = &status->epoch_start;
     struct epoch_statement statement = {slice_str(start->cluster), start->epoch, start->revision, {0}};
@@ -58,7 +59,7 @@ static lapse_result open_cluster(struct cli *cli, const struct lapse_cluster_sta
         const char *passphrase;
         result = cli_passphrase(cli, false, &passphrase, error);
         if (lapse_is_ok(result))
-            result = sign(status, cli_text(cli, "recovery-key"), passphrase, signature, error);
+            result = sign_epoch(status, cli_text(cli, "recovery-key"), passphrase, signature, error);
         args.signature = (struct lapse_bytes){signature, sizeof signature};
     }
     return lapse_is_ok(result) ? lapse_open(cli->client, &args, cli->timeout_ms, change, error) : result;
@@ -106,7 +107,7 @@ static int cmd_open(struct cli *cli)
     return code;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag open_flags[] = {

@@ -1,4 +1,4 @@
-/* lapse cluster plan: from flags to a plan (client/cli/plan/plan.h), and what to do next. */
+/* lapse cluster plan: builds a plan (client/cli/plan/plan.h) from the flags, and prints the next steps. */
 #include <dirent.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -14,7 +14,8 @@
 
 #define PRIVATE_NETWORKS "10.0.0.0/8,172.16.0.0/12,192.168.0.0/16"
 
-/* Apart from what an interrupted first attempt leaves. */
+/* Returns whether the directory has files other than hidden files and those that an interrupted first attempt
+ * leaves. */
 static bool has_files(const char *path)
 {
     bool found = false;
@@ -27,8 +28,8 @@ static bool has_files(const char *path)
     return found;
 }
 
-/* What can't change later: name, domain, authority, and the first nodes. */
-static lapse_result begin(const struct cli *cli, struct plan *plan, struct lapse_error *error)
+/* Sets the values that cannot change later: name, domain, CA and the initial nodes. */
+static lapse_result init_plan(const struct cli *cli, struct plan *plan, struct lapse_error *error)
 {
     uint8_t token[8];
     char last[PATH_MAX];
@@ -67,8 +68,8 @@ static lapse_result begin(const struct cli *cli, struct plan *plan, struct lapse
     return lapse_is_ok(result) ? plan_set(plan, "domain", domain == NULL ? dot + 1 : domain, error) : result;
 }
 
-/* The command that made the plan may be repeated; other hosts need --add or --replace. */
-static lapse_result change(const struct cli *cli, struct plan *plan, struct lapse_error *error)
+/* Updates an existing plan. The command that created it may be repeated, but other hosts require --add or --replace. */
+static lapse_result update_plan(const struct cli *cli, struct plan *plan, struct lapse_error *error)
 {
     const char *dir = cli_text(cli, "out"), *name = cli_text(cli, "name"), *domain = cli_text(cli, "domain");
     lapse_result result = lapse_ok();
@@ -116,8 +117,8 @@ static lapse_result take_flags(const struct cli *cli, struct plan *plan, struct 
     return result;
 }
 
-/* The file goes to every machine, so a key must not be in it. */
-static lapse_result read_authority(const char *file, struct buf *pem, struct lapse_error *error)
+/* Reads the CA certificate. The file is copied to every machine, so it must not contain a private key. */
+static lapse_result read_ca_certificate(const char *file, struct buf *pem, struct lapse_error *error)
 {
     static const char certificate[] = "-----BEGIN CERTIFICATE-----", key[] = "PRIVATE KEY-----";
     lapse_result result = pem_file_read(file, false, pem, error);
@@ -134,7 +135,7 @@ static lapse_result write_all(const struct cli *cli, const struct plan *plan, st
     char path[PATH_MAX];
     struct buf pem = {0};
     const char *dir = cli_text(cli, "out"), *authority = cli_text(cli, "external-ca");
-    lapse_result result = authority == NULL ? lapse_ok() : read_authority(authority, &pem, error);
+    lapse_result result = authority == NULL ? lapse_ok() : read_ca_certificate(authority, &pem, error);
     if (lapse_is_ok(result) && mkdir(dir, 0700) != 0 && errno != EEXIST)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot create the directory %s: %s", dir, strerror(errno));
     (void)snprintf(path, sizeof path, "%s/authority.pem", dir);
@@ -177,9 +178,9 @@ static int cmd_plan(struct cli *cli)
     struct plan *plan = mem_calloc(1, sizeof *plan);
     lapse_result result = plan_read(dir, plan, &error);
     if (lapse_is_ok(result))
-        result = change(cli, plan, &error);
+        result = update_plan(cli, plan, &error);
     else if (error.code == LAPSE_NOT_FOUND)
-        result = begin(cli, plan, &error);
+        result = init_plan(cli, plan, &error);
     if (lapse_is_ok(result))
         result = take_flags(cli, plan, &error);
     if (lapse_is_ok(result))
@@ -192,7 +193,7 @@ static int cmd_plan(struct cli *cli)
     return error.code == LAPSE_INVALID_ARGUMENT ? cli_usage_error(cli, "%s", error.message) : cli_fail(&error);
 }
 
-/* --- what the command takes, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag plan_flags[] = {

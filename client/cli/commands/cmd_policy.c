@@ -15,7 +15,7 @@
 #include "client/lib/text/value.h"
 #include "client/rpc.h"
 
-/* The longest policy as a file. */
+/* Maximum size of a policy as a file. */
 #define FILE_MAX (256u * 1024)
 
 /* ---- apply */
@@ -24,8 +24,8 @@ enum applying { APPLY_NEW, APPLY_CHANGED, APPLY_SAME };
 
 /* Compares with the applied policy. An equal policy is not applied again, so a pipeline can apply all files each
  * time. */
-static lapse_result compare(struct cli *cli, const struct policy *wanted, enum applying *what, uint64_t *version,
-                            struct lapse_error *error)
+static lapse_result compare_with_applied(struct cli *cli, const struct policy *wanted, enum applying *what,
+                                         uint64_t *version, struct lapse_error *error)
 {
     char name[LIMIT_POLICY + 1];
     struct policy *there = NULL;
@@ -51,8 +51,8 @@ static lapse_result send(struct cli *cli, const struct policy *policy, struct la
     return result;
 }
 
-/* `version`: the revision at which it was applied; 0: none. */
-static void tell(struct cli *cli, const char *name, const char *what, uint64_t version)
+/* Prints the result for one policy. `version` is the revision at which it was applied, or 0. */
+static void print_result(struct cli *cli, const char *name, const char *what, uint64_t version)
 {
     if (cli_output(cli) == CLI_JSON) {
         json_t *line = json_pack("{s:s, s:s, s:I}", "policy", name, "result", what, "version", (json_int_t)version);
@@ -67,7 +67,7 @@ static void tell(struct cli *cli, const char *name, const char *what, uint64_t v
     }
 }
 
-/* Updates `*code` with the outcome of the policy's revocation. */
+/* Applies one policy, and updates `*code` with the outcome of its revocation. */
 static lapse_result apply_one(struct cli *cli, const struct policy *policy, int *code, struct lapse_error *error)
 {
     static const char *const would[] = {"would be new", "would be changed", "unchanged"};
@@ -76,7 +76,7 @@ static lapse_result apply_one(struct cli *cli, const struct policy *policy, int 
     struct lapse_change change = {0};
     enum applying what;
     uint64_t version, expected = (uint64_t)cli_number(cli, "expect-version");
-    lapse_result result = compare(cli, policy, &what, &version, error);
+    lapse_result result = compare_with_applied(cli, policy, &what, &version, error);
     if (!lapse_is_ok(result))
         return result;
     policy_name(policy, name);
@@ -84,15 +84,15 @@ static lapse_result apply_one(struct cli *cli, const struct policy *policy, int 
         result = policy_tell_unmatched(cli, policy, error);
     if (!lapse_is_ok(result))
         return result;
-    /* The cluster refuses another version than the expected one. */
+    /* If another version is expected, send the policy anyway, so that the cluster rejects it. */
     if (cli_given(cli, "dry-run") || (what == APPLY_SAME && (expected == 0 || expected == version))) {
-        tell(cli, name, cli_given(cli, "dry-run") ? would[what] : did[what], version);
+        print_result(cli, name, cli_given(cli, "dry-run") ? would[what] : did[what], version);
         return lapse_ok();
     }
     result = send(cli, policy, &change, error);
     /* If the version revokes grants, the response has the revision of that revocation, which is the next one. */
     if (lapse_is_ok(result))
-        tell(cli, name, did[what], change.revision - (change.barrier.id != 0));
+        print_result(cli, name, did[what], change.revision - (change.barrier.id != 0));
     if (lapse_is_ok(result) && what == APPLY_CHANGED && policy->revoke_disallowed && cli_output(cli) == CLI_TABLE)
         fputs("If this ends the access of many people, it waits for you: see `lapse lifecycle show`.\n", stderr);
     if (lapse_is_ok(result) && change.barrier.id != 0)
@@ -127,7 +127,7 @@ static void add_row(struct output_table *table, const void *item, int64_t now_ms
 {
     const struct lapse_policy *policy = item;
     char applied[96] = "with the cluster";
-    if (policy->applied_ms > 1) /* a cluster's first entry is made before it knows the time */
+    if (policy->applied_ms > 1) /* A cluster's first entry is written before it has a cluster time. */
         value_format_time(policy->applied_ms, now_ms, applied, sizeof applied);
     output_table_texts(table, policy->name, NULL);
     output_table_cell(table, "%" PRIu64, policy->version);
@@ -137,7 +137,7 @@ static void add_row(struct output_table *table, const void *item, int64_t now_ms
                        NULL);
 }
 
-/* ---- what you may ask for */
+/* --- The rules under which the caller may request access ---------------------------------------------------------- */
 
 static const char *joined(const char *const *items, size_t n, const char *between, const char *none, char *out,
                           size_t size)
@@ -149,7 +149,7 @@ static const char *joined(const char *const *items, size_t n, const char *betwee
 }
 
 /* Writes "1 of group:dba, then 1 of any approver". */
-static void say_approval(const struct lapse_policy_rule *rule, char *out, size_t size)
+static void format_approval(const struct lapse_policy_rule *rule, char *out, size_t size)
 {
     char who[300];
     size_t len = 0;
@@ -171,7 +171,7 @@ static void add_rule(struct output_table *table, const struct lapse_policy *poli
     char text[600], resources[600], longest[64] = "30d";
     if (rule->max_duration_ms > 0)
         duration_format(rule->max_duration_ms, longest, sizeof longest);
-    say_approval(rule, text, sizeof text);
+    format_approval(rule, text, sizeof text);
     output_join(rule->resources, rule->n_resources, ",", resources, sizeof resources);
     if (rule->no_wildcards || rule->fallback)
         output_table_cell(table, "%s%s%s", resources, rule->no_wildcards ? " (one at a time)" : "",
@@ -260,7 +260,8 @@ static int cmd_policy_show(struct cli *cli)
 
 /* ---- remove and example */
 
-/* Removing the last policy would let every requester ask for anything: it needs --last. */
+/* Fails for the last policy, whose removal would let every requester request any access and therefore requires
+ * --last. */
 static lapse_result check_last(struct cli *cli, struct lapse_error *error)
 {
     struct lapse_list_objects_args args = {.page_size = 2};
@@ -288,7 +289,7 @@ static int cmd_policy_remove(struct cli *cli)
         result = lapse_remove_policy(cli->client, &args, cli->timeout_ms, &change, &error);
     if (!lapse_is_ok(result))
         return nobody_fail(cli, &cli_policies, &error);
-    tell(cli, cli->operands[0], "removed", 0);
+    print_result(cli, cli->operands[0], "removed", 0);
     lapse_change_free(&change);
     return CLI_OK;
 }
@@ -304,7 +305,7 @@ static int cmd_policy_example(struct cli *cli)
     return CLI_OK;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag policy_example_flags[] = {

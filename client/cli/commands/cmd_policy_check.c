@@ -84,7 +84,7 @@ static void tests_run(struct cli *cli, struct testing *testing)
     fprintf(cli->out, "%" PRIu32 " passed, %" PRIu32 " failed\n", testing->passed, testing->failed);
 }
 
-/* Makes names canonical, with the own domains that the file of tests lists. */
+/* Canonicalizes names, using the local domains that the test file lists. */
 static lapse_result testing_name(struct testing *testing, struct lapse_error *error)
 {
     const struct policy_patterns *domains = &testing->tests.domains;
@@ -129,7 +129,7 @@ struct comparison {
     struct cli *cli;
     const struct policy *after;
     struct buf lines;
-    uint64_t version; /* of the applied policy; 0: none */
+    uint64_t version; /* Version of the applied policy; 0: none. */
     uint64_t grants, affected;
     struct output_table *table;
     json_t *list;
@@ -241,7 +241,7 @@ static int cmd_policy_diff(struct cli *cli)
     return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag policy_test_flags[] = {

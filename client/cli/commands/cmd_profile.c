@@ -1,4 +1,4 @@
-/* lapse profile: settings of clusters by name. */
+/* lapse profile: manages named connection settings. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,7 +12,7 @@
 
 /* ---- add */
 
-/* Profiles need absolute paths: commands run in any directory. */
+/* Converts a path to an absolute path, because commands that use a profile run in any directory. */
 static bool make_absolute(const char *path, char out[FILE_SIZE])
 {
     char here[FILE_SIZE] = "";
@@ -38,7 +38,7 @@ static lapse_result add(struct cli *cli, struct lapse_error *error)
 }
 
 /* Runs `lapse whoami` with the new settings, which tests all four. */
-static int ask_cluster(struct cli *cli)
+static int test_profile(struct cli *cli)
 {
     int code = cli_connect(cli);
     if (code == CLI_OK) {
@@ -51,7 +51,7 @@ static int ask_cluster(struct cli *cli)
     return code;
 }
 
-static void tell_use(const struct profiles *profiles, const char *name)
+static void print_profile_in_use(const struct profiles *profiles, const char *name)
 {
     if (profiles->in_use != NULL && strcmp(profiles->in_use, name) == 0)
         fprintf(stderr, "Profile %s is in use.\n", name);
@@ -64,18 +64,18 @@ static int add_and_save(struct cli *cli)
     struct lapse_error error;
     if (!lapse_is_ok(add(cli, &error)))
         return cli_fail(&error);
-    int code = cli_given(cli, "yes") ? CLI_OK : ask_cluster(cli);
+    int code = cli_given(cli, "yes") ? CLI_OK : test_profile(cli);
     if (code != CLI_OK)
         return code;
     if (!lapse_is_ok(profiles_save(&cli->profiles, &error)))
         return cli_fail(&error);
-    tell_use(&cli->profiles, cli->operands[0]);
+    print_profile_in_use(&cli->profiles, cli->operands[0]);
     return CLI_OK;
 }
 
 /* ---- use, remove */
 
-static int use(struct cli *cli)
+static int use_profile(struct cli *cli)
 {
     struct profile *profile;
     struct lapse_error error;
@@ -86,7 +86,7 @@ static int use(struct cli *cli)
     }
     if (!lapse_is_ok(result))
         return cli_fail(&error);
-    tell_use(&cli->profiles, cli->operands[0]);
+    print_profile_in_use(&cli->profiles, cli->operands[0]);
     return CLI_OK;
 }
 
@@ -146,13 +146,13 @@ static int cmd_profile(struct cli *cli)
     int code = !lapse_is_ok(result)                   ? cli_fail(&error)
                : lists                                ? list(cli)
                : cli->command == &command_profile_add ? add_and_save(cli)
-               : cli->command == &command_profile_use ? use(cli)
+               : cli->command == &command_profile_use ? use_profile(cli)
                                                       : remove_one(cli);
     profiles_close(&cli->profiles);
     return code;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag profile_add_flags[] = {

@@ -1,4 +1,4 @@
-/* Commands that ask about grants: get, list, check. */
+/* Commands that query grants: get, list and check. */
 #include <errno.h>
 #include <openssl/crypto.h>
 #include <stdlib.h>
@@ -24,7 +24,7 @@ static int cmd_get(struct cli *cli)
     if (!lapse_is_ok(lapse_get(cli->client, &args, cli->timeout_ms, &view, &error)))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_JSON)
-        output_json_message_plain(cli->out, &schema_grant_view, &view); /* numbers as numbers, for scripts */
+        output_json_message_plain(cli->out, &schema_grant_view, &view); /* For scripts. */
     else if (cli_output(cli) == CLI_ID)
         fprintf(cli->out, "%s\n", view.grant.id);
     else
@@ -151,8 +151,8 @@ static void print_decision(struct cli *cli, const struct lapse_check_args *asked
     fprintf(cli->out, "yes: grant %s, for %s more\n", decision->grant.id, duration);
 }
 
-/* The SHA-256 of the token in the first line of a file; "-": standard input. Never on the command line, where every process
- * of the machine could read it. */
+/* Computes the SHA-256 of the token in the first line of a file, or of standard input for "-". A token is never passed
+ * on the command line, where every local process could read it. */
 static lapse_result read_token(const char *path, uint8_t sha256[32], struct lapse_error *error)
 {
     char line[LAPSE_TOKEN_SIZE + 2] = "";
@@ -160,7 +160,7 @@ static lapse_result read_token(const char *path, uint8_t sha256[32], struct laps
     FILE *file = standard ? stdin : fopen(path, "re");
     if (file == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "can't read %s: %s", path, strerror(errno));
-    setvbuf(file, NULL, _IONBF, 0); /* without a copy in a buffer */
+    setvbuf(file, NULL, _IONBF, 0); /* Leave no copy in a stdio buffer. */
     if (fgets(line, sizeof line, file) == NULL)
         line[0] = '\0';
     if (!standard)
@@ -174,7 +174,7 @@ static lapse_result read_token(const char *path, uint8_t sha256[32], struct laps
 static int cmd_check(struct cli *cli)
 {
     uint8_t thumbprint[32], token[32];
-    int at = cli->n_operands - 2; /* a token identifies its subject */
+    int at = cli->n_operands - 2; /* A token identifies its subject, so that operand is optional. */
     struct lapse_check_args args = {.subject = at > 0 ? cli->operands[0] : NULL,
                                     .resource = cli->operands[at],
                                     .action = cli->operands[at + 1],
@@ -207,7 +207,7 @@ static int cmd_check(struct cli *cli)
     return code;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 EXAMPLES(get_examples) = {

@@ -1,9 +1,9 @@
 /* lapse report: counts access in a period.
  *
- * A grant's last record has its whole state. So the command reads active grants from the cluster, and only those
- * records that tell more:
+ * A grant's last record contains its whole state. The command therefore reads the active grants from the cluster, and
+ * only the records that add information:
  *
- *   live grants, at revision L   records 1..L but REQUESTED, APPROVED, ACTIVATED   all records L+1..newest
+ *   live grants, at revision L   records 1..L except REQUESTED, APPROVED, ACTIVATED   all records L+1..newest
  *
  * With --keys, and from exports, it reads and verifies all records. */
 #include <inttypes.h>
@@ -26,13 +26,13 @@ struct reporting {
     struct cli_period period;
     struct report *report;
     struct record_range records;
-    /* One of the two sources; `records` borrows from it. */
+    /* Only one of these two sources is used, and `records` borrows from it. */
     struct audit_proof proof;
     struct record_source told;
 };
 
-/* Those with a fault come first. */
-static bool has_open_door(const json_t *document)
+/* Returns whether a probe found a violation. Probe targets with a violation are listed first. */
+static bool has_probe_violation(const json_t *document)
 {
     static const char *const faults[] = {"BROKEN", "OPEN", "LEFT"};
     const char *verdict = audit_text(json_array_get(audit_member(document, "doors"), 0), "verdict");
@@ -44,12 +44,12 @@ static int print(const struct reporting *reporting)
     struct cli *cli = reporting->cli;
     json_t *document = report_document(reporting->report, &reporting->records, (int64_t)time(NULL) * 1000);
     bool goes_on = audit_number(document, "exposures.count") > 0 ||
-                   json_array_size(audit_member(document, "not_ended_at")) > 0 || has_open_door(document);
+                   json_array_size(audit_member(document, "not_ended_at")) > 0 || has_probe_violation(document);
     output_document(cli, document, report_layout);
     return goes_on ? CLI_NOT_ENDED : CLI_OK;
 }
 
-/* ---- Every record, verified */
+/* --- Reading and verifying every record --------------------------------------------------------------------------- */
 
 static void add_verified(void *arg, const struct lapse_audit_record *record, const json_t *event)
 {
@@ -72,27 +72,27 @@ static lapse_result read_all(struct reporting *reporting, struct lapse_error *er
     return result;
 }
 
-/* ---- From the cluster, what is needed */
+/* --- Reading only the required records from the cluster ----------------------------------------------------------- */
 
-static void add_told(void *arg, const struct lapse_audit_record *record)
+static void add_unverified(void *arg, const struct lapse_audit_record *record)
 {
     report_add(arg, record, NULL);
 }
 
-static const struct lapse_audit_callbacks callbacks = {add_told, NULL};
+static const struct lapse_audit_callbacks callbacks = {add_unverified, NULL};
 
-/* Current roles, locks and the like may come from a record of any age. All other records about the period are at most
- * as old as a grant can last. */
+/* Reads the required event types. Current roles, locks and similar state may come from a record of any age. All other
+ * records about the period are no older than the maximum duration of a grant. */
 static lapse_result read_types(struct reporting *reporting, uint64_t last, struct lapse_error *error)
 {
     static const enum lapse_event_type types[] = {
-        /* what stands */
+        /* Events that change lasting state. */
         LAPSE_EVENT_INITIALIZED, LAPSE_EVENT_ROLES_CHANGED, LAPSE_EVENT_OFFBOARDED, LAPSE_EVENT_POINT_REGISTERED,
         LAPSE_EVENT_POINT_ENDED, LAPSE_EVENT_LOCKED, LAPSE_EVENT_UNLOCKED, LAPSE_EVENT_ELIGIBILITY_PUT,
         LAPSE_EVENT_ELIGIBILITY_CERTIFIED, LAPSE_EVENT_ELIGIBILITY_ENDED, LAPSE_EVENT_REVIEW_OPENED,
         LAPSE_EVENT_REVIEW_OVERDUE, LAPSE_EVENT_REVIEW_CLOSED, LAPSE_EVENT_STANDING_SCANNED,
         LAPSE_EVENT_EXPOSURE_OPENED, LAPSE_EVENT_EXPOSURE_RESOLVED,
-        /* what happened */
+        /* Events that record activity. */
         LAPSE_EVENT_USE_RECORDED, LAPSE_EVENT_LEVEL_RAISED, LAPSE_EVENT_EPOCH_STARTED, LAPSE_EVENT_USED,
         LAPSE_EVENT_EXPIRED, LAPSE_EVENT_REVOKED, LAPSE_EVENT_COMPLETED, LAPSE_EVENT_EXHAUSTED, LAPSE_EVENT_DENIED,
         LAPSE_EVENT_CANCELLED, LAPSE_EVENT_TIMED_OUT, LAPSE_EVENT_BARRIER_COMPLETED, LAPSE_EVENT_SESSION_STARTED,
@@ -159,7 +159,7 @@ static int cmd_report(struct cli *cli)
     return code;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag report_flags[] = {

@@ -16,7 +16,7 @@
 
 #define ID_SIZE 27
 
-/* Owns its span's texts. */
+/* A grant's active period. It owns the span's strings. */
 struct held_span {
     char id[ID_SIZE];
     bool ended;
@@ -42,8 +42,8 @@ static void span_free(struct held_span *held)
     free((void *)held->span.ticket);
 }
 
-/* Skips grants that never were active. */
-static void hold(void *arg, const struct lapse_grant *grant)
+/* Adds a grant's active period. Skips grants that were never active. */
+static void add_span(void *arg, const struct lapse_grant *grant)
 {
     struct gathered *all = arg;
     if (grant->activated_ms == 0)
@@ -67,8 +67,8 @@ static int compare_held(const void *x, const void *y)
     return order != 0 ? order : (int)b->ended - (int)a->ended;
 }
 
-/* A grant that ended between the two queries is there twice: keep the ended one. */
-static void drop_doubles(struct gathered *all)
+/* Removes duplicates. A grant that ended between the two queries appears twice, and the ended copy is kept. */
+static void drop_duplicates(struct gathered *all)
 {
     size_t n = 0;
     if (all->n_spans > 0)
@@ -99,7 +99,7 @@ static lapse_result gather_ended(struct gathered *all, struct lapse_error *error
             result = codec_decode(&schema_event, slice_of(page.records[i].event.data, page.records[i].event.len),
                                   &event, error);
             if (lapse_is_ok(result)) {
-                hold(all, &event.grant);
+                add_span(all, &event.grant);
                 codec_release(&schema_event, &event);
             }
         }
@@ -111,9 +111,9 @@ static lapse_result gather_ended(struct gathered *all, struct lapse_error *error
     return lapse_ok();
 }
 
-/* ---- what governs */
+/* --- Eligibility and roles ---------------------------------------------------------------------------------------- */
 
-/* Sets `now_ms`, too, from the cluster's clock. */
+/* Reads all eligibility, and sets `now_ms` to the cluster time. */
 static lapse_result gather_eligibilities(struct gathered *all, struct lapse_error *error)
 {
     char token[1024] = "";
@@ -145,17 +145,17 @@ static lapse_result gather(struct gathered *all, struct lapse_error *error)
     if (lapse_is_ok(result))
         result = lapse_list_roles(cli->client, &roles, cli->timeout_ms, &all->roles, error);
     if (lapse_is_ok(result))
-        result = record_source_grants(cli->client, cli->timeout_ms, &active, hold, all, NULL, error);
+        result = record_source_grants(cli->client, cli->timeout_ms, &active, add_span, all, NULL, error);
     if (lapse_is_ok(result))
         result = gather_ended(all, error);
     if (lapse_is_ok(result))
-        drop_doubles(all);
+        drop_duplicates(all);
     return result;
 }
 
 /* ---- the report */
 
-static void analyze(const struct gathered *all, struct review *review)
+static void analyze_gathered(const struct gathered *all, struct review *review)
 {
     const struct cli *cli = all->cli;
     const struct review_limits limits = {.dormant_ms = cli_number(cli, "dormant"),
@@ -179,7 +179,7 @@ static void analyze(const struct gathered *all, struct review *review)
     free(spans);
 }
 
-/* A review begins with what was never used. */
+/* Prints the findings about unused access, with which a review starts. */
 static lapse_result print_unused(struct cli *cli, int64_t from_ms, struct output_table *table,
                                  struct lapse_error *error)
 {
@@ -241,7 +241,7 @@ static int cmd_review(struct cli *cli)
     if (lapse_is_ok(result))
         result = print_unused(cli, all.from_ms, table, &error);
     if (lapse_is_ok(result)) {
-        analyze(&all, &review);
+        analyze_gathered(&all, &review);
         print(cli, &review, table);
         review_free(&review);
     }
@@ -256,7 +256,7 @@ static int cmd_review(struct cli *cli)
     return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag review_flags[] = {

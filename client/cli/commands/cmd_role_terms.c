@@ -1,4 +1,5 @@
-/* lapse cluster roles list --standing: who answers for the standing roles approver, operator and auditor, and when they end. */
+/* lapse cluster roles list --standing: lists the owner and expiry of the standing approver, operator and auditor
+ * roles. */
 #include <string.h>
 
 #include "base/check.h"
@@ -10,20 +11,20 @@
 #include "proto/policy/eligibility.h"
 #include "proto/policy/power.h"
 
-static bool waits_for(const struct lapse_campaign *campaign, const struct lapse_role_expiry *term)
+static bool waits_for(const struct lapse_campaign *campaign, const struct lapse_role_expiry *expiry)
 {
     struct campaign scope = {0};
-    struct eligibility item = {.member = slice_str(term->member)};
+    struct eligibility item = {.member = slice_str(expiry->member)};
     for (; scope.n_members < campaign->n_members && scope.n_members < ARRAY_LEN(scope.members); scope.n_members++)
         scope.members[scope.n_members] = slice_str(campaign->members[scope.n_members]);
     for (; scope.n_resources < campaign->n_resources && scope.n_resources < ARRAY_LEN(scope.resources);
          scope.n_resources++)
         scope.resources[scope.n_resources] = slice_str(campaign->resources[scope.n_resources]);
     for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1)
-        for (size_t i = 0; i < term->n_roles && i < POWER_N_ROLES; i++)
-            if (strcmp(term->roles[i], role_name(role)) == 0)
+        for (size_t i = 0; i < expiry->n_roles && i < POWER_N_ROLES; i++)
+            if (strcmp(expiry->roles[i], role_name(role)) == 0)
                 item.resources[item.n_resources++] = power_resource_of(role);
-    return term->revision < campaign->revision && campaign_takes(&scope, &item);
+    return expiry->revision < campaign->revision && campaign_takes(&scope, &item);
 }
 
 struct listing {
@@ -34,23 +35,24 @@ struct listing {
 static lapse_result add_term(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
     const struct listing *listing = arg;
-    const struct lapse_role_expiry *term = item;
+    const struct lapse_role_expiry *expiry = item;
     const struct lapse_campaign *campaigns = listing->campaigns.campaigns, *first = NULL;
     char time[96];
     (void)error;
     for (size_t i = 0; i < listing->campaigns.n_campaigns; i++)
-        if (campaigns[i].due_ms < (first != NULL ? first->due_ms : term->expires_ms) && waits_for(&campaigns[i], term))
+        if (campaigns[i].due_ms < (first != NULL ? first->due_ms : expiry->expires_ms) &&
+            waits_for(&campaigns[i], expiry))
             first = &campaigns[i];
-    value_format_time(first != NULL ? first->due_ms : term->expires_ms, now_ms, time, sizeof time);
-    output_table_texts(listing->table, term->member, NULL);
-    output_table_words(listing->table, term->roles, term->n_roles, "");
-    output_table_texts(listing->table, term->owner, time, term->set_by, NULL);
-    if (term->kept_until_ms != 0)
+    value_format_time(first != NULL ? first->due_ms : expiry->expires_ms, now_ms, time, sizeof time);
+    output_table_texts(listing->table, expiry->member, NULL);
+    output_table_words(listing->table, expiry->roles, expiry->n_roles, "");
+    output_table_texts(listing->table, expiry->owner, time, expiry->set_by, NULL);
+    if (expiry->kept_until_ms != 0)
         output_table_texts(listing->table, "OVER: kept as the last way in", NULL);
     else if (first != NULL)
         output_table_cell(listing->table, "campaign %s waits for its certification", first->name);
     else
-        output_table_texts(listing->table, term->reason, NULL);
+        output_table_texts(listing->table, expiry->reason, NULL);
     return lapse_ok();
 }
 

@@ -1,11 +1,11 @@
-/* lapse run: runs a program with access, and ends one with the other. */
+/* lapse run: runs a program with access. The program and the access end together. */
 #include "client/cli/command.h"
 #include "client/cli/output.h"
 #include "client/cli/run.h"
 #include "client/lib/program/keeper.h"
 #include "client/lib/program/program.h"
 
-static int keep(void *arg)
+static int supervise_access(void *arg)
 {
     struct access *access = arg;
     struct cli *cli = access->cli;
@@ -19,7 +19,7 @@ static int keep(void *arg)
     return code;
 }
 
-static void keeper_was_killed(void *arg)
+static void on_supervisor_killed(void *arg)
 {
     access_end_for_keeper(arg);
 }
@@ -35,13 +35,13 @@ static int cmd_run(struct cli *cli)
         fputc('\n', stderr);
         return PROGRAM_NOT_FOUND;
     }
-    /* The keeper connects by itself: threads don't survive a fork. */
+    /* The supervisor opens its own connection, because threads do not survive a fork. */
     cli_disconnect(cli);
-    return keeper_run(&(struct keeper_job){keep, keeper_was_killed, sizeof(struct access)},
+    return keeper_run(&(struct keeper_job){supervise_access, on_supervisor_killed, sizeof(struct access)},
                       &(struct access){.cli = cli});
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag run_flags[] = {

@@ -1,4 +1,5 @@
-/* lapse scim: who may say that people have left, whom they have disabled, and whether their word reaches anybody. */
+/* lapse scim: manages SCIM clients, lists the accounts that they have disabled, and checks that their users match
+ * accounts. */
 #include <ctype.h>
 #include <inttypes.h>
 #include <openssl/rand.h>
@@ -12,15 +13,15 @@
 #include "client/cli/output.h"
 #include "client/lib/text/value.h"
 
-/* By it secret scanners know a token. */
+/* This prefix lets secret scanners recognize a token. */
 #define TOKEN_PREFIX "lapse_scim_"
 #define TOKEN_BYTES 32
 #define TIME_SIZE 96
 
 /* ---- add, rotate, remove */
 
-/* The cluster gets the token's hash only. */
-static int put_sender(struct cli *cli, bool rotate)
+/* Adds a SCIM client or rotates its token. The cluster receives only the token's hash. */
+static int put_scim_client(struct cli *cli, bool rotate)
 {
     uint8_t drawn[TOKEN_BYTES], hash[SHA256_BYTES];
     char token[sizeof TOKEN_PREFIX + 2 * TOKEN_BYTES] = TOKEN_PREFIX;
@@ -51,12 +52,12 @@ static int put_sender(struct cli *cli, bool rotate)
 
 static int cmd_scim_add(struct cli *cli)
 {
-    return put_sender(cli, false);
+    return put_scim_client(cli, false);
 }
 
 static int cmd_scim_rotate(struct cli *cli)
 {
-    return put_sender(cli, true);
+    return put_scim_client(cli, true);
 }
 
 static int cmd_scim_remove(struct cli *cli)
@@ -72,7 +73,7 @@ static int cmd_scim_remove(struct cli *cli)
 
 /* ---- list, leavers */
 
-static void add_sender(struct output_table *table, const void *item, int64_t now_ms)
+static void add_scim_client(struct output_table *table, const void *item, int64_t now_ms)
 {
     const struct lapse_scim_client *sender = item;
     char since[TIME_SIZE] = "being removed", until[TIME_SIZE] = "";
@@ -88,7 +89,7 @@ static int cmd_scim_list(struct cli *cli)
     static const char *const titles[] = {"SENDER", "ISSUER", "TOKEN SINCE", "BY", "OLD TOKEN UNTIL"};
     const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
     return cli_list_print(cli, &cli_scim_clients, &args,
-                          &(struct cli_table){5, titles, add_sender, "No senders: `lapse scim add` makes one."});
+                          &(struct cli_table){5, titles, add_scim_client, "No senders: `lapse scim add` makes one."});
 }
 
 static const char *state_of(const struct lapse_leaver *leaver)
@@ -139,14 +140,14 @@ static int cmd_scim_enable(struct cli *cli)
 struct check {
     const char *sender;
     char issuer[LIMIT_POLICY + 1];
-    json_t *leavers; /* by id: the state */
-    json_t *users;   /* by externalId: whether all users with it are active */
-    json_t *names;   /* by userName in lower case, with and without its domain: the externalId */
+    json_t *leavers; /* Maps an ID to the leaver's state. */
+    json_t *users;   /* Maps an externalId to whether all users with it are active. */
+    json_t *names;   /* Maps a lower-case userName, with and without its domain, to the externalId. */
     json_t *findings;
     uint32_t accounts, matched, other_ids;
 };
 
-static void find(struct check *check, const char *who, const char *id, json_t *what)
+static void add_finding(struct check *check, const char *who, const char *id, json_t *what)
 {
     json_array_append_new(check->findings, json_pack("{s:s, s:s, s:o}", "who", who, "id", id, "finding", what));
 }
@@ -177,7 +178,7 @@ static lapse_result take_leaver(void *arg, const void *item, int64_t now_ms, str
     (void)now_ms, (void)error;
     json_object_set_new(check->leavers, leaver->id, json_integer(leaver->state));
     if (leaver->state == LAPSE_LEAVER_HELD || leaver->state == LAPSE_LEAVER_LAST_OPERATOR)
-        find(check, leaver->person, leaver->id, json_string(state_of(leaver)));
+        add_finding(check, leaver->person, leaver->id, json_string(state_of(leaver)));
     return lapse_ok();
 }
 
@@ -195,8 +196,8 @@ static lapse_result take_user(void *arg, const void *item, int64_t now_ms, struc
     return lapse_ok();
 }
 
-/* Names are compared only to tell the operator what may be wrong. */
-static lapse_result judge_account(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+/* Checks one account. Names are compared only to show the operator what may be wrong. */
+static lapse_result check_account(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
     struct check *check = arg;
     const struct lapse_account *account = item;
@@ -218,7 +219,7 @@ static lapse_result judge_account(void *arg, const void *item, int64_t now_ms, s
     else if (json_is_true(active) && (state == LAPSE_LEAVER_DISABLED || state == LAPSE_LEAVER_RETIRED))
         finding = json_string("active at the sender, and disabled here: if that is wrong, `lapse scim enable`");
     if (finding != NULL)
-        find(check, account->person, account->id, finding);
+        add_finding(check, account->person, account->id, finding);
     return lapse_ok();
 }
 
@@ -267,7 +268,7 @@ static int cmd_scim_check(struct cli *cli)
     if (lapse_is_ok(result))
         result = each_of(cli, &cli_scim_resources, check.sender, " Users ", take_user, &check, &error);
     if (lapse_is_ok(result))
-        result = each_of(cli, &cli_accounts, check.issuer, " ", judge_account, &check, &error);
+        result = each_of(cli, &cli_accounts, check.issuer, " ", check_account, &check, &error);
     if (lapse_is_ok(result) && cli_output(cli) == CLI_JSON)
         output_json_line(cli->out, json_pack("{s:i, s:i, s:O}", "accounts", (int)check.accounts, "matched",
                                              (int)check.matched, "findings", check.findings));
@@ -284,7 +285,7 @@ static int cmd_scim_check(struct cli *cli)
     return code;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag add_flags[] = {

@@ -1,4 +1,4 @@
-/* lapse sessions: lists open sessions, and ends one. */
+/* lapse sessions: lists open sessions, and terminates a session. */
 #include <string.h>
 
 #include "base/bytes.h"
@@ -64,7 +64,7 @@ static int cmd_sessions_end(struct cli *cli)
     return code;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag sessions_flags[] = {

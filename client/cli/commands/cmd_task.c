@@ -1,4 +1,5 @@
-/* lapse task list, show: grants that have one budget and end together. `lapse revoke` ends a task. */
+/* lapse task list and show. A task is a set of grants that share a budget and end together. `lapse revoke` ends a
+ * task. */
 #include <inttypes.h>
 
 #include "base/duration.h"
@@ -18,7 +19,7 @@ struct amount {
     char text[48];
 };
 
-/* "3 of 50"; without a limit "3". */
+/* Formats an amount as "3 of 50", or as "3" if there is no limit. */
 static struct amount amount(uint32_t spent, uint32_t budget, bool is_limited)
 {
     struct amount out;
@@ -148,7 +149,7 @@ static int cmd_show(struct cli *cli)
     return cli_list_print(cli, &cli_grants, &args, &(struct cli_table){6, titles, add_grant, "No grants."});
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag list_flags[] = {

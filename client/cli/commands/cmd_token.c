@@ -1,5 +1,5 @@
-/* lapse token: gives an active grant its bearer token. This machine makes it and prints it once; the cluster gets
- * its SHA-256 only. */
+/* lapse token: creates the bearer token of an active grant. The token is generated locally and printed once. The
+ * cluster receives only its SHA-256. */
 #include "client/cli/command.h"
 
 #include <errno.h>
@@ -12,7 +12,7 @@
 #include "client/cli/output.h"
 #include "client/lib/api.h"
 
-static int print(struct cli *cli, const struct lapse_mutation *done, const char *token)
+static int print_token(struct cli *cli, const struct lapse_mutation *done, const char *token)
 {
     if (cli_output(cli) == CLI_JSON) {
         json_t *json = json_object();
@@ -43,7 +43,7 @@ static int write_file(const char *path, const char *token)
     return written ? CLI_OK : CLI_ERROR;
 }
 
-static int set(struct cli *cli, const char *token)
+static int set_token(struct cli *cli, const char *token)
 {
     uint8_t sha256[32];
     struct lapse_mutation done;
@@ -55,7 +55,7 @@ static int set(struct cli *cli, const char *token)
     result = lapse_set_token(cli->client, &args, cli->timeout_ms, &done, &error);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
-    int code = cli_given(cli, "out") ? CLI_OK : print(cli, &done, token);
+    int code = cli_given(cli, "out") ? CLI_OK : print_token(cli, &done, token);
     lapse_mutation_free(&done);
     return code;
 }
@@ -68,7 +68,7 @@ static int cmd_token(struct cli *cli)
     /* Write the file first: the token can't be read from the cluster again. */
     int code = path == NULL ? CLI_OK : write_file(path, token);
     if (code == CLI_OK) {
-        code = set(cli, token);
+        code = set_token(cli, token);
         /* Keep the file when the outcome is unknown: the grant may have the token. */
         if (code != CLI_OK && code != CLI_UNAVAILABLE && path != NULL)
             (void)unlink(path);
@@ -77,7 +77,7 @@ static int cmd_token(struct cli *cli)
     return code;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag token_flags[] = {

@@ -1,4 +1,4 @@
-/* lapse audit undo: commands that undo a person's changes. */
+/* lapse audit undo: prints the commands that undo a person's changes. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -13,8 +13,8 @@
 #include "client/lib/api.h"
 #include "client/lib/text/value.h"
 
-/* Makes the names canonical, as in records. */
-static lapse_result take_actors(struct cli *cli, json_t *actors, struct lapse_error *error)
+/* Adds the operands to `actors` in canonical form, as they appear in records. */
+static lapse_result resolve_actors(struct cli *cli, json_t *actors, struct lapse_error *error)
 {
     for (int i = 0; i < cli->n_operands; i++) {
         const struct lapse_find_args args = {.kind = LAPSE_LOCK_SUBJECT, .name = cli->operands[i]};
@@ -28,7 +28,7 @@ static lapse_result take_actors(struct cli *cli, json_t *actors, struct lapse_er
     return lapse_ok();
 }
 
-static void take_record(void *undo, const struct lapse_audit_record *record)
+static void add_record(void *undo, const struct lapse_audit_record *record)
 {
     json_t *event = audit_event_json(slice_of(record->event.data, record->event.len), NULL, NULL);
     if (event != NULL)
@@ -36,7 +36,7 @@ static void take_record(void *undo, const struct lapse_audit_record *record)
     json_decref(event);
 }
 
-/* Reads changes from the beginning: the state before the person's change may be old. */
+/* Reads changes from the first record, because the state before the person's change may be old. */
 static lapse_result read_changes(struct cli *cli, struct undo *undo, struct lapse_error *error)
 {
     static const enum lapse_event_type changes[] = {LAPSE_EVENT_INITIALIZED,
@@ -53,7 +53,7 @@ static lapse_result read_changes(struct cli *cli, struct undo *undo, struct laps
                                                     LAPSE_EVENT_ISSUER_REMOVED,
                                                     LAPSE_EVENT_ACCOUNT_BOUND,
                                                     LAPSE_EVENT_ACCOUNT_REMOVED};
-    static const struct lapse_audit_callbacks callbacks = {take_record, NULL};
+    static const struct lapse_audit_callbacks callbacks = {add_record, NULL};
     struct record_source source;
     lapse_result result = record_source_open(cli->client, cli->timeout_ms, &source, error);
     if (!lapse_is_ok(result))
@@ -125,7 +125,7 @@ static int cmd_audit_undo(struct cli *cli)
         return code;
     json_t *actors = json_object();
     struct undo *undo = undo_new(actors, period.from_ms, period.to_ms);
-    lapse_result result = take_actors(cli, actors, &error);
+    lapse_result result = resolve_actors(cli, actors, &error);
     if (lapse_is_ok(result))
         result = read_changes(cli, undo, &error);
     if (lapse_is_ok(result))
@@ -136,7 +136,7 @@ static int cmd_audit_undo(struct cli *cli)
     return code;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag audit_undo_flags[] = {

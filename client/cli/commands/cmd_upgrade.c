@@ -1,4 +1,4 @@
-/* lapse cluster upgrade */
+/* lapse cluster upgrade: raises the cluster's feature level. */
 #include <inttypes.h>
 
 #include "client/cli/command.h"
@@ -71,7 +71,7 @@ static int cmd_upgrade(struct cli *cli)
     return code;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag upgrade_flags[] = {

@@ -1,7 +1,7 @@
-/* lapse watch: prints events, until --limit, the grant's end, a signal, or an error.
+/* lapse watch: prints events until --limit is reached, the grant ends, a signal arrives, or an error occurs.
  *
- * Callbacks print on the client's thread. The main thread waits for a signal: WAKE from done(), or one from outside,
- * which is the normal end of a watch (exit code 0). */
+ * Callbacks print on the client's thread. The main thread waits for a signal: either WAKE from done(), or an external
+ * signal, which is the normal end of a watch (exit code 0). */
 #include <inttypes.h>
 #include <pthread.h>
 #include <signal.h>
@@ -22,13 +22,13 @@
 struct watching {
     struct cli *cli;
     bool counted;
-    int64_t left;         /* events left to print, with --limit */
-    const char *until_id; /* or NULL */
+    int64_t left;         /* Events remaining under --limit. */
+    const char *until_id; /* The grant of --until-ended, or NULL. */
     pthread_t main;
     pthread_mutex_t lock;
     bool done;
-    struct lapse_error why; /* code OK: the watch is complete */
-    int64_t told_us;        /* when the lost connection was reported; 0: connected */
+    struct lapse_error why; /* LAPSE_OK if the watch completed normally. */
+    int64_t told_us;        /* When the lost connection was last reported; 0 while connected. */
 };
 
 static void done(struct watching *w, const struct lapse_error *why)
@@ -42,7 +42,7 @@ static void done(struct watching *w, const struct lapse_error *why)
     pthread_mutex_unlock(&w->lock);
 }
 
-/* Callbacks may still come after the end: they print nothing. */
+/* Returns whether the watch has ended. Callbacks may still run afterwards, and then print nothing. */
 static bool is_done(struct watching *w)
 {
     pthread_mutex_lock(&w->lock);
@@ -56,8 +56,8 @@ static void json_line(struct watching *w, const struct watch_message *message)
     output_json_message(w->cli->out, &schema_watch_message, message);
 }
 
-/* Ends when the output is closed or the disk is full: main.c reports which. */
-static void flush(struct watching *w)
+/* Flushes the output. Ends the watch if the output is closed or the disk is full; main.c reports the cause. */
+static void flush_output(struct watching *w)
 {
     if (fflush(w->cli->out) != 0 || ferror(w->cli->out))
         done(w, NULL);
@@ -136,7 +136,7 @@ static void print_object(FILE *out, const struct lapse_event *event)
     }
 }
 
-/* Prints the grant's enforcement, behind the grant. */
+/* Prints the enforcement details that follow the grant. */
 static void print_enforcement(FILE *out, const struct lapse_event *event)
 {
     const struct lapse_barrier *barrier = &event->barrier;
@@ -194,7 +194,7 @@ static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *
         output_event(w->cli->out, event);
     else if (*event->grant.id != '\0')
         fprintf(w->cli->out, "%s\n", event->grant.id);
-    flush(w);
+    flush_output(w);
     bool ended = w->until_id != NULL && strcmp(w->until_id, event->grant.id) == 0 &&
                  lapse_grant_state_is_terminal(event->grant.state);
     if (ended || (w->counted && --w->left <= 0))
@@ -212,7 +212,7 @@ static void on_resync(void *arg, const char *reason)
         fputs("resync: ", w->cli->out);
         output_text(w->cli->out, reason);
         fputc('\n', w->cli->out);
-        flush(w);
+        flush_output(w);
     }
 }
 
@@ -264,7 +264,7 @@ static void on_snapshot_end(void *arg, uint64_t epoch, uint64_t revision, int64_
         json_line(w, &(struct watch_message){.epoch = epoch, .snapshot_end = {revision, time_ms}});
     else if (cli_output(w->cli) == CLI_TABLE)
         fprintf(w->cli->out, "-- as of %" PRIu64 "/%" PRIu64 " --\n", epoch, revision);
-    flush(w);
+    flush_output(w);
     if (w->counted && w->left <= 0)
         done(w, NULL);
 }
@@ -278,10 +278,10 @@ static void on_progress(void *arg, uint64_t epoch, uint64_t revision, int64_t ti
         json_line(w, &(struct watch_message){.epoch = epoch, .progress = {revision, time_ms}});
     else if (cli_output(w->cli) == CLI_TABLE)
         fprintf(w->cli->out, "-- at %" PRIu64 "/%" PRIu64 " --\n", epoch, revision);
-    flush(w);
+    flush_output(w);
 }
 
-/* The client reconnects by itself: report a lost connection at once, and then each minute. */
+/* Reports a lost connection immediately, and then once a minute. The client reconnects automatically. */
 static void on_status(void *arg, const struct lapse_watch_status *status)
 {
     struct watching *w = arg;
@@ -326,13 +326,13 @@ static int watch_run(struct watching *w, const struct lapse_watch_options *optio
     pthread_sigmask(SIG_BLOCK, &set, NULL);
     if (!lapse_is_ok(lapse_watch_start(w->cli->client, options, &callbacks, w, &watch, &error)))
         return cli_fail(&error);
-    /* A callback that ends the watch sends WAKE. The client's own thread takes no signals. */
+    /* A callback that ends the watch sends WAKE. The client's own thread receives no signals. */
     int signal = WAKE;
     while (!is_done(w))
         if (sigwait(&set, &signal) == 0 && signal != WAKE)
             done(w, NULL);
     lapse_watch_stop(watch);
-    /* Callbacks use `w` until the client is gone. */
+    /* Callbacks use `w` until the client is freed. */
     lapse_client_free(w->cli->client);
     w->cli->client = NULL;
     return w->why.code == LAPSE_OK ? CLI_OK : cli_fail(&w->why);
@@ -358,7 +358,7 @@ static int cmd_watch(struct cli *cli)
     return watch_run(&w, &options);
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag watch_flags[] = {

@@ -1,7 +1,7 @@
-/* lapse audit who: lists everybody who had access to a resource in a period.
+/* lapse audit who: lists all subjects that had access to a resource in a period.
  *
- * From the cluster it reads the ACTIVATED of all grants in the period, then their other records. From exports,
- * archives and with --keys it reads and verifies all records. */
+ * From the cluster, it reads the ACTIVATED records of all grants in the period, and then their other records. From
+ * exports and archives, and with --keys, it reads and verifies all records. */
 #include <inttypes.h>
 #include <string.h>
 #include <time.h>
@@ -19,22 +19,23 @@
 #include "client/lib/api.h"
 #include "proto/grant/grant.h"
 
-/* A node scans as many records in the time in which it finds one grant's. */
+/* A node scans this many records in the time that it needs to look up the records of one grant. */
 #define RECORDS_PER_GRANT 2000u
 
-struct asking {
+struct access_query {
     struct cli *cli;
     struct cli_period period;
     struct who *who;
     struct record_range records;
-    /* One of the two sources; `records` borrows from it. */
+    /* Only one of these two sources is used, and `records` borrows from it. */
     struct audit_proof proof;
     struct record_source told;
-    uint64_t malformed;                 /* revision of an invalid record; 0: none */
-    struct lapse_audit_filter covering; /* grants for the resource, for a subtree around it, or for a part of it */
+    uint64_t malformed; /* Revision of an invalid record; 0: none. */
+    /* Matches grants for the resource, for a subtree that contains it, or for a part of it. */
+    struct lapse_audit_filter covering;
 };
 
-/* ---- The answer */
+/* --- Output ------------------------------------------------------------------------------------------------------- */
 
 static void print_grants(FILE *out, const json_t *document)
 {
@@ -45,11 +46,11 @@ static void print_grants(FILE *out, const json_t *document)
     }
 }
 
-static int print(const struct asking *asking)
+static int print(const struct access_query *access_query)
 {
-    struct cli *cli = asking->cli;
+    struct cli *cli = access_query->cli;
     const bool only_ids = cli_output(cli) == CLI_ID;
-    json_t *document = who_document(asking->who, &asking->records, (int64_t)time(NULL) * 1000);
+    json_t *document = who_document(access_query->who, &access_query->records, (int64_t)time(NULL) * 1000);
     int code = json_array_size(audit_member(document, "missing")) > 0   ? CLI_CONFLICT
                : json_array_size(audit_member(document, "access")) == 0 ? CLI_NOBODY
                                                                         : CLI_OK;
@@ -66,40 +67,41 @@ static int print(const struct asking *asking)
 
 /* ---- From the cluster */
 
-static void take_record(void *arg, const struct lapse_audit_record *record)
+static void add_record(void *arg, const struct lapse_audit_record *record)
 {
-    struct asking *asking = arg;
+    struct access_query *access_query = arg;
     json_t *event = audit_event_json(slice_of(record->event.data, record->event.len), NULL, NULL);
     if (event == NULL)
-        asking->malformed = record->revision;
+        access_query->malformed = record->revision;
     else
-        who_add(asking->who, record, event);
+        who_add(access_query->who, record, event);
     json_decref(event);
 }
 
-static const struct lapse_audit_callbacks callbacks = {take_record, NULL};
+static const struct lapse_audit_callbacks callbacks = {add_record, NULL};
 static const enum lapse_event_type beginnings[] = {LAPSE_EVENT_ACTIVATED};
 
-/* Finds the grants by their ACTIVATED in the period, and those in force when it began. */
-static lapse_result find_grants(struct asking *asking, struct lapse_error *error)
+/* Finds the grants that were activated in the period, and those that were active at its start. */
+static lapse_result find_grants(struct access_query *access_query, struct lapse_error *error)
 {
     struct lapse_audit_query_args args = {.page_size = LIMIT_PAGE, .in_force = true};
     struct lapse_audit_page page;
     char token[1024] = "";
-    args.filter = asking->covering;
+    args.filter = access_query->covering;
     args.filter.types = beginnings;
     args.filter.n_types = 1;
-    args.filter.from_ms = asking->period.from_ms;
-    args.filter.to_ms = asking->period.to_ms == INT64_MAX ? 0 : asking->period.to_ms;
+    args.filter.from_ms = access_query->period.from_ms;
+    args.filter.to_ms = access_query->period.to_ms == INT64_MAX ? 0 : access_query->period.to_ms;
     args.page_token = token;
     do {
-        lapse_result result = lapse_audit_query(asking->cli->client, &args, asking->cli->timeout_ms, &page, error);
+        lapse_result result =
+            lapse_audit_query(access_query->cli->client, &args, access_query->cli->timeout_ms, &page, error);
         if (!lapse_is_ok(result))
             return result;
         for (size_t i = 0; i < page.n_records; i++)
-            take_record(asking, &page.records[i]);
-        asking->records.last = page.revision;
-        asking->records.until_ms = page.time_ms;
+            add_record(access_query, &page.records[i]);
+        access_query->records.last = page.revision;
+        access_query->records.until_ms = page.time_ms;
         snprintf(token, sizeof token, "%s", page.next_page_token);
         lapse_audit_page_free(&page);
     } while (*token != '\0');
@@ -108,53 +110,56 @@ static lapse_result find_grants(struct asking *asking, struct lapse_error *error
 
 static void add_live(void *arg, const struct lapse_grant *grant)
 {
-    struct asking *asking = arg;
-    if (!resource_overlaps(slice_str(asking->cli->operands[0]), slice_str(grant->resource)))
+    struct access_query *access_query = arg;
+    if (!resource_overlaps(slice_str(access_query->cli->operands[0]), slice_str(grant->resource)))
         return;
     json_t *event = json_pack("{s:s, s:o}", "type", "EVENT_ACTIVATED", "grant", message_json(&schema_grant, grant));
-    who_add(asking->who, NULL, event);
+    who_add(access_query->who, NULL, event);
     json_decref(event);
 }
 
 static const enum lapse_event_type ends[] = {LAPSE_EVENT_EXPIRED, LAPSE_EVENT_REVOKED, LAPSE_EVENT_COMPLETED,
                                              LAPSE_EVENT_EXHAUSTED};
 
-/* Reads record `first` and later ones of these types. */
-static lapse_result read_types(struct asking *asking, const struct lapse_audit_filter *filter, uint64_t first,
-                               struct lapse_error *error)
+/* Reads the records that match `filter`, starting at revision `first`. */
+static lapse_result read_types(struct access_query *access_query, const struct lapse_audit_filter *filter,
+                               uint64_t first, struct lapse_error *error)
 {
-    const struct lapse_audit_tail_args wanted = {*filter, first, asking->records.last};
-    return record_source_read(asking->cli->client, asking->cli->timeout_ms, &wanted, &callbacks, asking, error);
+    const struct lapse_audit_tail_args wanted = {*filter, first, access_query->records.last};
+    return record_source_read(access_query->cli->client, access_query->cli->timeout_ms, &wanted, &callbacks,
+                              access_query, error);
 }
 
-/* The nodes no longer have the ACTIVATED records: find active grants, then ended ones. In this order no grant can end
- * unseen between the two queries. */
-static lapse_result find_without_beginnings(struct asking *asking, struct lapse_error *error)
+/* Finds grants whose ACTIVATED records the nodes no longer have. It queries active grants first and ended grants
+ * second, so that a grant that ends between the two queries is not missed. */
+static lapse_result find_without_beginnings(struct access_query *access_query, struct lapse_error *error)
 {
     static const enum lapse_grant_state active[] = {LAPSE_STATE_ACTIVE};
     const struct lapse_filter live = {.states = active, .n_states = 1};
-    struct cli *cli = asking->cli;
+    struct cli *cli = access_query->cli;
     struct lapse_audit_head newest;
-    struct lapse_audit_filter filter = asking->covering;
-    lapse_result result = record_source_grants(cli->client, cli->timeout_ms, &live, add_live, asking, NULL, error);
+    struct lapse_audit_filter filter = access_query->covering;
+    lapse_result result =
+        record_source_grants(cli->client, cli->timeout_ms, &live, add_live, access_query, NULL, error);
     if (!lapse_is_ok(result))
         return result;
-    who_knows_live(asking->who);
+    who_knows_live(access_query->who);
     result = lapse_audit_head(cli->client, NULL, cli->timeout_ms, &newest, error);
     if (!lapse_is_ok(result))
         return result;
-    asking->records.last = newest.head.revision;
-    asking->records.until_ms = newest.head.time_ms;
+    access_query->records.last = newest.head.revision;
+    access_query->records.until_ms = newest.head.time_ms;
     lapse_audit_head_free(&newest);
     filter.types = ends;
     filter.n_types = ARRAY_LEN(ends);
-    if (asking->period.from_ms > asking->records.first_ms) /* nodes refuse a period that they have only in part */
-        filter.from_ms = asking->period.from_ms;
-    return read_types(asking, &filter, asking->records.first, error);
+    /* Nodes reject a period whose records they have only in part. */
+    if (access_query->period.from_ms > access_query->records.first_ms)
+        filter.from_ms = access_query->period.from_ms;
+    return read_types(access_query, &filter, access_query->records.first, error);
 }
 
-/* Reads all records of each grant: a node finds them by the grant's id. */
-static lapse_result read_each(struct asking *asking, const json_t *ids, struct lapse_error *error)
+/* Reads all records of each grant, which a node looks up by grant ID. */
+static lapse_result read_each(struct access_query *access_query, const json_t *ids, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     size_t i;
@@ -162,106 +167,110 @@ static lapse_result read_each(struct asking *asking, const json_t *ids, struct l
     json_array_foreach (ids, i, id) {
         const struct lapse_evidence_args args = {json_string_value(id)};
         if (lapse_is_ok(result))
-            result =
-                lapse_audit_evidence(asking->cli->client, &args, asking->cli->timeout_ms, &callbacks, asking, error);
+            result = lapse_audit_evidence(access_query->cli->client, &args, access_query->cli->timeout_ms, &callbacks,
+                                          access_query, error);
     }
     return result;
 }
 
-/* Reads the records of all grants at once: first their ends, which name the barriers of the receipts. */
-static lapse_result read_between(struct asking *asking, uint64_t first, struct lapse_error *error)
+/* Reads the records of all grants in one scan. The grants' final events come first, because they name the barriers of
+ * the receipts. */
+static lapse_result read_between(struct access_query *access_query, uint64_t first, struct lapse_error *error)
 {
     static const enum lapse_event_type others[] = {
         LAPSE_EVENT_SESSION_STARTED,   LAPSE_EVENT_SESSION_ENDED, LAPSE_EVENT_BULK_REVOCATION_COMPLETED,
         LAPSE_EVENT_BARRIER_COMPLETED, LAPSE_EVENT_RECEIPTS,      LAPSE_EVENT_USE_RECORDED};
-    struct lapse_audit_filter filter = asking->covering;
+    struct lapse_audit_filter filter = access_query->covering;
     filter.types = ends;
     filter.n_types = ARRAY_LEN(ends);
-    lapse_result result = read_types(asking, &filter, first, error);
+    lapse_result result = read_types(access_query, &filter, first, error);
     filter = (struct lapse_audit_filter){.types = others, .n_types = ARRAY_LEN(others)};
-    return lapse_is_ok(result) ? read_types(asking, &filter, first, error) : result;
+    return lapse_is_ok(result) ? read_types(access_query, &filter, first, error) : result;
 }
 
-/* Reads ends, sessions and receipts, in the cheaper way. The other one also when a grant has too many records for one
- * call, or its first ones are no longer kept. */
-static lapse_result read_stories(struct asking *asking, struct lapse_error *error)
+/* Reads final events, sessions and receipts, either per grant or by a scan, whichever is cheaper. It also scans if a
+ * grant has too many records for one call, or if its first records are no longer kept. */
+static lapse_result read_timelines(struct access_query *access_query, struct lapse_error *error)
 {
-    json_t *ids = who_grants(asking->who);
-    uint64_t first = who_first(asking->who) > asking->records.first ? who_first(asking->who) : asking->records.first;
-    uint64_t between = asking->records.last - first;
+    json_t *ids = who_grants(access_query->who);
+    uint64_t first = who_first(access_query->who) > access_query->records.first ? who_first(access_query->who)
+                                                                                : access_query->records.first;
+    uint64_t between = access_query->records.last - first;
     bool all = between < RECORDS_PER_GRANT * json_array_size(ids);
-    lapse_result result = all ? lapse_ok() : read_each(asking, ids, error);
+    lapse_result result = all ? lapse_ok() : read_each(access_query, ids, error);
     if (all || result.code == LAPSE_RESOURCE_EXHAUSTED || result.code == LAPSE_OUT_OF_RANGE)
-        result = read_between(asking, first, error);
+        result = read_between(access_query, first, error);
     json_decref(ids);
-    if (lapse_is_ok(result) && asking->malformed != 0)
-        result = lapse_fail(error, LAPSE_DATA_LOSS, "record %" PRIu64 " is not a valid event", asking->malformed);
+    if (lapse_is_ok(result) && access_query->malformed != 0)
+        result = lapse_fail(error, LAPSE_DATA_LOSS, "record %" PRIu64 " is not a valid event", access_query->malformed);
     return result;
 }
 
-static lapse_result ask_cluster(struct asking *asking, struct lapse_error *error)
+static lapse_result ask_cluster(struct access_query *access_query, struct lapse_error *error)
 {
-    lapse_result result = record_source_open(asking->cli->client, asking->cli->timeout_ms, &asking->told, error);
+    lapse_result result =
+        record_source_open(access_query->cli->client, access_query->cli->timeout_ms, &access_query->told, error);
     if (!lapse_is_ok(result))
         return result;
-    asking->records = asking->told.range;
-    if (asking->period.to_ms > asking->records.until_ms)
-        asking->period.to_ms = INT64_MAX;
-    asking->who = who_new(asking->cli->operands[0], asking->period.from_ms, asking->period.to_ms);
-    result = find_grants(asking, error);
+    access_query->records = access_query->told.range;
+    if (access_query->period.to_ms > access_query->records.until_ms)
+        access_query->period.to_ms = INT64_MAX;
+    access_query->who =
+        who_new(access_query->cli->operands[0], access_query->period.from_ms, access_query->period.to_ms);
+    result = find_grants(access_query, error);
     if (result.code == LAPSE_OUT_OF_RANGE)
-        result = find_without_beginnings(asking, error);
-    return lapse_is_ok(result) ? read_stories(asking, error) : result;
+        result = find_without_beginnings(access_query, error);
+    return lapse_is_ok(result) ? read_timelines(access_query, error) : result;
 }
 
-/* ---- From every record: of files, or verified with --keys */
+/* --- Reading every record, from files or with --keys -------------------------------------------------------------- */
 
 static void add_verified(void *arg, const struct lapse_audit_record *record, const json_t *event)
 {
-    struct asking *asking = arg;
-    record_range_add(&asking->records, record, event);
-    who_add(asking->who, record, event);
+    struct access_query *access_query = arg;
+    record_range_add(&access_query->records, record, event);
+    who_add(access_query->who, record, event);
 }
 
-static lapse_result ask_all(struct asking *asking, struct lapse_error *error)
+static lapse_result ask_all(struct access_query *access_query, struct lapse_error *error)
 {
-    const struct audit_verdict *verdict = &asking->proof.verdict;
-    const int64_t to_ms = asking->period.to_ms;
-    /* Records of a grant lie at most its longest duration before or after the period. */
-    const struct audit_span span = {asking->period.from_ms - LIMIT_DURATION_MS_MAX,
+    const struct audit_verdict *verdict = &access_query->proof.verdict;
+    const int64_t to_ms = access_query->period.to_ms;
+    /* A grant's records are at most the maximum grant duration before or after the period. */
+    const struct audit_span span = {access_query->period.from_ms - LIMIT_DURATION_MS_MAX,
                                     to_ms == INT64_MAX ? INT64_MAX : to_ms + LIMIT_DURATION_MS_MAX};
     struct audit_source source;
-    asking->who = who_new(asking->cli->operands[0], asking->period.from_ms, to_ms);
-    lapse_result result = record_flags_take(asking->cli, &source, error);
+    access_query->who = who_new(access_query->cli->operands[0], access_query->period.from_ms, to_ms);
+    lapse_result result = record_flags_take(access_query->cli, &source, error);
     source.span = &span;
     if (lapse_is_ok(result))
-        result = audit_source_read(&source, add_verified, asking, &asking->proof, error);
+        result = audit_source_read(&source, add_verified, access_query, &access_query->proof, error);
     record_flags_free(&source);
-    asking->records.cluster = verdict->cluster;
-    asking->records.proof = asking->proof.text;
+    access_query->records.cluster = verdict->cluster;
+    access_query->records.proof = access_query->proof.text;
     /* A later signature of the last record shows that there was no newer one until then. */
-    if (verdict->signed_to == verdict->last && verdict->signed_ms > asking->records.until_ms)
-        asking->records.until_ms = verdict->signed_ms;
+    if (verdict->signed_to == verdict->last && verdict->signed_ms > access_query->records.until_ms)
+        access_query->records.until_ms = verdict->signed_ms;
     return result;
 }
 
 static int cmd_audit_who(struct cli *cli)
 {
-    struct asking asking = {.cli = cli, .covering = {.resource = cli->operands[0], .covering = true}};
+    struct access_query access_query = {.cli = cli, .covering = {.resource = cli->operands[0], .covering = true}};
     struct lapse_error error;
     if (!lapse_is_ok(resource_validate(slice_str(cli->operands[0]), true, &error)))
         return cli_usage_error(cli, "%s", error.message);
-    int code = cli_period_take(cli, &asking.period);
+    int code = cli_period_take(cli, &access_query.period);
     if (code != CLI_OK)
         return code;
-    lapse_result result = record_flags_given(cli) ? ask_all(&asking, &error) : ask_cluster(&asking, &error);
-    code = lapse_is_ok(result) ? print(&asking) : cli_fail_records(&error);
-    record_source_close(&asking.told);
-    who_free(asking.who);
+    lapse_result result = record_flags_given(cli) ? ask_all(&access_query, &error) : ask_cluster(&access_query, &error);
+    code = lapse_is_ok(result) ? print(&access_query) : cli_fail_records(&error);
+    record_source_close(&access_query.told);
+    who_free(access_query.who);
     return code;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag audit_who_flags[] = {

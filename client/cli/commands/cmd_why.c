@@ -1,8 +1,9 @@
-/* lapse why: collects refusals from all nodes, and finds the grant that had ended before.
+/* lapse why: collects refusals from all nodes, and finds the grant that had ended before them.
  *
- *   cluster_status --> who is there --> each endpoint is asked, all at once --> refusals, what a check says now
- *                                                                           --> who has not been asked is named
- *   audit query --> the last grant for it that had ended by then */
+ *   cluster_status --> members --> all endpoints are queried concurrently --> refusals, and the current verdict
+ *                                                                         --> nodes without a response are listed
+ *   audit query --> the last matching grant that had ended by then
+ */
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -20,14 +21,14 @@
 #include "proto/grant/reasons.h"
 
 #define ENDPOINTS_MAX (LINK_ENDPOINTS_MAX + LIMIT_PEERS)
-#define ENDED_MAX 200 /* how many ended grants of the subject are searched, the newest first */
+#define ENDED_MAX 200 /* Number of the subject's ended grants to search, newest first. */
 
-/* ---- Asking all nodes */
+/* --- Querying all nodes ------------------------------------------------------------------------------------------- */
 
 struct asked {
     struct inquiry *inquiry;
     struct lapse_client *client;
-    struct lapse_explanation answer; /* node_id 0: none */
+    struct lapse_explanation answer; /* Its node_id is 0 if there is no response. */
     struct lapse_error error;
 };
 
@@ -52,8 +53,8 @@ static void on_answer(void *arg, const struct lapse_explanation *answer, const s
     pthread_mutex_unlock(&inquiry->lock);
 }
 
-static lapse_result ask(struct cli *cli, struct inquiry *inquiry, const char *endpoint,
-                        const struct lapse_explain_args *args, struct lapse_error *error)
+static lapse_result query_node(struct cli *cli, struct inquiry *inquiry, const char *endpoint,
+                               const struct lapse_explain_args *args, struct lapse_error *error)
 {
     struct asked *asked = &inquiry->asked[inquiry->n++];
     asked->inquiry = inquiry;
@@ -94,22 +95,23 @@ static size_t count_nodes_done(const struct inquiry *inquiry)
 }
 
 /* Queries the seeds, and the members that are not among them. */
-static lapse_result ask_all(struct cli *cli, struct inquiry *inquiry, const struct lapse_explain_args *args,
-                            struct lapse_error *error)
+static lapse_result query_all_nodes(struct cli *cli, struct inquiry *inquiry, const struct lapse_explain_args *args,
+                                    struct lapse_error *error)
 {
     char *endpoints = mem_strdup(cli_text(cli, "endpoints")), *rest = NULL;
     struct membership membership;
     lapse_result result = lapse_ok();
     for (char *one = strtok_r(endpoints, ", ", &rest);
          one != NULL && inquiry->n < LINK_ENDPOINTS_MAX && lapse_is_ok(result); one = strtok_r(NULL, ", ", &rest))
-        result = ask(cli, inquiry, one, args, error);
+        result = query_node(cli, inquiry, one, args, error);
     free(endpoints);
     cli_load_membership(cli, &membership);
     for (uint32_t i = 0; i < membership.n_nodes && lapse_is_ok(result); i++)
         if (membership.nodes[i].endpoint[0] != '\0' && !cli_is_seed(cli, membership.nodes[i].endpoint))
-            result = ask(cli, inquiry, membership.nodes[i].endpoint, args, error);
+            result = query_node(cli, inquiry, membership.nodes[i].endpoint, args, error);
     if (lapse_is_ok(result)) {
-        /* A client would retry an unreachable node until its time is up: don't wait for nodes that the others can't reach. */
+        /* Do not wait for nodes that the other nodes cannot reach, because a client would retry them until its
+         * timeout. */
         pthread_mutex_lock(&inquiry->lock);
         while (inquiry->n_done < inquiry->n && count_nodes_done(inquiry) < reachable(&inquiry->status))
             CHECK(pthread_cond_wait(&inquiry->changed, &inquiry->lock) == 0);
@@ -120,12 +122,12 @@ static lapse_result ask_all(struct cli *cli, struct inquiry *inquiry, const stru
     return result;
 }
 
-/* ---- Refusals, from all of them in one order */
+/* --- Merging the refusals of all nodes ---------------------------------------------------------------------------- */
 
 struct told {
     const struct lapse_refusal *refusal;
     uint64_t node_id;
-    int64_t distance_ms; /* to the time given by --at */
+    int64_t distance_ms; /* Distance to the time given by --at. */
 };
 
 static int by_distance(const void *a, const void *b)
@@ -143,8 +145,8 @@ static int64_t distance_ms(const struct lapse_refusal *refusal, int64_t at_ms)
                                       : 0;
 }
 
-/* The caller frees them. */
-static struct told *collect(const struct inquiry *inquiry, int64_t at_ms, size_t *n)
+/* Returns all refusals, sorted by their distance to `at_ms`. The caller frees the array. */
+static struct told *collect_refusals(const struct inquiry *inquiry, int64_t at_ms, size_t *n)
 {
     size_t most = 1;
     for (size_t i = 0; i < inquiry->n; i++)
@@ -162,7 +164,7 @@ static struct told *collect(const struct inquiry *inquiry, int64_t at_ms, size_t
     return told;
 }
 
-/* ---- In words */
+/* --- Text output -------------------------------------------------------------------------------------------------- */
 
 static void print_when(FILE *out, const struct lapse_refusal *refusal, int64_t now_ms)
 {
@@ -204,7 +206,7 @@ static void print_refusal(FILE *out, const struct told *told, int64_t now_ms)
     fputc('\n', out);
 }
 
-/* ---- Access that had ended */
+/* --- Access that had ended ---------------------------------------------------------------------------------------- */
 
 static bool was_for(const json_t *event, const char *resource, const char *action)
 {
@@ -217,7 +219,7 @@ static bool was_for(const json_t *event, const char *resource, const char *actio
 
 /* Prints the last matching grant that ended, or was refused, by `before_ms`. Prints nothing for a caller who may not
  * read the records. */
-static void tell_last_end(struct cli *cli, const char *subject, int64_t before_ms, int64_t now_ms)
+static void print_last_ended_grant(struct cli *cli, const char *subject, int64_t before_ms, int64_t now_ms)
 {
     static const enum lapse_event_type ends[] = {LAPSE_EVENT_EXPIRED,   LAPSE_EVENT_REVOKED, LAPSE_EVENT_COMPLETED,
                                                  LAPSE_EVENT_EXHAUSTED, LAPSE_EVENT_DENIED,  LAPSE_EVENT_CANCELLED,
@@ -250,7 +252,7 @@ static void tell_last_end(struct cli *cli, const char *subject, int64_t before_m
     lapse_audit_page_free(&page);
 }
 
-/* ---- And now */
+/* --- The current verdict ------------------------------------------------------------------------------------------ */
 
 static void print_now(struct cli *cli, const struct lapse_explanation *answer)
 {
@@ -283,7 +285,7 @@ static void print_all(struct cli *cli, const struct inquiry *inquiry, const stru
     if (*any->verdict == '\0')
         return;
     int64_t refused_ms = n > 0 && told[0].refusal->last_ms < at_ms ? told[0].refusal->last_ms : at_ms;
-    tell_last_end(cli, any->subject, refused_ms + 1, any->time_ms);
+    print_last_ended_grant(cli, any->subject, refused_ms + 1, any->time_ms);
     print_now(cli, any);
 }
 
@@ -297,7 +299,7 @@ static int answer(struct cli *cli, const struct inquiry *inquiry)
     if (any == NULL)
         return cli_fail(&inquiry->asked[0].error);
     at_ms = at_ms > 0 ? at_ms : any->time_ms + at_ms;
-    struct told *told = collect(inquiry, at_ms, &n);
+    struct told *told = collect_refusals(inquiry, at_ms, &n);
     for (size_t i = 0; i < inquiry->n && cli_output(cli) == CLI_JSON; i++)
         if (inquiry->asked[i].answer.node_id != 0)
             output_json_message(cli->out, &schema_explanation, &inquiry->asked[i].answer);
@@ -326,7 +328,7 @@ static int cmd_why(struct cli *cli)
     CHECK(pthread_mutex_init(&inquiry->lock, NULL) == 0 && pthread_cond_init(&inquiry->changed, NULL) == 0);
     lapse_result result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &inquiry->status, &error);
     if (lapse_is_ok(result))
-        result = ask_all(cli, inquiry, &args, &error);
+        result = query_all_nodes(cli, inquiry, &args, &error);
     int code = lapse_is_ok(result) ? answer(cli, inquiry) : cli_fail(&error);
     for (size_t i = 0; i < inquiry->n; i++)
         lapse_explanation_free(&inquiry->asked[i].answer);
@@ -335,7 +337,7 @@ static int cmd_why(struct cli *cli)
     return code;
 }
 
-/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag why_flags[] = {
