@@ -17,11 +17,11 @@
 
 #define EXIT_USAGE 64
 #define NODE_FLAGS_MAX 16
-/* How long items last in a running cluster, where a killed run leaves them. The minimum allows for nodes that die, and
- * some elections. */
+/* Bounds of the item duration in a running cluster, where a killed run leaves its items. The minimum allows for node
+ * failures and several elections. */
 #define ITEM_MS_MIN 120000u
 #define ITEM_MS_MAX (24u * 3600 * 1000)
-/* Its connection, and one that it is leaving. */
+/* A point needs one descriptor for its connection, and one for a connection that it is closing. */
 #define DESCRIPTORS_POINT 2u
 
 static const struct scenario *const scenarios[] = {
@@ -215,7 +215,7 @@ static bool print_information(const struct cli_flags *flags)
     return true;
 }
 
-/* --- what goes together ------------------------------------------------------------------------------------------- */
+/* --- Valid combinations of flags ---------------------------------------------------------------------------------- */
 
 /* Returns whether `list`, such as "--writes --rate", contains the flag. Accepts NULL. */
 static bool lists_flag(const char *list, const char *name)
@@ -287,7 +287,7 @@ static int check_system(const struct command_line *line)
     return 0;
 }
 
-/* How long a run may take, with ample time for a slow network. */
+/* Returns an upper bound of the run's duration, with ample time for a slow network. */
 static uint32_t items_last_ms(const struct bench_settings *settings)
 {
     uint64_t n = (uint64_t)settings->warmup + settings->writes + settings->items + settings->beside +
@@ -330,8 +330,8 @@ static const struct scenario *scenario_find(const char *name)
 
 /* --- running ------------------------------------------------------------------------------------------------------ */
 
-/* A connection takes one descriptor here and one in its node, which inherits the limit. Only root may raise the hard
- * limit. */
+/* Raises the file descriptor limit. A connection uses one descriptor here and one in its node, which inherits the
+ * limit. Only root may raise the hard limit. */
 static lapse_result descriptors_raise(uint32_t need, struct lapse_error *error)
 {
     struct rlimit limit;
@@ -361,7 +361,7 @@ static bool outputs_write(struct command_line *line)
     return ok;
 }
 
-static int run(struct command_line *line)
+static int run_command_line(struct command_line *line)
 {
     struct bench *bench = &line->bench;
     struct lapse_error error;
@@ -385,7 +385,7 @@ static int run(struct command_line *line)
     if (!lapse_is_ok(result)) {
         fprintf(stderr, "lapse-bench: %s (%s)\n", error.message, lapse_code_name(error.code));
         (void)fflush(NULL);
-        _exit(EXIT_FAILURE); /* clients that the scenario left may still work */
+        _exit(EXIT_FAILURE); /* Clients that the scenario left open may still be running. */
     }
     return written ? EXIT_SUCCESS : EXIT_FAILURE;
 }
@@ -413,9 +413,9 @@ int main(int argc, char **argv)
     if (code != 0)
         return code;
     bench_catch_signals();
-    return run(&line);
+    return run_command_line(&line);
 }
 
-/* Read by jemalloc before main(). Thousands of clients in one process miss the processor's cache of pages at each step,
- * unless the pages are huge. */
+/* jemalloc reads this before main(). Without huge pages, thousands of clients in one process cause a TLB miss at each
+ * step. */
 const char *malloc_conf = "thp:always,metadata_thp:auto,narenas:1,dirty_decay_ms:-1";

@@ -1,5 +1,5 @@
-/* The kernel reports that the other side has closed (EPOLLRDHUP). Nothing is read or decrypted: that would take this
- * process longer than what it measures. */
+/* The kernel reports when the peer has closed a connection (EPOLLRDHUP). Nothing is read or decrypted, because that
+ * would take longer than the operation being measured. */
 #include "bench/databases/connections.h"
 
 #include <errno.h>
@@ -26,23 +26,23 @@ static lapse_result log_in(struct connections *connections, const char *conninfo
                            struct lapse_error *error)
 {
     struct epoll_event event = {.events = EPOLLRDHUP};
-    PGconn *made = PQconnectdb(conninfo);
-    while (PQstatus(made) != CONNECTION_OK && bench_now_ns() < until_ns && !bench_interrupted()) {
+    PGconn *connection = PQconnectdb(conninfo);
+    while (PQstatus(connection) != CONNECTION_OK && bench_now_ns() < until_ns && !bench_interrupted()) {
         bench_pause_ms(POLL_MS);
-        PQreset(made);
+        PQreset(connection);
     }
-    if (PQstatus(made) != CONNECTION_OK) {
-        lapse_result result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s", PQerrorMessage(made));
-        PQfinish(made);
+    if (PQstatus(connection) != CONNECTION_OK) {
+        lapse_result result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s", PQerrorMessage(connection));
+        PQfinish(connection);
         return result;
     }
     event.data.u32 = connections->n;
-    CHECK(epoll_ctl(connections->epoll, EPOLL_CTL_ADD, PQsocket(made), &event) == 0);
-    connections->all[connections->n++] = made;
+    CHECK(epoll_ctl(connections->epoll, EPOLL_CTL_ADD, PQsocket(connection), &event) == 0);
+    connections->all[connections->n++] = connection;
     return lapse_ok();
 }
 
-lapse_result connections_open(const char *conninfo, uint32_t n, uint32_t patience_ms, struct connections **out,
+lapse_result connections_open(const char *conninfo, uint32_t n, uint32_t timeout_ms, struct connections **out,
                               struct lapse_error *error)
 {
     struct connections *connections = mem_calloc(1, sizeof *connections + n * sizeof connections->all[0]);
@@ -51,7 +51,7 @@ lapse_result connections_open(const char *conninfo, uint32_t n, uint32_t patienc
     CHECK(connections->epoll >= 0);
     for (uint32_t i = 0; i < n && lapse_is_ok(result); i++) {
         progress("logging in", i, n);
-        result = log_in(connections, conninfo, i == 0 ? bench_now_ns() + patience_ms * 1000000LL : 0, error);
+        result = log_in(connections, conninfo, i == 0 ? bench_now_ns() + timeout_ms * 1000000LL : 0, error);
     }
     if (lapse_is_ok(result))
         *out = connections;
@@ -60,12 +60,12 @@ lapse_result connections_open(const char *conninfo, uint32_t n, uint32_t patienc
     return result;
 }
 
-lapse_result connections_wait_closed(struct connections *connections, uint32_t patience_ms, int64_t *last_ns,
+lapse_result connections_wait_closed(struct connections *connections, uint32_t timeout_ms, int64_t *last_ns,
                                      struct lapse_error *error)
 {
-    int64_t until_ns = bench_now_ns() + patience_ms * 1000000LL;
+    int64_t until_ns = bench_now_ns() + timeout_ms * 1000000LL;
     while (connections->closed < connections->n) {
-        /* Counts those that were closed since the last call, after waiting for up to `ms`. */
+        /* Wait for up to POLL_MS, and count the connections that have closed. */
         struct epoll_event events[EVENTS];
         int n = epoll_wait(connections->epoll, events, EVENTS, POLL_MS);
         CHECK(n >= 0 || errno == EINTR);
@@ -77,7 +77,7 @@ lapse_result connections_wait_closed(struct connections *connections, uint32_t p
             return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
         if (connections->closed < connections->n && bench_now_ns() > until_ns)
             return lapse_fail(error, LAPSE_DEADLINE_EXCEEDED, "%u of %u connections are still open after %u ms",
-                              connections->n - connections->closed, connections->n, patience_ms);
+                              connections->n - connections->closed, connections->n, timeout_ms);
     }
     *last_ns = bench_now_ns();
     return lapse_ok();

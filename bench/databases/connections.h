@@ -1,4 +1,4 @@
-/* Connections to a database that stay open until the other side closes them. */
+/* Database connections that stay open until the peer closes them. */
 #ifndef LAPSE_BENCH_DATABASES_CONNECTIONS_H
 #define LAPSE_BENCH_DATABASES_CONNECTIONS_H
 
@@ -8,12 +8,12 @@
 
 struct connections;
 
-/* Returns when all are logged in. The first one is tried again until `patience_ms` is over. */
-lapse_result connections_open(const char *conninfo, uint32_t n, uint32_t patience_ms, struct connections **connections,
+/* Opens `n` connections, and returns when all are logged in. The first connection is retried for up to `timeout_ms`. */
+lapse_result connections_open(const char *conninfo, uint32_t n, uint32_t timeout_ms, struct connections **connections,
                               struct lapse_error *error) LAPSE_MUST_USE;
-/* Waits until the other side has closed all of them; `last_ns` (bench_now_ns): when this side saw the last one close.
- * DEADLINE_EXCEEDED says how many are still open; CANCELLED. */
-lapse_result connections_wait_closed(struct connections *connections, uint32_t patience_ms, int64_t *last_ns,
+/* Waits until the peer has closed all connections. Sets `*last_ns` to the time (bench_now_ns) at which the last close
+ * was detected. Returns DEADLINE_EXCEEDED with the number of open connections, or CANCELLED. */
+lapse_result connections_wait_closed(struct connections *connections, uint32_t timeout_ms, int64_t *last_ns,
                                      struct lapse_error *error) LAPSE_MUST_USE;
 /* Accepts NULL. */
 void connections_free(struct connections *connections);

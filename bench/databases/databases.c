@@ -82,7 +82,7 @@ static lapse_result proxy_start(struct databases *databases, struct lapse_error 
     return lapse_is_ok(result) ? process_start(&databases->proxy, args, NULL, NULL, error) : result;
 }
 
-/* ---- All of them */
+/* --- Starting and stopping all processes -------------------------------------------------------------------------- */
 
 static lapse_result certificates_copy(const struct databases *databases, struct lapse_error *error)
 {

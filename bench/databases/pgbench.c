@@ -8,7 +8,7 @@
 
 #define FEW "20"
 
-/* The number that follows these words in the output; 0: they aren't there. */
+/* Returns the number that follows `words` at the start of a line of the output, or 0 if there is no such line. */
 static double find_number(const char *path, const char *words)
 {
     char line[256];
@@ -50,7 +50,7 @@ lapse_result pgbench_run(const struct databases *databases, enum database_way wa
                           few ? (char *)FEW : seconds,
                           conninfo,
                           NULL};
-    (void)unlink(pgbench.log); /* the last run's */
+    (void)unlink(pgbench.log); /* Remove the previous run's log. */
     uint64_t before_us = cpu_between(databases, way);
     lapse_result result = process_run(&pgbench, args, error);
     double per_s = find_number(pgbench.log, "tps = ");

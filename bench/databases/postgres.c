@@ -17,32 +17,32 @@
 #include "base/check.h"
 #include "bench/harness/loop.h"
 
-#define PATIENCE_NS 60000000000LL
+#define TIMEOUT_NS 60000000000LL
 #define POLL_NS 10000000
 #define PEM_MAX 65536
 /* Without TCP, the port is only part of the socket's name. */
 #define SOCKET_NUMBER 5432
 
-/* Connections beside the clients': the proxy's own, and ours. */
+/* Extra connections for the proxy itself and for the benchmark. */
 #define CONNECTIONS_SPARE 20
 
-/* ---- As whom it runs */
+/* --- The server's user -------------------------------------------------------------------------------------------- */
 
 struct unprivileged {
     const char *dir;
-    uid_t user; /* 0: as whom we run */
+    uid_t user; /* 0: keep the current user. */
     gid_t group;
 };
 
-static struct unprivileged who_runs_it(const struct databases *databases)
+static struct unprivileged find_server_user(const struct databases *databases)
 {
     const struct passwd *nobody = geteuid() == 0 ? getpwnam("nobody") : NULL;
     return nobody == NULL ? (struct unprivileged){.dir = databases->dir}
                           : (struct unprivileged){databases->dir, nobody->pw_uid, nobody->pw_gid};
 }
 
-/* Runs in the child. */
-static void become(void *arg)
+/* Switches to the server's user and directory. Runs in the child. */
+static void drop_privileges(void *arg)
 {
     const struct unprivileged *as = arg;
     if (as->user != 0 && (setgroups(0, NULL) != 0 || setgid(as->group) != 0 || setuid(as->user) != 0))
@@ -52,21 +52,21 @@ static void become(void *arg)
                 as->dir);
         _exit(126);
     }
-    prctl(PR_SET_PDEATHSIG, SIGKILL); /* another user has lost it */
+    prctl(PR_SET_PDEATHSIG, SIGKILL); /* Changing the user clears this setting. */
 }
 
 lapse_result postgres_run_as(const struct databases *databases, struct process *process, char *const *args,
                              struct lapse_error *error)
 {
-    struct unprivileged as = who_runs_it(databases);
-    return process_start(process, args, become, &as, error);
+    struct unprivileged as = find_server_user(databases);
+    return process_start(process, args, drop_privileges, &as, error);
 }
 
 lapse_result postgres_copy(const struct databases *databases, const char *from, const char *name,
                            struct lapse_error *error)
 {
     char path[PROCESS_PATH_SIZE + 32], bytes[PEM_MAX];
-    struct unprivileged as = who_runs_it(databases);
+    struct unprivileged as = find_server_user(databases);
     FILE *file = fopen(from, "r");
     size_t n = file == NULL ? 0 : fread(bytes, 1, sizeof bytes, file);
     if (file != NULL)
@@ -78,9 +78,9 @@ lapse_result postgres_copy(const struct databases *databases, const char *from, 
     return result;
 }
 
-/* ---- Its files */
+/* --- Files -------------------------------------------------------------------------------------------------------- */
 
-/* Debian keeps each version in its own directory. */
+/* Finds the newest PostgreSQL programs. Debian keeps each version in its own directory. */
 static bool programs_find(struct databases *databases)
 {
     glob_t found;
@@ -94,10 +94,10 @@ static bool programs_find(struct databases *databases)
     return here;
 }
 
-static lapse_result data_make(struct databases *databases, struct lapse_error *error)
+static lapse_result create_data_directory(struct databases *databases, struct lapse_error *error)
 {
     char program[PROCESS_PATH_SIZE];
-    struct unprivileged as = who_runs_it(databases);
+    struct unprivileged as = find_server_user(databases);
     snprintf(program, sizeof program, "%s/initdb", databases->programs);
     char *const args[] = {program,
                           (char *)"--no-sync",
@@ -134,20 +134,20 @@ static lapse_result config_write(const struct databases *databases, bool is_loca
     return lapse_is_ok(result) ? file_write(databases->dir, "data/pg_hba.conf", slice_str(hba), error) : result;
 }
 
-/* ---- Its tables */
+/* --- Tables ------------------------------------------------------------------------------------------------------- */
 
-static void superuser(const struct databases *databases, char out[DATABASES_CONNINFO_SIZE])
+static void format_superuser_conninfo(const struct databases *databases, char out[DATABASES_CONNINFO_SIZE])
 {
     snprintf(out, DATABASES_CONNINFO_SIZE, "host=%s port=%u user=postgres dbname=postgres", databases->dir,
              databases->ports[DATABASE_DIRECT]);
 }
 
-static lapse_result wait_answers(struct databases *databases, struct lapse_error *error)
+static lapse_result wait_for_server(struct databases *databases, struct lapse_error *error)
 {
     char conninfo[DATABASES_CONNINFO_SIZE];
     lapse_result result = lapse_ok();
-    superuser(databases, conninfo);
-    for (int64_t until_ns = bench_now_ns() + PATIENCE_NS; lapse_is_ok(result) && PQping(conninfo) != PQPING_OK;) {
+    format_superuser_conninfo(databases, conninfo);
+    for (int64_t until_ns = bench_now_ns() + TIMEOUT_NS; lapse_is_ok(result) && PQping(conninfo) != PQPING_OK;) {
         result = process_check(&databases->server, error);
         if (lapse_is_ok(result) && bench_now_ns() > until_ns)
             result = lapse_fail(error, LAPSE_UNAVAILABLE, "PostgreSQL doesn't answer; see %s", databases->server.log);
@@ -156,13 +156,13 @@ static lapse_result wait_answers(struct databases *databases, struct lapse_error
     return result;
 }
 
-static lapse_result roles_make(const struct databases *databases, struct lapse_error *error)
+static lapse_result create_roles(const struct databases *databases, struct lapse_error *error)
 {
     static const char sql[] =
         "CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy;"
         "CREATE ROLE bench_read LOGIN VALID UNTIL '1970-01-01'; GRANT pg_read_all_data TO bench_read;";
     char conninfo[DATABASES_CONNINFO_SIZE];
-    superuser(databases, conninfo);
+    format_superuser_conninfo(databases, conninfo);
     PGconn *connection = PQconnectdb(conninfo);
     PGresult *answer = PQexec(connection, sql);
     lapse_result result = PQresultStatus(answer) == PGRES_COMMAND_OK
@@ -173,14 +173,14 @@ static lapse_result roles_make(const struct databases *databases, struct lapse_e
     return result;
 }
 
-static lapse_result rows_make(const struct databases *databases, struct lapse_error *error)
+static lapse_result create_rows(const struct databases *databases, struct lapse_error *error)
 {
     char program[PROCESS_PATH_SIZE], conninfo[DATABASES_CONNINFO_SIZE], scale[16];
     struct process pgbench = {.name = "pgbench"};
     snprintf(program, sizeof program, "%s/pgbench", databases->programs);
     snprintf(pgbench.log, sizeof pgbench.log, "%.200s/pgbench-init.log", databases->dir);
     snprintf(scale, sizeof scale, "%u", databases->scale);
-    superuser(databases, conninfo);
+    format_superuser_conninfo(databases, conninfo);
     char *const args[] = {program, (char *)"-i", (char *)"-q", (char *)"-s", scale, conninfo, NULL};
     return process_run(&pgbench, args, error);
 }
@@ -192,12 +192,12 @@ static lapse_result server_start(struct databases *databases, bool is_local, str
     if (!programs_find(databases))
         return lapse_fail(error, LAPSE_NOT_FOUND, "PostgreSQL is missing: install the package postgresql");
     snprintf(program, sizeof program, "%s/postgres", databases->programs);
-    lapse_result result = data_make(databases, error);
+    lapse_result result = create_data_directory(databases, error);
     if (lapse_is_ok(result))
         result = config_write(databases, is_local, error);
     if (lapse_is_ok(result))
         result = postgres_run_as(databases, &databases->server, args, error);
-    return lapse_is_ok(result) ? wait_answers(databases, error) : result;
+    return lapse_is_ok(result) ? wait_for_server(databases, error) : result;
 }
 
 lapse_result postgres_start_local(struct databases *databases, struct lapse_error *error)
@@ -213,6 +213,6 @@ lapse_result postgres_start(struct databases *databases, struct lapse_error *err
 {
     lapse_result result = server_start(databases, false, error);
     if (lapse_is_ok(result))
-        result = roles_make(databases, error);
-    return lapse_is_ok(result) ? rows_make(databases, error) : result;
+        result = create_roles(databases, error);
+    return lapse_is_ok(result) ? create_rows(databases, error) : result;
 }

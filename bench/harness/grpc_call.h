@@ -1,4 +1,4 @@
-/* Calls of a link, and the HTTP/2 constants that both its files use. Included by grpc_link.c and grpc_frames.c only. */
+/* The calls of a link, and the HTTP/2 constants. Only grpc_link.c and grpc_frames.c include this header. */
 #ifndef LAPSE_BENCH_HARNESS_GRPC_CALL_H
 #define LAPSE_BENCH_HARNESS_GRPC_CALL_H
 
@@ -10,7 +10,7 @@
 #define GRPC_PREFIX 5
 #define H2_HEAD 9
 #define H2_WINDOW 0x7fffffff
-/* A call's head and message must fit in one frame each. */
+/* A call's headers and message must each fit in one frame. */
 #define GRPC_REQUEST_MAX (16384 - GRPC_PREFIX)
 #define GRPC_MESSAGE_MAX (64u * 1024 * 1024)
 
@@ -27,17 +27,17 @@ enum h2_type {
 enum h2_flag { H2_ACK = 1, H2_END_STREAM = 1, H2_END_HEADERS = 4, H2_PADDED = 8, H2_PRIORITY = 0x20 };
 
 struct grpc_call {
-    struct grpc_call *next; /* in its bucket, or of the waiting, failed or spare ones */
-    uint32_t id;            /* 0: not sent yet */
-    bool open;              /* this side's end stays open */
+    struct grpc_call *next; /* Next call in its bucket, or in the waiting, failed or spare list. */
+    uint32_t id;            /* 0 until the call is sent. */
+    bool open;              /* The client's side of the stream stays open. */
     const char *path;
-    grpc_answer answer; /* unary */
+    grpc_answer answer; /* Set for a unary call. */
     struct grpc_stream_handler handler;
     void *arg;
     uint32_t timeout_ms;
-    int64_t deadline_ns; /* INT64_MAX: none */
-    struct buf message;  /* waiting: the request; later what has come of an answer */
-    uint64_t received;   /* bytes that its window still counts */
+    int64_t deadline_ns; /* INT64_MAX: no deadline. */
+    struct buf message;  /* Holds the request while the call is queued, and later the partial response. */
+    uint64_t received;   /* Bytes received since the last window update. */
     bool has_status;
     struct lapse_error status;
 };
@@ -47,24 +47,24 @@ struct grpc_link {
     struct socket_target target;
     struct grpc_link_handler handler;
     void *arg;
-    struct socket *socket; /* NULL: down */
+    struct socket *socket; /* NULL while disconnected. */
     bool up, dropping, closing;
     unsigned handles;
     void (*closed)(void *arg);
     void *closed_arg;
     uv_timer_t redial, tick, later;
-    struct lapse_error why;         /* code OK: not dropped by this side */
-    struct system_limited *limited; /* may be NULL */
+    struct lapse_error why;         /* LAPSE_OK unless this side dropped the connection. */
+    struct system_limited *limited; /* May be NULL. */
 
-    /* Of this connection. */
+    /* State of the current connection. */
     nghttp2_hd_deflater *deflater;
-    nghttp2_hd_inflater *inflater; /* made when needed */
-    struct buf rest;               /* of a frame that is not complete */
-    struct buf block;              /* of headers that CONTINUATION goes on with */
+    nghttp2_hd_inflater *inflater; /* Created on first use. */
+    struct buf rest;               /* An incomplete frame. */
+    struct buf block;              /* A header block that CONTINUATION frames extend. */
     uint8_t block_flags;
     bool corked;
     uint32_t next_id, n_open, open_max;
-    int64_t window; /* what the server still takes */
+    int64_t window; /* The server's remaining flow-control window. */
     uint64_t received;
 
     struct grpc_call *buckets[GRPC_BUCKETS];
@@ -74,9 +74,9 @@ struct grpc_link {
 
 /* grpc_link.c */
 struct grpc_call *grpc_call_find(struct grpc_link *link, uint32_t id);
-/* Reports the call's end and forgets the call. */
+/* Reports the call's completion and removes the call. */
 void grpc_call_end(struct grpc_link *link, struct grpc_call *call, const struct lapse_error *why);
-/* Sends waiting calls, as far as the server allows. */
+/* Sends queued calls, within the server's limits. */
 void grpc_calls_go_on(struct grpc_link *link);
 
 /* grpc_frames.c */

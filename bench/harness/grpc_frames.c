@@ -1,5 +1,5 @@
-/* What a link sends and receives: HTTP/2 frames (RFC 9113) with gRPC messages in them. The server is trusted: an error
- * of its ends the connection with a message. Windows are opened once, as wide as possible. */
+/* Sends and receives HTTP/2 frames (RFC 9113) that carry gRPC messages. The server is trusted, and a protocol error
+ * closes the connection with a message. Flow-control windows are opened to their maximum at the start. */
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -38,7 +38,7 @@ static void put_head(uint8_t *at, size_t len, enum h2_type type, uint8_t flags, 
     put_u32(at + 5, id);
 }
 
-static void say(struct grpc_link *link, enum h2_type type, uint8_t flags, uint32_t id, struct slice payload)
+static void send_frame(struct grpc_link *link, enum h2_type type, uint8_t flags, uint32_t id, struct slice payload)
 {
     uint8_t frame[H2_HEAD + 32];
     CHECK(payload.len <= 32);
@@ -47,16 +47,16 @@ static void say(struct grpc_link *link, enum h2_type type, uint8_t flags, uint32
     socket_write(link->socket, slice_of(frame, H2_HEAD + payload.len));
 }
 
-static void say_u32(struct grpc_link *link, enum h2_type type, uint32_t id, uint32_t value)
+static void send_u32_frame(struct grpc_link *link, enum h2_type type, uint32_t id, uint32_t value)
 {
     uint8_t payload[4];
     put_u32(payload, value);
-    say(link, type, 0, id, slice_of(payload, sizeof payload));
+    send_frame(link, type, 0, id, slice_of(payload, sizeof payload));
 }
 
 void grpc_frames_reset(struct grpc_link *link, uint32_t id)
 {
-    say_u32(link, H2_RST_STREAM, id, CANCEL);
+    send_u32_frame(link, H2_RST_STREAM, id, CANCEL);
 }
 
 void grpc_frames_begin(struct grpc_link *link)
@@ -75,8 +75,8 @@ void grpc_frames_begin(struct grpc_link *link)
     link->corked = false;
     socket_cork(link->socket, true);
     socket_write(link->socket, slice_of(preface, sizeof preface - 1));
-    say(link, H2_SETTINGS, 0, 0, slice_of(settings, sizeof settings));
-    say_u32(link, H2_WINDOW_UPDATE, 0, H2_WINDOW - WINDOW_DEFAULT);
+    send_frame(link, H2_SETTINGS, 0, 0, slice_of(settings, sizeof settings));
+    send_u32_frame(link, H2_WINDOW_UPDATE, 0, H2_WINDOW - WINDOW_DEFAULT);
     socket_cork(link->socket, false);
 }
 
@@ -125,7 +125,7 @@ void grpc_frames_request(struct grpc_link *link, const struct grpc_call *call, s
     put_head(head, block, H2_HEADERS, H2_END_HEADERS, call->id);
     uint8_t *data = head + H2_HEAD + block;
     put_head(data, GRPC_PREFIX + message.len, H2_DATA, call->open ? 0 : H2_END_STREAM, call->id);
-    data[H2_HEAD] = 0; /* not compressed */
+    data[H2_HEAD] = 0; /* Not compressed. */
     put_u32(data + H2_HEAD + 1, (uint32_t)message.len);
     if (!link->corked)
         socket_cork(link->socket, true);
@@ -137,9 +137,9 @@ void grpc_frames_request(struct grpc_link *link, const struct grpc_call *call, s
 
 /* --- messages ----------------------------------------------------------------------------------------------------- */
 
-/* Hands over complete messages and returns how many bytes they took. The call may end meanwhile, and so may the
- * link. */
-static size_t hand_out(struct grpc_link *link, struct grpc_call *call, struct slice bytes)
+/* Delivers complete messages, and returns the number of bytes consumed. The call or the link may end during a
+ * callback. */
+static size_t deliver_messages(struct grpc_link *link, struct grpc_call *call, struct slice bytes)
 {
     size_t used = 0;
     for (;;) {
@@ -156,11 +156,11 @@ static size_t hand_out(struct grpc_link *link, struct grpc_call *call, struct sl
     }
 }
 
-static void take_stream(struct grpc_link *link, struct grpc_call *call, struct slice bytes)
+static void handle_stream_data(struct grpc_link *link, struct grpc_call *call, struct slice bytes)
 {
     size_t used = 0;
-    if (call->message.len == 0) { /* as almost always: a frame of whole messages */
-        used = hand_out(link, call, bytes);
+    if (call->message.len == 0) { /* The common case is a frame of complete messages. */
+        used = deliver_messages(link, call, bytes);
         if (used == bytes.len)
             return;
     }
@@ -169,21 +169,21 @@ static void take_stream(struct grpc_link *link, struct grpc_call *call, struct s
         return;
     }
     if (used == 0)
-        buf_consume(&call->message, hand_out(link, call, buf_slice(&call->message)));
+        buf_consume(&call->message, deliver_messages(link, call, buf_slice(&call->message)));
 }
 
-static void refill(struct grpc_link *link, uint64_t *received, uint32_t id)
+static void refill_window(struct grpc_link *link, uint64_t *received, uint32_t id)
 {
     if (*received < WINDOW_REFILL)
         return;
-    say_u32(link, H2_WINDOW_UPDATE, id, (uint32_t)*received);
+    send_u32_frame(link, H2_WINDOW_UPDATE, id, (uint32_t)*received);
     *received = 0;
 }
 
-static void take_data(struct grpc_link *link, struct grpc_call *call, size_t frame_len, struct slice bytes)
+static void handle_data(struct grpc_link *link, struct grpc_call *call, size_t frame_len, struct slice bytes)
 {
     link->received += frame_len;
-    refill(link, &link->received, 0);
+    refill_window(link, &link->received, 0);
     if (call == NULL)
         return;
     if (call->answer != NULL) {
@@ -193,16 +193,16 @@ static void take_data(struct grpc_link *link, struct grpc_call *call, size_t fra
         if (!lapse_is_ok(buf_append(&call->message, bytes.data + skip, bytes.len - skip)))
             grpc_link_drop(link, "an answer that is too large");
     } else {
-        take_stream(link, call, bytes);
+        handle_stream_data(link, call, bytes);
     }
     call->received += frame_len;
     if (call->answer == NULL)
-        refill(link, &call->received, call->id);
+        refill_window(link, &call->received, call->id);
 }
 
 /* --- headers ------------------------------------------------------------------------------------------------------ */
 
-static void take_field(struct grpc_link *link, struct grpc_call *call, const nghttp2_nv *nv)
+static void handle_field(struct grpc_link *link, struct grpc_call *call, const nghttp2_nv *nv)
 {
     struct slice name = slice_of(nv->name, nv->namelen), value = slice_of(nv->value, nv->valuelen);
     char text[200], code[8], waited[24];
@@ -221,8 +221,9 @@ static void take_field(struct grpc_link *link, struct grpc_call *call, const ngh
     }
 }
 
-/* False: the headers are malformed. `call` is NULL when the call is over: the table must be updated all the same. */
-static bool inflate(struct grpc_link *link, struct grpc_call *call, struct slice block)
+/* Decodes a header block, and returns false if it is malformed. `call` is NULL for a completed call, but the HPACK
+ * table must still be updated. */
+static bool inflate_headers(struct grpc_link *link, struct grpc_call *call, struct slice block)
 {
     int flags = 0;
     if (link->inflater == NULL)
@@ -234,7 +235,7 @@ static bool inflate(struct grpc_link *link, struct grpc_call *call, struct slice
             return false;
         block = slice_of(block.data + used, block.len - (size_t)used);
         if ((flags & NGHTTP2_HD_INFLATE_EMIT) != 0 && call != NULL)
-            take_field(link, call, &nv);
+            handle_field(link, call, &nv);
     }
     return nghttp2_hd_inflate_end_headers(link->inflater) == 0;
 }
@@ -249,10 +250,10 @@ static void end_call(struct grpc_link *link, struct grpc_call *call)
     grpc_call_end(link, call, &status);
 }
 
-static void take_headers(struct grpc_link *link, uint32_t id, uint8_t flags, struct slice block)
+static void handle_headers(struct grpc_link *link, uint32_t id, uint8_t flags, struct slice block)
 {
     struct grpc_call *call = grpc_call_find(link, id);
-    if (!inflate(link, call, block))
+    if (!inflate_headers(link, call, block))
         grpc_link_drop(link, "headers that make no sense");
     else if (call != NULL && (flags & H2_END_STREAM) != 0)
         end_call(link, call);
@@ -261,7 +262,7 @@ static void take_headers(struct grpc_link *link, uint32_t id, uint8_t flags, str
 static void gather_headers(struct grpc_link *link, uint32_t id, uint8_t flags, struct slice part)
 {
     if ((flags & H2_END_HEADERS) != 0 && link->block.len == 0) {
-        take_headers(link, id, flags, part);
+        handle_headers(link, id, flags, part);
         return;
     }
     if (link->block.len == 0)
@@ -269,14 +270,14 @@ static void gather_headers(struct grpc_link *link, uint32_t id, uint8_t flags, s
     if (!lapse_is_ok(buf_append(&link->block, part.data, part.len))) {
         grpc_link_drop(link, "headers that are too long");
     } else if ((flags & H2_END_HEADERS) != 0) {
-        take_headers(link, id, link->block_flags, buf_slice(&link->block));
+        handle_headers(link, id, link->block_flags, buf_slice(&link->block));
         buf_clear(&link->block);
     }
 }
 
 /* --- frames ------------------------------------------------------------------------------------------------------- */
 
-static void take_settings(struct grpc_link *link, uint8_t flags, struct slice payload)
+static void handle_settings(struct grpc_link *link, uint8_t flags, struct slice payload)
 {
     if ((flags & H2_ACK) != 0)
         return;
@@ -287,10 +288,10 @@ static void take_settings(struct grpc_link *link, uint8_t flags, struct slice pa
         else if (name == NGHTTP2_SETTINGS_HEADER_TABLE_SIZE)
             CHECK(nghttp2_hd_deflate_change_table_size(link->deflater, value < 4096 ? value : 4096) == 0);
     }
-    say(link, H2_SETTINGS, H2_ACK, 0, slice_of("", 0));
+    send_frame(link, H2_SETTINGS, H2_ACK, 0, slice_of("", 0));
 }
 
-static void take_reset(struct grpc_link *link, uint32_t id, struct slice payload)
+static void handle_reset(struct grpc_link *link, uint32_t id, struct slice payload)
 {
     struct grpc_call *call = grpc_call_find(link, id);
     struct lapse_error why;
@@ -301,8 +302,8 @@ static void take_reset(struct grpc_link *link, uint32_t id, struct slice payload
     grpc_call_end(link, call, &why);
 }
 
-/* Removes padding and priority; false: they are malformed. */
-static bool bare(uint8_t type, uint8_t flags, struct slice *payload)
+/* Removes padding and priority. Returns false if they are malformed. */
+static bool strip_padding(uint8_t type, uint8_t flags, struct slice *payload)
 {
     size_t before = 0, after = 0;
     if ((flags & H2_PADDED) != 0 && payload->len > 0) {
@@ -317,14 +318,14 @@ static bool bare(uint8_t type, uint8_t flags, struct slice *payload)
     return true;
 }
 
-static void take_call_frame(struct grpc_link *link, uint8_t type, uint8_t flags, uint32_t id, struct slice payload)
+static void handle_call_frame(struct grpc_link *link, uint8_t type, uint8_t flags, uint32_t id, struct slice payload)
 {
     size_t frame_len = payload.len;
-    if (type != H2_CONTINUATION && !bare(type, flags, &payload)) {
+    if (type != H2_CONTINUATION && !strip_padding(type, flags, &payload)) {
         grpc_link_drop(link, "padding that makes no sense");
     } else if (type == H2_DATA) {
         struct grpc_call *call = grpc_call_find(link, id);
-        take_data(link, call, frame_len, payload);
+        handle_data(link, call, frame_len, payload);
         if (call != NULL && (flags & H2_END_STREAM) != 0)
             end_call(link, call);
     } else {
@@ -332,23 +333,23 @@ static void take_call_frame(struct grpc_link *link, uint8_t type, uint8_t flags,
     }
 }
 
-static void take_frame(struct grpc_link *link, uint8_t type, uint8_t flags, uint32_t id, struct slice payload)
+static void handle_frame(struct grpc_link *link, uint8_t type, uint8_t flags, uint32_t id, struct slice payload)
 {
     switch (type) {
     case H2_DATA:
     case H2_HEADERS:
     case H2_CONTINUATION:
-        take_call_frame(link, type, flags, id, payload);
+        handle_call_frame(link, type, flags, id, payload);
         break;
     case H2_RST_STREAM:
-        take_reset(link, id, payload);
+        handle_reset(link, id, payload);
         break;
     case H2_SETTINGS:
-        take_settings(link, flags, payload);
+        handle_settings(link, flags, payload);
         break;
     case H2_PING:
         if ((flags & H2_ACK) == 0 && payload.len == 8)
-            say(link, H2_PING, H2_ACK, 0, payload);
+            send_frame(link, H2_PING, H2_ACK, 0, payload);
         break;
     case H2_GOAWAY:
         grpc_link_drop(link, "the server is going away");
@@ -358,12 +359,12 @@ static void take_frame(struct grpc_link *link, uint8_t type, uint8_t flags, uint
             link->window += get_u32(payload.data) & H2_WINDOW;
         break;
     default:
-        break; /* a client can ignore the others */
+        break; /* A client can ignore the other frame types. */
     }
 }
 
-/* Takes complete frames and returns how many bytes they had. */
-static size_t take_frames(struct grpc_link *link, struct slice bytes)
+/* Handles complete frames, and returns the number of bytes consumed. */
+static size_t handle_frames(struct grpc_link *link, struct slice bytes)
 {
     size_t used = 0;
     while (bytes.len - used >= H2_HEAD && !link->dropping) {
@@ -371,7 +372,7 @@ static size_t take_frames(struct grpc_link *link, struct slice bytes)
         size_t len = get_u32(at) >> 8;
         if (bytes.len - used < H2_HEAD + len)
             break;
-        take_frame(link, at[3], at[4], get_u32(at + 5) & H2_WINDOW, slice_of(at + H2_HEAD, len));
+        handle_frame(link, at[3], at[4], get_u32(at + 5) & H2_WINDOW, slice_of(at + H2_HEAD, len));
         used += H2_HEAD + len;
     }
     return used;
@@ -384,13 +385,13 @@ void grpc_frames_take(struct grpc_link *link, struct slice bytes)
     link->corked = true;
     socket_cork(link->socket, true);
     if (link->rest.len == 0) {
-        size_t used = take_frames(link, bytes);
+        size_t used = handle_frames(link, bytes);
         bytes = slice_of(bytes.data + used, bytes.len - used);
     }
     if (bytes.len > 0 && !lapse_is_ok(buf_append(&link->rest, bytes.data, bytes.len)))
         grpc_link_drop(link, "a frame that is too large");
     else if (bytes.len > 0 && link->rest.len > bytes.len)
-        buf_consume(&link->rest, take_frames(link, buf_slice(&link->rest)));
+        buf_consume(&link->rest, handle_frames(link, buf_slice(&link->rest)));
     grpc_calls_go_on(link);
     link->corked = false;
     socket_cork(link->socket, false);

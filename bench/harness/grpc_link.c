@@ -7,10 +7,10 @@
 
 #define REDIAL_MS 20
 #define TICK_MS 20
-/* Of a call that is over the buffer is kept for the next one, up to this size. */
+/* A completed call's buffer is reused for the next call if it is at most this size. */
 #define MESSAGE_KEPT (64u * 1024)
 
-static void dial(struct grpc_link *link);
+static void dial_target(struct grpc_link *link);
 
 /* --- calls -------------------------------------------------------------------------------------------------------- */
 
@@ -42,7 +42,7 @@ static struct grpc_call *call_new(struct grpc_link *link)
     return call;
 }
 
-static void tell_end(struct grpc_link *link, struct grpc_call *call, const struct lapse_error *why)
+static void report_completion(struct grpc_link *link, struct grpc_call *call, const struct lapse_error *why)
 {
     if (call->answer == NULL)
         call->handler.on_end(call->arg, why);
@@ -63,7 +63,7 @@ void grpc_call_end(struct grpc_link *link, struct grpc_call *call, const struct 
         at = &(*at)->next;
     *at = call->next;
     link->n_open--;
-    tell_end(link, call, why);
+    report_completion(link, call, why);
 }
 
 static bool may_send(const struct grpc_link *link, size_t bytes)
@@ -106,7 +106,7 @@ static void on_later(uv_timer_t *timer)
     link->failed = NULL;
     while (call != NULL) {
         struct grpc_call *next = call->next;
-        tell_end(link, call, &down);
+        report_completion(link, call, &down);
         call = next;
     }
 }
@@ -125,14 +125,14 @@ static void on_tick(uv_timer_t *timer)
                 continue;
             grpc_frames_reset(link, call->id);
             grpc_call_end(link, call, &late);
-            next = link->buckets[i]; /* the callback may have made others */
+            next = link->buckets[i]; /* The callback may have started other calls. */
         }
     if (!more)
         CHECK(uv_timer_stop(timer) == 0);
 }
 
-static void begin(struct grpc_link *link, struct grpc_call *call, const char *path, struct slice message,
-                  uint32_t timeout_ms)
+static void start_call(struct grpc_link *link, struct grpc_call *call, const char *path, struct slice message,
+                       uint32_t timeout_ms)
 {
     CHECK(message.len <= GRPC_REQUEST_MAX);
     call->path = path;
@@ -162,7 +162,7 @@ void grpc_link_call(struct grpc_link *link, const char *path, struct slice messa
     struct grpc_call *call = call_new(link);
     call->answer = answer;
     call->arg = arg;
-    begin(link, call, path, message, timeout_ms);
+    start_call(link, call, path, message, timeout_ms);
 }
 
 void grpc_link_stream(struct grpc_link *link, const char *path, struct slice message, bool open,
@@ -172,10 +172,10 @@ void grpc_link_stream(struct grpc_link *link, const char *path, struct slice mes
     call->handler = *handler;
     call->arg = arg;
     call->open = open;
-    begin(link, call, path, message, 0);
+    start_call(link, call, path, message, 0);
 }
 
-/* --- the link's life ---------------------------------------------------------------------------------------------- */
+/* --- Connecting and closing --------------------------------------------------------------------------------------- */
 
 static void end_all(struct grpc_link *link, const struct lapse_error *why)
 {
@@ -184,7 +184,7 @@ static void end_all(struct grpc_link *link, const struct lapse_error *why)
     link->waiting_end = &link->waiting;
     for (; waiting != NULL; waiting = next) {
         next = waiting->next;
-        tell_end(link, waiting, why);
+        report_completion(link, waiting, why);
     }
     for (int i = 0; i < GRPC_BUCKETS; i++)
         while (link->buckets[i] != NULL)
@@ -217,7 +217,7 @@ static void close_handles(struct grpc_link *link)
 
 static void on_redial(uv_timer_t *timer)
 {
-    dial(timer->data);
+    dial_target(timer->data);
 }
 
 static void on_socket_open(void *arg)
@@ -237,28 +237,28 @@ static void on_socket_data(void *arg, struct slice bytes)
 static void on_socket_close(void *arg, const struct lapse_error *why)
 {
     struct grpc_link *link = arg;
-    struct lapse_error said;
+    struct lapse_error failure;
     if (link->why.code != LAPSE_OK)
         why = &link->why;
     enum lapse_code code = link->closing || why->code == LAPSE_UNAUTHENTICATED ? why->code : LAPSE_UNAVAILABLE;
-    (void)lapse_fail(&said, code, "%s: %.200s", link->target.text, why->message);
+    (void)lapse_fail(&failure, code, "%s: %.200s", link->target.text, why->message);
     link->up = link->dropping = false;
     link->socket = NULL;
     link->why.code = LAPSE_OK;
     grpc_frames_end(link);
-    end_all(link, &said);
+    end_all(link, &failure);
     if (link->closing) {
         close_handles(link);
         return;
     }
     CHECK(uv_timer_start(&link->redial, on_redial, REDIAL_MS, 0) == 0);
     if (link->handler.on_down != NULL)
-        link->handler.on_down(link->arg, &said);
+        link->handler.on_down(link->arg, &failure);
 }
 
 static const struct socket_handler on_socket = {on_socket_open, on_socket_data, on_socket_close};
 
-static void dial(struct grpc_link *link)
+static void dial_target(struct grpc_link *link)
 {
     link->socket = socket_dial(link->loop, &link->target, &on_socket, link);
 }
@@ -276,7 +276,7 @@ struct grpc_link *grpc_link_new(struct bench_loop *loop, const struct socket_tar
     CHECK(uv_timer_init(link->loop, &link->redial) == 0 && uv_timer_init(link->loop, &link->tick) == 0 &&
           uv_timer_init(link->loop, &link->later) == 0);
     link->redial.data = link->tick.data = link->later.data = link;
-    dial(link);
+    dial_target(link);
     return link;
 }
 
@@ -322,7 +322,7 @@ struct opening {
     struct grpc_link *link;
     struct bench_gate *gate;
     bool up;
-    struct lapse_error why; /* the last failure; the loop's until the link is parted with */
+    struct lapse_error why; /* The last failure. The loop's thread owns it until open_part runs. */
 };
 
 static void open_up(void *arg)
@@ -346,7 +346,7 @@ static void open_begin(void *arg)
     opening->link = grpc_link_new(opening->loop, opening->target, &handler, opening);
 }
 
-/* The link goes on after this question. */
+/* Removes the handler, because the link outlives `opening`. */
 static void open_part(void *arg)
 {
     struct opening *opening = arg;
@@ -371,7 +371,7 @@ lapse_result grpc_link_open(struct bench_loop *loop, const struct socket_target 
     return lapse_fail(error, LAPSE_UNAVAILABLE, "%s can't be reached: %.200s", target->text, opening.why.message);
 }
 
-struct asking {
+struct query {
     struct grpc_link *link;
     const char *path;
     struct slice message;
@@ -381,34 +381,33 @@ struct asking {
     struct lapse_error error;
 };
 
-static void ask_done(void *arg, struct slice message, const struct lapse_error *error)
+static void on_query_done(void *arg, struct slice message, const struct lapse_error *error)
 {
-    struct asking *asking = arg;
+    struct query *query = arg;
     if (error != NULL)
-        asking->error = *error;
-    else if (asking->answer != NULL && !lapse_is_ok(buf_append(asking->answer, message.data, message.len)))
-        (void)lapse_fail(&asking->error, LAPSE_RESOURCE_EXHAUSTED, "%s: the answer is too large", asking->path);
-    bench_gate_step(asking->gate);
+        query->error = *error;
+    else if (query->answer != NULL && !lapse_is_ok(buf_append(query->answer, message.data, message.len)))
+        (void)lapse_fail(&query->error, LAPSE_RESOURCE_EXHAUSTED, "%s: the answer is too large", query->path);
+    bench_gate_step(query->gate);
 }
 
-static void ask_begin(void *arg)
+static void start_query(void *arg)
 {
-    struct asking *asking = arg;
-    grpc_link_call(asking->link, asking->path, asking->message, asking->timeout_ms, ask_done, asking);
+    struct query *query = arg;
+    grpc_link_call(query->link, query->path, query->message, query->timeout_ms, on_query_done, query);
 }
 
 lapse_result grpc_link_ask(struct bench_loop *loop, struct grpc_link *link, const char *path, struct slice message,
                            uint32_t timeout_ms, struct buf *answer, struct lapse_error *error)
 {
     CHECK(timeout_ms > 0);
-    struct asking asking = {link, path, message, timeout_ms, answer, bench_gate_new(), {0}};
-    bench_gate_expect(asking.gate, 1);
-    bench_loop_call(loop, ask_begin, &asking);
-    while (!bench_gate_wait(asking.gate, timeout_ms)) /* it ends by itself, and until then it is in use */
+    struct query query = {link, path, message, timeout_ms, answer, bench_gate_new(), {0}};
+    bench_gate_expect(query.gate, 1);
+    bench_loop_call(loop, start_query, &query);
+    while (!bench_gate_wait(query.gate, timeout_ms)) /* The call times out by itself, and uses `query` until then. */
         uv_sleep(1);
-    bench_gate_free(asking.gate);
-    return asking.error.code == LAPSE_OK ? lapse_ok()
-                                         : lapse_fail(error, asking.error.code, "%s", asking.error.message);
+    bench_gate_free(query.gate);
+    return query.error.code == LAPSE_OK ? lapse_ok() : lapse_fail(error, query.error.code, "%s", query.error.message);
 }
 
 struct shutting {

@@ -22,7 +22,7 @@ struct bench_loop {
     char name[16];
     pthread_mutex_t lock;
     pthread_cond_t changed;
-    void (*work)(void *arg); /* what bench_loop_call waits for; NULL: nothing */
+    void (*work)(void *arg); /* The function that bench_loop_call waits for, or NULL. */
     void *arg;
     bool ending;
 };
@@ -60,7 +60,7 @@ void bench_catch_signals(void)
     const struct sigaction end = {.sa_handler = on_signal}, ignore = {.sa_handler = SIG_IGN};
     struct sigaction hangup;
     CHECK(sigaction(SIGINT, &end, NULL) == 0 && sigaction(SIGTERM, &end, NULL) == 0);
-    /* The terminal is gone: the benchmark ends, and cleans up. After nohup it goes on. */
+    /* On SIGHUP the benchmark cleans up and exits, unless it runs under nohup. */
     CHECK(sigaction(SIGHUP, NULL, &hangup) == 0);
     CHECK(hangup.sa_handler == SIG_IGN || sigaction(SIGHUP, &end, NULL) == 0);
     CHECK(sigaction(SIGPIPE, &ignore, NULL) == 0);
@@ -86,7 +86,7 @@ static void on_wake(uv_async_t *wake)
         uv_close((uv_handle_t *)&loop->wake, NULL);
 }
 
-static void run(void *arg)
+static void run_loop(void *arg)
 {
     struct bench_loop *loop = arg;
     thread_set_name(loop->name);
@@ -102,7 +102,7 @@ struct bench_loop *bench_loop_start(const char *name)
     CHECK(uv_loop_init(&loop->uv) == 0);
     CHECK(uv_async_init(&loop->uv, &loop->wake, on_wake) == 0);
     loop->wake.data = loop;
-    CHECK(uv_thread_create(&loop->thread, run, loop) == 0);
+    CHECK(uv_thread_create(&loop->thread, run_loop, loop) == 0);
     return loop;
 }
 
@@ -180,12 +180,12 @@ void bench_gate_step(struct bench_gate *gate)
     pthread_mutex_unlock(&gate->lock);
 }
 
-bool bench_gate_wait(struct bench_gate *gate, uint32_t patience_ms)
+bool bench_gate_wait(struct bench_gate *gate, uint32_t timeout_ms)
 {
-    int64_t until_ns = bench_now_ns() + (int64_t)patience_ms * 1000000;
+    int64_t until_ns = bench_now_ns() + (int64_t)timeout_ms * 1000000;
     pthread_mutex_lock(&gate->lock);
     while (gate->need > 0 && !bench_interrupted() && bench_now_ns() < until_ns) {
-        struct timespec moment = clock_moment_after(patience_ms < SIGNAL_POLL_MS ? patience_ms : SIGNAL_POLL_MS);
+        struct timespec moment = clock_moment_after(timeout_ms < SIGNAL_POLL_MS ? timeout_ms : SIGNAL_POLL_MS);
         (void)pthread_cond_timedwait(&gate->open, &gate->lock, &moment);
     }
     bool opened = gate->need == 0;

@@ -20,7 +20,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     uint64_t times;
     (void)events;
     CHECK(status == 0);
-    /* Nothing to read: it was set anew meanwhile. */
+    /* The read fails if the timer has been set again in the meantime. */
     if (read(pacer->fd, &times, sizeof times) == (ssize_t)sizeof times)
         pacer->due(pacer->arg);
 }
@@ -40,7 +40,7 @@ struct pacer *pacer_new(uv_loop_t *loop, void (*due)(void *arg), void *arg)
 
 void pacer_set(struct pacer *pacer, int64_t at_ns)
 {
-    /* Zero would disarm it. */
+    /* Zero would disarm the timer. */
     struct itimerspec moment = {.it_value = {at_ns / 1000000000, at_ns > 0 ? at_ns % 1000000000 : 1}};
     CHECK(timerfd_settime(pacer->fd, TFD_TIMER_ABSTIME, &moment, NULL) == 0);
 }

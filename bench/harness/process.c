@@ -22,7 +22,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 
-/* The same blocks, with the same lock files, as in tests/e2e/harness.py. */
+/* These port blocks and their lock files are the same as in tests/e2e/harness.py. */
 #define PORT_FIRST 20000u
 #define PORT_BLOCKS 120u
 #define PORTS_BLOCK 100u
@@ -67,11 +67,11 @@ bool process_find_lapse(char path[PROCESS_PATH_SIZE])
 
 /* --- starting ----------------------------------------------------------------------------------------------------- */
 
-/* The child after fork(): only what is allowed there. */
-_Noreturn static void become(pid_t parent, char *const *args, int log, void (*prepare)(void *arg), void *arg)
+/* Runs in the child after fork(), so it may call only functions that are safe there. */
+_Noreturn static void exec_child(pid_t parent, char *const *args, int log, void (*prepare)(void *arg), void *arg)
 {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != parent) /* killed before that: no signal comes */
+    if (getppid() != parent) /* The parent died before prctl, so no signal will arrive. */
         _exit(126);
     int nothing = open("/dev/null", O_RDONLY);
     if (nothing < 0 || dup2(nothing, 0) < 0 || dup2(log, 1) < 0 || dup2(log, 2) < 0)
@@ -92,7 +92,7 @@ lapse_result process_start(struct process *process, char *const *args, void (*pr
         return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: %s", process->log, strerror(errno));
     pid_t parent = getpid(), pid = fork();
     if (pid == 0)
-        become(parent, args, log, prepare, arg);
+        exec_child(parent, args, log, prepare, arg);
     int failed = pid < 0 ? errno : 0;
     close(log);
     if (failed != 0)
@@ -102,7 +102,7 @@ lapse_result process_start(struct process *process, char *const *args, void (*pr
     return lapse_ok();
 }
 
-/* The end of the log as one line, for an error message. */
+/* Writes the end of the log as one line, for an error message. */
 static void log_tail(const struct process *process, char out[TAIL_SIZE])
 {
     FILE *file = fopen(process->log, "r");
@@ -119,7 +119,7 @@ static void log_tail(const struct process *process, char out[TAIL_SIZE])
             *at = ' ';
 }
 
-static lapse_result ended(struct process *process, int status, struct lapse_error *error)
+static lapse_result fail_exited(struct process *process, int status, struct lapse_error *error)
 {
     char tail[TAIL_SIZE];
     log_tail(process, tail);
@@ -135,7 +135,7 @@ lapse_result process_wait(struct process *process, struct lapse_error *error)
     while (waitpid(process->pid, &status, 0) < 0)
         CHECK(errno == EINTR);
     if (!WIFEXITED(status) || WEXITSTATUS(status) != 0)
-        return ended(process, status, error);
+        return fail_exited(process, status, error);
     process->pid = 0;
     return lapse_ok();
 }
@@ -150,11 +150,11 @@ lapse_result process_check(struct process *process, struct lapse_error *error)
 {
     int status = 0;
     if (process->pid != 0 && waitpid(process->pid, &status, WNOHANG) == process->pid)
-        return ended(process, status, error);
+        return fail_exited(process, status, error);
     return lapse_ok();
 }
 
-/* --- ending ------------------------------------------------------------------------------------------------------- */
+/* --- Stopping ----------------------------------------------------------------------------------------------------- */
 
 void process_kill(struct process *process)
 {
@@ -197,7 +197,7 @@ void process_thaw(struct process *process)
         process->frozen = false;
 }
 
-/* --- what it uses ------------------------------------------------------------------------------------------------- */
+/* --- Resource usage ----------------------------------------------------------------------------------------------- */
 
 uint64_t process_resident(const struct process *process)
 {
@@ -271,9 +271,9 @@ static bool port_is_free(uint16_t port)
     return ok;
 }
 
-/* The first port of a block that no other benchmark or test of this machine uses until this process ends; 0: all are
- * used. */
-static uint32_t block_take(void)
+/* Reserves a block of ports against other local benchmarks and tests until this process exits. Returns its first port,
+ * or 0 if all blocks are in use. */
+static uint32_t reserve_port_block(void)
 {
     for (uint32_t i = 0; i < PORT_BLOCKS; i++) {
         uint32_t first = PORT_FIRST + ((uint32_t)getpid() + i) % PORT_BLOCKS * PORTS_BLOCK;
@@ -292,7 +292,7 @@ lapse_result ports_find(uint16_t *ports, uint32_t n, struct lapse_error *error)
 {
     static uint32_t first, next;
     if (first == 0)
-        first = block_take();
+        first = reserve_port_block();
     for (uint32_t i = 0, tried = 0; i < n && first != 0; tried++) {
         if (tried == PORTS_BLOCK)
             return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "no free ports from %u on", first);

@@ -10,18 +10,18 @@
 #define TERMINAL_NS 100000000
 #define FILE_NS INT64_C(10000000000)
 
-static int64_t said_ns;
-static char said_what[80];
+static int64_t printed_ns;
+static char printed_what[80];
 
 void progress(const char *what, uint64_t done, uint64_t total)
 {
     bool terminal = isatty(STDERR_FILENO) == 1;
     int64_t now = bench_now_ns();
-    bool other = strncmp(what, said_what, sizeof said_what - 1) != 0;
-    if (terminal ? now - said_ns < TERMINAL_NS && !other : now - said_ns < FILE_NS)
+    bool other = strncmp(what, printed_what, sizeof printed_what - 1) != 0;
+    if (terminal ? now - printed_ns < TERMINAL_NS && !other : now - printed_ns < FILE_NS)
         return;
-    said_ns = now;
-    snprintf(said_what, sizeof said_what, "%s", what);
+    printed_ns = now;
+    snprintf(printed_what, sizeof printed_what, "%s", what);
     fprintf(stderr, terminal ? "\r\033[K%s" : "%s", what);
     if (total > 0)
         fprintf(stderr, " %" PRIu64 " of %" PRIu64, done, total);
@@ -34,8 +34,8 @@ void progress(const char *what, uint64_t done, uint64_t total)
 
 void progress_end(void)
 {
-    if (said_ns != 0 && isatty(STDERR_FILENO) == 1)
+    if (printed_ns != 0 && isatty(STDERR_FILENO) == 1)
         fputs("\r\033[K", stderr);
-    said_ns = 0;
-    said_what[0] = '\0';
+    printed_ns = 0;
+    printed_what[0] = '\0';
 }

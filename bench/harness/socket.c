@@ -1,5 +1,5 @@
-/* See socket.h. uv_poll reports readiness and stays armed for reading: an event takes its share of an epoll_wait, one
- * read of everything, and its decryption. There is no second read just to learn that nothing is left. */
+/* See socket.h. uv_poll reports readiness and stays armed for reading. An event therefore costs a share of an
+ * epoll_wait, one read, and its decryption. There is no second read just to find that no data is left. */
 #include "bench/harness/socket.h"
 
 #include <errno.h>
@@ -14,7 +14,7 @@
 #include "base/check.h"
 
 #define READ_BYTES (64 * 1024)
-/* Reads from one socket in a row before the others get their turn. */
+/* Maximum number of consecutive reads from one socket before other sockets are served. */
 #define READS_MAX 16
 #define OUT_MAX (64u * 1024 * 1024)
 
@@ -24,8 +24,8 @@ struct socket {
     enum socket_state state;
     bool corked;
     int fd;
-    int armed; /* what uv_poll waits for */
-    SSL *ssl;  /* NULL: plain */
+    int armed; /* The events that uv_poll waits for. */
+    SSL *ssl;  /* NULL without TLS. */
     uv_poll_t poll;
     struct socket_handler handler;
     void *arg;
@@ -33,7 +33,7 @@ struct socket {
     struct lapse_error why;
 };
 
-/* --- where to, and as whom ---------------------------------------------------------------------------------------- */
+/* --- Addresses and identities ------------------------------------------------------------------------------------- */
 
 lapse_result socket_target_parse(const char *text, struct ssl_ctx_st *tls, struct socket_target *target,
                                  struct lapse_error *error)
@@ -68,7 +68,7 @@ static lapse_result tls_fill(SSL_CTX *tls, const char *certificate, const char *
     CHECK(SSL_CTX_set_min_proto_version(tls, TLS1_3_VERSION) == 1);
     CHECK(SSL_CTX_set_alpn_protos(tls, alpn, sizeof alpn) == 0);
     SSL_CTX_set_verify(tls, SSL_VERIFY_PEER, NULL);
-    SSL_CTX_set_read_ahead(tls, 1); /* a record's head and body by one read */
+    SSL_CTX_set_read_ahead(tls, 1); /* Read a record's header and body in one call. */
     SSL_CTX_set_mode(tls, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     SSL_CTX_set_session_cache_mode(tls, SSL_SESS_CACHE_OFF);
     return lapse_ok();
@@ -77,14 +77,14 @@ static lapse_result tls_fill(SSL_CTX *tls, const char *certificate, const char *
 lapse_result socket_tls_new(const char *certificate, const char *key, const char *authorities, struct ssl_ctx_st **tls,
                             struct lapse_error *error)
 {
-    SSL_CTX *made = SSL_CTX_new(TLS_client_method());
-    CHECK(made != NULL);
-    lapse_result result = tls_fill(made, certificate, key, authorities, error);
+    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+    CHECK(context != NULL);
+    lapse_result result = tls_fill(context, certificate, key, authorities, error);
     ERR_clear_error();
     if (lapse_is_ok(result))
-        *tls = made;
+        *tls = context;
     else
-        SSL_CTX_free(made);
+        SSL_CTX_free(context);
     return result;
 }
 
@@ -105,7 +105,7 @@ static void on_handle_closed(uv_handle_t *handle)
     free(socket);
 }
 
-static void end(struct socket *socket, enum lapse_code code, const char *what)
+static void close_with_error(struct socket *socket, enum lapse_code code, const char *what)
 {
     if (socket->state == SOCKET_CLOSED)
         return;
@@ -119,16 +119,17 @@ void socket_close(struct socket *socket)
     if (socket->state == SOCKET_OPEN && socket->ssl != NULL)
         (void)SSL_shutdown(socket->ssl);
     ERR_clear_error();
-    end(socket, LAPSE_CANCELLED, "closed");
+    close_with_error(socket, LAPSE_CANCELLED, "closed");
 }
 
-static void end_by_errno(struct socket *socket, int number)
+static void close_with_errno(struct socket *socket, int number)
 {
-    end(socket, LAPSE_UNAVAILABLE, strerror(number));
+    close_with_error(socket, LAPSE_UNAVAILABLE, strerror(number));
 }
 
-/* What OpenSSL's refusal means. True: wait until the socket is ready for `wants`. */
-static bool tls_may_go_on(struct socket *socket, int outcome, int *wants)
+/* Handles a failed OpenSSL call. Returns true if it must be retried when the socket is ready for `wants`, and otherwise
+ * closes the socket. */
+static bool tls_should_retry(struct socket *socket, int outcome, int *wants)
 {
     char text[200];
     int kind = SSL_get_error(socket->ssl, outcome);
@@ -138,10 +139,10 @@ static bool tls_may_go_on(struct socket *socket, int outcome, int *wants)
     }
     unsigned long reason = ERR_get_error();
     if (kind == SSL_ERROR_ZERO_RETURN || reason == 0) {
-        end(socket, LAPSE_UNAVAILABLE, "the server closed the connection");
+        close_with_error(socket, LAPSE_UNAVAILABLE, "the server closed the connection");
     } else {
         ERR_error_string_n(reason, text, sizeof text);
-        end(socket, socket->state == SOCKET_HANDSHAKE ? LAPSE_UNAUTHENTICATED : LAPSE_UNAVAILABLE, text);
+        close_with_error(socket, socket->state == SOCKET_HANDSHAKE ? LAPSE_UNAUTHENTICATED : LAPSE_UNAVAILABLE, text);
     }
     ERR_clear_error();
     return false;
@@ -151,7 +152,7 @@ static bool tls_may_go_on(struct socket *socket, int outcome, int *wants)
 
 static void on_ready(uv_poll_t *poll, int status, int events);
 
-static void arm(struct socket *socket, int wants)
+static void arm_poll(struct socket *socket, int wants)
 {
     if (socket->state == SOCKET_CLOSED || socket->armed == wants)
         return;
@@ -159,7 +160,7 @@ static void arm(struct socket *socket, int wants)
     CHECK(uv_poll_start(&socket->poll, wants, on_ready) == 0);
 }
 
-/* The number of bytes sent; 0: not now; < 0: the socket has ended. */
+/* Returns the number of bytes sent, 0 if the write would block, or a negative value if the socket has closed. */
 static ssize_t send_some(struct socket *socket)
 {
     int wants = 0;
@@ -167,17 +168,17 @@ static ssize_t send_some(struct socket *socket)
         int n = SSL_write(socket->ssl, socket->out.data, (int)socket->out.len);
         if (n > 0)
             return n;
-        return tls_may_go_on(socket, n, &wants) ? 0 : -1;
+        return tls_should_retry(socket, n, &wants) ? 0 : -1;
     }
     ssize_t n = send(socket->fd, socket->out.data, socket->out.len, MSG_NOSIGNAL);
     if (n < 0 && errno != EAGAIN && errno != EINTR) {
-        end_by_errno(socket, errno);
+        close_with_errno(socket, errno);
         return -1;
     }
     return n < 0 ? 0 : n;
 }
 
-static void flush(struct socket *socket)
+static void flush_output(struct socket *socket)
 {
     ssize_t n = 1;
     if (socket->state != SOCKET_OPEN || socket->corked)
@@ -185,7 +186,7 @@ static void flush(struct socket *socket)
     while (socket->out.len > 0 && (n = send_some(socket)) > 0)
         buf_consume(&socket->out, (size_t)n);
     if (n >= 0)
-        arm(socket, UV_READABLE | (socket->out.len > 0 ? UV_WRITABLE : 0));
+        arm_poll(socket, UV_READABLE | (socket->out.len > 0 ? UV_WRITABLE : 0));
 }
 
 void socket_write(struct socket *socket, struct slice bytes)
@@ -193,22 +194,22 @@ void socket_write(struct socket *socket, struct slice bytes)
     if (socket->state == SOCKET_CLOSED)
         return;
     if (!lapse_is_ok(buf_append(&socket->out, bytes.data, bytes.len))) {
-        end(socket, LAPSE_RESOURCE_EXHAUSTED, "the server does not read");
+        close_with_error(socket, LAPSE_RESOURCE_EXHAUSTED, "the server does not read");
         return;
     }
-    flush(socket);
+    flush_output(socket);
 }
 
 void socket_cork(struct socket *socket, bool corked)
 {
     socket->corked = corked;
     if (!corked && socket->out.len > 0)
-        flush(socket);
+        flush_output(socket);
 }
 
 /* --- reading ------------------------------------------------------------------------------------------------------ */
 
-/* The number of bytes read; 0: there is nothing more now, or the socket has ended. */
+/* Returns the number of bytes read, or 0 if no data is available or the socket has closed. */
 static size_t read_some(struct socket *socket, uint8_t *into)
 {
     int wants = 0;
@@ -216,18 +217,18 @@ static size_t read_some(struct socket *socket, uint8_t *into)
         int n = SSL_read(socket->ssl, into, READ_BYTES);
         if (n > 0)
             return (size_t)n;
-        (void)tls_may_go_on(socket, n, &wants);
+        (void)tls_should_retry(socket, n, &wants);
         return 0;
     }
     ssize_t n = recv(socket->fd, into, READ_BYTES, 0);
     if (n == 0)
-        end(socket, LAPSE_UNAVAILABLE, "the server closed the connection");
+        close_with_error(socket, LAPSE_UNAVAILABLE, "the server closed the connection");
     else if (n < 0 && errno != EAGAIN && errno != EINTR)
-        end_by_errno(socket, errno);
+        close_with_errno(socket, errno);
     return n > 0 ? (size_t)n : 0;
 }
 
-static void take_input(struct socket *socket)
+static void read_input(struct socket *socket)
 {
     static _Thread_local uint8_t bytes[READ_BYTES];
     bool more = true;
@@ -236,62 +237,62 @@ static void take_input(struct socket *socket)
         if (n == 0)
             return;
         socket->handler.on_data(socket->arg, slice_of(bytes, n));
-        /* Bytes that OpenSSL holds raise no event; those in the kernel do. */
+        /* Bytes that OpenSSL has buffered raise no event, unlike those in the kernel. */
         more = socket->state == SOCKET_OPEN && (socket->ssl != NULL ? SSL_has_pending(socket->ssl) : n == READ_BYTES);
     }
 }
 
 /* --- opening ------------------------------------------------------------------------------------------------------ */
 
-static void opened(struct socket *socket)
+static void finish_open(struct socket *socket)
 {
     socket->state = SOCKET_OPEN;
-    arm(socket, UV_READABLE);
+    arm_poll(socket, UV_READABLE);
     socket->handler.on_open(socket->arg);
     if (socket->state == SOCKET_OPEN)
-        flush(socket);
+        flush_output(socket);
 }
 
-static void shake_hands(struct socket *socket)
+static void continue_handshake(struct socket *socket)
 {
     int wants = 0;
     int outcome = SSL_do_handshake(socket->ssl);
     if (outcome == 1)
-        opened(socket);
-    else if (tls_may_go_on(socket, outcome, &wants))
-        arm(socket, wants);
+        finish_open(socket);
+    else if (tls_should_retry(socket, outcome, &wants))
+        arm_poll(socket, wants);
 }
 
-static void connected(struct socket *socket)
+static void finish_connect(struct socket *socket)
 {
     int failed = 0;
     socklen_t size = sizeof failed;
     if (getsockopt(socket->fd, SOL_SOCKET, SO_ERROR, &failed, &size) != 0 || failed != 0) {
-        end_by_errno(socket, failed);
+        close_with_errno(socket, failed);
         return;
     }
     if (socket->ssl == NULL) {
-        opened(socket);
+        finish_open(socket);
         return;
     }
     socket->state = SOCKET_HANDSHAKE;
-    shake_hands(socket);
+    continue_handshake(socket);
 }
 
 static void on_ready(uv_poll_t *poll, int status, int events)
 {
     struct socket *socket = poll->data;
     if (socket->state == SOCKET_CONNECTING) {
-        connected(socket);
+        finish_connect(socket);
     } else if (status < 0) {
-        end(socket, LAPSE_UNAVAILABLE, uv_strerror(status));
+        close_with_error(socket, LAPSE_UNAVAILABLE, uv_strerror(status));
     } else if (socket->state == SOCKET_HANDSHAKE) {
-        shake_hands(socket);
+        continue_handshake(socket);
     } else if (socket->state == SOCKET_OPEN) {
         if ((events & UV_READABLE) != 0)
-            take_input(socket);
+            read_input(socket);
         if (socket->state == SOCKET_OPEN && (events & UV_WRITABLE) != 0)
-            flush(socket);
+            flush_output(socket);
     }
 }
 
@@ -304,7 +305,7 @@ struct socket *socket_dial(uv_loop_t *loop, const struct socket_target *target, 
     socket_->arg = arg;
     buf_init(&socket_->out, OUT_MAX);
     socket_->fd = socket(target->address.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    CHECK(socket_->fd >= 0); /* descriptors_raise has seen to it */
+    CHECK(socket_->fd >= 0); /* descriptors_raise has raised the limit. */
     (void)setsockopt(socket_->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     CHECK(uv_poll_init_socket(loop, &socket_->poll, socket_->fd) == 0);
     socket_->poll.data = socket_;
@@ -314,8 +315,8 @@ struct socket *socket_dial(uv_loop_t *loop, const struct socket_target *target, 
         SSL_set_connect_state(socket_->ssl);
     }
     if (connect(socket_->fd, (const struct sockaddr *)&target->address, target->len) == 0 || errno == EINPROGRESS)
-        arm(socket_, UV_WRITABLE);
+        arm_poll(socket_, UV_WRITABLE);
     else
-        end_by_errno(socket_, errno);
+        close_with_errno(socket_, errno);
     return socket_;
 }

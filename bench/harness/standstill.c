@@ -7,14 +7,14 @@
 
 #define RECOVERED_NS 1000000000
 
-/* Items that were never done come first. */
+/* Sorts by completion time. Items that never completed come first. */
 static int by_done(const void *a, const void *b)
 {
     int64_t left = ((const struct standstill_item *)a)->done_ns, right = ((const struct standstill_item *)b)->done_ns;
     return (left > right) - (left < right);
 }
 
-/* Goes from the last item done to the first: so at each of them the oldest one that still waits is known. */
+/* Iterates from the last completed item to the first, which yields the oldest waiting item at each completion. */
 int64_t standstill_longest(struct standstill_item *items, size_t n, int64_t from_ns, int64_t to_ns)
 {
     int64_t oldest_ns = INT64_MAX, longest_ns = 0;

@@ -1,22 +1,25 @@
-/* The longest time in which something was due and nothing was done: what a fault costs those who wait.
+/* Computes the longest time during which work was due and no work completed. That is the cost of a fault to waiting
+ * clients.
  *
  *   due     |   |   |   |   |   |   |
- *   done     |   |              |||| |        an interval between two that are done counts from when the oldest of
- *                  |<---------->|             those that wait was due
+ *   done     |   |              |||| |        an interval between two completions counts from the time at which
+ *                  |<---------->|             the oldest waiting item was due
  *
- * Nobody has to know when the fault began. In a stream without any fault it is the slowest item. */
+ * The start of the fault need not be known. In a stream without a fault, the result is the latency of the slowest
+ * item. */
 #ifndef LAPSE_BENCH_HARNESS_STANDSTILL_H
 #define LAPSE_BENCH_HARNESS_STANDSTILL_H
 
 #include <stddef.h>
 #include <stdint.h>
 
-/* Moments of one clock. `done_ns` 0: never done; then nobody is assumed to have waited for it. */
+/* Both times are from one clock. `done_ns` is 0 if the item never completed; it then does not count as waiting. */
 struct standstill_item {
     int64_t due_ns, done_ns;
 };
 
-/* The longest interval, in nanoseconds, that ended in [from_ns, to_ns); 0: nothing was done then. Sorts the items. */
+/* Returns the longest interval, in nanoseconds, that ended in [from_ns, to_ns), or 0 if no item completed then. Sorts
+ * the items. */
 int64_t standstill_longest(struct standstill_item *items, size_t n, int64_t from_ns, int64_t to_ns);
 
 /* Finds the next incident from index *first on, in items that are sorted by due_ns. An incident is a sequence of slow

@@ -1,4 +1,4 @@
-/* What all systems share: checking them, and making items in bulk. */
+/* Code that all systems share: checking their processes, and creating items in bulk. */
 #include "bench/harness/system.h"
 
 #include <stdlib.h>
@@ -9,8 +9,8 @@
 #include "bench/harness/writer_pool.h"
 
 #define IN_FLIGHT 64
-#define PATIENCE_MS 60000
-/* Items are made in pieces of this size, to show progress and to limit the memory for writes. */
+#define TIMEOUT_MS 60000
+/* Items are created in batches of this size, to show progress and to limit the memory for writes. */
 #define PIECE 10000u
 
 uint64_t system_cpu_us(const struct system *system)
@@ -41,7 +41,8 @@ lapse_result system_make_items(struct system *system, struct bench_loop *loop, u
     lapse_result result = writer_pool_open(system, loop, &pool, error);
     if (!lapse_is_ok(result))
         return result;
-    /* At nodes that we started each writer is another principal: its attempt could make the item a second time. */
+    /* On a cluster that the benchmark started, each writer is a different principal, so a retry at another node could
+     * create the item twice. */
     if (system->nodes[0].pid != 0)
         writer_pool_pin(pool);
     struct writer_pool_write *writes = mem_calloc(PIECE, sizeof *writes);
@@ -52,11 +53,11 @@ lapse_result system_make_items(struct system *system, struct bench_loop *loop, u
             writes[i] =
                 (struct writer_pool_write){.item = first + done + i, .verb = WRITER_POOL_MAKE, .ttl_ms = ttl_ms};
         writer_pool_send_closed(pool, writes, piece, IN_FLIGHT, NULL, NULL);
-        result = writer_pool_wait(pool, PATIENCE_MS, error);
+        result = writer_pool_wait(pool, TIMEOUT_MS, error);
     }
     progress_end();
-    writer_pool_close(pool);                      /* until then it may still look at them */
-    system->limited = (struct system_limited){0}; /* nobody measures this */
+    writer_pool_close(pool);                      /* The pool may access `writes` until it is closed. */
+    system->limited = (struct system_limited){0}; /* Setup is not measured. */
     free(writes);
     return result;
 }

@@ -1,16 +1,19 @@
 /* A system under test: a cluster of one kind (Lapse, etcd, Redis, NATS, Vault), as scenarios see it. Every scenario
- * runs the same code on all of them.
+ * runs the same code on all kinds.
  *
- * What is compared: an *item* is a record whose end others must learn of: a grant that is revoked or expires, a key
- * that is deleted or whose TTL runs out. Items have numbers. A *writer* is one connection that makes and ends items; a
- * *watcher* is one connection that is told of every end. Both belong to a node and to a loop.
+ * - An *item* is a numbered record whose end must reach other clients: a grant that is revoked or expires, or a key
+ *   that is deleted or whose TTL expires.
+ * - A *writer* is one connection that creates and ends items.
+ * - A *watcher* is one connection that receives an event for every item that ends.
+ *
+ * Each writer and watcher belongs to a node and to a loop.
  *
  *   kind->start --> system --> writer_open, watchers_open --> item_make, item_end --> done   (writer's loop)
  *                                                                     watcher's loop: gone <--+
  *
- * Unless it says otherwise, a function is called from the scenario's thread, blocks, and fails with a message that says
- * what to do. An acknowledgement means what it means to that system's users at this tuning: written by a majority, and
- * synced where the system can do that. */
+ * Unless stated otherwise, a function is called from the scenario's thread, blocks, and fails with a message that
+ * includes a remedy. An acknowledgement has the meaning that it has for that system's users with this tuning: the write
+ * is on a majority, and is synced if the system supports that. */
 #ifndef LAPSE_BENCH_HARNESS_SYSTEM_H
 #define LAPSE_BENCH_HARNESS_SYSTEM_H
 
@@ -21,105 +24,109 @@
 #define SYSTEM_NODES_MAX 7
 
 enum system_can {
-    SYSTEM_CAN_EXPIRE = 1,    /* items with a deadline of their own */
-    SYSTEM_CAN_FAIL_OVER = 2, /* goes on writing by itself when the leader dies */
+    SYSTEM_CAN_EXPIRE = 1,    /* Items can have their own deadline. */
+    SYSTEM_CAN_FAIL_OVER = 2, /* Writes resume automatically after the leader dies. */
     SYSTEM_CAN_WATCH = 4,
-    SYSTEM_CAN_PARTITION = 8 /* system_kind.cut works */
+    SYSTEM_CAN_PARTITION = 8 /* system_kind.cut is supported. */
 };
 
 struct system_kind;
 
-/* Calls that the system's own limits delayed or refused during a measurement. Then the limits were measured. */
+/* Calls that the system's own limits delayed or rejected. If there are any, the results reflect those limits. */
 struct system_limited {
-    uint64_t waited, refused; /* calls */
-    uint64_t waited_ms;       /* all together */
-    char refusal[200];        /* what the first was told */
+    uint64_t waited, refused; /* Numbers of calls. */
+    uint64_t waited_ms;       /* Total delay. */
+    char refusal[200];        /* Message of the first rejection. */
 };
 
-/* Embedded as first member of each kind's own struct; filled by kind->start. */
+/* The first member of each kind's own struct. kind->start fills it. */
 struct system {
     const struct system_kind *kind;
     uint32_t n_nodes;
-    struct process nodes[SYSTEM_NODES_MAX]; /* empty with endpoints given */
+    struct process nodes[SYSTEM_NODES_MAX]; /* Empty for a running cluster (--endpoints). */
     char dir[PROCESS_PATH_SIZE];
-    char version[64]; /* "3.4.23" */
-    char flags[512];  /* what a node was started with, for the report */
+    char version[64]; /* For example "3.4.23". */
+    char flags[512];  /* The flags with which a node was started, for the report. */
     const char *tuning;
     const char *note; /* A finding that each report about this system includes; may be NULL. */
-    /* Items from this one on are where no watcher looks, if the kind can do that; 0: none. Set before use. */
+    /* First item that watchers do not watch, if the kind supports that; 0: none. Set it before use. */
     uint32_t quiet_from;
-    struct system_limited limited; /* the writers' loop's while it runs; of kinds that can tell */
-    int64_t ready_ns; /* bench_now_ns when the node that was restarted last took calls again; 0: not known */
+    struct system_limited limited; /* Owned by the writers' loop while it runs. Only some kinds fill it. */
+    int64_t ready_ns; /* bench_now_ns at which the last restarted node accepted calls again; 0 if unknown. */
 };
 
-struct system_writer; /* each kind's own */
+struct system_writer; /* Each kind defines these types. */
 struct system_watcher;
 struct system_subscriber;
 
 struct system_options {
-    uint32_t nodes;          /* 1 to SYSTEM_NODES_MAX */
-    const char *tuning;      /* one of kind->tunings */
-    const char *program;     /* NULL: found beside this program or in PATH */
-    char *const *flags;      /* more flags for every node; NULL-terminated; may be NULL */
-    const char *endpoints;   /* a running cluster instead ("host:port,host:port"); NULL: start one */
-    uint32_t item_ms;        /* with endpoints: items that are forgotten end by themselves after it */
-    const char *credentials; /* Lapse with endpoints: directory with ca.pem, operator.pem/.key, ...; otherwise NULL */
-    const char *metrics;     /* Lapse with endpoints: where each node's HTTP port is, in their order; may be NULL */
-    bool keep;               /* leave the directory when it ends, and say where it is */
+    uint32_t nodes;        /* From 1 to SYSTEM_NODES_MAX. */
+    const char *tuning;    /* One of kind->tunings. */
+    const char *program;   /* NULL: search this build and then PATH. */
+    char *const *flags;    /* Additional flags for every node; NULL-terminated; may be NULL. */
+    const char *endpoints; /* A running cluster ("host:port,host:port"); NULL: start a cluster. */
+    uint32_t item_ms;      /* With endpoints: leftover items expire after this time. */
+    /* Lapse with endpoints: directory with ca.pem, operator.pem, operator.key, ...; otherwise NULL. */
+    const char *credentials;
+    const char *metrics; /* Lapse with endpoints: each node's HTTP address, in the same order; may be NULL. */
+    bool keep;           /* Keep the directory at the end, and print its path. */
 };
 
-/* The item's change is acknowledged (error NULL) or not; once, on the writer's loop, never on the caller's stack.
- * UNAVAILABLE: the outcome is unknown or nothing was done; the caller tries again, perhaps at another node. */
+/* Reports that an item's change was acknowledged (`error` is NULL) or failed. It is called once, on the writer's loop,
+ * and never on the caller's stack. UNAVAILABLE means that the outcome is unknown or that nothing was done; the caller
+ * retries, possibly at another node. */
 typedef void (*system_done)(void *arg, const struct lapse_error *error);
-/* A watcher learned that the item has ended; on the watcher's loop. Once for each item in an undisturbed run. */
+/* Reports, on the watcher's loop, that an item has ended. In a run without faults, it is called once for each item. */
 typedef void (*system_gone)(void *arg, uint32_t item);
 
 struct system_kind {
-    const char *name;           /* "etcd", as in --system */
-    const char *package;        /* what to install when it is missing: "etcd-server" */
-    const char *const *tunings; /* NULL-terminated; the first is "default" */
-    unsigned can;               /* enum system_can */
+    const char *name;           /* As in --system, for example "etcd". */
+    const char *package;        /* The package to install if the system is missing, for example "etcd-server". */
+    const char *const *tunings; /* NULL-terminated; the first is "default". */
+    unsigned can;               /* Bits of enum system_can. */
     bool is_failover_only;      /* It supports only `failover`, on a cluster that the benchmark starts. */
-    uint32_t rate_max;          /* Of revocations a second in `failover`; 0: no limit of its own. */
-    int64_t ttl_ms_min;         /* the shortest deadline that it takes; 0: any */
-    int64_t ttl_ms_step;        /* it takes multiples of this only; 0: any */
+    uint32_t rate_max;          /* Maximum revocations per second in `failover`; 0: no limit. */
+    int64_t ttl_ms_min;         /* The shortest supported TTL; 0: any. */
+    int64_t ttl_ms_step;        /* A TTL must be a multiple of this; 0: any. */
 
-    /* True when its programs and libraries are here. */
+    /* Returns true if the system's programs and libraries are installed. */
     bool (*is_here)(void);
     /* Starts nodes and returns when writes work. Nodes are numbered from 1. */
     lapse_result (*start)(const struct system_options *options, struct system **system, struct lapse_error *error);
-    /* Kills what runs, removes the directory, frees. After a failed scenario, too. Accepts NULL. */
+    /* Kills the nodes, removes the directory and frees the system, even after a failed scenario. Accepts NULL. */
     void (*stop)(struct system *system);
 
-    /* Who leads; waits until somebody does. */
+    /* Finds the leader, and waits for one if necessary. */
     lapse_result (*leader)(struct system *system, uint32_t *node, struct lapse_error *error);
     /* Starts a killed node on its data and ports and waits until it has caught up. */
     lapse_result (*restart)(struct system *system, uint32_t node, struct lapse_error *error);
-    /* SYSTEM_CAN_PARTITION: the node can't reach the others nor they it (`cut`), or can again. Clients still reach it.
-     */
+    /* With SYSTEM_CAN_PARTITION: partitions the node from the other nodes in both directions, or reconnects it. Clients
+     * can still reach the node. */
     lapse_result (*cut)(struct system *system, uint32_t node, bool cut, struct lapse_error *error);
-    /* NULL, or metrics by name that a scenario reports. NOT_FOUND for an unknown one. "elections": the term or epoch,
-     * which each new leader raises; "loop_us_max": the longest iteration of the loop that must never wait;
-     * "accounted_bytes": how much memory the system says its items take. */
+    /* Reads a metric that a scenario reports; may be NULL. Returns NOT_FOUND for an unknown name.
+     *
+     * - "elections": the term or epoch, which each new leader increments.
+     * - "loop_us_max": the longest iteration of the loop that must never block.
+     * - "accounted_bytes": the memory that the system reports for its items. */
     lapse_result (*metric)(struct system *system, uint32_t node, const char *name, double *value,
                            struct lapse_error *error);
 
-    /* NULL, or: items 0 to n - 1 can be used from now on. */
+    /* Makes items 0 to n - 1 usable; may be NULL. */
     lapse_result (*reserve)(struct system *system, uint32_t n, struct lapse_error *error);
 
-    /* Returns when connected. `node` from 1. */
+    /* Opens a writer at `node` (from 1), and returns when it is connected. */
     lapse_result (*writer_open)(struct system *system, struct bench_loop *loop, uint32_t node,
                                 struct system_writer **writer, struct lapse_error *error);
-    /* What is under way is done with CANCELLED before this returns. Accepts NULL. */
+    /* Closes the writer. Writes in flight fail with CANCELLED before this returns. Accepts NULL. */
     void (*writer_close)(struct system_writer *writer);
-    /* On the writer's loop. Makes an item that lasts `ttl_ms` (0: until it is ended) from now on. */
+    /* Creates an item that expires after `ttl_ms` (0: it lasts until it is ended). Call it on the writer's loop. */
     void (*item_make)(struct system_writer *writer, uint32_t item, int64_t ttl_ms, system_done done, void *arg);
-    /* On the writer's loop. Deletes or revokes the item. An item that has ended already is acknowledged, too: an
-     * attempt with an unknown outcome is repeated. */
+    /* Deletes or revokes the item. Call it on the writer's loop. An item that has already ended is also acknowledged,
+     * because attempts with an unknown outcome are retried. */
     void (*item_end)(struct system_writer *writer, uint32_t item, system_done done, void *arg);
 
-    /* Opens `n` connections, watcher i at node i % n_nodes + 1 (or all at `node`, unless 0), and returns when each is
-     * told of all that ends from then on. Watcher i calls `gone` with &args[i * size]. */
+    /* Opens `n` watchers, and returns when each will receive all later events. Watcher i connects to `node` or, if that
+     * is 0, to node i % n_nodes + 1. It calls `gone` with &args[i * size]. */
     lapse_result (*watchers_open)(struct system *system, struct bench_loop *loop, uint32_t n, uint32_t node,
                                   system_gone gone, void *args, size_t size, struct system_watcher **watchers,
                                   struct lapse_error *error);
@@ -132,27 +139,27 @@ struct system_kind {
     void (*subscriber_close)(struct system_subscriber *subscriber);
 };
 
-/* All kinds that this build knows, NULL-terminated; Lapse first. A peer whose client library is missing at build time
- * is there, too, and says so (is_here false). */
+/* All kinds, NULL-terminated, with Lapse first. A peer whose client library was missing at build time is included, but
+ * its is_here returns false. */
 extern const struct system_kind *const system_kinds[];
 const struct system_kind *system_find(const char *name);
 
-/* An item that no watcher is told of (system->quiet_from): the kind keeps it elsewhere. */
+/* Returns whether the kind stores the item outside the watched range (system->quiet_from). */
 static inline bool system_is_quiet(const struct system *system, uint32_t item)
 {
     return system->quiet_from != 0 && item >= system->quiet_from;
 }
 
-/* Processor time of all nodes together; 0 for a running cluster's. */
+/* Returns the total CPU time of all nodes, or 0 for a running cluster. */
 uint64_t system_cpu_us(const struct system *system);
 
-/* UNAVAILABLE when a node has ended that nobody killed. */
+/* Returns UNAVAILABLE if a node has exited unexpectedly. */
 lapse_result system_check(struct system *system, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* kind->reserve, where it is needed: items are numbered 0 to n - 1. */
+/* Calls kind->reserve, if the kind has it, for items 0 to n - 1. */
 lapse_result system_reserve(struct system *system, uint32_t n, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Makes items [first, first + n) through writers at every node, many at once. UNAVAILABLE, INTERNAL. */
+/* Creates items [first, first + n) concurrently, through writers at every node. Fails with UNAVAILABLE or INTERNAL. */
 lapse_result system_make_items(struct system *system, struct bench_loop *loop, uint32_t first, uint32_t n,
                                int64_t ttl_ms, struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -8,16 +8,16 @@
 
 #define WATCHERS_MAX 64
 #define POLL_MS 2
-#define LOOK_EVERY_NS 1000000000LL
+#define RECOUNT_INTERVAL_NS 1000000000LL
 
 struct told {
     struct watcher_times *times;
-    _Atomic int64_t *at_ns; /* by item; 0: not told */
+    _Atomic int64_t *at_ns; /* Indexed by item; 0 if no event has arrived. */
 };
 
 struct place {
     struct system_watcher *watchers;
-    struct system_subscriber *subscriber; /* In place of `watchers`. */
+    struct system_subscriber *subscriber; /* Used instead of `watchers`. */
     bool is_open, awaited;
 };
 
@@ -26,7 +26,7 @@ struct watcher_times {
     struct bench_loop *loop;
     uint32_t per_node, n_items, n_watchers;
     struct place places[SYSTEM_NODES_MAX];
-    struct told told[WATCHERS_MAX]; /* those of node 1 first */
+    struct told told[WATCHERS_MAX]; /* The watchers of node 1 come first. */
     bool has_subscribers;
     _Atomic uint64_t events;
 };
@@ -140,23 +140,23 @@ static void look(void *arg)
             look->missing += times->told[i].at_ns[item] == 0;
 }
 
-static void look_at_events(void *arg)
+static void read_event_count(void *arg)
 {
     struct look *look = arg;
     look->events = look->times->events;
 }
 
-/* Counts all of them only when nothing seems to be missing, or seldom: a million items take their time. */
-static void look_again(struct look *now, uint64_t *counted_at)
+/* Recounts only if enough events have arrived that none may be missing, because counting a million items is slow. */
+static void recount_if_due(struct look *now, uint64_t *counted_at)
 {
-    bench_loop_call(now->times->loop, look_at_events, now);
+    bench_loop_call(now->times->loop, read_event_count, now);
     if (now->events - *counted_at < now->missing)
         return;
     *counted_at = now->events;
     bench_loop_call(now->times->loop, look, now);
 }
 
-lapse_result watcher_times_wait(struct watcher_times *times, uint32_t first, uint32_t n, uint32_t patience_ms,
+lapse_result watcher_times_wait(struct watcher_times *times, uint32_t first, uint32_t n, uint32_t timeout_ms,
                                 uint64_t *missing, struct lapse_error *error)
 {
     struct look now = {.times = times, .first = first, .n = n};
@@ -165,10 +165,10 @@ lapse_result watcher_times_wait(struct watcher_times *times, uint32_t first, uin
     CHECK(first + n <= times->n_items);
     bench_loop_call(times->loop, look, &now);
     uint64_t counted_at = now.events, missing_before = now.missing;
-    while (now.missing > 0 && !bench_interrupted() && bench_now_ns() - since_ns < (int64_t)patience_ms * 1000000) {
+    while (now.missing > 0 && !bench_interrupted() && bench_now_ns() - since_ns < (int64_t)timeout_ms * 1000000) {
         bench_pause_ms(POLL_MS);
-        look_again(&now, &counted_at);
-        if (bench_now_ns() - checked_ns > LOOK_EVERY_NS) {
+        recount_if_due(&now, &counted_at);
+        if (bench_now_ns() - checked_ns > RECOUNT_INTERVAL_NS) {
             checked_ns = bench_now_ns();
             /* Events of other items don't count. */
             bench_loop_call(times->loop, look, &now);

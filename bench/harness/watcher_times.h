@@ -1,6 +1,6 @@
-/* When each watcher was told of each item's end: one connection to a node, or several, on the watchers' loop.
+/* Records when each watcher received the end of each item. Each node has one or more watchers, on the watchers' loop.
  *
- * Nodes can be left out and taken in again as they die and come back; their records stay. */
+ * A node can be excluded when it dies and included again when it returns. Its records are kept. */
 #ifndef LAPSE_BENCH_HARNESS_WATCHER_TIMES_H
 #define LAPSE_BENCH_HARNESS_WATCHER_TIMES_H
 
@@ -8,28 +8,30 @@
 
 struct watcher_times;
 
-/* Opens `per_node` watchers at every node, for items 0 to n_items - 1; n_nodes * per_node up to 64 of them. */
+/* Opens `per_node` watchers at every node, for items 0 to n_items - 1. n_nodes * per_node must be at most 64. */
 lapse_result watcher_times_open(struct system *system, struct bench_loop *loop, uint32_t per_node, uint32_t n_items,
                                 struct watcher_times **times, struct lapse_error *error) LAPSE_MUST_USE;
-/* The same with one subscriber at every node, which moves to another node when its node fails. */
+/* Like watcher_times_open, with one subscriber at every node. A subscriber moves to another node when its node
+ * fails. */
 lapse_result watcher_times_subscribe(struct system *system, struct bench_loop *loop, uint32_t n_items,
                                      struct watcher_times **times, struct lapse_error *error) LAPSE_MUST_USE;
 /* Accepts NULL. */
 void watcher_times_close(struct watcher_times *times);
 
-/* Closes the watchers of a node that may have died: nobody waits for them any more. watcher_times_take_in() opens them
- * again. */
+/* Closes the watchers of a node that may have died, and stops waiting for them. watcher_times_take_in() reopens
+ * them. */
 void watcher_times_leave_out(struct watcher_times *times, uint32_t node);
 lapse_result watcher_times_take_in(struct watcher_times *times, uint32_t node,
                                    struct lapse_error *error) LAPSE_MUST_USE;
-/* Nobody waits for the watchers of `node` until it is awaited again; they stay open. */
+/* Sets whether the watchers of `node` are awaited. They stay open in either case. */
 void watcher_times_await(struct watcher_times *times, uint32_t node, bool awaited);
 
-/* Waits until every awaited watcher was told of all items [first, first + n): 0. Otherwise returns how many (watcher,
- * item) pairs are missing, when nothing has come for `patience_ms` or a signal came. */
-lapse_result watcher_times_wait(struct watcher_times *times, uint32_t first, uint32_t n, uint32_t patience_ms,
+/* Waits until every awaited watcher has received all items [first, first + n). Stops early if no event arrives for
+ * `timeout_ms`, or on a signal. Sets `*missing` to the number of missing (watcher, item) pairs. */
+lapse_result watcher_times_wait(struct watcher_times *times, uint32_t first, uint32_t n, uint32_t timeout_ms,
                                 uint64_t *missing, struct lapse_error *error) LAPSE_MUST_USE;
-/* When the first and the last awaited watcher was told; 0: not all of them were. For items that were waited for. */
+/* These return when the first and the last awaited watcher received the item, or 0 if none has (first) or not all have
+ * (last). Call them only for items that have been waited for. */
 int64_t watcher_times_first_ns(const struct watcher_times *times, uint32_t item);
 int64_t watcher_times_last_ns(const struct watcher_times *times, uint32_t item);
 

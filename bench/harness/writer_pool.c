@@ -7,11 +7,11 @@
 #include "base/minmax.h"
 #include "bench/harness/pacer.h"
 
-/* How long a node may take to answer before the next one is asked, too. */
+/* Time that a node has to respond before the write is also sent to the next node. */
 #define HEDGE_NS (100 * 1000000LL)
 #define TICK_MS 10
 #define POLL_MS 5
-/* While waiting: how often to check that the nodes still run. */
+/* Interval at which a waiting scenario checks that the nodes are still running. */
 #define CHECK_EVERY_MS 200
 
 struct operation;
@@ -21,17 +21,17 @@ struct attempt {
     uint32_t n_open; /* Calls to this node whose outcome has not arrived. */
 };
 
-/* A write that isn't finished: in the list until it is acknowledged, freed after its last attempt. */
+/* An incomplete write. It stays in the list until it is acknowledged, and is freed after its last attempt. */
 struct operation {
-    struct operation *next, **link; /* link NULL: not in the list */
+    struct operation *next, **link; /* `link` is NULL if it is not in the list. */
     struct writer_pool *pool;
     struct writer_pool_write *write;
     struct attempt attempts[SYSTEM_NODES_MAX];
-    uint32_t n_open, node, failures; /* the node that is asked next; failures in this round of all nodes */
+    uint32_t n_open, node, failures; /* `node` is tried next; `failures` counts this round over all nodes. */
     int64_t asked_ns;
 };
 
-/* What the scenario's thread waits for. */
+/* The progress that the scenario's thread waits for. */
 struct progress_made {
     uint32_t sent, acked;
     bool refused;
@@ -43,19 +43,19 @@ struct writer_pool {
     struct system_writer *writers[SYSTEM_NODES_MAX];
     struct pacer *pacer;
     uv_timer_t tick;
-    bool closing, stays; /* stays: `turn` is the place of the node where writes begin */
-    bool pinned;         /* a write is repeated at its first node only */
+    bool closing, stays; /* If `stays` is set, `turn` is the index of the node where writes start. */
+    bool pinned;         /* A write is retried only at its first node. */
     bool resends;        /* See writer_pool_resend(). */
 
     struct writer_pool_write *writes;
     uint32_t n, next, turn;
-    uint32_t in_flight; /* closed: at most; 0: paced */
+    uint32_t in_flight; /* Maximum concurrent writes in a closed loop; 0 if paced. */
     void (*prepare)(void *arg, struct writer_pool_write *write);
     void *arg;
 
     struct operation *under_way;
     struct progress_made made;
-    struct lapse_error refusal; /* the first that no other attempt mends; until then the last one */
+    struct lapse_error refusal; /* The first permanent error; until there is one, the latest error. */
 };
 
 /* --- one write ---------------------------------------------------------------------------------------------------- */
@@ -72,8 +72,8 @@ static void operation_unlink(struct operation *operation)
     operation->link = NULL;
 }
 
-/* Asks the next node that hasn't an open attempt. */
-static void ask(struct operation *operation, int64_t now_ns)
+/* Sends the write to the next node that has no attempt in flight, or to the next node if the pool resends. */
+static void send_attempt(struct operation *operation, int64_t now_ns)
 {
     struct writer_pool *pool = operation->pool;
     const struct system_kind *kind = pool->system->kind;
@@ -113,11 +113,11 @@ static void start_next(struct writer_pool *pool)
         pool->prepare(pool->arg, write);
     write->sent_ns = bench_now_ns();
     pool->made.sent++;
-    ask(operation, write->sent_ns);
+    send_attempt(operation, write->sent_ns);
 }
 
 /* Starts the writes that may start now. */
-static void pump(struct writer_pool *pool)
+static void start_due_writes(struct writer_pool *pool)
 {
     if (pool->in_flight > 0) {
         while (pool->next < pool->n && pool->made.sent - pool->made.acked < pool->in_flight)
@@ -130,32 +130,32 @@ static void pump(struct writer_pool *pool)
         pacer_set(pool->pacer, pool->writes[pool->next].due_ns);
 }
 
-static void acknowledged(struct writer_pool *pool, struct operation *operation)
+static void handle_ack(struct writer_pool *pool, struct operation *operation)
 {
     struct writer_pool_write *write = operation->write;
     operation_unlink(operation);
     write->acked_ns = bench_now_ns();
     pool->made.acked++;
     if (pool->in_flight > 0)
-        pump(pool);
+        start_due_writes(pool);
 }
 
-/* Whether another attempt makes sense: the outcome is unknown, or nothing was done for now. */
-static bool is_passing(enum lapse_code code)
+/* Returns whether a retry is useful, because the outcome is unknown or the failure is temporary. */
+static bool is_retryable(enum lapse_code code)
 {
     return code == LAPSE_UNAVAILABLE || code == LAPSE_UNKNOWN || code == LAPSE_DEADLINE_EXCEEDED ||
            code == LAPSE_RESOURCE_EXHAUSTED || code == LAPSE_ABORTED || code == LAPSE_CANCELLED;
 }
 
-static void failed(struct writer_pool *pool, struct operation *operation, const struct lapse_error *error)
+static void handle_failure(struct writer_pool *pool, struct operation *operation, const struct lapse_error *error)
 {
     if (!pool->made.refused)
         pool->refusal = *error;
-    if (!is_passing(error->code)) {
+    if (!is_retryable(error->code)) {
         pool->made.refused = true;
         operation_unlink(operation);
     } else if (++operation->failures < pool->system->n_nodes) {
-        ask(operation, bench_now_ns());
+        send_attempt(operation, bench_now_ns());
     }
 }
 
@@ -171,9 +171,9 @@ static void on_done(void *arg, const struct lapse_error *error)
         if (error == NULL && pool->stays)
             pool->turn = (uint32_t)(attempt - operation->attempts);
         if (error == NULL)
-            acknowledged(pool, operation);
+            handle_ack(pool, operation);
         else
-            failed(pool, operation, error);
+            handle_failure(pool, operation, error);
     }
     if (operation->link == NULL && operation->n_open == 0)
         free(operation);
@@ -185,7 +185,7 @@ static int64_t retry_interval_ns(const struct operation *operation, int64_t now_
     return operation->pool->resends ? max_i64(least_ns, (now_ns - operation->write->sent_ns) / 10) : least_ns;
 }
 
-/* Repeats a write that has waited too long or has failed at all nodes. */
+/* Retries each write that has waited too long or has failed at all nodes. */
 static void on_tick(uv_timer_t *tick)
 {
     struct writer_pool *pool = tick->data;
@@ -193,13 +193,13 @@ static void on_tick(uv_timer_t *tick)
     for (struct operation *operation = pool->under_way; operation != NULL; operation = operation->next)
         if (now_ns - operation->asked_ns >= retry_interval_ns(operation, now_ns)) {
             operation->failures = 0;
-            ask(operation, now_ns);
+            send_attempt(operation, now_ns);
         }
 }
 
 static void on_due(void *arg)
 {
-    pump(arg);
+    start_due_writes(arg);
 }
 
 /* --- opening and closing ------------------------------------------------------------------------------------------ */
@@ -226,8 +226,8 @@ static void on_tick_closed(uv_handle_t *handle)
     free(pool);
 }
 
-/* The writers are closed one after the other: meanwhile no node may be asked again. */
-static void quiesce(void *arg)
+/* Stops all retries, which must not reach a writer while the writers are closed one by one. */
+static void stop_retries(void *arg)
 {
     struct writer_pool *pool = arg;
     pool->closing = true;
@@ -263,7 +263,7 @@ void writer_pool_close(struct writer_pool *pool)
 {
     if (pool == NULL)
         return;
-    bench_loop_call(pool->loop, quiesce, pool);
+    bench_loop_call(pool->loop, stop_retries, pool);
     for (uint32_t i = 0; i < pool->system->n_nodes; i++)
         pool->system->kind->writer_close(pool->writers[i]);
     bench_loop_call(pool->loop, close_handles, pool);
@@ -301,7 +301,7 @@ struct order {
     void *arg;
 };
 
-static void take_order(void *arg)
+static void start_order(void *arg)
 {
     struct order *order = arg;
     struct writer_pool *pool = order->pool;
@@ -313,13 +313,13 @@ static void take_order(void *arg)
     pool->prepare = order->prepare;
     pool->arg = order->arg;
     pool->made = (struct progress_made){0};
-    pump(pool);
+    start_due_writes(pool);
 }
 
 void writer_pool_send_paced(struct writer_pool *pool, struct writer_pool_write *writes, uint32_t n)
 {
     struct order order = {.pool = pool, .writes = writes, .n = n};
-    bench_loop_call(pool->loop, take_order, &order);
+    bench_loop_call(pool->loop, start_order, &order);
 }
 
 void writer_pool_send_closed(struct writer_pool *pool, struct writer_pool_write *writes, uint32_t n, uint32_t in_flight,
@@ -327,10 +327,10 @@ void writer_pool_send_closed(struct writer_pool *pool, struct writer_pool_write 
 {
     struct order order = {pool, writes, n, in_flight, prepare, arg};
     CHECK(in_flight > 0);
-    bench_loop_call(pool->loop, take_order, &order);
+    bench_loop_call(pool->loop, start_order, &order);
 }
 
-static void stop(void *arg)
+static void stop_sending(void *arg)
 {
     struct writer_pool *pool = arg;
     pool->n = pool->next;
@@ -338,7 +338,7 @@ static void stop(void *arg)
 
 uint32_t writer_pool_stop(struct writer_pool *pool)
 {
-    bench_loop_call(pool->loop, stop, pool);
+    bench_loop_call(pool->loop, stop_sending, pool);
     return pool->next;
 }
 
@@ -350,7 +350,7 @@ struct view {
     bool all;
 };
 
-static void look(void *arg)
+static void read_progress(void *arg)
 {
     struct view *view = arg;
     struct writer_pool *pool = view->pool;
@@ -358,13 +358,13 @@ static void look(void *arg)
     view->all = pool->next == pool->n && pool->made.acked == pool->made.sent;
 }
 
-lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t patience_ms, struct lapse_error *error)
+lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t timeout_ms, struct lapse_error *error)
 {
     struct view view = {.pool = pool};
     uint32_t acked = 0;
     int64_t since_ns = bench_now_ns(), checked_ns = since_ns;
     for (;;) {
-        bench_loop_call(pool->loop, look, &view);
+        bench_loop_call(pool->loop, read_progress, &view);
         int64_t now_ns = bench_now_ns();
         if (view.made.refused)
             return lapse_fail(error, LAPSE_INTERNAL, "a write was refused: %s", pool->refusal.message);
@@ -375,8 +375,8 @@ lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t patience_ms, st
         if (view.made.acked != acked)
             since_ns = now_ns;
         acked = view.made.acked;
-        if (now_ns - since_ns > (int64_t)patience_ms * 1000000)
-            return lapse_fail(error, LAPSE_UNAVAILABLE, "no write was acknowledged for %u s%s%s", patience_ms / 1000,
+        if (now_ns - since_ns > (int64_t)timeout_ms * 1000000)
+            return lapse_fail(error, LAPSE_UNAVAILABLE, "no write was acknowledged for %u s%s%s", timeout_ms / 1000,
                               pool->refusal.message[0] != '\0' ? "; the last one failed: " : "", pool->refusal.message);
         if (now_ns - checked_ns > CHECK_EVERY_MS * 1000000LL) {
             lapse_result result = system_check(pool->system, error);

@@ -1,13 +1,14 @@
-/* Writers at every node, used like a client with a list of endpoints: a write that one node doesn't acknowledge is
- * tried at the next one, again and again.
+/* Writers at every node, used like a client with a list of endpoints. A write that one node does not acknowledge is
+ * retried at the next node, indefinitely.
  *
  *   write --> a node (each in turn) --acknowledged--> done
- *               |--not done, or unknown----------> the next node at once; after a round of all of them, in 10 ms
- *               '--no answer for 100 ms----------> the next node as well; whoever answers first counts
+ *               |--not done, or unknown----------> the next node immediately; after a full round, in 10 ms
+ *               '--no response for 100 ms--------> the next node as well; the first response counts
  *
- * Writes are either *paced*: each starts at its moment, whatever became of the earlier ones (an open loop: a stall
- * delays every write that should have started in it, so nothing is omitted); or *closed*: a number of them at a time,
- * and the next one starts when one is done. */
+ * Writes are sent in one of two modes:
+ * - Paced: each write starts at its scheduled time, regardless of earlier writes. In this open loop, a stall delays
+ *   every write that was due during it, so no latency is omitted.
+ * - Closed: a fixed number of writes is in flight, and the next starts when one completes. */
 #ifndef LAPSE_BENCH_HARNESS_WRITER_POOL_H
 #define LAPSE_BENCH_HARNESS_WRITER_POOL_H
 
@@ -18,46 +19,49 @@ enum writer_pool_verb { WRITER_POOL_END = 0, WRITER_POOL_MAKE };
 struct writer_pool_write {
     uint32_t item;
     enum writer_pool_verb verb;
-    int64_t ttl_ms; /* WRITER_POOL_MAKE */
-    /* Paced: when it is to start, and where its latency counts from. */
+    int64_t ttl_ms; /* For WRITER_POOL_MAKE. */
+    /* Scheduled start of a paced write, from which its latency is measured. */
     int64_t due_ns;
-    /* Of the first attempt; 0: not sent. */
+    /* Time of the first attempt; 0 if not sent. */
     int64_t sent_ns;
-    /* 0: not acknowledged. */
+    /* Time of the acknowledgement; 0 if not acknowledged. */
     int64_t acked_ns;
 };
 
 struct writer_pool;
 
-/* One connection a node, each open when this returns. */
+/* Opens one connection per node, and returns when all are open. */
 lapse_result writer_pool_open(struct system *system, struct bench_loop *loop, struct writer_pool **pool,
                               struct lapse_error *error) LAPSE_MUST_USE;
-/* Unfinished writes stay unacknowledged. Accepts NULL. */
+/* Closes the pool. Incomplete writes stay unacknowledged. Accepts NULL. */
 void writer_pool_close(struct writer_pool *pool);
 
 /* From now on a write begins at `node`, and later at the node that acknowledged the last one, like a client that stays
  * with its node. Otherwise writes begin at each node in turn. Call it only between sets of writes. */
 void writer_pool_stay_at(struct writer_pool *pool, uint32_t node);
-/* From now on a write is repeated only at the node where it began. Call it only between sets of writes. */
+/* From now on a write is retried only at the node where it started. Call it only between sets of writes. */
 void writer_pool_pin(struct writer_pool *pool);
 /* From now on a write is sent again while earlier attempts are unanswered: after 100 ms, and later after a tenth of its
  * age. A request that a failed leader has lost then does not cost a client's timeout. Call it only between sets of
  * writes. */
 void writer_pool_resend(struct writer_pool *pool);
-/* The node where the next write begins. Call it after writer_pool_wait(). */
+/* Returns the node where the next write starts. Call it after writer_pool_wait(). */
 uint32_t writer_pool_stays_at(const struct writer_pool *pool);
 
-/* Sends in order and returns at once; `writes` are the caller's, and may be read after writer_pool_wait or
- * writer_pool_stop. One set at a time. */
+/* Starts to send paced writes in order, and returns immediately. The caller owns `writes`, and may read them after
+ * writer_pool_wait or writer_pool_stop. Only one set may be in progress. */
 void writer_pool_send_paced(struct writer_pool *pool, struct writer_pool_write *writes, uint32_t n);
-/* `prepare` (may be NULL) is called on the loop just before a write is sent: it may set the ttl. */
+/* Starts to send writes in a closed loop. `prepare` may be NULL. It runs on the loop just before each write is sent,
+ * and may set the TTL. */
 void writer_pool_send_closed(struct writer_pool *pool, struct writer_pool_write *writes, uint32_t n, uint32_t in_flight,
                              void (*prepare)(void *arg, struct writer_pool_write *write), void *arg);
-/* Starts nothing more. Returns how many writes were sent: these are acknowledged, or still tried. */
+/* Starts no more writes. Returns the number of writes sent, which are acknowledged or still being retried. */
 uint32_t writer_pool_stop(struct writer_pool *pool);
 
-/* Waits until everything that was or will be sent is acknowledged. UNAVAILABLE: there was no acknowledgement for
- * `patience_ms`, or a node has ended that nobody killed; INTERNAL: a write was refused; CANCELLED: by a signal. */
-lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t patience_ms, struct lapse_error *error) LAPSE_MUST_USE;
+/* Waits until all writes of the set are acknowledged. Errors:
+ * - UNAVAILABLE: no acknowledgement arrived for `timeout_ms`, or a node exited unexpectedly.
+ * - INTERNAL: a write was rejected.
+ * - CANCELLED: a signal arrived. */
+lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t timeout_ms, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

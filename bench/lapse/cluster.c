@@ -1,4 +1,4 @@
-/* kind_lapse: a cluster's life. See cluster.h. */
+/* kind_lapse: starts, restarts and stops a cluster. See cluster.h. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,16 +11,16 @@
 
 #define LATE_US 100000
 #define STATUS_MS 1000
-/* The first search for the leader is short, so that a silent node delays it little. */
+/* The first search for the leader has a short timeout, so that an unresponsive node causes little delay. */
 #define FIRST_STATUS_MS 200
 
 static bool is_here(void)
 {
-    return true; /* or cluster_nodes_begin says where it was looked for */
+    return true; /* If lapsed is missing, cluster_nodes_begin reports the path that it tried. */
 }
 
-/* Ends this run's items in a running cluster. Writes that were under way at the end come late: so it is
- * repeated until it has found nothing twice in a row. */
+/* Revokes this run's items in a running cluster. Writes that were in flight may arrive late, so it repeats until it has
+ * found nothing twice in a row. */
 static void end_all_items(struct cluster *cluster)
 {
     char label[sizeof CLUSTER_LABEL + sizeof cluster->run];
@@ -29,11 +29,11 @@ static void end_all_items(struct cluster *cluster)
     lapse_result result = lapse_ok();
     snprintf(label, sizeof label, CLUSTER_LABEL "=%s", cluster->run);
     const struct lapse_bulk_revoke_args args = {.filter = {.label = label}, .reason = "the benchmark is over"};
-    for (int in_vain = 0; in_vain < 2; usleep(LATE_US)) {
+    for (int empty_rounds = 0; empty_rounds < 2; usleep(LATE_US)) {
         result = lapse_bulk_revoke(cluster->admin, &args, CLUSTER_PATIENCE_MS, &ended, &error);
         if (!lapse_is_ok(result))
             break;
-        in_vain = ended.barrier.grants > 0 ? 0 : in_vain + 1;
+        empty_rounds = ended.barrier.grants > 0 ? 0 : empty_rounds + 1;
         lapse_bulk_revoke_result_free(&ended);
     }
     if (!lapse_is_ok(result))
@@ -41,7 +41,7 @@ static void end_all_items(struct cluster *cluster)
                 cluster->item_ms / 1000, error.message, cluster->run);
 }
 
-static void stop(struct system *system)
+static void stop_cluster(struct system *system)
 {
     struct cluster *cluster = cluster_of(system);
     if (cluster == NULL)
@@ -137,7 +137,8 @@ static lapse_result identities_load(struct cluster *cluster, struct lapse_error 
     return lapse_is_ok(result) && cluster->is_ours ? writers_load(cluster, error) : result;
 }
 
-static lapse_result start(const struct system_options *options, struct system **system, struct lapse_error *error)
+static lapse_result start_cluster(const struct system_options *options, struct system **system,
+                                  struct lapse_error *error)
 {
     struct cluster *cluster = mem_calloc(1, sizeof *cluster);
     uint32_t nonce;
@@ -160,11 +161,11 @@ static lapse_result start(const struct system_options *options, struct system **
     if (lapse_is_ok(result))
         *system = &cluster->system;
     else
-        stop(&cluster->system);
+        stop_cluster(&cluster->system);
     return result;
 }
 
-/* --- who leads, and coming back ----------------------------------------------------------------------------------- */
+/* --- Finding the leader, and restarting nodes --------------------------------------------------------------------- */
 
 static lapse_result status_of(struct lapse_client *client, struct lapse_cluster_status *status)
 {
@@ -192,7 +193,7 @@ static uint32_t find_leader(struct cluster *cluster, uint32_t timeout_ms)
     return place;
 }
 
-static lapse_result leader(struct system *system, uint32_t *node, struct lapse_error *error)
+static lapse_result wait_for_leader(struct system *system, uint32_t *node, struct lapse_error *error)
 {
     struct cluster *cluster = cluster_of(system);
     struct cluster_wait wait = cluster_wait_begin(cluster->is_ours ? "a leader" : "a leader among --endpoints");
@@ -216,22 +217,22 @@ static lapse_result catch_up(struct cluster *cluster, struct lapse_client *clien
     uint64_t goal = 0;
     lapse_result result = lapse_ok();
     while (lapse_is_ok(result)) {
-        bool answers = lapse_is_ok(status_of(client, &status));
+        bool responds = lapse_is_ok(status_of(client, &status));
         uint64_t applied = status.applied_index;
         lapse_cluster_status_free(&status);
-        if (answers && cluster->system.ready_ns == 0)
+        if (responds && cluster->system.ready_ns == 0)
             cluster->system.ready_ns = bench_now_ns();
         if (goal == 0 && lapse_is_ok(status_of(cluster->admin, &status)))
             goal = status.commit_index;
         lapse_cluster_status_free(&status);
-        if (answers && goal > 0 && applied >= goal)
+        if (responds && goal > 0 && applied >= goal)
             break;
         result = cluster_wait_more(cluster, &wait, error);
     }
     return result;
 }
 
-static lapse_result restart(struct system *system, uint32_t node, struct lapse_error *error)
+static lapse_result restart_node(struct system *system, uint32_t node, struct lapse_error *error)
 {
     struct cluster *cluster = cluster_of(system);
     struct lapse_client *client = NULL;
@@ -245,7 +246,7 @@ static lapse_result restart(struct system *system, uint32_t node, struct lapse_e
     return result;
 }
 
-static lapse_result cut(struct system *system, uint32_t node, bool is_cut, struct lapse_error *error)
+static lapse_result cut_node(struct system *system, uint32_t node, bool is_cut, struct lapse_error *error)
 {
     struct cluster *cluster = cluster_of(system);
     if (cluster->partition == NULL)
@@ -271,11 +272,11 @@ const struct system_kind kind_lapse = {
     .tunings = tunings,
     .can = SYSTEM_CAN_EXPIRE | SYSTEM_CAN_FAIL_OVER | SYSTEM_CAN_WATCH | SYSTEM_CAN_PARTITION,
     .is_here = is_here,
-    .start = start,
-    .stop = stop,
-    .leader = leader,
-    .restart = restart,
-    .cut = cut,
+    .start = start_cluster,
+    .stop = stop_cluster,
+    .leader = wait_for_leader,
+    .restart = restart_node,
+    .cut = cut_node,
     .metric = cluster_metric,
     .reserve = cluster_reserve,
     .writer_open = cluster_writer_open,

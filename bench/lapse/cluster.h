@@ -1,17 +1,18 @@
-/* Lapse as a system under test: `lapsed` processes of this machine in one temporary directory, with certificates, ports
- * and roles of their own; or a running cluster (--endpoints).
+/* Lapse as a system under test. It is either a running cluster (--endpoints), or local `lapsed` processes in one
+ * temporary directory, with their own certificates, ports and roles.
  *
- *   DIR/pki/            the authority; operator, writer (requester and operator), dev1 (requester), oncall (approver),
+ *   DIR/pki/            the CA; operator, writer (requester and operator), dev1 (requester), oncall (approver),
  *                       proxy1 to proxy8 (enforcers), node1 ...
- *   DIR/node1/ ...      data        DIR/node1.log ...   what the nodes say
+ *   DIR/node1/ ...      data        DIR/node1.log ...   the nodes' logs
  *
- * An item is a grant. A policy makes requests of the writer automatic, so that making one is one call (Request). In a
- * running cluster, whose policies are not ours to change, it is two: dev1 requests, oncall approves. Ending one is
- * Revoke, and a watcher is a connection with a Watch stream of all grants. Which item a grant is stands in its ticket,
- * so that a watcher needs no table.
+ * An item is a grant. A policy approves the writer's requests automatically, so creating an item is one call (Request).
+ * In a running cluster, whose policies the benchmark must not change, it is two calls: dev1 requests, and oncall
+ * approves. Revoke ends an item. A watcher is a connection with a Watch stream of all grants. A grant's ticket contains
+ * its item number, so a watcher needs no lookup table.
  *
- * A running cluster has people in it. So items are about resources and subjects that nobody else has; there they also
- * have the run's label, by which one call ends them all when it is over, and deadlines for when that call can't come. */
+ * A running cluster has real users, so items use resources and subjects that belong only to the benchmark. In such a
+ * cluster, items also carry the run's label, with which one call revokes them all at the end. They have deadlines in
+ * case that call is never sent. */
 #ifndef LAPSE_BENCH_LAPSE_CLUSTER_H
 #define LAPSE_BENCH_LAPSE_CLUSTER_H
 
@@ -21,31 +22,32 @@
 
 extern const struct system_kind kind_lapse;
 
-/* --- for scenarios of Lapse alone --------------------------------------------------------------------------------- */
+/* --- For scenarios that are specific to Lapse --------------------------------------------------------------------- */
 
-/* Where a user connects, and as whom. `options` points into the struct. `node` 0: all nodes. For the users see
- * above. */
+/* The endpoints and credentials of one of the users listed above. In cluster_user(), `node` 0 selects all nodes. */
 struct cluster_user {
     char endpoints[SYSTEM_NODES_MAX * 64];
     char certificate[PROCESS_PATH_SIZE], key[PROCESS_PATH_SIZE], authorities[PROCESS_PATH_SIZE];
-    struct lapse_client_options options; /* points into the rest: don't copy it */
+    struct lapse_client_options options; /* Points into this struct, which must therefore not be copied. */
 };
-/* The enforcement points register as proxy1, up to this number; the next ones as proxy2 to proxy8. */
+/* Number of enforcement points per principal. The first group registers as proxy1, the next groups as proxy2 to
+ * proxy8. */
 #define CLUSTER_POINTS_EACH 4000u
 void cluster_user(const struct system *system, const char *name, uint32_t node, struct cluster_user *user);
 
-/* What an item's grant is about. */
+/* The subject, resource and action of an item's grant. */
 #define CLUSTER_TEXT_SIZE 64
 #define CLUSTER_ACTION "connect"
-#define CLUSTER_RESOURCES "lapse-bench/" /* below it */
+#define CLUSTER_RESOURCES "lapse-bench/" /* Prefix of the items' resources. */
 #define CLUSTER_QUIET_RESOURCE "lapse-bench-quiet"
-#define CLUSTER_LABEL "lapse-bench" /* a key; its value is the run's name */
+#define CLUSTER_LABEL "lapse-bench" /* Label key, whose value is the run's name. */
 void cluster_item_subject(uint32_t item, char subject[CLUSTER_TEXT_SIZE]);
 void cluster_item_resource(uint32_t item, char resource[CLUSTER_TEXT_SIZE]);
-/* The id of the item's grant, a ULID; "" when it wasn't made. Valid when its item_make is done; any thread. */
+/* Returns the ID (a ULID) of the item's grant, or "" if it was not created. Any thread may call it after item_make has
+ * completed. */
 const char *cluster_item_id(const struct system *system, uint32_t item);
 
-/* What item_end waits for from now on. Call it only while nothing is under way. */
+/* Sets the level that item_end waits for. Call it only while no write is in flight. */
 void cluster_set_wait(struct system *system, enum lapse_wait wait);
 /* Gives each writer that is opened from now on enough connections for `n` concurrent revocations. */
 void cluster_set_waiting_calls(struct system *system, uint32_t n);

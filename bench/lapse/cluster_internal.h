@@ -1,4 +1,4 @@
-/* The parts of kind_lapse. Included by bench/lapse/ alone. */
+/* The internals of kind_lapse. Only files in bench/lapse/ include this header. */
 #ifndef LAPSE_BENCH_LAPSE_CLUSTER_INTERNAL_H
 #define LAPSE_BENCH_LAPSE_CLUSTER_INTERNAL_H
 
@@ -12,7 +12,7 @@
 #define CLUSTER_WRITERS 3u
 #define CLUSTER_ULID_SIZE 27
 
-/* For people: ends everything that a run has made in a running cluster. */
+/* The command, shown to the user, that revokes everything that a run has created in a running cluster. */
 #define END_COMMAND "lapse revoke --label " CLUSTER_LABEL "=%s --reason \"the benchmark is over\""
 
 typedef char cluster_id[CLUSTER_ULID_SIZE];
@@ -22,23 +22,23 @@ enum cluster_role { CLUSTER_REQUESTER, CLUSTER_APPROVER, CLUSTER_OPERATOR, CLUST
 struct cluster {
     struct system system;
     char program[PROCESS_PATH_SIZE];
-    char pki[PROCESS_PATH_SIZE]; /* where the certificates are */
-    char *const *flags;          /* the caller's, for every node */
-    bool keep, is_ours;          /* ours: started here */
-    struct partition *partition; /* NULL: loopback */
+    char pki[PROCESS_PATH_SIZE]; /* Directory of the certificates. */
+    char *const *flags;          /* The caller's flags for every node. */
+    bool keep, is_ours;          /* `is_ours`: the benchmark started the cluster. */
+    struct partition *partition; /* NULL if the nodes use loopback. */
     char host[SYSTEM_NODES_MAX][48];
     uint16_t client_port[SYSTEM_NODES_MAX], peer_port[SYSTEM_NODES_MAX], http_port[SYSTEM_NODES_MAX];
-    struct socket_target http[SYSTEM_NODES_MAX]; /* a running cluster's: only with --metrics */
+    struct socket_target http[SYSTEM_NODES_MAX]; /* For a running cluster, set only with --metrics. */
     struct lapse_client *admin;
-    struct lapse_client *places[SYSTEM_NODES_MAX]; /* as operator, at each endpoint alone */
-    struct ssl_ctx_st *tls[CLUSTER_ROLES];         /* one identity may have several roles: then they are one */
-    /* The writers of a cluster that we started, in turn: the memory for one requester's grants is limited. The first
-     * one is in `tls`, too. */
+    struct lapse_client *places[SYSTEM_NODES_MAX]; /* One operator client for each endpoint. */
+    struct ssl_ctx_st *tls[CLUSTER_ROLES];         /* Roles that share an identity have the same pointer. */
+    /* The writer identities of a cluster that the benchmark started. They are used in turn, because the memory for one
+     * requester's grants is limited. The first is also in `tls`. */
     struct ssl_ctx_st *writers[CLUSTER_WRITERS];
-    char run[9]; /* of this run, in tickets and request ids */
+    char run[9]; /* The run's name, used in tickets and request IDs. */
     enum lapse_wait wait;
     uint32_t waiting_calls;
-    uint32_t item_ms; /* a running cluster's: no item lasts longer */
+    uint32_t item_ms; /* Maximum duration of an item in a running cluster. */
     uint32_t n_items;
     cluster_id *ids[CLUSTER_CHUNKS_MAX];
 };
@@ -52,19 +52,19 @@ static inline struct cluster *cluster_of(struct system *system)
 lapse_result cluster_nodes_begin(struct cluster *cluster, const struct system_options *options,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result cluster_node_start(struct cluster *cluster, uint32_t node, struct lapse_error *error) LAPSE_MUST_USE;
-/* For a running cluster: takes what the options name. */
+/* Uses the running cluster that the options name. */
 lapse_result cluster_nodes_given(struct cluster *cluster, const struct system_options *options,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result cluster_target(struct cluster *cluster, uint32_t node, enum cluster_role role,
                             struct socket_target *target, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* cluster_setup.c: waiting for it, roles, policy. */
+/* cluster_setup.c: waiting for the cluster, roles, policy. */
 struct cluster_wait {
     int64_t until_ms;
     const char *what;
 };
 struct cluster_wait cluster_wait_begin(const char *what);
-/* Sleeps a little. Fails when a node died, time is up, or a signal came. */
+/* Sleeps briefly. Fails if a node has died, the wait has timed out, or a signal has arrived. */
 lapse_result cluster_wait_more(struct cluster *cluster, const struct cluster_wait *wait,
                                struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result cluster_client(struct cluster *cluster, const char *user, uint32_t node, struct lapse_client **client,
@@ -89,7 +89,7 @@ static inline bool cluster_has_metrics(const struct cluster *cluster)
 {
     return cluster->http[0].len > 0;
 }
-/* Reads GET /metrics of a node, and ends it with a 0. Free the page also after a failure. */
+/* Reads GET /metrics of a node into `page`, NUL-terminated. Free the page even after a failure. */
 lapse_result cluster_metrics_page(struct cluster *cluster, uint32_t node, struct buf *page,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 /* Finds "NAME VALUE" on a line of its own. */
@@ -102,7 +102,7 @@ lapse_result cluster_reserve(struct system *system, uint32_t n, struct lapse_err
 char *cluster_id_of(struct cluster *cluster, uint32_t item);
 void cluster_items_free(struct cluster *cluster);
 void cluster_ticket(const struct cluster *cluster, uint32_t item, char ticket[CLUSTER_TEXT_SIZE]);
-/* False: not one of this run's. */
+/* Parses the item number in a ticket. Returns false if the ticket is not from this run. */
 bool cluster_ticket_parse(const struct cluster *cluster, struct slice ticket, uint32_t *item);
 
 /* cluster_writer.c, cluster_watchers.c */

@@ -1,5 +1,5 @@
-/* Items: their numbers in tickets, what their grants are about, and the ids that the cluster gave them. Ids lie in
- * chunks that never move, so that loops may use some while others are reserved. */
+/* Maps items to tickets, subjects, resources and grant IDs. The IDs are stored in chunks that never move, so loops may
+ * use existing IDs while more are reserved. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,8 +7,8 @@
 #include "base/check.h"
 #include "bench/lapse/cluster_internal.h"
 
-/* As many people and resources as a company has: a store's indexes should have neither one entry for all nor one for
- * each. */
+/* These numbers are typical of a company. The store's indexes should have neither one entry for all items nor one entry
+ * per item. */
 #define SUBJECTS 1000u
 #define RESOURCES 200u
 
@@ -61,7 +61,7 @@ void cluster_ticket(const struct cluster *cluster, uint32_t item, char ticket[CL
 bool cluster_ticket_parse(const struct cluster *cluster, struct slice ticket, uint32_t *item)
 {
     uint32_t number = 0;
-    size_t at = sizeof cluster->run; /* behind the dash */
+    size_t at = sizeof cluster->run; /* The position after the dash. */
     if (ticket.len <= at || memcmp(ticket.data, cluster->run, at - 1) != 0)
         return false;
     for (; at < ticket.len; at++) {

@@ -11,7 +11,7 @@
 #include "bench/lapse/cluster_internal.h"
 
 #define ANSWER_MAX (1024u * 1024)
-#define PATIENCE_S 5
+#define TIMEOUT_S 5
 
 static const struct {
     const char *asked, *name;
@@ -19,8 +19,8 @@ static const struct {
              {"accounted_bytes", "lapse_store_bytes"},
              {"hints", "lapse_failover_hints_total"}};
 
-/* EINPROGRESS and EAGAIN: PATIENCE_S is over. */
-static lapse_result unavailable(struct lapse_error *error)
+/* Fails with errno. EINPROGRESS and EAGAIN mean that TIMEOUT_S has expired. */
+static lapse_result fail_unavailable(struct lapse_error *error)
 {
     bool is_late = errno == EINPROGRESS || errno == EAGAIN;
     return lapse_fail(error, LAPSE_UNAVAILABLE, "metrics: %s", is_late ? "no answer" : strerror(errno));
@@ -35,23 +35,23 @@ static lapse_result read_all(int fd, struct buf *out, struct lapse_error *error)
         if (n == 0)
             return lapse_ok();
         if (n < 0 && errno != EINTR)
-            return unavailable(error);
+            return fail_unavailable(error);
         out->len += n > 0 ? (size_t)n : 0;
     }
 }
 
-static lapse_result get(const struct socket_target *target, struct buf *out, struct lapse_error *error)
+static lapse_result fetch_metrics(const struct socket_target *target, struct buf *out, struct lapse_error *error)
 {
     static const char request[] = "GET /metrics HTTP/1.1\r\nHost: metrics\r\nConnection: close\r\n\r\n";
-    const struct timeval patience = {.tv_sec = PATIENCE_S};
+    const struct timeval timeout = {.tv_sec = TIMEOUT_S};
     lapse_result result = lapse_ok();
     int fd = socket(target->address.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     CHECK(fd >= 0);
-    (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
-    (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience); /* connecting, too */
+    (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+    (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout); /* This also limits connect(). */
     if (connect(fd, (const struct sockaddr *)&target->address, target->len) != 0 ||
         send(fd, request, sizeof request - 1, MSG_NOSIGNAL) != (ssize_t)sizeof request - 1)
-        result = unavailable(error);
+        result = fail_unavailable(error);
     if (lapse_is_ok(result))
         result = read_all(fd, out, error);
     close(fd);
@@ -69,7 +69,7 @@ bool metric_find(const char *text, const char *name, double *value)
     return false;
 }
 
-/* For a histogram: the first bound that no value has exceeded, in microseconds. */
+/* Finds the lowest bucket bound of a histogram that no value has exceeded, in microseconds. */
 static bool find_longest(const char *text, const char *name, double *value)
 {
     char bucket[80], count[80];
@@ -88,7 +88,7 @@ static bool find_longest(const char *text, const char *name, double *value)
     return false;
 }
 
-static bool find_asked(const char *text, const char *name, double *value)
+static bool find_named_metric(const char *text, const char *name, double *value)
 {
     if (strcmp(name, "loop_us_max") == 0)
         return find_longest(text, "lapse_core_loop_seconds", value);
@@ -103,7 +103,7 @@ lapse_result cluster_metrics_page(struct cluster *cluster, uint32_t node, struct
     buf_init(page, ANSWER_MAX);
     if (!cluster_has_metrics(cluster))
         return lapse_fail(error, LAPSE_NOT_FOUND, "the HTTP ports of a running cluster are not known: --metrics");
-    lapse_result result = get(&cluster->http[node - 1], page, error);
+    lapse_result result = fetch_metrics(&cluster->http[node - 1], page, error);
     if (lapse_is_ok(result) && !lapse_is_ok(buf_append(page, "", 1)))
         result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "too many metrics");
     return result;
@@ -114,7 +114,7 @@ lapse_result cluster_metric(struct system *system, uint32_t node, const char *na
 {
     struct buf page;
     lapse_result result = cluster_metrics_page(cluster_of(system), node, &page, error);
-    if (lapse_is_ok(result) && !find_asked((char *)page.data, name, value))
+    if (lapse_is_ok(result) && !find_named_metric((char *)page.data, name, value))
         result = lapse_fail(error, LAPSE_NOT_FOUND, "no metric %s", name);
     buf_free(&page);
     return result;

@@ -1,4 +1,5 @@
-/* The nodes of a cluster that we start: certificates, places, arguments; and the endpoints of a running one. */
+/* Prepares the certificates, addresses and arguments of the nodes that the benchmark starts, or parses the endpoints of
+ * a running cluster. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -29,7 +30,7 @@ static const struct {
              {"proxy6", "workload/proxy6"},
              {"proxy7", "workload/proxy7"},
              {"proxy8", "workload/proxy8"},
-             {"subject0", "user/lapse-bench-0"}}; /* of item 0: cluster_item_subject */
+             {"subject0", "user/lapse-bench-0"}}; /* The subject of item 0; see cluster_item_subject. */
 
 static void format(char *out, size_t size, const char *text, ...) LAPSE_PRINTF(3, 4);
 static void format(char *out, size_t size, const char *text, ...)
@@ -41,7 +42,7 @@ static void format(char *out, size_t size, const char *text, ...)
     CHECK(n >= 0 && (size_t)n < size);
 }
 
-/* --- making ------------------------------------------------------------------------------------------------------- */
+/* --- Preparation -------------------------------------------------------------------------------------------------- */
 
 static lapse_result program_find(struct cluster *cluster, const char *given, struct lapse_error *error)
 {
@@ -65,7 +66,7 @@ static lapse_result program_find(struct cluster *cluster, const char *given, str
     return lapse_ok();
 }
 
-static lapse_result certificates_make(struct cluster *cluster, struct lapse_error *error)
+static lapse_result issue_certificates(struct cluster *cluster, struct lapse_error *error)
 {
     static const char *const hosts[] = {"127.0.0.1", "localhost", NULL};
     char name[16], principal[32];
@@ -81,7 +82,7 @@ static lapse_result certificates_make(struct cluster *cluster, struct lapse_erro
     return result;
 }
 
-static lapse_result places_make(struct cluster *cluster, struct lapse_error *error)
+static lapse_result assign_addresses(struct cluster *cluster, struct lapse_error *error)
 {
     struct system *system = &cluster->system;
     uint16_t ports[3 * SYSTEM_NODES_MAX];
@@ -149,7 +150,7 @@ lapse_result cluster_node_start(struct cluster *cluster, uint32_t node, struct l
     format(text[6], TEXT_SIZE, "--tls-key=%s/node%u.key", cluster->pki, node);
     format(text[7], TEXT_SIZE, "--tls-ca-file=%s/ca.pem", cluster->pki);
     format(text[8], TEXT_SIZE, "--log-level=warn");
-    /* One principal writes for all. */
+    /* Raise the rate limits, because one principal writes on behalf of all subjects. */
     format(text[9], TEXT_SIZE, "--limits-writes-per-second=10000000");
     format(text[10], TEXT_SIZE, "--limits-requests-per-second=10000000");
     args[n++] = cluster->program;
@@ -178,7 +179,7 @@ static lapse_result nodes_start(struct cluster *cluster, struct lapse_error *err
     return result;
 }
 
-/* For the report: flags that differ from node to node are left out. */
+/* Records the nodes' flags for the report, except those that differ between nodes. */
 static void flags_note(struct cluster *cluster)
 {
     struct system *system = &cluster->system;
@@ -203,9 +204,9 @@ lapse_result cluster_nodes_begin(struct cluster *cluster, const struct system_op
     if (!lapse_is_ok(result))
         return result;
     format(cluster->pki, sizeof cluster->pki, "%.200s/pki", cluster->system.dir);
-    result = places_make(cluster, error);
+    result = assign_addresses(cluster, error);
     if (lapse_is_ok(result))
-        result = certificates_make(cluster, error);
+        result = issue_certificates(cluster, error);
     return lapse_is_ok(result) ? nodes_start(cluster, error) : result;
 }
 
@@ -225,7 +226,7 @@ static lapse_result endpoint_add(struct cluster *cluster, struct slice text, str
     return result;
 }
 
-/* The list's order is that of the endpoints. */
+/* Parses --metrics, which has the same order as the endpoints. */
 static lapse_result metrics_given(struct cluster *cluster, const char *list, struct lapse_error *error)
 {
     char text[SYSTEM_NODES_MAX * sizeof cluster->http[0].text], *rest = text;
@@ -273,7 +274,7 @@ lapse_result cluster_target(struct cluster *cluster, uint32_t node, enum cluster
                             struct socket_target *target, struct lapse_error *error)
 {
     char text[sizeof cluster->host[0] + 16];
-    bool bare = strchr(cluster->host[node - 1], ':') != NULL; /* an IPv6 address */
+    bool bare = strchr(cluster->host[node - 1], ':') != NULL; /* An IPv6 address. */
     format(text, sizeof text, "%s%s%s:%u", bare ? "[" : "", cluster->host[node - 1], bare ? "]" : "",
            cluster->client_port[node - 1]);
     struct ssl_ctx_st *tls = cluster->tls[role];

@@ -76,11 +76,11 @@ lapse_result cluster_placement_retry(struct cluster *cluster, struct cluster_pla
     return lapse_ok();
 }
 
-/* One attempt at a step. */
+/* Performs one attempt at a setup step. */
 typedef lapse_result (*cluster_step)(struct cluster *cluster, const void *arg, struct lapse_error *error);
 
-/* Repeats the step until it works. An error that waiting can't cure ends it. */
-static lapse_result until_done(struct cluster *cluster, cluster_step step, const void *arg, const char *what,
+/* Retries the step until it succeeds, or until it fails with a permanent error. */
+static lapse_result retry_step(struct cluster *cluster, cluster_step step, const void *arg, const char *what,
                                struct lapse_error *error)
 {
     struct cluster_wait wait = cluster_wait_begin(what);
@@ -115,7 +115,8 @@ static lapse_result apply_policy(struct cluster *cluster, const void *arg, struc
     return result;
 }
 
-/* The writers' requests need no approval; everybody else's need one approver, as without any policy. */
+/* Applies a policy under which the writers' requests need no approval. All other requests need one approver, as without
+ * a policy. */
 static lapse_result policy_set(struct cluster *cluster, struct lapse_error *error)
 {
     static const char *const writer[] = {WRITERS}, *const all[] = {"*"};
@@ -136,7 +137,7 @@ static lapse_result policy_set(struct cluster *cluster, struct lapse_error *erro
                                                       .n_resources = 1}};
     static const struct lapse_apply_policy_args args = {
         .policy = {.name = "bench", .priority = 1, .rules = rules, .n_rules = ARRAY_LEN(rules)}};
-    return until_done(cluster, apply_policy, &args, "the benchmark's policy", error);
+    return retry_step(cluster, apply_policy, &args, "the benchmark's policy", error);
 }
 
 static lapse_result roles_set(struct cluster *cluster, struct lapse_error *error)
@@ -150,7 +151,7 @@ static lapse_result roles_set(struct cluster *cluster, struct lapse_error *error
         {.member = "spiffe://bench.lapse/workload/proxy*", .roles = enforcer, .n_roles = 1}};
     lapse_result result = lapse_ok();
     for (size_t i = 0; i < ARRAY_LEN(bindings) && lapse_is_ok(result); i++)
-        result = until_done(cluster, give_roles, &bindings[i], "the first writes", error);
+        result = retry_step(cluster, give_roles, &bindings[i], "the first writes", error);
     return result;
 }
 
@@ -166,8 +167,9 @@ static lapse_result note_version(struct cluster *cluster, const void *arg, struc
     return result;
 }
 
-/* Waits until all nodes follow one leader: otherwise the first measurement would include how the last node finds it. */
-static lapse_result all_follow(struct cluster *cluster, struct lapse_error *error)
+/* Waits until every node has a leader. Otherwise the first measurement would include the time that the last node needs
+ * to find it. */
+static lapse_result wait_for_followers(struct cluster *cluster, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     for (uint32_t node = 1; node <= cluster->system.n_nodes && lapse_is_ok(result); node++) {
@@ -197,7 +199,7 @@ lapse_result cluster_set_up(struct cluster *cluster, struct lapse_error *error)
         if (lapse_is_ok(result))
             result = policy_set(cluster, error);
         if (lapse_is_ok(result))
-            result = all_follow(cluster, error);
+            result = wait_for_followers(cluster, error);
     }
-    return lapse_is_ok(result) ? until_done(cluster, note_version, NULL, "the cluster's version", error) : result;
+    return lapse_is_ok(result) ? retry_step(cluster, note_version, NULL, "the cluster's version", error) : result;
 }

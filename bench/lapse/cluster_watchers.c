@@ -1,8 +1,8 @@
-/* Watchers: each has a connection with one Watch stream of all grants. A watcher that is cut off continues after
- * what it has seen, so that it misses nothing; in a running cluster, where nodes may be killed for good, at the next
- * node.
+/* Each watcher has a connection with one Watch stream of all grants. A disconnected watcher resumes after the last
+ * revision that it received, so it misses no event. In a running cluster, whose nodes may be killed permanently, it
+ * resumes at the next node.
  *
- * Of an event only the grant's ticket is read: decoding all of it is not what is measured. */
+ * A watcher reads only as far as the grant's ticket in an event, because full decoding is not being measured. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,12 +13,12 @@
 #include "bench/report/report.h"
 #include "client/rpc.h"
 
-/* How many connections shake hands at a time, and how long such a batch may take. */
+/* Number of concurrent handshakes, and the timeout of such a batch. */
 #define BATCH 256u
-#define PATIENCE_MS 120000
+#define TIMEOUT_MS 120000
 /* How many connections of one principal a node accepts by default. */
 #define WATCHERS_PER_NODE 4096u
-/* Progress marks for thousands of idle watchers would show in the results. */
+/* Frequent progress messages for thousands of idle watchers would affect the results. */
 #define PROGRESS_MS 60000
 
 /* lapse.v1.WatchResponse, Event, Grant, Progress and WatchCreated */
@@ -38,9 +38,9 @@ struct watcher {
     struct system_watcher *all;
     struct grpc_link *link;
     void *arg;
-    uint32_t node; /* where it is */
+    uint32_t node; /* The node that it connects to. */
     bool in_place;
-    uint64_t epoch, revision; /* behind which to go on; 0: from now on */
+    uint64_t epoch, revision; /* The position after which to resume; 0: the current position. */
 };
 
 struct system_watcher {
@@ -49,14 +49,14 @@ struct system_watcher {
     struct bench_gate *gate;
     system_gone gone;
     struct socket_target targets[SYSTEM_NODES_MAX];
-    uint32_t node, n, n_open;   /* n_open: those that have a link */
-    struct lapse_error trouble; /* the latest failure; the loop's while it runs */
+    uint32_t node, n, n_open;   /* `n_open` counts the watchers that have a link. */
+    struct lapse_error trouble; /* The latest failure. The loop's thread owns it while it runs. */
     struct watcher each[];
 };
 
-/* --- what a stream says ------------------------------------------------------------------------------------------- */
+/* --- Stream messages ---------------------------------------------------------------------------------------------- */
 
-static void take_grant(struct watcher *watcher, struct slice bytes)
+static void handle_grant(struct watcher *watcher, struct slice bytes)
 {
     struct wire_reader grant = wire_reader(bytes);
     struct wire_field field;
@@ -72,7 +72,7 @@ static void take_grant(struct watcher *watcher, struct slice bytes)
         }
 }
 
-static void take_event(struct watcher *watcher, struct slice bytes)
+static void handle_event(struct watcher *watcher, struct slice bytes)
 {
     struct wire_reader event = wire_reader(bytes);
     struct wire_field field;
@@ -84,12 +84,12 @@ static void take_event(struct watcher *watcher, struct slice bytes)
             type = field.value;
         } else if (field.number == EVENT_GRANT) {
             if (type >= LAPSE_EVENT_EXPIRED && type <= LAPSE_EVENT_TIMED_OUT)
-                take_grant(watcher, field.bytes);
+                handle_grant(watcher, field.bytes);
             return;
         }
 }
 
-static void take_mark(struct watcher *watcher, struct slice bytes)
+static void handle_progress(struct watcher *watcher, struct slice bytes)
 {
     struct wire_reader mark = wire_reader(bytes);
     struct wire_field field;
@@ -98,7 +98,7 @@ static void take_mark(struct watcher *watcher, struct slice bytes)
             watcher->revision = field.value;
 }
 
-static void now_in_place(struct watcher *watcher)
+static void mark_established(struct watcher *watcher)
 {
     if (watcher->in_place)
         return;
@@ -117,19 +117,19 @@ static void on_message(void *arg, struct slice message)
             watcher->epoch = field.value;
             break;
         case WATCH_EVENT:
-            take_event(watcher, field.bytes);
+            handle_event(watcher, field.bytes);
             break;
         case WATCH_SNAPSHOT_GRANT:
-            take_grant(watcher, field.bytes);
+            handle_grant(watcher, field.bytes);
             break;
         case WATCH_CREATED:
             if (watcher->revision == 0)
-                take_mark(watcher, field.bytes);
-            now_in_place(watcher);
+                handle_progress(watcher, field.bytes);
+            mark_established(watcher);
             break;
         case WATCH_PROGRESS:
         case WATCH_SNAPSHOT_END:
-            take_mark(watcher, field.bytes);
+            handle_progress(watcher, field.bytes);
             break;
         default:
             break;
@@ -142,7 +142,7 @@ static void on_end(void *arg, const struct lapse_error *why)
     if (why->code == LAPSE_CANCELLED)
         return;
     watcher->all->trouble = *why;
-    grpc_link_drop(watcher->link, "its stream ended"); /* and is dialled again */
+    grpc_link_drop(watcher->link, "its stream ended"); /* The link then reconnects. */
 }
 
 /* --- connections -------------------------------------------------------------------------------------------------- */
@@ -199,7 +199,7 @@ static lapse_result open_all(struct system_watcher *all, struct lapse_error *err
         progress("opening watchers", all->n_open, all->n);
         bench_gate_expect(all->gate, left < BATCH ? left : BATCH);
         bench_loop_call(all->loop, open_batch, all);
-        if (!bench_gate_wait(all->gate, PATIENCE_MS)) {
+        if (!bench_gate_wait(all->gate, TIMEOUT_MS)) {
             struct lapse_error last, *both[] = {&last, &all->trouble};
             bench_loop_call(all->loop, copy_trouble, both);
             return bench_interrupted()
@@ -211,8 +211,8 @@ static lapse_result open_all(struct system_watcher *all, struct lapse_error *err
     return lapse_ok();
 }
 
-/* Too many watchers would be refused again and again, without any message. */
-static lapse_result check_room(const struct system *system, uint32_t n, uint32_t node, struct lapse_error *error)
+/* Checks the connection limit. Excess watchers would be rejected repeatedly, without any message. */
+static lapse_result check_capacity(const struct system *system, uint32_t n, uint32_t node, struct lapse_error *error)
 {
     uint32_t nodes = node != 0 ? 1 : system->n_nodes;
     bool ours = system->nodes[0].pid != 0 && strstr(system->flags, "connections-per-principal") == NULL;
@@ -228,7 +228,7 @@ lapse_result cluster_watchers_open(struct system *system, struct bench_loop *loo
                                    system_gone gone, void *args, size_t size, struct system_watcher **watchers,
                                    struct lapse_error *error)
 {
-    lapse_result result = check_room(system, n, node, error);
+    lapse_result result = check_capacity(system, n, node, error);
     if (!lapse_is_ok(result))
         return result;
     struct system_watcher *all = mem_calloc(1, sizeof *all + n * sizeof all->each[0]);
@@ -263,9 +263,9 @@ static void on_closed(void *arg)
 static void close_all(void *arg)
 {
     struct system_watcher *all = arg;
-    /* A watcher that was never in place has not made its step. */
+    /* A watcher that was never established still owes its step of the gate. */
     for (uint32_t i = 0; i < all->n_open; i++)
-        now_in_place(&all->each[i]);
+        mark_established(&all->each[i]);
     bench_gate_expect(all->gate, all->n_open);
     for (uint32_t i = 0; i < all->n_open; i++)
         grpc_link_free(all->each[i].link, on_closed, all);

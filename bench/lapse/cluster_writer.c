@@ -1,9 +1,9 @@
-/* A writer: one connection, over which it requests and revokes; in a running cluster three, since the requester may
- * not approve, nor end what it didn't ask for.
+/* A writer requests and revokes grants over one connection. In a running cluster it has three, because the requester
+ * may neither approve nor revoke grants that it did not request.
  *
- *   item_make:  Request --> (ours: done)  Approve --> done        item_end:  Revoke --> done
+ *   item_make:  Request --> (own cluster: done)  Approve --> done        item_end:  Revoke --> done
  *
- * A repeated attempt is the same call to the cluster: its request_id is made of the item's number. */
+ * Retries are idempotent, because the request_id is derived from the item's number. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -20,7 +20,7 @@
 enum { MUTATION_GRANT = 4, GRANT_ID = 1 };
 
 struct write {
-    struct write *next; /* spare */
+    struct write *next; /* Next entry in the spare list. */
     struct system_writer *writer;
     uint32_t item;
     system_done done;
@@ -30,7 +30,7 @@ struct write {
 struct system_writer {
     struct cluster *cluster;
     struct bench_loop *loop;
-    struct grpc_link *links[CLUSTER_ROLES]; /* equal where one identity does both */
+    struct grpc_link *links[CLUSTER_ROLES]; /* Roles that share an identity have the same link. */
     /* Further connections of the operator. A node limits the concurrent calls of each one. */
     struct grpc_link **revokers;
     uint32_t n_revokers;
@@ -58,20 +58,20 @@ static void write_done(struct write *write, const struct lapse_error *error)
     done(arg, error);
 }
 
-/* Errors after which another attempt makes sense have one code for the scenarios. */
+/* Fails the write, and maps retryable errors to UNAVAILABLE for the scenarios. */
 static void write_failed(struct write *write, const struct lapse_error *error)
 {
-    struct lapse_error said = *error;
+    struct lapse_error failure = *error;
     struct system_limited *limited = &write->writer->cluster->system.limited;
-    if (said.code == LAPSE_RESOURCE_EXHAUSTED && limited->refused++ == 0)
-        snprintf(limited->refusal, sizeof limited->refusal, "%.199s", said.message);
-    if (said.code == LAPSE_UNKNOWN || said.code == LAPSE_DEADLINE_EXCEEDED || said.code == LAPSE_ABORTED)
-        said.code = LAPSE_UNAVAILABLE;
-    write_done(write, &said);
+    if (failure.code == LAPSE_RESOURCE_EXHAUSTED && limited->refused++ == 0)
+        snprintf(limited->refusal, sizeof limited->refusal, "%.199s", failure.message);
+    if (failure.code == LAPSE_UNKNOWN || failure.code == LAPSE_DEADLINE_EXCEEDED || failure.code == LAPSE_ABORTED)
+        failure.code = LAPSE_UNAVAILABLE;
+    write_done(write, &failure);
 }
 
-/* Approved or ended. FAILED_PRECONDITION says that this was so already: by an earlier attempt whose answer was lost, or
- * by the item's deadline. */
+/* Handles the response to Approve or Revoke. FAILED_PRECONDITION means that the change had already happened, through an
+ * earlier attempt whose response was lost or through the item's deadline. */
 static void on_settled(void *arg, struct slice answer, const struct lapse_error *error)
 {
     (void)answer;
@@ -81,17 +81,17 @@ static void on_settled(void *arg, struct slice answer, const struct lapse_error 
         write_failed(arg, error);
 }
 
-static struct slice encode(struct system_writer *writer, const struct codec_message *message, const void *args)
+static struct slice encode_request(struct system_writer *writer, const struct codec_message *message, const void *args)
 {
     buf_clear(&writer->message);
     CHECK(lapse_is_ok(codec_encode(message, args, &writer->message)));
     return buf_slice(&writer->message);
 }
 
-/* --- making ------------------------------------------------------------------------------------------------------- */
+/* --- Creating items ----------------------------------------------------------------------------------------------- */
 
-/* False: the answer has no id. */
-static bool take_id(struct slice answer, char *id)
+/* Reads the grant's ID from a response. Returns false if there is none. */
+static bool parse_grant_id(struct slice answer, char *id)
 {
     struct wire_reader mutation = wire_reader(answer);
     struct wire_field field;
@@ -107,7 +107,7 @@ static bool take_id(struct slice answer, char *id)
     return false;
 }
 
-static void approve(struct write *write)
+static void send_approval(struct write *write)
 {
     struct system_writer *writer = write->writer;
     char request_id[CLUSTER_TEXT_SIZE];
@@ -115,7 +115,7 @@ static void approve(struct write *write)
     struct lapse_decision_args args = {.request_id = request_id,
                                        .grant_id = cluster_id_of(writer->cluster, write->item)};
     grpc_link_call(writer->links[CLUSTER_APPROVER], "/lapse.v1.Grants/Approve",
-                   encode(writer, &schema_decision_args, &args), CLUSTER_CALL_MS, on_settled, write);
+                   encode_request(writer, &schema_decision_args, &args), CLUSTER_CALL_MS, on_settled, write);
 }
 
 static void on_requested(void *arg, struct slice answer, const struct lapse_error *error)
@@ -125,10 +125,10 @@ static void on_requested(void *arg, struct slice answer, const struct lapse_erro
     struct cluster *cluster = write->writer->cluster;
     if (error != NULL)
         write_failed(write, error);
-    else if (!take_id(answer, cluster_id_of(cluster, write->item)))
+    else if (!parse_grant_id(answer, cluster_id_of(cluster, write->item)))
         write_done(write, &odd);
     else if (cluster->tls[CLUSTER_APPROVER] != NULL)
-        approve(write);
+        send_approval(write);
     else
         write_done(write, NULL);
 }
@@ -142,7 +142,7 @@ void cluster_item_make(struct system_writer *writer, uint32_t item, int64_t ttl_
     cluster_ticket(writer->cluster, item, ticket);
     cluster_item_subject(item, subject);
     if (system_is_quiet(&writer->cluster->system, item))
-        snprintf(resource, sizeof resource, CLUSTER_QUIET_RESOURCE); /* not in what watchers watch */
+        snprintf(resource, sizeof resource, CLUSTER_QUIET_RESOURCE); /* Outside the watched scope. */
     else
         cluster_item_resource(item, resource);
     if (ttl_ms <= 0)
@@ -164,11 +164,11 @@ void cluster_item_make(struct system_writer *writer, uint32_t item, int64_t ttl_
         args.pending_until_ms = -(int64_t)cluster->item_ms;
     }
     grpc_link_call(writer->links[CLUSTER_REQUESTER], "/lapse.v1.Grants/Request",
-                   encode(writer, &schema_request_args, &args), CLUSTER_CALL_MS, on_requested,
+                   encode_request(writer, &schema_request_args, &args), CLUSTER_CALL_MS, on_requested,
                    write_new(writer, item, done, arg));
 }
 
-/* --- ending ------------------------------------------------------------------------------------------------------- */
+/* --- Revoking items ----------------------------------------------------------------------------------------------- */
 
 /* A successful call is no evidence of enforcement: only the outcome of its barrier is. */
 static void check_enforced(struct write *write, struct slice answer)
@@ -186,7 +186,8 @@ static void check_enforced(struct write *write, struct slice answer)
     write_done(write, lapse_is_ok(result) ? NULL : &error);
 }
 
-/* In a running cluster deadlines are near: an item that reached its deadline first doesn't count as revoked. */
+/* Handles the response to Revoke. Deadlines are short in a running cluster, and an item that expired first does not
+ * count as revoked. */
 static void on_ended(void *arg, struct slice answer, const struct lapse_error *error)
 {
     static const struct lapse_error late = {LAPSE_INTERNAL,
@@ -212,13 +213,13 @@ void cluster_item_end(struct system_writer *writer, uint32_t item, system_done d
         .request_id = request_id, .grant_id = id, .reason = "measured", .wait = writer->cluster->wait};
     uint32_t turn = item % (writer->n_revokers + 1);
     struct grpc_link *link = turn == 0 ? writer->links[CLUSTER_OPERATOR] : writer->revokers[turn - 1];
-    grpc_link_call(link, "/lapse.v1.Grants/Revoke", encode(writer, &schema_end_args, &args), CLUSTER_CALL_MS, on_ended,
-                   write_new(writer, item, done, arg));
+    grpc_link_call(link, "/lapse.v1.Grants/Revoke", encode_request(writer, &schema_end_args, &args), CLUSTER_CALL_MS,
+                   on_ended, write_new(writer, item, done, arg));
 }
 
 /* --- opening and closing ------------------------------------------------------------------------------------------ */
 
-/* A node of a running cluster may be down now: then it is dialled until it is back. */
+/* A node of a running cluster may be down. After this timeout, its link keeps reconnecting in the background. */
 #define ABSENT_MS 1000
 
 struct dialling {
@@ -227,11 +228,11 @@ struct dialling {
     struct grpc_link *link;
 };
 
-static void dial(void *arg)
+static void start_link(void *arg)
 {
-    static const struct grpc_link_handler nobody = {0};
+    static const struct grpc_link_handler no_handler = {0};
     struct dialling *dialling = arg;
-    dialling->link = grpc_link_new(dialling->loop, dialling->target, &nobody, NULL);
+    dialling->link = grpc_link_new(dialling->loop, dialling->target, &no_handler, NULL);
 }
 
 static lapse_result link_open(const struct cluster *cluster, struct bench_loop *loop,
@@ -241,7 +242,7 @@ static lapse_result link_open(const struct cluster *cluster, struct bench_loop *
     lapse_result result = grpc_link_open(loop, target, cluster->is_ours ? CLUSTER_CALL_MS : ABSENT_MS, link, error);
     if (lapse_is_ok(result) || cluster->is_ours)
         return result;
-    bench_loop_call(loop, dial, &dialling);
+    bench_loop_call(loop, start_link, &dialling);
     *link = dialling.link;
     return lapse_ok();
 }
@@ -293,7 +294,7 @@ void cluster_writer_close(struct system_writer *writer)
 {
     if (writer == NULL)
         return;
-    /* The requester's link first: its answers cause the approver's calls. */
+    /* Close the requester's link first, because its responses cause the approver's calls. */
     for (int i = 0; i < CLUSTER_ROLES; i++) {
         bool again = i > 0 && writer->cluster->tls[i] == writer->cluster->tls[0];
         if (!again)

@@ -19,7 +19,7 @@
 #define COMMAND_SIZE 1024
 
 struct place {
-    int fd;     /* its network namespace */
+    int fd;     /* The node's network namespace. */
     int socket; /* A socket in that namespace, for ioctl(). */
 };
 
@@ -42,14 +42,14 @@ void partition_address(uint32_t node, char *address, size_t size)
     CHECK(n > 0 && (size_t)n < size);
 }
 
-/* Runs a line of shell; its words are all ours. */
-static lapse_result run(struct process *shell, const char *command, struct lapse_error *error)
+/* Runs a shell command, which contains no external input. */
+static lapse_result run_shell(struct process *shell, const char *command, struct lapse_error *error)
 {
     char *args[] = {(char *)"/bin/sh", (char *)"-ec", (char *)command, NULL};
     return process_run(shell, args, error);
 }
 
-static lapse_result programs_are_here(struct lapse_error *error)
+static lapse_result check_programs(struct lapse_error *error)
 {
     char path[PROCESS_PATH_SIZE];
     if (!process_find("ip", path))
@@ -62,45 +62,46 @@ static lapse_result programs_are_here(struct lapse_error *error)
 lapse_result partition_isolate(struct lapse_error *error)
 {
     struct process shell = {.name = "ip", .log = "/dev/null"};
-    lapse_result result = programs_are_here(error);
+    lapse_result result = check_programs(error);
     if (!lapse_is_ok(result) || isolated)
         return result;
     if (unshare(CLONE_NEWNET) != 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "a partition needs network namespaces (%s): run it as root, or choose --fault freeze",
                           strerror(errno));
-    result = run(&shell,
-                 "PATH=$PATH:/usr/sbin:/sbin; ip link set lo up; ip link add br0 type bridge; "
-                 "ip address add 10.77.0.254/24 dev br0; ip link set br0 up",
-                 error);
+    result = run_shell(&shell,
+                       "PATH=$PATH:/usr/sbin:/sbin; ip link set lo up; ip link add br0 type bridge; "
+                       "ip address add 10.77.0.254/24 dev br0; ip link set br0 up",
+                       error);
     isolated = lapse_is_ok(result);
     return result;
 }
 
-/* Makes a namespace, which lasts as long as its descriptor is open. Then this thread returns to its own one. */
-static int namespace_make(int *inner_socket)
+/* Creates a network namespace, which exists as long as the returned descriptor is open. The thread then returns to its
+ * own namespace. */
+static int create_namespace(int *inner_socket)
 {
-    int own = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC), made = -1;
+    int own = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC), created = -1;
     if (own < 0)
         return -1;
     if (unshare(CLONE_NEWNET) == 0) {
-        made = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
+        created = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
         *inner_socket = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
         CHECK(setns(own, CLONE_NEWNET) == 0);
     }
     close(own);
-    return made;
+    return created;
 }
 
-static lapse_result place_make(struct partition *partition, uint32_t node, struct lapse_error *error)
+static lapse_result attach_node(struct partition *partition, uint32_t node, struct lapse_error *error)
 {
     struct place *place = &partition->places[node - 1];
     char command[COMMAND_SIZE], address[16];
-    place->fd = namespace_make(&place->socket);
+    place->fd = create_namespace(&place->socket);
     if (place->fd < 0 || place->socket < 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "a network namespace for node %u: %s", node, strerror(errno));
     partition_address(node, address, sizeof address);
-    /* A port of an earlier cluster of this run may still be there. */
+    /* A bridge port from an earlier cluster of this run may still exist. */
     int n = snprintf(command, sizeof command,
                      "PATH=$PATH:/usr/sbin:/sbin; ip link del port%u 2>/dev/null || true; "
                      "ip link add port%u type veth peer name eth0 netns /proc/%d/fd/%d; "
@@ -108,7 +109,7 @@ static lapse_result place_make(struct partition *partition, uint32_t node, struc
                      "ip link set lo up; ip address add %s/24 dev eth0; ip link set eth0 up'",
                      node, node, (int)getpid(), place->fd, node, (int)getpid(), place->fd, address);
     CHECK(n > 0 && (size_t)n < sizeof command);
-    return run(&partition->shell, command, error);
+    return run_shell(&partition->shell, command, error);
 }
 
 lapse_result partition_new(uint32_t n, const char *log, struct partition **out, struct lapse_error *error)
@@ -122,7 +123,7 @@ lapse_result partition_new(uint32_t n, const char *log, struct partition **out, 
     snprintf(partition->shell.log, sizeof partition->shell.log, "%s", log);
     for (uint32_t node = 1; node <= n && lapse_is_ok(result); node++) {
         partition->n = node;
-        result = place_make(partition, node, error);
+        result = attach_node(partition, node, error);
     }
     if (lapse_is_ok(result))
         *out = partition;

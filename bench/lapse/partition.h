@@ -1,10 +1,10 @@
-/* A network that can be cut between any node and the others, while clients reach them all.
+/* A network in which any node can be partitioned from the others, while clients still reach all nodes.
  *
- *   this program (a namespace of its own, 10.77.0.254) -- bridge --+-- node 1's namespace, 10.77.0.1
- *                                                                  +-- node 2's namespace, 10.77.0.2 ...
+ *   this program (its own namespace, 10.77.0.254) -- bridge --+-- node 1's namespace, 10.77.0.1
+ *                                                             +-- node 2's namespace, 10.77.0.2 ...
  *
- * Nothing of it is seen outside, and it ends with this program. A cut is silent, as a broken network is: what is sent
- * goes to an address on the wire that nobody has. No error comes back, and connections stay open. */
+ * The network is not visible from outside, and disappears when this program exits. A partition is silent, as in a real
+ * network failure: packets go to an unused hardware address. No error is returned, and connections stay open. */
 #ifndef LAPSE_BENCH_LAPSE_PARTITION_H
 #define LAPSE_BENCH_LAPSE_PARTITION_H
 
@@ -13,27 +13,29 @@
 
 #include "base/result.h"
 
-/* Moves this program into its own network namespace, for good. Call it before there is any other thread.
- * FAILED_PRECONDITION with what is missing: it needs root (or CAP_NET_ADMIN and CAP_SYS_ADMIN), `ip` and `nsenter`. */
+/* Moves this program permanently into its own network namespace. Call it before any other thread is started. It
+ * requires root (or CAP_NET_ADMIN and CAP_SYS_ADMIN), `ip` and `nsenter`, and returns FAILED_PRECONDITION with the
+ * missing requirement. */
 lapse_result partition_isolate(struct lapse_error *error) LAPSE_MUST_USE;
-/* Whether partition_isolate() was called: then the nodes must live in a partition's places. */
+/* Returns whether partition_isolate() has succeeded. The nodes must then run in a partition's namespaces. */
 bool partition_is_isolated(void);
 
 struct partition;
 
-/* Places for nodes 1 to n. `log`: a file for the commands' output. Call it after partition_isolate(). */
+/* Creates namespaces for nodes 1 to n. `log` is a file for the commands' output. Call it after partition_isolate(). */
 lapse_result partition_new(uint32_t n, const char *log, struct partition **partition,
                            struct lapse_error *error) LAPSE_MUST_USE;
-/* The places last until their processes have ended. Accepts NULL. */
+/* Frees the partition. Its namespaces exist until their processes have exited. Accepts NULL. */
 void partition_free(struct partition *partition);
 
-/* The address at which everybody reaches a node: "10.77.0.1". `size` from 16. */
+/* Writes a node's address, such as "10.77.0.1". `size` must be at least 16. */
 void partition_address(uint32_t node, char *address, size_t size);
-/* For process_start: partition_prepare with partition_place's argument moves the child into the node's place. */
+/* A `prepare` callback for process_start that moves the child into a node's namespace. Its argument is the result of
+ * partition_place. */
 void partition_prepare(void *place);
 void *partition_place(struct partition *partition, uint32_t node);
 
-/* Cuts the node off from all others, in both directions, or ends that. */
+/* Partitions the node from all other nodes in both directions, or reconnects it. */
 lapse_result partition_cut(struct partition *partition, uint32_t node, bool cut,
                            struct lapse_error *error) LAPSE_MUST_USE;
 

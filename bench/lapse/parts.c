@@ -9,11 +9,12 @@
 #include "bench/lapse/cluster_internal.h"
 #include "client/lib/guard/ending_times.h"
 
-/* A process began so much later than the one before it, at least. What it says moves a little with the wall clock. */
+/* A node has restarted if its start time has advanced by more than this. The reported start time varies slightly with
+ * the wall clock. */
 #define RESTARTED_S 1.0
 
 static const struct {
-    const char *name, *metric, *what; /* metric NULL: counted here */
+    const char *name, *metric, *what; /* `metric` is NULL if this process measures the part. */
 } kinds[] = {
     {"network", "lapse_peer_round_trip_seconds", "network: from a node to another and back"},
     {"disk", "lapse_log_sync_seconds", "disk: a sync of a node's log"},
@@ -22,9 +23,9 @@ static const struct {
     {"point", NULL, "enforcement point: until it has confirmed"},
 };
 
-/* What one node has counted, in the buckets of struct histogram. */
+/* One node's counts, in the buckets of struct histogram. */
 struct reading {
-    double started_s; /* its process; 0: its metrics can't be read */
+    double started_s; /* Start time of its process; 0 if its metrics cannot be read. */
     uint64_t buckets[ARRAY_LEN(kinds)][REPORT_BUCKETS];
 };
 
@@ -41,7 +42,7 @@ static size_t bucket_of(double bound_s)
     return i;
 }
 
-/* The page counts cumulatively: each bucket has what is in those before it, too. */
+/* Reads a histogram, and converts its cumulative buckets to individual counts. */
 static void read_buckets(const char *page, const char *name, uint64_t buckets[REPORT_BUCKETS])
 {
     char line[80];
@@ -80,7 +81,7 @@ static void read_here(struct reading *reading)
 
 struct parts *parts_begin(struct system *system)
 {
-    struct lapse_error ignored; /* who can't be read then is named at the end */
+    struct lapse_error ignored; /* Unreadable nodes are reported at the end. */
     if (system->kind != &kind_lapse)
         return NULL;
     struct parts *parts = mem_calloc(1, sizeof *parts);

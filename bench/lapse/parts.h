@@ -1,8 +1,8 @@
-/* Where the time of revocations goes, by what the nodes themselves count in histograms (GET /metrics): the network, the
- * disks, consensus, and the way to subscribers. What enforcement points take is counted in this process, which has them.
+/* Breaks down the latency of revocations using the nodes' own histograms (GET /metrics): network, disk, consensus, and
+ * fan-out to subscribers. The time spent in enforcement points is measured in this process, which runs them.
  *
- * The histograms are read before and after a run, and only the difference counts. A node that was restarted meanwhile has
- * begun at 0. */
+ * The histograms are read before and after a run, and the difference is reported. A node that restarted during the run
+ * counts from 0. */
 #ifndef LAPSE_BENCH_LAPSE_PARTS_H
 #define LAPSE_BENCH_LAPSE_PARTS_H
 
@@ -11,9 +11,9 @@
 
 struct parts;
 
-/* NULL for other systems than Lapse. */
+/* Takes the initial readings. Returns NULL for systems other than Lapse. */
 struct parts *parts_begin(struct system *system);
-/* Adds to the report what was counted since, and frees. Accepts NULL. */
+/* Adds the counts since parts_begin to the report, and frees `parts`. Accepts NULL. */
 void parts_end(struct parts *parts, struct report *report);
 
 #endif

@@ -10,28 +10,31 @@
 #include "client/lib/guard/guard_internal.h"
 
 #define READY_MS 120000
-/* How many points of a process register at a time. Thousands of real hosts do so at once, but they don't share a processor. */
+/* Number of points in a process that register concurrently. Thousands of real hosts register at once, but they do not
+ * share a CPU. */
 #define AT_ONCE 16u
-/* More points share one thread. Real ones each have a machine; here they would pay for each other's cold caches. */
+/* Above this number, the points share one thread. Real points each have a machine, whereas separate threads here would
+ * evict each other's CPU caches. */
 #define THREADS_MAX 9u
-/* There are no sessions to end. Nodes take this time off a lease that is as long as they allow. */
+/* Termination timeout. It is minimal because there are no sessions, and because nodes subtract it from a lease of the
+ * maximum length. */
 #define END_MS 1u
-#define LOOK_MS 50
+#define POLL_INTERVAL_MS 50
 
 struct point {
     struct lapse_guard *guard;
     struct lapse_points_counts *counts;
-    bool deciding; /* the guard's thread's */
+    bool deciding; /* Used only by the guard's thread. */
 };
 
 struct lapse_points {
     struct point *here;
-    struct lapse_points_counts counts; /* of those here, unless this process is a host */
+    struct lapse_points_counts counts; /* Counts the points in `here`, unless this process is a host. */
     struct points_host **hosts;
     uint32_t n, n_hosts;
 };
 
-/* The point has no sessions, so nothing has to be ended. */
+/* The point has no sessions, so there is nothing to terminate. */
 static void on_terminate_session(void *arg, struct lapse_guard_session *session,
                                  const struct lapse_guard_termination *ending)
 {
@@ -63,7 +66,8 @@ static lapse_result point_open(struct client_thread *thread, const struct cluste
                                           .terminate_timeout_ms = END_MS,
                                           .lease_ms = lease_ms,
                                           .client = user->options};
-    options.client.backoff_max_ms = 0; /* as real ones: thousands that try again at once keep each other out */
+    /* Use the default backoff, as real points do. Thousands of simultaneous retries would block each other. */
+    options.client.backoff_max_ms = 0;
     snprintf(id, sizeof id, "bench-%u", i + 1);
     return guard_open_on(thread, &options, &callbacks, point, &point->guard, error);
 }
@@ -116,7 +120,7 @@ static void point_user(const struct system *system, uint32_t first, struct clust
     cluster_user(system, name, 0, user);
 }
 
-/* Waits until `n` points decide. A host ends by itself when one of its points can't register. */
+/* Waits until `n` points are ready. A host exits if one of its points cannot register. */
 static lapse_result hosts_wait(struct lapse_points *points, uint32_t n, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
@@ -125,7 +129,7 @@ static lapse_result hosts_wait(struct lapse_points *points, uint32_t n, struct l
             result = points_host_check(points->hosts[i], error);
         if (bench_interrupted())
             result = lapse_fail(error, LAPSE_CANCELLED, "interrupted");
-        bench_pause_ms(LOOK_MS);
+        bench_pause_ms(POLL_INTERVAL_MS);
     }
     return result;
 }

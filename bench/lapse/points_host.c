@@ -12,13 +12,13 @@
 
 struct points_host {
     struct process process;
-    struct lapse_points_counts *shared; /* memory that both processes have */
+    struct lapse_points_counts *shared; /* Shared memory of both processes. */
 };
 
 /* --- the benchmark's side ----------------------------------------------------------------------------------------- */
 
-static lapse_result start(struct points_host *host, const struct cluster_user *user, int fd, uint32_t first, uint32_t n,
-                          uint32_t lease_ms, struct lapse_error *error)
+static lapse_result start_host(struct points_host *host, const struct cluster_user *user, int fd, uint32_t first,
+                               uint32_t n, uint32_t lease_ms, struct lapse_error *error)
 {
     char numbers[4][12];
     const uint32_t values[4] = {(uint32_t)fd, first, n, lease_ms};
@@ -41,7 +41,7 @@ static lapse_result start(struct points_host *host, const struct cluster_user *u
 lapse_result points_host_open(const struct cluster_user *user, uint32_t first, uint32_t n, uint32_t lease_ms,
                               struct points_host **out, struct lapse_error *error)
 {
-    int fd = memfd_create("points", 0); /* it stays open in the host */
+    int fd = memfd_create("points", 0); /* The host inherits this descriptor. */
     void *memory = MAP_FAILED;
     if (fd >= 0 && ftruncate(fd, sizeof(struct lapse_points_counts)) == 0)
         memory = mmap(NULL, sizeof(struct lapse_points_counts), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
@@ -55,7 +55,7 @@ lapse_result points_host_open(const struct cluster_user *user, uint32_t first, u
     host->shared = memory;
     snprintf(host->process.name, sizeof host->process.name, "points from %u on", first + 1);
     snprintf(host->process.log, sizeof host->process.log, "%.200s.points-%u.log", user->certificate, first + 1);
-    lapse_result result = start(host, user, fd, first, n, lease_ms, error);
+    lapse_result result = start_host(host, user, fd, first, n, lease_ms, error);
     close(fd);
     if (lapse_is_ok(result))
         *out = host;

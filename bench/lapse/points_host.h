@@ -1,10 +1,10 @@
-/* Thousands of enforcement points need more descriptors than one process may have: hosts are processes of this program
- * with those of one principal each.
+/* Thousands of enforcement points need more file descriptors than one process may have. A host is a child process of
+ * this program that runs the points of one principal.
  *
  *   lapse-bench points --points 10000 --> lapse-bench host-points FD ... --> 4,000 guards each
- *                                    <--- a shared page: how many decide, and how many stopped ---'
+ *                                    <--- a shared page: ready guards, and denials ---'
  *
- * A host ends with the benchmark, by SIGKILL, as a machine with a proxy would. */
+ * A host is killed with SIGKILL when the benchmark ends, as when a proxy's machine stops. */
 #ifndef LAPSE_BENCH_LAPSE_POINTS_HOST_H
 #define LAPSE_BENCH_LAPSE_POINTS_HOST_H
 
@@ -15,17 +15,17 @@
 
 struct points_host;
 
-/* Starts it with the points `first` to `first + n - 1`, which register as `user` meanwhile. */
+/* Starts a host with the points `first` to `first + n - 1`, which register as `user` in the background. */
 lapse_result points_host_open(const struct cluster_user *user, uint32_t first, uint32_t n, uint32_t lease_ms,
                               struct points_host **host, struct lapse_error *error) LAPSE_MUST_USE;
 /* Accepts NULL. */
 void points_host_close(struct points_host *host);
 
-/* UNAVAILABLE, quoting what it printed, when it has ended. */
+/* Returns UNAVAILABLE, with the host's output, if it has exited. */
 lapse_result points_host_check(struct points_host *host, struct lapse_error *error) LAPSE_MUST_USE;
 const struct lapse_points_counts *points_host_counts(const struct points_host *host);
 
-/* The host's own main, with the arguments that points_host_open gives it. */
+/* The main function of a host, which receives the arguments from points_host_open. */
 int points_host_main(int argc, char **argv);
 
 #endif

@@ -1,7 +1,8 @@
-/* guard-bench: what a decision at an enforcement point costs (bench/micro/guard_checks.h): one thread's latency, what
- * several threads do a second, and both while grants change.
+/* guard-bench measures the cost of a decision at an enforcement point (bench/micro/guard_checks.h): the latency of one
+ * thread and the throughput of several, with and without concurrent grant changes.
  *
- *   guard-bench [--grants N] [--seconds S] [--threads N] */
+ *   guard-bench [--grants N] [--seconds S] [--threads N]
+ */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +25,7 @@ static uint32_t number_of(const char *text)
     return (uint32_t)value;
 }
 
-static void parse(struct options *options, int argc, char **argv)
+static void parse_options(struct options *options, int argc, char **argv)
 {
     for (int i = 1; i < argc; i += 2) {
         uint32_t *option = strcmp(argv[i], "--grants") == 0    ? &options->n_grants
@@ -45,7 +46,7 @@ int main(int argc, char **argv)
 {
     static const uint32_t rates[] = {0, 1000, 50000};
     struct options options = {.n_grants = 100000, .seconds = 3, .threads_max = 2};
-    parse(&options, argc, argv);
+    parse_options(&options, argc, argv);
     struct guard_checks *checks = guard_checks_new(options.n_grants);
     printf("%u grants, %u a subject, paths of three segments\n", options.n_grants, 4);
     for (size_t i = 0; i < ARRAY_LEN(rates); i++) {

@@ -9,7 +9,7 @@
 #include "base/check.h"
 #include "client/lib/guard/guard_internal.h"
 
-#define BATCH 16 /* checks between two readings of the clock, which cost 45 ns */
+#define BATCH 16 /* Checks per clock reading, which costs 45 ns. */
 #define SAMPLES_MAX (1u << 20)
 
 struct guard_checks {
@@ -26,7 +26,7 @@ struct worker {
     struct guard_checks *owner;
     pthread_t thread;
     uint64_t random, checks, permits;
-    uint32_t *samples; /* nanoseconds of one check, averaged over a batch; NULL: not measured */
+    uint32_t *samples; /* Nanoseconds per check, averaged over a batch; NULL if latency is not measured. */
     uint32_t n_samples;
 };
 
@@ -45,22 +45,22 @@ static uint32_t next_random(uint64_t *state)
     return (uint32_t)(*state >> 32);
 }
 
-/* ---- The guard, made by hand: what a stream would have filled */
+/* --- A guard that is filled directly, instead of by a stream ------------------------------------------------------ */
 
-static void name_question(uint32_t number, struct question *question)
+static void generate_query(uint32_t number, struct question *question)
 {
     snprintf(question->subject, sizeof question->subject, "user:dev%u@example.com", number / 4);
     snprintf(question->resource, sizeof question->resource, "db/prod/orders-%u", number);
 }
 
-static void put(struct guard_checks *checks, uint32_t number, enum lapse_grant_state state)
+static void put_grant(struct guard_checks *checks, uint32_t number, enum lapse_grant_state state)
 {
     static const char *const actions[] = {"connect", "read"};
     struct question question;
     char id[GRANT_ID_TEXT_SIZE];
     uint8_t random[10] = {(uint8_t)(number >> 16), (uint8_t)(number >> 8), (uint8_t)number};
     grant_id_format(grant_id_make(1700000000000 + number, random), id);
-    name_question(number, &question);
+    generate_query(number, &question);
     struct lapse_grant grant = {.id = id,
                                 .state = state,
                                 .subject = question.subject,
@@ -74,7 +74,7 @@ static void put(struct guard_checks *checks, uint32_t number, enum lapse_grant_s
     CHECK(guard_cache_put(checks->guard->cache, &grant, NULL, NULL));
 }
 
-static void publish(struct lapse_guard *guard)
+static void publish_view(struct lapse_guard *guard)
 {
     struct guard_view *view = mem_calloc(1, sizeof *view);
     view->state = guard->state;
@@ -86,7 +86,7 @@ static void publish(struct lapse_guard *guard)
         guard_reaper_defer(guard->reaper, &old->garbage, (void (*)(struct guard_garbage *))free);
 }
 
-static struct lapse_guard *guard_make(struct guard_checks *checks)
+static struct lapse_guard *create_guard(struct guard_checks *checks)
 {
     struct lapse_guard *guard = aligned_alloc(64, (sizeof *guard + 63) / 64 * 64);
     struct lapse_error error;
@@ -102,13 +102,13 @@ static struct lapse_guard *guard_make(struct guard_checks *checks)
     CHECK(guard_state_snapshot_end(&guard->state, 1, checks->n_grants));
     guard_state_pong(&guard->state, guard_state_ping(&guard->state, clock_boot_us()), 3600000, 1750000000000000);
     for (uint32_t i = 0; i < checks->n_grants; i++)
-        put(checks, i, LAPSE_STATE_ACTIVE);
+        put_grant(checks, i, LAPSE_STATE_ACTIVE);
     guard_cache_share(guard->cache);
-    publish(guard);
+    publish_view(guard);
     return guard;
 }
 
-static void guard_unmake(struct lapse_guard *guard)
+static void free_guard(struct lapse_guard *guard)
 {
     guard_reaper_free(guard->reaper);
     guard_cache_free(guard->cache);
@@ -120,8 +120,8 @@ static void guard_unmake(struct lapse_guard *guard)
 
 /* ---- Threads */
 
-/* Ends and activates one grant after another, evenly over each millisecond, and makes a new view for each ten of them,
- * as a busy stream does. */
+/* Revokes and reactivates one grant after another at an even rate. It publishes a new view after every ten changes, as
+ * a busy stream does. */
 static void *writer_main(void *arg)
 {
     struct guard_checks *checks = arg;
@@ -130,10 +130,10 @@ static void *writer_main(void *arg)
     while (!atomic_load(&checks->stop)) {
         uint64_t due = (uint64_t)(now_ns() - begun) * checks->changes_per_second / 1000000000;
         for (; done < due; done++) {
-            put(checks, (uint32_t)(done / 2 * 7919) % checks->n_grants,
-                done % 2 == 0 ? LAPSE_STATE_REVOKED : LAPSE_STATE_ACTIVE);
+            put_grant(checks, (uint32_t)(done / 2 * 7919) % checks->n_grants,
+                      done % 2 == 0 ? LAPSE_STATE_REVOKED : LAPSE_STATE_ACTIVE);
             if (done % 10 == 0)
-                publish(checks->guard);
+                publish_view(checks->guard);
         }
         nanosleep(&(struct timespec){0, 200000}, NULL);
     }
@@ -153,7 +153,7 @@ static void run_batch(struct worker *worker)
 {
     struct question questions[BATCH];
     for (int i = 0; i < BATCH; i++)
-        name_question(next_random(&worker->random) % worker->owner->n_grants, &questions[i]);
+        generate_query(next_random(&worker->random) % worker->owner->n_grants, &questions[i]);
     int64_t before = now_ns();
     for (int i = 0; i < BATCH; i++)
         check_one(worker, &questions[i], i % 4 == 3);
@@ -161,13 +161,13 @@ static void run_batch(struct worker *worker)
         worker->samples[worker->n_samples++] = (uint32_t)((now_ns() - before) / BATCH);
 }
 
-/* For throughput the questions are made in advance. */
+/* Number of queries that are generated in advance for the throughput measurement. */
 #define PREPARED 65536
 static void run_prepared(struct worker *worker)
 {
     struct question *questions = mem_alloc(PREPARED * sizeof *questions);
     for (uint32_t i = 0; i < PREPARED; i++)
-        name_question(next_random(&worker->random) % worker->owner->n_grants, &questions[i]);
+        generate_query(next_random(&worker->random) % worker->owner->n_grants, &questions[i]);
     for (uint32_t i = 0; !atomic_load_explicit(&worker->owner->stop, memory_order_relaxed); i = (i + 1) % PREPARED)
         check_one(worker, &questions[i], i % 4 == 3);
     free(questions);
@@ -183,7 +183,7 @@ static void *worker_main(void *arg)
     return NULL;
 }
 
-static void run(struct guard_checks *checks, struct worker *workers, uint32_t n)
+static void run_workers(struct guard_checks *checks, struct worker *workers, uint32_t n)
 {
     pthread_t writer;
     atomic_store(&checks->stop, false);
@@ -194,7 +194,7 @@ static void run(struct guard_checks *checks, struct worker *workers, uint32_t n)
         workers[i].random = 88172645463325252ULL + i * 977;
         CHECK(pthread_create(&workers[i].thread, NULL, worker_main, &workers[i]) == 0);
     }
-    for (uint32_t i = 0; i < checks->seconds * 2; i++) { /* uses are collected, as a guard has it done */
+    for (uint32_t i = 0; i < checks->seconds * 2; i++) { /* Collect uses periodically, as a real guard does. */
         nanosleep(&(struct timespec){0, 500000000}, NULL);
         if (i % 2 == 0 && !atomic_load(&checks->guard->tally->is_collecting))
             guard_tally_collect(checks->guard->tally, checks->guard->reaper, 0);
@@ -210,26 +210,26 @@ struct guard_checks *guard_checks_new(uint32_t n_grants)
 {
     struct guard_checks *checks = mem_calloc(1, sizeof *checks);
     checks->n_grants = n_grants;
-    guard_make(checks);
+    create_guard(checks);
     return checks;
 }
 
 void guard_checks_free(struct guard_checks *checks)
 {
     if (checks != NULL)
-        guard_unmake(checks->guard);
+        free_guard(checks->guard);
     free(checks);
 }
 
-/* ---- Figures */
+/* --- Results ------------------------------------------------------------------------------------------------------ */
 
-static int compare(const void *a, const void *b)
+static int compare_samples(const void *a, const void *b)
 {
     uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
     return x < y ? -1 : x > y;
 }
 
-/* Nearest rank. */
+/* Returns a percentile by the nearest-rank method. */
 static uint32_t percentile(const struct worker *worker, uint32_t per_mille)
 {
     uint64_t rank = ((uint64_t)worker->n_samples * per_mille + 999) / 1000;
@@ -241,8 +241,8 @@ struct guard_latency guard_checks_latency(struct guard_checks *checks, uint32_t 
     struct worker worker = {.samples = mem_alloc(SAMPLES_MAX * sizeof(uint32_t))};
     checks->changes_per_second = changes_per_second;
     checks->seconds = seconds;
-    run(checks, &worker, 1);
-    qsort(worker.samples, worker.n_samples, sizeof *worker.samples, compare);
+    run_workers(checks, &worker, 1);
+    qsort(worker.samples, worker.n_samples, sizeof *worker.samples, compare_samples);
     struct guard_latency latency = {percentile(&worker, 500), percentile(&worker, 990), percentile(&worker, 999),
                                     (double)worker.permits / (double)worker.checks};
     free(worker.samples);
@@ -258,7 +258,7 @@ double guard_checks_throughput(struct guard_checks *checks, uint32_t changes_per
     checks->changes_per_second = changes_per_second;
     checks->seconds = seconds;
     int64_t begin_ns = now_ns();
-    run(checks, workers, threads);
+    run_workers(checks, workers, threads);
     double took_s = (double)(now_ns() - begin_ns) / 1e9;
     for (uint32_t i = 0; i < threads; i++)
         n += workers[i].checks;

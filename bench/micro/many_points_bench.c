@@ -1,11 +1,11 @@
-/* Three nodes with as many enforcement points as a cluster takes: real stores, lease_nodes and lease_leaders on one
- * thread, with simulated points, network, log and time. No sockets.
+/* Simulates three nodes with the maximum number of enforcement points. Real stores, lease_nodes and lease_leaders run
+ * on one thread, with simulated points, network, log and time. It uses no sockets.
  *
  *   many-points-bench [POINTS]
  *
- * For each thing that happens it prints the processor time at the node that leads: of its store, its lease_leader and
- * its lease_node (without pings), and the longest turn of its loop. It is a test, too: it stops when a point is denied
- * that should not be, or when a receipt is wrong or missing. */
+ * For each phase it prints the leader's CPU time in its store, its lease_leader and its lease_node (without pings), and
+ * its longest loop iteration. It is also a test: it aborts if a point wrongly loses its lease, or if a receipt is wrong
+ * or missing. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/queue.h>
@@ -22,12 +22,13 @@
 #define NODES 3u
 #define LEASE_MS 15000u
 #define TURN_MS 10
-/* So many points act in one turn: what a node's edge can bring to its core meanwhile. */
+/* Number of points that act in one loop iteration. It is the number that a node's edge can deliver to its core in that
+ * time. */
 #define POINTS_A_TURN 2048u
 
 struct message {
     STAILQ_ENTRY(message) next;
-    const struct node *from; /* NULL: an entry of the log */
+    const struct node *from; /* NULL for a log entry. */
     uint64_t term;
     int64_t time_ms;
     size_t len;
@@ -55,10 +56,10 @@ static struct {
     struct node nodes[NODES], *leader;
     struct simulated_point *points;
     uint32_t n_points, n_registered, next_point;
-    uint32_t n_concerned;             /* the first so many confirm the newest barrier */
-    uint64_t term, n_grants, barrier; /* the newest */
+    uint32_t n_concerned;             /* The first `n_concerned` points confirm the newest barrier. */
+    uint64_t term, n_grants, barrier; /* The newest of each. */
     int64_t now_us;
-    /* Since the last line of the table, at the leader. */
+    /* The leader's figures since the previous row of the table. */
     struct figures {
         int64_t store_ns, leader_ns, node_ns, longest_ns;
         uint64_t commands, log_bytes, receipts_told;
@@ -112,7 +113,7 @@ static void send_bytes(void *from, uint64_t to, struct slice bytes)
     STAILQ_INSERT_TAIL(&world.nodes[to - 1].inbox, message, next);
 }
 
-static void commit(struct command command)
+static void commit_command(struct command command)
 {
     struct buf bytes;
     buf_init(&bytes, LIMIT_COMMAND_BYTES);
@@ -125,7 +126,7 @@ static void commit(struct command command)
     buf_free(&bytes);
 }
 
-/* What the leader says of a point must be true. */
+/* Commits a proposal of the leader, after verifying its claims about points. */
 static void propose(void *arg, const struct command *command)
 {
     struct slice receipts = command->record_receipts.receipts;
@@ -138,7 +139,7 @@ static void propose(void *arg, const struct command *command)
     }
     CHECK(command->type != COMMAND_DEREGISTER_POINT ||
           point_of(command->deregister_point.instance)->promised_us <= world.now_us);
-    commit(*command);
+    commit_command(*command);
 }
 
 static void on_event(void *node, const struct store_event *event)
@@ -171,7 +172,7 @@ static void on_progress(void *arg, const struct lease_progress *progress)
     (void)arg, (void)progress;
 }
 
-/* --- one turn of each loop ---------------------------------------------------------------------------------------- */
+/* --- One iteration of each loop ----------------------------------------------------------------------------------- */
 
 static void run_node(struct node *node)
 {
@@ -215,7 +216,8 @@ static void run_point(uint32_t i)
     struct simulated_point *point = &world.points[i];
     if (point->is_stopped)
         return;
-    CHECK(point->promised_us == 0 || point->promised_us > world.now_us); /* or it denies */
+    /* Otherwise the point would deny all access. */
+    CHECK(point->promised_us == 0 || point->promised_us > world.now_us);
     for (uint32_t k = i; point->node == NULL || point->node->is_dead; k += 1 + i / NODES % 2) {
         point->node = &world.nodes[k % NODES];
         point->is_admitted = false;
@@ -237,7 +239,7 @@ static void run_point(uint32_t i)
     }
 }
 
-static void run(int64_t ms)
+static void run_for(int64_t ms)
 {
     for (; ms > 0; ms -= TURN_MS) {
         world.now_us += TURN_MS * 1000;
@@ -246,12 +248,12 @@ static void run(int64_t ms)
                 run_node(&world.nodes[i]);
         for (uint32_t n = 0; n < POINTS_A_TURN && n < world.n_registered; n++)
             run_point(world.next_point++ % world.n_registered);
-        if (world.n_concerned == 1) /* it doesn't wait for its turn among the idle ones */
+        if (world.n_concerned == 1) /* This point does not wait for its turn among the idle points. */
             run_point(0);
     }
 }
 
-/* --- what happens ------------------------------------------------------------------------------------------------- */
+/* --- Phases ------------------------------------------------------------------------------------------------------- */
 
 static void print_figures(const char *what)
 {
@@ -263,7 +265,7 @@ static void print_figures(const char *what)
     world.figures = (struct figures){0};
 }
 
-static void elect(struct node *leader)
+static void elect_leader(struct node *leader)
 {
     if (world.leader != NULL)
         lease_leader_end(world.leader->leader);
@@ -292,16 +294,16 @@ static void start_cluster(void)
         node->leader = lease_leader_new(node->store, world.now_us, LEASE_BROKEN_NOTHING, &leader_io, node);
         lease_leader_set_members(node->leader, ids, NODES, world.now_us);
     }
-    elect(&world.nodes[0]);
+    elect_leader(&world.nodes[0]);
     const struct slice operator= slice_str("user:ops");
-    commit((struct command){.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("bench"), .first_operator = operator}});
-    run(TURN_MS);
+    commit_command((struct command){.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("bench"), .first_operator = operator}});
+    run_for(TURN_MS);
     for (size_t i = 0; i < ARRAY_LEN(bindings); i++)
-        commit((struct command){.type = COMMAND_SET_ROLES, .principal = operator, .set_roles = {.member = slice_str(bindings[i].member), .roles = bindings[i].roles}});
-    run(TURN_MS);
+        commit_command((struct command){.type = COMMAND_SET_ROLES, .principal = operator, .set_roles = {.member = slice_str(bindings[i].member), .roles = bindings[i].roles}});
+    run_for(TURN_MS);
 }
 
-/* Each point guards what all guard, and a host of its own. */
+/* Registers the points. Each guards a common subtree and its own host. */
 static void register_points(void)
 {
     for (uint32_t i = 0; i < world.n_points; i++) {
@@ -309,25 +311,26 @@ static void register_points(void)
         (void)snprintf(id, sizeof id, "host-%08x", i * 0x9E3779B1u);
         (void)snprintf(principal, sizeof principal, "user:door%u", i / LIMIT_POINTS_PER_PRINCIPAL);
         (void)snprintf(scope, sizeof scope, "fleet/* ssh/host-%u", i);
-        commit((struct command){.type = COMMAND_REGISTER_POINT,
-                                .principal = slice_str(principal),
-                                .register_point = {.point = slice_str(id),
-                                                   .instance = instance_of(i),
-                                                   .scope = slice_str(scope),
-                                                   .lease_ms = LEASE_MS,
-                                                   .ends = TERMINATION_ALWAYS,
-                                                   .feature_level = level_newest()}});
+        commit_command((struct command){.type = COMMAND_REGISTER_POINT,
+                                        .principal = slice_str(principal),
+                                        .register_point = {.point = slice_str(id),
+                                                           .instance = instance_of(i),
+                                                           .scope = slice_str(scope),
+                                                           .lease_ms = LEASE_MS,
+                                                           .ends = TERMINATION_ALWAYS,
+                                                           .feature_level = level_newest()}});
         if (i % 256 == 255 || i + 1 == world.n_points) {
-            run(TURN_MS);
+            run_for(TURN_MS);
             world.n_registered = i + 1;
         }
     }
-    run(2000);
+    run_for(2000);
     for (uint32_t i = 0; i < world.n_points; i++)
         CHECK(world.points[i].promised_us > world.now_us);
 }
 
-/* Returns the barrier's id. A node follows it, as for a caller who waits. */
+/* Creates and revokes a grant, and returns the barrier's ID. A node follows the barrier, as it does for a waiting
+ * caller. */
 static uint64_t revoke_grant(const char *resource)
 {
     struct command request = {.type = COMMAND_REQUEST,
@@ -341,25 +344,25 @@ static uint64_t revoke_grant(const char *resource)
                                                     .duration_ms = 3600000}}};
     world.n_grants++;
     memcpy(request.request.grant.bytes + 8, &world.n_grants, sizeof world.n_grants);
-    commit(request);
-    commit((struct command){
+    commit_command(request);
+    commit_command((struct command){
         .type = COMMAND_APPROVE, .principal = slice_str("user:lead"), .approve.grant = request.request.grant});
-    commit((struct command){
+    commit_command((struct command){
         .type = COMMAND_REVOKE, .principal = slice_str("user:ops"), .revoke.grant = request.request.grant});
-    run(TURN_MS);
+    run_for(TURN_MS);
     lease_node_follow(world.leader->leases, world.barrier);
     return world.barrier;
 }
 
-static void expect_done(uint64_t id, int64_t within_ms, uint32_t enforced, uint32_t lapsed)
+static void expect_done(uint64_t id, int64_t within_ms, uint32_t enforced, uint32_t expired)
 {
     struct barrier barrier;
     for (; store_barrier_get(world.leader->store, id, &barrier) && !barrier.done; within_ms -= TURN_MS) {
         CHECK(within_ms > 0);
-        run(TURN_MS);
+        run_for(TURN_MS);
     }
-    CHECK(barrier.id == id && barrier.done && barrier.enforced == enforced && barrier.lease_expired == lapsed);
-    CHECK(barrier.points == enforced + lapsed);
+    CHECK(barrier.id == id && barrier.done && barrier.enforced == enforced && barrier.lease_expired == expired);
+    CHECK(barrier.points == enforced + expired);
     lease_node_unfollow(world.leader->leases, id);
 }
 
@@ -369,7 +372,7 @@ static void revoke_everywhere(uint32_t points)
     CHECK(world.figures.receipts_told == points);
 }
 
-/* A node goes on from a snapshot of its own store. */
+/* Replaces a node's store with a restored snapshot of it. */
 static void replace_store(struct node *node)
 {
     struct buf bytes;
@@ -395,7 +398,8 @@ static void replace_store(struct node *node)
     buf_free(&bytes);
 }
 
-/* Revocations stay open while one point doesn't answer: with all points, as many as the store follows. */
+/* Keeps revocations open by stopping one point. With the maximum number of points, it opens as many revocations as the
+ * store can track. */
 static void stop_one_point(void)
 {
     const bool is_full = world.n_points == LIMIT_POINTS - 1;
@@ -404,13 +408,13 @@ static void stop_one_point(void)
     struct barrier beyond;
     char what[64];
     world.points[0].is_stopped = true;
-    world.n_concerned = 0; /* all confirm them at once */
+    world.n_concerned = 0; /* All points confirm them together later. */
     for (uint32_t i = 0; i < n; i++)
         last = revoke_grant("fleet/admin");
     world.n_concerned = world.n_points;
     CHECK(!is_full ||
           (store_barrier_get(world.leader->store, revoke_grant("fleet/admin"), &beyond) && beyond.untracked));
-    run(50);
+    run_for(50);
     replace_store(&world.nodes[2]);
     CHECK(store_barriers_open(world.leader->store) == n);
     expect_done(last, 2 * LEASE_MS, world.n_points - 1, 1);
@@ -434,7 +438,7 @@ int main(int argc, char **argv)
     start_cluster();
     register_points();
     print_figures("all register");
-    run(10000);
+    run_for(10000);
     print_figures("10 s of rest");
     world.n_concerned = 1;
     for (uint32_t i = 0; i < 100; i++)
@@ -445,11 +449,11 @@ int main(int argc, char **argv)
     print_figures("a revocation at all");
     stop_one_point();
 
-    elect(&world.nodes[1]);
-    run(2000);
+    elect_leader(&world.nodes[1]);
+    run_for(2000);
     print_figures("a new leader");
     world.nodes[0].is_dead = true;
-    run(LEASE_MS + 1000);
+    run_for(LEASE_MS + 1000);
     print_figures("a node dies");
     revoke_everywhere(world.n_points - 1);
     print_figures("a revocation at all, again");
@@ -460,7 +464,7 @@ int main(int argc, char **argv)
     CHECK(store_points(world.leader->store) == 0 && world.figures.receipts_told == world.n_points - 1);
     print_figures("all stop, and leases expire");
 
-    run(TURN_MS);
+    run_for(TURN_MS);
     struct lease_leader_status status;
     lease_leader_get_status(world.leader->leader, world.now_us, &status);
     const struct store_digest a = store_digest(world.nodes[1].store), b = store_digest(world.nodes[2].store);

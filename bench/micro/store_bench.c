@@ -1,13 +1,15 @@
-/* What the store costs: memory a grant, commands a second, and the longest pauses. One core, no I/O.
+/* Measures the store: memory per grant, commands per second, and the longest pauses. It uses one core and no I/O.
  *
  *   store-bench [--grants N]
  *
- * Grants have about 120 bytes of strings, half of them shared with other grants (subject, requester, resource, action,
- * policy), half their own (a justification). Each is requested with a request key, so that the idempotency table is as
- * full as it gets. Commands are made in batches outside of what is measured, as they come out of the decoder; what is
- * measured is store_apply alone, with a callback for its events: the thread's processor time, and the instructions it
- * retired where the kernel lets us count them. Whole passes are timed by the clock. An expiry is no command: what
- * ADVANCE ends is reported beside them, not among them. */
+ * Each grant has about 120 bytes of strings. Half are shared with other grants (subject, requester, resource, action,
+ * policy), and half are unique (a justification). Each request has a request key, so the idempotency table is as full
+ * as possible.
+ *
+ * Commands are prepared in batches, in their decoded form, outside the measurement. Only store_apply and its event
+ * callback are measured: the thread's CPU time, and its retired instructions if the kernel allows counting them. Whole
+ * passes are measured in wall time. An expiry is not a command, so the grants that ADVANCE expires are reported
+ * separately. */
 #include <linux/perf_event.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -39,16 +41,16 @@ static int64_t clock_ns(void)
     return read_ns(CLOCK_MONOTONIC);
 }
 
-/* This thread's processor time: what others do on a shared machine is not counted. */
+/* Returns this thread's CPU time, which excludes other work on a shared machine. */
 static int64_t cpu_ns(void)
 {
     return read_ns(CLOCK_THREAD_CPUTIME_ID);
 }
 
-/* What reading that clock twice adds to each measurement. */
+/* Overhead that reading the CPU clock twice adds to each measurement. */
 static int64_t cpu_clock_ns;
 
-static void calibrate(void)
+static void calibrate_clock(void)
 {
     int64_t start = cpu_ns();
     for (int i = 0; i < 100000; i++)
@@ -90,7 +92,7 @@ static uint64_t resident_bytes(void)
     return kib * 1024;
 }
 
-/* What a command's slices point to. */
+/* Storage for a command's slices. */
 struct texts {
     char subject[40], resource[40], justification[80];
 };
@@ -98,7 +100,7 @@ struct texts {
 static struct grant_id id_of(uint64_t i)
 {
     uint8_t random[10];
-    /* A bijection of i: random to look at, the same when asked again. */
+    /* A bijection of i, which looks random but is reproducible. */
     uint64_t mixed = i * 0x9E3779B97F4A7C15ULL;
     memcpy(random, &mixed, 8);
     random[8] = random[9] = 0;
@@ -144,7 +146,7 @@ static void on_event(void *arg, const struct store_event *event)
     ++*(uint64_t *)arg;
 }
 
-static void check(const struct command *command, const struct store_outcome *outcome)
+static void check_outcome(const struct command *command, const struct store_outcome *outcome)
 {
     if (outcome->error.code == LAPSE_OK)
         return;
@@ -152,8 +154,8 @@ static void check(const struct command *command, const struct store_outcome *out
     exit(1);
 }
 
-static struct store_outcome apply(struct store *store, const struct command *command, int64_t time_ms,
-                                  struct timing *timing)
+static struct store_outcome apply_timed(struct store *store, const struct command *command, int64_t time_ms,
+                                        struct timing *timing)
 {
     struct store_outcome outcome;
     struct command now = *command;
@@ -165,7 +167,7 @@ static struct store_outcome apply(struct store *store, const struct command *com
     timing->total_ns += took;
     if (took > timing->longest_ns)
         timing->longest_ns = took;
-    check(command, &outcome);
+    check_outcome(command, &outcome);
     return outcome;
 }
 
@@ -174,10 +176,10 @@ static void set_roles(struct store *store, const char *member, uint32_t roles)
     struct timing unused = {0};
     struct command command = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:root"), .set_roles.roles = roles};
     command.set_roles.member = slice_str(member);
-    apply(store, &command, START_MS, &unused);
+    apply_timed(store, &command, START_MS, &unused);
 }
 
-/* A policy of one rule, which takes everything. */
+/* Applies a policy with one rule that matches every request. */
 static void open_policy(struct store *store, const char *name)
 {
     struct timing unused = {0};
@@ -190,7 +192,7 @@ static void open_policy(struct store *store, const char *name)
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(policy_encode(&policy, &bytes)));
     command.apply_policy.policy = buf_slice(&bytes);
-    apply(store, &command, START_MS, &unused);
+    apply_timed(store, &command, START_MS, &unused);
     buf_free(&bytes);
 }
 
@@ -200,7 +202,7 @@ static struct store *new_store(void)
     struct store *store = store_new(&(struct store_options){.ended_grants_max = 4000000});
     struct command init = {.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("bench")}};
     init.init.first_operator = slice_str("user:root");
-    apply(store, &init, START_MS, &unused);
+    apply_timed(store, &init, START_MS, &unused);
     set_roles(store, "user:dev*", ROLE_REQUESTER);
     set_roles(store, "user:oncall", ROLE_APPROVER);
     open_policy(store, "prod-read");
@@ -215,7 +217,7 @@ static struct command about(enum command_type type, uint64_t i, const char *prin
     return command;
 }
 
-/* Commands are made in advance, so that only store_apply is timed: with one reading of the clock for all of them. */
+/* Commands are prepared in batches of this size, so that only store_apply is timed, with one measurement per batch. */
 #define BATCH 64u
 
 struct batch {
@@ -233,7 +235,7 @@ static void apply_batch(struct store *store, struct batch *batch, int64_t time_m
     int64_t start = cpu_ns();
     for (uint32_t i = 0; i < batch->n; i++) {
         store_apply(store, &batch->commands[i], time_ms, on_event, &timing->events, &outcome);
-        check(&batch->commands[i], &outcome);
+        check_outcome(&batch->commands[i], &outcome);
     }
     timing->total_ns += cpu_ns() - start;
     timing->instructions += instructions() - before;
@@ -241,7 +243,7 @@ static void apply_batch(struct store *store, struct batch *batch, int64_t time_m
     batch->n = 0;
 }
 
-static void fill(struct store *store, uint64_t n, struct timing *requests, struct timing *approvals)
+static void fill_store(struct store *store, uint64_t n, struct timing *requests, struct timing *approvals)
 {
     struct batch *batch = calloc(1, sizeof *batch);
     CHECK(batch != NULL);
@@ -269,7 +271,8 @@ static void report(const char *what, const struct timing *timing)
     printf(", %llu events\n", (unsigned long long)timing->events);
 }
 
-/* A full store in steady flow: requests, approvals, and ends, half by revocation, half by their deadline. */
+/* Measures a full store under a steady load of requests and approvals. Half of the grants are revoked, and half
+ * expire. */
 static void bench_mix(struct store *store, uint64_t first, uint64_t rounds)
 {
     struct timing mix = {0};
@@ -289,7 +292,7 @@ static void bench_mix(struct store *store, uint64_t first, uint64_t rounds)
     }
     free(batch);
     report("request, approve, revoke, advance", &mix);
-    /* An approval has two events, each other command but ADVANCE has one, and the rest are expiries. */
+    /* An approval has two events, every other command except ADVANCE has one, and the remaining events are expiries. */
     uint64_t advances = rounds / (BATCH / 4), others = (mix.n - advances) + rounds / (BATCH / 4) * (BATCH / 4);
     mix.n += mix.events - others;
     report("  the same with each expiry as one", &mix);
@@ -350,7 +353,7 @@ static void restore(struct reader *reader, const struct store *like)
     store_free(restored);
 }
 
-/* Nothing else running. */
+/* Measures a snapshot and a restore without concurrent work. */
 static void bench_restore(struct store *store)
 {
     struct reader reader = {0};
@@ -365,7 +368,7 @@ static void bench_restore(struct store *store)
     buf_free(&reader.snapshot);
 }
 
-/* All deadlines are at the same moment. During the second half a view is being read. */
+/* Measures the expiry of grants that all have the same deadline. A view is read during the second half. */
 static void bench_expiry(struct store *store)
 {
     struct timing quiet = {0}, viewed = {0};
@@ -376,13 +379,13 @@ static void bench_expiry(struct store *store)
     store_counts(store, &counts);
     uint64_t half = counts.live / 2;
     while (counts.live > half) {
-        apply(store, &advance, DEADLINE_MS, &quiet);
+        apply_timed(store, &advance, DEADLINE_MS, &quiet);
         store_counts(store, &counts);
     }
     start_view(store, &reader);
     CHECK(pthread_create(&thread, NULL, read_view, &reader) == 0);
     while (counts.live > 0) {
-        apply(store, &advance, DEADLINE_MS, &viewed);
+        apply_timed(store, &advance, DEADLINE_MS, &viewed);
         store_counts(store, &counts);
     }
     CHECK(pthread_join(thread, NULL) == 0);
@@ -424,21 +427,22 @@ static void bench_snapshot(struct store *store, uint64_t first, uint64_t n)
     bench_restore(store);
 }
 
-/* One revocation of many among `n` live grants: its command and the ADVANCEs that follow until it is over. */
+/* Measures one bulk revocation: its command, and the ADVANCE commands until it completes. */
 static void bulk_revocation(struct store *store, const char *what, struct store_filter filter, int64_t now_ms)
 {
     struct timing timing = {0};
     struct command command = {
         .type = COMMAND_REVOKE_MATCHING, .principal = slice_str("user:root"), .revoke_matching.filter = filter};
     struct command advance = {.type = COMMAND_ADVANCE, .advance.max_timers = LIMIT_ADVANCE_BATCH};
-    apply(store, &command, now_ms, &timing);
+    apply_timed(store, &command, now_ms, &timing);
     while (store_next_due_ms(store) <= now_ms)
-        apply(store, &advance, now_ms, &timing);
+        apply_timed(store, &advance, now_ms, &timing);
     printf("%-34s %9.1f ms in %llu slices, longest %.3f ms, %llu grants\n", what, (double)timing.total_ns / 1e6,
            (unsigned long long)timing.n, (double)timing.longest_ns / 1e6, (unsigned long long)timing.events - 2);
 }
 
-/* A store of its own, whose grants belong to ten policies and, in another order, to ten subtrees. */
+/* Measures bulk revocations in a separate store, whose grants belong to ten policies and, independently, to ten
+ * subtrees. */
 static void bench_bulk_revocations(uint64_t n)
 {
     struct timing unused = {0};
@@ -457,8 +461,8 @@ static void bench_bulk_revocations(uint64_t n)
                        (unsigned)(i * 104729 % RESOURCES));
         command.request.terms.policy = slice_str(policy);
         command.request.terms.resource = slice_str(texts.resource);
-        apply(store, &command, now_ms, &unused);
-        apply(store, &approval, now_ms, &unused);
+        apply_timed(store, &command, now_ms, &unused);
+        apply_timed(store, &approval, now_ms, &unused);
     }
     bulk_revocation(store, "revoke a policy (by its index)", (struct store_filter){.policy = slice_str("policy-3")},
                     now_ms);
@@ -500,11 +504,11 @@ int main(int argc, char **argv)
         return 2;
     }
     struct timing requests = {0}, approvals = {0};
-    calibrate();
+    calibrate_clock();
     count_instructions();
     uint64_t before = resident_bytes();
     struct store *store = new_store();
-    fill(store, n, &requests, &approvals);
+    fill_store(store, n, &requests, &approvals);
     report_memory(store, before);
     report("request", &requests);
     report("approve", &approvals);

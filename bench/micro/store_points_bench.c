@@ -1,9 +1,9 @@
-/* What enforcement points cost in the store: revocations with none and with many of them, receipts, ends, sessions, and
- * the pauses of a freeze with as much of it all as there may be. One core, no I/O.
+/* Measures the cost of enforcement points in the store: revocations with no points and with many, receipts,
+ * deregistrations, sessions, and the pauses of a freeze with all of these at their limits. It uses one core and no I/O.
  *
  *   store-points-bench
  *
- * What is measured is store_apply alone, with a callback for its events: the thread's processor time. */
+ * It measures the thread's CPU time in store_apply and its event callback only. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -30,7 +30,7 @@ static void on_event(void *arg, const struct store_event *event)
     *(uint64_t *)arg += event->revision;
 }
 
-static uint64_t apply(struct store *store, const struct command *command)
+static uint64_t apply_command(struct store *store, const struct command *command)
 {
     struct store_outcome outcome;
     uint64_t sum = 0;
@@ -63,17 +63,17 @@ static struct store *new_store(void)
     struct store *store = store_new(NULL);
     struct command init = {.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("bench")}};
     init.init.first_operator = slice_str("user:ops");
-    (void)apply(store, &init);
+    (void)apply_command(store, &init);
     for (size_t i = 0; i < ARRAY_LEN(members); i++) {
         struct command bind = {
             .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = roles[i]};
         bind.set_roles.member = slice_str(members[i]);
-        (void)apply(store, &bind);
+        (void)apply_command(store, &bind);
     }
     return store;
 }
 
-static struct grant_id activate(struct store *store)
+static struct grant_id activate_grant(struct store *store)
 {
     struct command request = {.type = COMMAND_REQUEST, .principal = slice_str("user:req")};
     request.request.grant = grant_of(++next_grant);
@@ -83,14 +83,14 @@ static struct grant_id activate(struct store *store)
     request.request.terms.n_actions = 1;
     request.request.terms.justification = slice_str("restore one order");
     request.request.terms.duration_ms = 3600000;
-    (void)apply(store, &request);
+    (void)apply_command(store, &request);
     struct command approve = {
         .type = COMMAND_APPROVE, .principal = slice_str("user:app"), .approve.grant = request.request.grant};
-    (void)apply(store, &approve);
+    (void)apply_command(store, &approve);
     return request.request.grant;
 }
 
-/* All points are in scope of the grants; `own` gives each a scope of its own. */
+/* Registers `n` points whose scope covers the grants. If `own` is set, each point has a distinct scope. */
 static void add_points(struct store *store, uint32_t n, bool own)
 {
     for (uint32_t i = 0; i < n; i++) {
@@ -103,7 +103,7 @@ static void add_points(struct store *store, uint32_t n, bool own)
             .principal = slice_str(principal),
             .register_point = {
                 .point = slice_str(id), .instance = id_of(i + 1), .scope = slice_str(scope), .lease_ms = 3000}};
-        (void)apply(store, &command);
+        (void)apply_command(store, &command);
     }
 }
 
@@ -112,12 +112,12 @@ static void measure_revocations(const char *what, struct store *store, uint32_t 
     struct grant_id *grants = mem_alloc(n * sizeof grants[0]);
     int64_t longest = 0, all = 0;
     for (uint32_t i = 0; i < n; i++)
-        grants[i] = activate(store);
+        grants[i] = activate_grant(store);
     for (uint32_t i = 0; i < n; i++) {
         int64_t from = now_ns();
         struct command command = {
             .type = COMMAND_REVOKE, .principal = slice_str("user:ops"), .revoke.grant = grants[i]};
-        (void)apply(store, &command);
+        (void)apply_command(store, &command);
         int64_t took = now_ns() - from;
         all += took;
         longest = took > longest ? took : longest;
@@ -126,7 +126,7 @@ static void measure_revocations(const char *what, struct store *store, uint32_t 
     free(grants);
 }
 
-/* Closes one barrier after the other, with as many receipts in a command as possible. */
+/* Completes the barriers one after another, with as many receipts per command as possible. */
 static void measure_receipts(struct store *store)
 {
     struct barrier barrier;
@@ -143,7 +143,7 @@ static void measure_receipts(struct store *store)
             }
             struct command command = {.type = COMMAND_RECORD_RECEIPTS, .record_receipts.receipts = buf_slice(&bytes)};
             int64_t from = now_ns();
-            (void)apply(store, &command);
+            (void)apply_command(store, &command);
             int64_t took = now_ns() - from;
             all += took;
             longest = took > longest ? took : longest;
@@ -157,7 +157,7 @@ static void measure_end(const char *what, struct store *store, uint64_t instance
     struct command command = {.type = COMMAND_DEREGISTER_POINT,
                               .deregister_point = {.instance = id_of(instance), .cause = POINT_END_LEASE_EXPIRED}};
     int64_t from = now_ns();
-    (void)apply(store, &command);
+    (void)apply_command(store, &command);
     printf("%-38s %9.3f ms\n", what, (double)(now_ns() - from) / 1e6);
 }
 
@@ -170,7 +170,7 @@ static void add_sessions(struct store *store, uint32_t n, uint64_t instance, str
                                                            .grant = grant,
                                                            .instance = id_of(instance),
                                                            .session = id_of(instance << 32 | (i + 1))}};
-        (void)apply(store, &command);
+        (void)apply_command(store, &command);
     }
 }
 
@@ -221,8 +221,8 @@ static void with_few_points(void)
     add_points(store, 15, false);
     measure_revocations("revoke, 15 points", store, 60000);
     measure_end("end of a point, 60,000 open barriers", store, 1);
-    struct grant_id grant = activate(store);
-    for (uint64_t i = 2; i < 4; i++) /* the share of one principal */
+    struct grant_id grant = activate_grant(store);
+    for (uint64_t i = 2; i < 4; i++) /* The session quota of one principal. */
         add_sessions(store, LIMIT_SESSIONS_PER_POINT, i, grant);
     measure_freeze(store);
     measure_end("the same, and 65,536 sessions", store, 2);

@@ -10,7 +10,7 @@
 
 #include "base/check.h"
 
-#define PATIENCE_MS 60000
+#define TIMEOUT_MS 60000
 #define POLL_MS 10
 
 /* --- beginning ---------------------------------------------------------------------------------------------------- */
@@ -178,7 +178,7 @@ lapse_result peer_start_node(struct peer *peer, uint32_t node, struct peer_args 
 
 struct peer_wait peer_wait_for(const char *what)
 {
-    return (struct peer_wait){bench_now_ns() + (int64_t)PATIENCE_MS * 1000000, what};
+    return (struct peer_wait){bench_now_ns() + (int64_t)TIMEOUT_MS * 1000000, what};
 }
 
 lapse_result peer_wait_more(struct peer *peer, const struct peer_wait *wait, struct lapse_error *error)
@@ -192,7 +192,7 @@ lapse_result peer_wait_more(struct peer *peer, const struct peer_wait *wait, str
         return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
     if (bench_now_ns() > wait->until_ns)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: %s: not within %d s", peer->system.kind->name, wait->what,
-                          PATIENCE_MS / 1000);
+                          TIMEOUT_MS / 1000);
     bench_pause_ms(POLL_MS);
     return lapse_ok();
 }

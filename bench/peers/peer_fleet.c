@@ -1,7 +1,7 @@
 #include "bench/peers/peer_fleet.h"
 
 #define OPENING_MAX 64
-#define PATIENCE_MS 60000
+#define TIMEOUT_MS 60000
 
 uint32_t peer_fleet_node(const struct peer_fleet *fleet, uint32_t i)
 {
@@ -53,13 +53,13 @@ lapse_result peer_fleet_open(struct peer_fleet *fleet, struct lapse_error *error
     struct bench_gate *gate = bench_gate_new();
     fleet->opening = gate;
     bench_loop_call(fleet->loop, open_work, fleet);
-    bool opened = bench_gate_wait(gate, PATIENCE_MS);
+    bool opened = bench_gate_wait(gate, TIMEOUT_MS);
     bench_loop_call(fleet->loop, opened_work, fleet);
     bench_gate_free(gate);
     if (!opened)
         (void)lapse_fail(&fleet->error, bench_interrupted() ? LAPSE_CANCELLED : LAPSE_UNAVAILABLE,
                          "%s: %u of %u watchers are in place after %d s", fleet->peer->system.kind->name,
-                         fleet->in_place, fleet->n, PATIENCE_MS / 1000);
+                         fleet->in_place, fleet->n, TIMEOUT_MS / 1000);
     return fleet->error.code == LAPSE_OK ? lapse_ok()
                                          : lapse_fail(error, fleet->error.code, "%s", fleet->error.message);
 }
@@ -86,7 +86,7 @@ void peer_fleet_close(struct peer_fleet *fleet)
 {
     fleet->closing = bench_gate_new();
     bench_loop_call(fleet->loop, close_work, fleet);
-    while (!bench_gate_wait(fleet->closing, PATIENCE_MS))
+    while (!bench_gate_wait(fleet->closing, TIMEOUT_MS))
         uv_sleep(1);
     bench_gate_free(fleet->closing);
 }

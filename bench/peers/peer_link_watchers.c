@@ -5,7 +5,7 @@
 #include "bench/peers/peer.h"
 #include "bench/peers/peer_link_clients.h"
 
-#define PATIENCE_MS 120000u
+#define TIMEOUT_MS 120000u
 #define RECHECK_MS 200u
 #define OPENING_MAX 32u
 #define RETRY_MS 50u
@@ -164,9 +164,9 @@ lapse_result peer_watchers_open(const struct peer_link_watchers_options *options
         all->list[i].arg = (char *)args + i * size;
     bench_gate_expect(all->gate, 1);
     bench_loop_call(loop, open_on_loop, all);
-    if (!bench_gate_wait(all->gate, PATIENCE_MS))
+    if (!bench_gate_wait(all->gate, TIMEOUT_MS))
         (void)lapse_fail(error, LAPSE_UNAVAILABLE, "%s: not all of %u watchers are told within %u s",
-                         system->kind->name, n, PATIENCE_MS / 1000);
+                         system->kind->name, n, TIMEOUT_MS / 1000);
     else if (all->error.code != LAPSE_OK)
         (void)lapse_fail(error, LAPSE_UNAVAILABLE, "%s", all->error.message);
     else {
@@ -206,7 +206,7 @@ void peer_watchers_close(struct system_watcher *all)
     if (all == NULL)
         return;
     bench_loop_call(all->loop, close_on_loop, all);
-    while (!bench_gate_wait(all->gate, PATIENCE_MS))
+    while (!bench_gate_wait(all->gate, TIMEOUT_MS))
         ;
     for (uint32_t i = 0; i < all->n; i++)
         peer_link_free(&all->list[i].link);

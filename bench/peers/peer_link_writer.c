@@ -1,7 +1,7 @@
 #include "base/check.h"
 #include "bench/peers/peer_link_clients.h"
 
-#define PATIENCE_MS 60000u
+#define TIMEOUT_MS 60000u
 
 static struct peer_link_writer *of_link(struct peer_link *link)
 {
@@ -62,8 +62,8 @@ lapse_result peer_writer_open(struct peer_link_writer *writer, struct bench_loop
     peer_link_init(&writer->link, NULL, address, protocol, &user);
     bench_gate_expect(writer->gate, 1);
     bench_loop_call(loop, open_on_loop, writer);
-    if (!bench_gate_wait(writer->gate, PATIENCE_MS))
-        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "%s: no connection within %u s", address, PATIENCE_MS / 1000);
+    if (!bench_gate_wait(writer->gate, TIMEOUT_MS))
+        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "%s: no connection within %u s", address, TIMEOUT_MS / 1000);
     else if (writer->error.code == LAPSE_OK)
         return lapse_ok();
     else
@@ -96,7 +96,7 @@ static void close_on_loop(void *arg)
 void peer_writer_close(struct peer_link_writer *writer)
 {
     bench_loop_call(writer->loop, close_on_loop, writer);
-    while (!bench_gate_wait(writer->gate, PATIENCE_MS))
+    while (!bench_gate_wait(writer->gate, TIMEOUT_MS))
         ;
     peer_link_free(&writer->link);
     peer_pending_free(&writer->pending);

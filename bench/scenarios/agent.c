@@ -27,7 +27,7 @@
 
 #define CONNECTIONS 32
 #define SECONDS 5
-#define PATIENCE_MS 60000
+#define TIMEOUT_MS 60000
 #define POLL_MS 20
 #define TEXT_MAX 8192
 #define REQUEST_SIZE 512
@@ -191,7 +191,7 @@ static lapse_result processes_check(struct web *web, struct lapse_error *error)
 /* Waits until a request passes both. */
 static lapse_result wait_permitted(struct web *web, struct lapse_error *error)
 {
-    int64_t until_ns = bench_now_ns() + PATIENCE_MS * 1000000LL;
+    int64_t until_ns = bench_now_ns() + TIMEOUT_MS * 1000000LL;
     int status = 0;
     for (;;) {
         struct lapse_error why;

@@ -8,7 +8,7 @@
 #include "bench/harness/progress.h"
 #include "bench/lapse/cluster.h"
 
-#define PATIENCE_MS 60000u
+#define TIMEOUT_MS 60000u
 #define ATTEMPTS 2
 
 struct ending {
@@ -63,24 +63,24 @@ static lapse_result end_access(struct ending *ending, uint32_t n, struct lapse_e
     int64_t last_ns = 0;
     lapse_result result = system_make_items(bench->system, bench->writers, ending->item, 1, 0, error);
     if (lapse_is_ok(result))
-        result = connections_open(ending->conninfo, n, PATIENCE_MS, &connections, error);
+        result = connections_open(ending->conninfo, n, TIMEOUT_MS, &connections, error);
     if (!lapse_is_ok(result))
         return result;
     for (int attempt = 1;; attempt++) {
         bench_gate_expect(ending->answered, 1);
         bench_loop_call(bench->writers, send_revoke, ending);
         progress("revoked", 0, 0);
-        result = connections_wait_closed(connections, PATIENCE_MS, &last_ns, error);
+        result = connections_wait_closed(connections, TIMEOUT_MS, &last_ns, error);
         /* A Revoke that met an election may never have been committed. */
-        if (result.code != LAPSE_DEADLINE_EXCEEDED || !bench_gate_wait(ending->answered, PATIENCE_MS))
+        if (result.code != LAPSE_DEADLINE_EXCEEDED || !bench_gate_wait(ending->answered, TIMEOUT_MS))
             break;
         report_note(bench->report, "%u connections stayed open; Revoke had answered: %s", n,
                     ending->refusal.code == LAPSE_OK ? "enforced" : ending->refusal.message);
         if (ending->refusal.code != LAPSE_UNAVAILABLE || attempt == ATTEMPTS)
             break;
     }
-    if (lapse_is_ok(result) && !bench_gate_wait(ending->answered, PATIENCE_MS))
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "Revoke was not answered within %u s", PATIENCE_MS / 1000);
+    if (lapse_is_ok(result) && !bench_gate_wait(ending->answered, TIMEOUT_MS))
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "Revoke was not answered within %u s", TIMEOUT_MS / 1000);
     if (lapse_is_ok(result))
         note_end(ending, n, last_ns);
     connections_free(connections);

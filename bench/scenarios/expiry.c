@@ -30,7 +30,7 @@
 #define IN_FLIGHT 64
 #define SINGLE_TTL_MS 300
 #define FAR_MS 3600000
-#define PATIENCE_MS 60000
+#define TIMEOUT_MS 60000
 /* Redis may notice a deadline a minute late when it has many others. */
 #define EVENT_PATIENCE_MS 120000
 #define WINDOW_NS 1000000000LL
@@ -105,7 +105,7 @@ static lapse_result single(struct expiry *x, struct lapse_error *error)
     x->random ^= x->random << 17;
     bench_pause_ms((uint32_t)(x->random >> 32) % 500);
     writer_pool_send_closed(x->pool, make, 1, 1, NULL, NULL);
-    lapse_result result = writer_pool_wait(x->pool, PATIENCE_MS, error);
+    lapse_result result = writer_pool_wait(x->pool, TIMEOUT_MS, error);
     if (lapse_is_ok(result))
         result = events_wait(x, make->item, 1, error);
     if (lapse_is_ok(result))
@@ -153,7 +153,7 @@ static lapse_result pilot(struct expiry *x, double *per_s, struct lapse_error *e
         writes[i] = (struct writer_pool_write){.item = x->next++, .verb = WRITER_POOL_MAKE, .ttl_ms = FAR_MS};
     int64_t begin_ns = bench_now_ns();
     writer_pool_send_closed(x->pool, writes, n, IN_FLIGHT, NULL, NULL);
-    lapse_result result = writer_pool_wait(x->pool, PATIENCE_MS, error);
+    lapse_result result = writer_pool_wait(x->pool, TIMEOUT_MS, error);
     *per_s = n * 1e9 / (double)(bench_now_ns() - begin_ns);
     free(writes);
     return result;
@@ -173,7 +173,7 @@ static lapse_result burst_make(struct expiry *x, struct lapse_error *error)
     int64_t making_ns = (int64_t)(SLOWER * 1e9 * x->n / per_s);
     x->window_ns = bench_now_ns() + making_ns + (ttl_allowed(bench->system->kind, 1) + SPARE_MS) * 1000000;
     writer_pool_send_closed(x->pool, x->makes, x->n, IN_FLIGHT, aim, x);
-    return writer_pool_wait(x->pool, PATIENCE_MS, error);
+    return writer_pool_wait(x->pool, TIMEOUT_MS, error);
 }
 
 static void others_start(struct expiry *x)
@@ -265,7 +265,7 @@ static lapse_result burst(struct expiry *x, struct lapse_error *error)
         bench_pause_ms(200);
     uint32_t n_others = writer_pool_stop(x->others);
     if (lapse_is_ok(result))
-        result = writer_pool_wait(x->others, PATIENCE_MS, error);
+        result = writer_pool_wait(x->others, TIMEOUT_MS, error);
     note_burst(x, n_others);
     note_metrics(x, term_before);
     return result;

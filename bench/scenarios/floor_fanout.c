@@ -30,7 +30,7 @@
 #define EVENTS 1024
 #define READ_BYTES 16384
 #define WARM_UP 10
-#define PATIENCE_MS 10000
+#define TIMEOUT_MS 10000
 
 struct sender {
     int listener;
@@ -212,7 +212,7 @@ static bool one_round(struct fan *fan, int64_t *last_ns)
         if (!floor_send(fan->senders[i].child.fd))
             return false;
     while (got < need) {
-        int n = epoll_wait(fan->epoll, events, EVENTS, PATIENCE_MS);
+        int n = epoll_wait(fan->epoll, events, EVENTS, TIMEOUT_MS);
         if (n == 0 || (n < 0 && errno != EINTR)) /* also when the process was stopped for a moment */
             return false;
         for (int i = 0; i < n; i++)

@@ -18,7 +18,7 @@
 #define EVENTS 64
 #define POLL_MS 100
 /* Without any answer for so long the other end counts as hung. */
-#define PATIENCE_NS 10000000000LL
+#define TIMEOUT_NS 10000000000LL
 
 struct connection {
     int fd;
@@ -141,9 +141,9 @@ static lapse_result go(struct run *run, struct lapse_error *error)
             return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
         int n = epoll_wait(run->epoll, events, EVENTS, POLL_MS);
         heard_ns = n > 0 ? bench_now_ns() : heard_ns;
-        if (bench_now_ns() - heard_ns > PATIENCE_NS)
+        if (bench_now_ns() - heard_ns > TIMEOUT_NS)
             return lapse_fail(error, LAPSE_UNAVAILABLE, "127.0.0.1:%u: no answer for %d s", run->load->port,
-                              (int)(PATIENCE_NS / 1000000000));
+                              (int)(TIMEOUT_NS / 1000000000));
         for (int i = 0; i < n && lapse_is_ok(result); i++)
             result = on_ready(run, events[i].data.ptr, error);
     }
@@ -171,7 +171,7 @@ lapse_result http_load_run(const struct http_load *load, struct samples *samples
 lapse_result http_load_once(uint16_t port, const char *request, int *status, struct lapse_error *error)
 {
     struct connection *connection = mem_calloc(1, sizeof *connection);
-    const struct timeval patience = {.tv_sec = PATIENCE_NS / 1000000000};
+    const struct timeval patience = {.tv_sec = TIMEOUT_NS / 1000000000};
     lapse_result result = dial(port, &connection->fd, error);
     if (!lapse_is_ok(result)) {
         free(connection);

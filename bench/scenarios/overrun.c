@@ -27,7 +27,7 @@
 #define ITEMS 100
 #define TTL_MS 10000
 #define TTL_BRIEF_MS 2000
-#define PATIENCE_MS 60000
+#define TIMEOUT_MS 60000
 #define IN_FLIGHT 16
 #define POINTS 3
 #define SWEEP_NS 200000
@@ -103,7 +103,7 @@ static lapse_result make(struct overrun *o, struct lapse_error *error)
     for (uint32_t i = 0; i < n; i++)
         o->makes[i] = (struct writer_pool_write){.item = o->first + i, .verb = WRITER_POOL_MAKE, .ttl_ms = o->ttl_ms};
     writer_pool_send_closed(pool, o->makes, n, IN_FLIGHT, NULL, NULL);
-    result = writer_pool_wait(pool, PATIENCE_MS, error);
+    result = writer_pool_wait(pool, TIMEOUT_MS, error);
     (void)writer_pool_stop(pool);
     writer_pool_close(pool);
     return result;
@@ -127,10 +127,10 @@ static lapse_result round_wait(struct overrun *o, struct lapse_error *error)
     uint64_t missing = 0;
     uint32_t n = o->bench->settings.items;
     pause_until(o->makes[0].sent_ns + o->ttl_ms * 1000000);
-    lapse_result result = watcher_times_wait(o->times, o->first, n, PATIENCE_MS, &missing, error);
+    lapse_result result = watcher_times_wait(o->times, o->first, n, TIMEOUT_MS, &missing, error);
     if (missing > 0)
         report_note(o->bench->report, "%" PRIu64 " events were not told within %d s of the deadline", missing,
-                    PATIENCE_MS / 1000);
+                    TIMEOUT_MS / 1000);
     return result;
 }
 

@@ -14,7 +14,7 @@
 #define WRITES 1000
 #define WRITES_BRIEF 20
 #define IN_FLIGHT 64
-#define PATIENCE_MS 60000
+#define TIMEOUT_MS 60000
 
 static lapse_result check(struct bench *bench, struct lapse_error *error)
 {
@@ -37,7 +37,7 @@ static lapse_result writes_missed(struct bench *bench, struct writer_pool *pool,
     for (uint32_t i = 0; i < n; i++)
         writes[i].item = first + i;
     writer_pool_send_closed(pool, writes, n, IN_FLIGHT, NULL, NULL);
-    lapse_result result = writer_pool_wait(pool, PATIENCE_MS, error);
+    lapse_result result = writer_pool_wait(pool, TIMEOUT_MS, error);
     (void)writer_pool_stop(pool);
     writer_pool_close(pool);
     free(writes);

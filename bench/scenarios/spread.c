@@ -11,7 +11,7 @@
 #include "bench/harness/writer_pool.h"
 
 #define NS_PER_S 1000000000LL
-#define PATIENCE_MS 30000
+#define TIMEOUT_MS 30000
 #define POLL_MS 500
 /* In a running cluster: so long may nobody acknowledge anything, and so long is a watcher waited for. */
 #define OTHERS_PATIENCE_MS 60000
@@ -139,9 +139,9 @@ static uint32_t steps_of_one(const struct spread *spread)
 }
 
 /* Waits until everything expected has come, and checks from time to time whether it still can. */
-static lapse_result wait_for(struct spread *spread, int64_t patience_ms, struct lapse_error *error)
+static lapse_result wait_for(struct spread *spread, int64_t timeout_ms, struct lapse_error *error)
 {
-    int64_t until_ns = bench_now_ns() + patience_ms * 1000000;
+    int64_t until_ns = bench_now_ns() + timeout_ms * 1000000;
     lapse_result result = lapse_ok();
     while (lapse_is_ok(result) && !bench_gate_wait(spread->gate, POLL_MS)) {
         if (bench_interrupted())
@@ -151,7 +151,7 @@ static lapse_result wait_for(struct spread *spread, int64_t patience_ms, struct 
                                 spread->refusal.message);
         else if (bench_now_ns() > until_ns)
             result = lapse_fail(error, LAPSE_UNAVAILABLE,
-                                "not every watcher was told of every end within %" PRId64 " s", patience_ms / 1000);
+                                "not every watcher was told of every end within %" PRId64 " s", timeout_ms / 1000);
         else
             result = system_check(spread->bench->system, error);
     }
@@ -165,7 +165,7 @@ static lapse_result run_closed(struct spread *spread, struct lapse_error *error)
         progress("ending items", i, spread->n);
         bench_gate_expect(spread->gate, steps_of_one(spread));
         bench_loop_call(spread->bench->writers, send_next, spread);
-        result = wait_for(spread, PATIENCE_MS, error);
+        result = wait_for(spread, TIMEOUT_MS, error);
     }
     return result;
 }
@@ -176,7 +176,7 @@ static lapse_result run_open(struct spread *spread, struct lapse_error *error)
     progress("ending items at a rate", 0, 0);
     bench_gate_expect(spread->gate, spread->n * steps_of_one(spread));
     bench_loop_call(spread->bench->writers, begin_paced, spread);
-    lapse_result result = wait_for(spread, length_ms + PATIENCE_MS, error);
+    lapse_result result = wait_for(spread, length_ms + TIMEOUT_MS, error);
     bench_loop_call(spread->bench->writers, end_paced, spread);
     return result;
 }

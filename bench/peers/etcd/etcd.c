@@ -1,5 +1,5 @@
-/* etcd, with the same HTTP/2 client as Lapse, without TLS. An item is a key; with a deadline it has its own lease.
- * Maintenance.Status says whether a member leads, and which revision it has. */
+/* Runs etcd, using the same HTTP/2 client as for Lapse, without TLS. An item is a key, with its own lease if it has a
+ * deadline. Maintenance.Status reports a member's leader and revision. */
 #include "bench/peers/etcd/etcd.h"
 
 #include <stdio.h>
@@ -10,12 +10,12 @@
 #include "bench/peers/etcd/etcd_messages.h"
 #include "bench/peers/kinds.h"
 
-#define OPEN_MS 1000 /* a node that doesn't answer is asked again */
-#define ASK_MS 2000
+#define OPEN_MS 1000 /* An unresponsive node is retried. */
+#define QUERY_TIMEOUT_MS 2000
 
 enum port { CLIENT, PEER, N_PORTS };
 
-/* tuned: for failover. checkpoint: the remaining times of leases are replicated, too. */
+/* "tuned" is for failover. "checkpoint" also replicates the remaining time of leases. */
 static const char *const tunings[] = {"default", "tuned", "checkpoint", NULL};
 
 static bool is_here(void)
@@ -24,24 +24,24 @@ static bool is_here(void)
     return process_find("etcd", path);
 }
 
-/* --- questions ---------------------------------------------------------------------------------------------------- */
+/* --- Status queries ----------------------------------------------------------------------------------------------- */
 
-/* The answer stays in `answer`, to which `status` points. */
-static lapse_result ask_status(struct etcd_system *etcd, uint32_t node, struct buf *answer, struct etcd_status *status,
-                               struct lapse_error *error)
+/* Queries a node's status. `status` points into the response in `answer`. */
+static lapse_result query_status(struct etcd_system *etcd, uint32_t node, struct buf *answer,
+                                 struct etcd_status *status, struct lapse_error *error)
 {
     struct grpc_link *link = NULL;
     const struct slice nothing = {0};
     lapse_result result = grpc_link_open(etcd->loop, &etcd->targets[node - 1], OPEN_MS, &link, error);
     if (lapse_is_ok(result))
-        result = grpc_link_ask(etcd->loop, link, ETCD_STATUS, nothing, ASK_MS, answer, error);
+        result = grpc_link_ask(etcd->loop, link, ETCD_STATUS, nothing, QUERY_TIMEOUT_MS, answer, error);
     grpc_link_close(etcd->loop, link);
     if (lapse_is_ok(result) && !etcd_status_answer(buf_slice(answer), status))
         result = lapse_fail(error, LAPSE_INTERNAL, "etcd at %s: no status", etcd->peer.address[node - 1]);
     return result;
 }
 
-/* False when it doesn't answer (yet). */
+/* Returns false if the node does not respond. */
 static bool status_of(struct etcd_system *etcd, uint32_t node, struct etcd_status *status)
 {
     struct buf answer;
@@ -49,7 +49,7 @@ static bool status_of(struct etcd_system *etcd, uint32_t node, struct etcd_statu
     if (!peer_may_answer(&etcd->peer, node))
         return false;
     buf_init(&answer, 65536);
-    bool ok = lapse_is_ok(ask_status(etcd, node, &answer, status, &error));
+    bool ok = lapse_is_ok(query_status(etcd, node, &answer, status, &error));
     if (ok) {
         struct system *system = &etcd->peer.system;
         (void)slice_to_cstr(status->version, system->version, sizeof system->version);
@@ -60,7 +60,7 @@ static bool status_of(struct etcd_system *etcd, uint32_t node, struct etcd_statu
     return ok;
 }
 
-/* The node that `status` names as leader; 0: it is dead or unknown. */
+/* Returns the node that `status` names as the leader, or 0 if that node is dead or unknown. */
 static uint32_t leader_in(const struct etcd_system *etcd, const struct etcd_status *status)
 {
     for (uint32_t i = 0; i < etcd->peer.system.n_nodes; i++) {
@@ -70,7 +70,7 @@ static uint32_t leader_in(const struct etcd_system *etcd, const struct etcd_stat
     return 0;
 }
 
-static lapse_result leader(struct system *system, uint32_t *node, struct lapse_error *error)
+static lapse_result wait_for_leader(struct system *system, uint32_t *node, struct lapse_error *error)
 {
     struct etcd_system *etcd = etcd_of(system);
     const struct peer_wait wait = peer_wait_for("a leader");
@@ -85,11 +85,11 @@ static lapse_result leader(struct system *system, uint32_t *node, struct lapse_e
     return result;
 }
 
-static lapse_result metric(struct system *system, uint32_t node, const char *name, double *value,
-                           struct lapse_error *error)
+static lapse_result read_metric(struct system *system, uint32_t node, const char *name, double *value,
+                                struct lapse_error *error)
 {
     struct etcd_status status;
-    /* The size of its database isn't reported: it lags behind the writes, and includes freed space. */
+    /* The database size is not reported, because it lags behind the writes and includes freed space. */
     if (strcmp(name, "elections") != 0)
         return lapse_fail(error, LAPSE_NOT_FOUND, "etcd has no metric %s", name);
     if (!status_of(etcd_of(system), node, &status))
@@ -100,7 +100,7 @@ static lapse_result metric(struct system *system, uint32_t node, const char *nam
 
 /* --- servers ------------------------------------------------------------------------------------------------------ */
 
-static void tune(const struct system *system, struct peer_args *args)
+static void add_tuning_flags(const struct system *system, struct peer_args *args)
 {
     if (strcmp(system->tuning, "tuned") == 0) {
         peer_flag(args, "--heartbeat-interval=20");
@@ -130,11 +130,11 @@ static lapse_result start_node(struct etcd_system *etcd, uint32_t node, struct l
     peer_place(&args, "--listen-peer-urls=http://127.0.0.1:%u", ports[PEER]);
     peer_place(&args, "--initial-advertise-peer-urls=http://127.0.0.1:%u", ports[PEER]);
     peer_place(&args, "--initial-cluster=%s", members);
-    tune(&peer->system, &args);
+    add_tuning_flags(&peer->system, &args);
     return peer_start_node(&etcd->peer, node, &args, error);
 }
 
-/* Waits until the node has what the cluster had when this began. */
+/* Waits until the node has reached the revision that the leader had at the start of the wait. */
 static lapse_result wait_for(struct etcd_system *etcd, uint32_t node, const char *what, struct lapse_error *error)
 {
     const struct peer_wait wait = peer_wait_for(what);
@@ -156,7 +156,7 @@ static lapse_result wait_for(struct etcd_system *etcd, uint32_t node, const char
     return result;
 }
 
-/* Waits until all nodes know each other's ids and the same leader. */
+/* Waits until every node responds and names a known member as its leader. */
 static lapse_result wait_for_all(struct etcd_system *etcd, struct lapse_error *error)
 {
     const struct peer_wait wait = peer_wait_for("the start");
@@ -173,7 +173,7 @@ static lapse_result wait_for_all(struct etcd_system *etcd, struct lapse_error *e
     return result;
 }
 
-static void stop(struct system *system)
+static void stop_cluster(struct system *system)
 {
     if (system == NULL)
         return;
@@ -181,7 +181,8 @@ static void stop(struct system *system)
     peer_stop(system);
 }
 
-static lapse_result start(const struct system_options *options, struct system **system, struct lapse_error *error)
+static lapse_result start_cluster(const struct system_options *options, struct system **system,
+                                  struct lapse_error *error)
 {
     struct etcd_system *etcd = mem_calloc(1, sizeof *etcd);
     struct peer *peer = &etcd->peer;
@@ -196,11 +197,11 @@ static lapse_result start(const struct system_options *options, struct system **
     if (lapse_is_ok(result))
         *system = &peer->system;
     else
-        stop(&peer->system);
+        stop_cluster(&peer->system);
     return result;
 }
 
-static lapse_result restart(struct system *system, uint32_t node, struct lapse_error *error)
+static lapse_result restart_node(struct system *system, uint32_t node, struct lapse_error *error)
 {
     struct etcd_system *etcd = etcd_of(system);
     CHECK(etcd->peer.is_ours && node >= 1 && node <= system->n_nodes && system->nodes[node - 1].pid == 0);
@@ -214,14 +215,14 @@ const struct system_kind kind_etcd = {
     .package = "etcd-server",
     .tunings = tunings,
     .can = SYSTEM_CAN_EXPIRE | SYSTEM_CAN_FAIL_OVER | SYSTEM_CAN_WATCH,
-    .ttl_ms_min = 2000, /* one and a half election timeouts, in whole seconds */
+    .ttl_ms_min = 2000, /* One and a half election timeouts, rounded up to whole seconds. */
     .ttl_ms_step = 1000,
     .is_here = is_here,
-    .start = start,
-    .stop = stop,
-    .leader = leader,
-    .restart = restart,
-    .metric = metric,
+    .start = start_cluster,
+    .stop = stop_cluster,
+    .leader = wait_for_leader,
+    .restart = restart_node,
+    .metric = read_metric,
     .writer_open = etcd_writer_open,
     .writer_close = etcd_writer_close,
     .item_make = etcd_item_make,

@@ -1,4 +1,4 @@
-/* Inside the etcd kind: etcd.c runs the servers, etcd_clients.c has writers and watchers. */
+/* The internals of kind_etcd. etcd.c runs the servers, and etcd_clients.c implements writers and watchers. */
 #ifndef LAPSE_BENCH_PEERS_ETCD_ETCD_H
 #define LAPSE_BENCH_PEERS_ETCD_ETCD_H
 
@@ -7,9 +7,9 @@
 
 struct etcd_system {
     struct peer peer;
-    struct bench_loop *loop; /* for questions to nodes */
+    struct bench_loop *loop; /* Runs the status queries. */
     struct socket_target targets[SYSTEM_NODES_MAX];
-    uint64_t members[SYSTEM_NODES_MAX]; /* their ids */
+    uint64_t members[SYSTEM_NODES_MAX]; /* The nodes' member IDs. */
 };
 
 static inline struct etcd_system *etcd_of(struct system *system)

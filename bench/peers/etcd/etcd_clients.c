@@ -1,7 +1,8 @@
-/* Writers and watchers of etcd: a connection each.
+/* Writers and watchers for etcd, each with one connection.
  *
- *   item_make with a deadline: LeaseGrant, then Put with that lease: two calls, as every user of etcd makes them
- *   watchers: one Watch each of the deletions of all items, resumed at the next member when the connection fails */
+ * - item_make with a deadline sends LeaseGrant and then Put with that lease, as every etcd client must.
+ * - Each watcher has one Watch for the deletions of all items, which resumes at the next member if the connection
+ *   fails. */
 #include "bench/peers/etcd/etcd.h"
 
 #include <stdio.h>
@@ -24,7 +25,7 @@ struct system_writer {
     struct system *system;
     struct bench_loop *loop;
     struct grpc_link *link;
-    struct buf message; /* of the call that is being made */
+    struct buf message; /* The request being encoded. */
 };
 
 struct etcd_op {
@@ -60,18 +61,18 @@ void etcd_writer_close(struct system_writer *writer)
     free(writer);
 }
 
-/* Errors after which a client would try again are UNAVAILABLE to the scenario. */
-static bool is_worth_another_try(enum lapse_code code)
+/* Returns whether a client would retry. Such errors are reported to the scenario as UNAVAILABLE. */
+static bool is_retryable(enum lapse_code code)
 {
     return code == LAPSE_DEADLINE_EXCEEDED || code == LAPSE_RESOURCE_EXHAUSTED || code == LAPSE_UNKNOWN;
 }
 
 static void op_end(struct etcd_op *op, const struct lapse_error *error)
 {
-    struct lapse_error told;
-    if (error != NULL && is_worth_another_try(error->code)) {
-        (void)lapse_fail(&told, LAPSE_UNAVAILABLE, "%s", error->message);
-        error = &told;
+    struct lapse_error mapped;
+    if (error != NULL && is_retryable(error->code)) {
+        (void)lapse_fail(&mapped, LAPSE_UNAVAILABLE, "%s", error->message);
+        error = &mapped;
     }
     op->done(op->arg, error);
     free(op);
@@ -99,7 +100,7 @@ static void key_of(const struct system_writer *writer, char key[PEER_KEY_SIZE], 
         peer_key(key, item);
 }
 
-static void put(struct etcd_op *op, uint64_t lease)
+static void put_item(struct etcd_op *op, uint64_t lease)
 {
     struct system_writer *writer = op->writer;
     char key[PEER_KEY_SIZE], value[PEER_VALUE_LEN + 1];
@@ -121,22 +122,22 @@ static void on_lease(void *arg, struct slice message, const struct lapse_error *
     if (error != NULL)
         op_end(arg, error);
     else
-        put(arg, lease);
+        put_item(arg, lease);
 }
 
 void etcd_item_make(struct system_writer *writer, uint32_t item, int64_t ttl_ms, system_done done, void *arg)
 {
     struct etcd_op *op = op_new(writer, item, done, arg);
-    CHECK(ttl_ms >= 0 && ttl_ms % 1000 == 0); /* kind->ttl_ms_step */
+    CHECK(ttl_ms >= 0 && ttl_ms % 1000 == 0); /* See kind->ttl_ms_step. */
     if (ttl_ms == 0) {
-        put(op, 0);
+        put_item(op, 0);
         return;
     }
     etcd_lease_request(&writer->message, (uint64_t)ttl_ms / 1000);
     grpc_link_call(writer->link, ETCD_LEASE_GRANT, buf_slice(&writer->message), CALL_MS, on_lease, op);
 }
 
-/* Deleting nothing is acknowledged, too. */
+/* Deleting a missing key is also acknowledged. */
 void etcd_item_end(struct system_writer *writer, uint32_t item, system_done done, void *arg)
 {
     struct etcd_op *op = op_new(writer, item, done, arg);
@@ -150,7 +151,7 @@ void etcd_item_end(struct system_writer *writer, uint32_t item, system_done done
 
 struct watcher {
     struct system_watcher *all;
-    struct grpc_link *link; /* NULL: none yet */
+    struct grpc_link *link; /* NULL until the watcher is started. */
     void *arg;
     uint32_t node;
     uint64_t next_revision; /* Where the watch resumes; 0 until it has been created for the first time. */
@@ -222,7 +223,7 @@ static void on_up(void *arg)
     struct watcher *watcher = arg;
     struct buf request;
     buf_init(&request, 256);
-    /* From "items/" to the first key after all that begin with it. */
+    /* Watch from "items/" to the first key that does not have this prefix. */
     etcd_watch_request(&request, slice_str(PEER_KEY_PREFIX), slice_str("items0"), watcher->next_revision);
     grpc_link_stream(watcher->link, ETCD_WATCH, buf_slice(&request), true, &handler, watcher);
     buf_free(&request);
@@ -270,7 +271,7 @@ static void keepalive_start(void *arg)
         CHECK(uv_timer_start(&all->keepalive, on_keepalive_check, KEEPALIVE_CHECK_MS, KEEPALIVE_CHECK_MS) == 0);
 }
 
-static void dial(struct peer_fleet *fleet, uint32_t i)
+static void start_watcher(struct peer_fleet *fleet, uint32_t i)
 {
     static const struct grpc_link_handler handler = {on_up, on_down};
     struct system_watcher *all = of_fleet(fleet);
@@ -284,7 +285,7 @@ static void on_closed(void *arg)
     peer_fleet_closed(arg);
 }
 
-static bool hang_up(struct peer_fleet *fleet, uint32_t i)
+static bool stop_watcher(struct peer_fleet *fleet, uint32_t i)
 {
     struct grpc_link *link = of_fleet(fleet)->each[i].link;
     if (link != NULL)
@@ -296,7 +297,7 @@ lapse_result etcd_watchers_open(struct system *system, struct bench_loop *loop, 
                                 system_gone gone, void *args, size_t size, struct system_watcher **out,
                                 struct lapse_error *error)
 {
-    static const struct peer_fleet_ops ops = {dial, hang_up};
+    static const struct peer_fleet_ops ops = {start_watcher, stop_watcher};
     const struct etcd_system *etcd = etcd_of(system);
     struct system_watcher *all = mem_calloc(1, sizeof *all + n * sizeof all->each[0]);
     all->fleet = (struct peer_fleet){.ops = &ops, .peer = &etcd->peer, .loop = loop, .n = n, .node = node};
@@ -324,7 +325,7 @@ static void on_timer_closed(uv_handle_t *timer)
     free(timer->data);
 }
 
-static void release(void *arg)
+static void close_timer(void *arg)
 {
     struct system_watcher *all = arg;
     uv_close((uv_handle_t *)&all->keepalive, on_timer_closed);
@@ -336,5 +337,5 @@ void etcd_watchers_close(struct system_watcher *all)
         return;
     bench_loop_call(all->fleet.loop, keepalive_stop, all);
     peer_fleet_close(&all->fleet);
-    bench_loop_call(all->fleet.loop, release, all);
+    bench_loop_call(all->fleet.loop, close_timer, all);
 }

@@ -48,7 +48,7 @@ void etcd_lease_request(struct buf *out, uint64_t ttl_s)
 
 void etcd_watch_request(struct buf *out, struct slice from, struct slice to, uint64_t revision)
 {
-    static const uint8_t filters[] = {FILTER_NOPUT}; /* packed */
+    static const uint8_t filters[] = {FILTER_NOPUT}; /* A packed repeated field. */
     struct wire_writer writer = wire_writer(out);
     size_t create = wire_begin(&writer, WATCH_CREATE);
     wire_put_bytes(&writer, CREATE_KEY, from);
@@ -59,7 +59,7 @@ void etcd_watch_request(struct buf *out, struct slice from, struct slice to, uin
     CHECK(!writer.failed);
 }
 
-/* --- answers ------------------------------------------------------------------------------------------------------ */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
 static bool is_uint(const struct wire_field *field, uint32_t number)
 {
@@ -85,7 +85,7 @@ bool etcd_lease_answer(struct slice message, uint64_t *lease)
     return true;
 }
 
-static bool take_header(struct slice message, struct etcd_status *status)
+static bool parse_header(struct slice message, struct etcd_status *status)
 {
     struct wire_reader reader = wire_reader(message);
     struct wire_field field;
@@ -108,7 +108,7 @@ bool etcd_status_answer(struct slice message, struct etcd_status *status)
     *status = (struct etcd_status){0};
     while (wire_next(&reader, &field)) {
         if (is_bytes(&field, STATUS_HEADER))
-            ok = ok && take_header(field.bytes, status);
+            ok = ok && parse_header(field.bytes, status);
         else if (is_bytes(&field, STATUS_VERSION))
             status->version = field.bytes;
         else if (is_uint(&field, STATUS_LEADER))
@@ -129,7 +129,7 @@ static bool key_of(struct slice kv, struct slice *key, uint64_t *revision)
     return !reader.failed;
 }
 
-static bool take_event(struct slice event, const struct etcd_watch_handler *handler, void *arg)
+static bool handle_event(struct slice event, const struct etcd_watch_handler *handler, void *arg)
 {
     struct wire_reader reader = wire_reader(event);
     struct wire_field field;
@@ -155,7 +155,7 @@ bool etcd_watch_answer(struct slice message, const struct etcd_watch_handler *ha
     struct slice reason = {0};
     struct etcd_status header = {0};
     while (wire_next(&reader, &field)) {
-        if (is_bytes(&field, WATCH_HEADER) && !take_header(field.bytes, &header))
+        if (is_bytes(&field, WATCH_HEADER) && !parse_header(field.bytes, &header))
             return false;
         if (is_uint(&field, WATCH_CREATED))
             created = field.value != 0;
@@ -163,12 +163,12 @@ bool etcd_watch_answer(struct slice message, const struct etcd_watch_handler *ha
             canceled = field.value != 0;
         else if (is_bytes(&field, WATCH_CANCEL_REASON))
             reason = field.bytes;
-        else if (is_bytes(&field, WATCH_EVENTS) && !take_event(field.bytes, handler, arg))
+        else if (is_bytes(&field, WATCH_EVENTS) && !handle_event(field.bytes, handler, arg))
             return false;
     }
     if (reader.failed)
         return false;
-    if (canceled) /* a refused creation is marked created, too */
+    if (canceled) /* A rejected creation also has the created flag. */
         handler->on_canceled(arg, reason);
     else if (created)
         handler->on_created(arg, header.revision);

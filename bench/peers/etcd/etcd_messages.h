@@ -1,5 +1,6 @@
-/* The few messages of etcd's v3 API that items need, as etcdserverpb documents them (api_reference_v3: rpc.proto,
- * kv.proto). Requests are appended to a buffer; of answers only the needed fields are read. Pure. */
+/* Encodes and decodes the few messages of etcd's v3 API that items need, as etcdserverpb documents them
+ * (api_reference_v3: rpc.proto, kv.proto). Requests are appended to a buffer. Only the required fields of responses are
+ * read. It performs no I/O. */
 #ifndef LAPSE_BENCH_PEERS_ETCD_ETCD_MESSAGES_H
 #define LAPSE_BENCH_PEERS_ETCD_ETCD_MESSAGES_H
 
@@ -11,20 +12,21 @@
 #define ETCD_WATCH "/etcdserverpb.Watch/Watch"
 #define ETCD_STATUS "/etcdserverpb.Maintenance/Status"
 
-/* `lease` 0: none. */
+/* `lease` is 0 for a key without a lease. */
 void etcd_put_request(struct buf *out, struct slice key, struct slice value, uint64_t lease);
 void etcd_delete_request(struct buf *out, struct slice key);
 void etcd_lease_request(struct buf *out, uint64_t ttl_s);
-/* Of the deletions (expired leases delete, too) of all keys in [from, to), from `revision` on (0: from now on). */
+/* Requests a watch for the deletions of all keys in [from, to), including those by expired leases. It starts at
+ * `revision`, or at the current revision if that is 0. */
 void etcd_watch_request(struct buf *out, struct slice from, struct slice to, uint64_t revision);
 
 struct etcd_status {
-    uint64_t member, revision, term; /* who answers, and where it is */
-    uint64_t leader;                 /* 0: it knows none */
+    uint64_t member, revision, term; /* The responding member, and its position. */
+    uint64_t leader;                 /* 0 if the member has no leader. */
     struct slice version;
 };
 
-/* All false for any other message. */
+/* The decoding functions return false for any other message. */
 bool etcd_lease_answer(struct slice message, uint64_t *lease);
 bool etcd_status_answer(struct slice message, struct etcd_status *status);
 
