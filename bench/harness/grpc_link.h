@@ -62,7 +62,7 @@ void grpc_link_stream(struct grpc_link *link, const char *path, struct slice mes
 
 /* The following functions block, and are for the scenario's thread. */
 
-/* Opens a link, and returns when it is connected. Returns UNAVAILABLE with the last failure after `timeout_ms`. */
+/* Opens a link, and returns when it is connected. Returns UNAVAILABLE with the last failure after `patience_ms`. */
 lapse_result grpc_link_open(struct bench_loop *loop, const struct socket_target *target, uint32_t patience_ms,
                             struct grpc_link **link, struct lapse_error *error) LAPSE_MUST_USE;
 /* Performs a unary call, and appends the response to `answer`, which may be NULL. */

@@ -156,7 +156,7 @@ static void recount_if_due(struct look *now, uint64_t *counted_at)
     bench_loop_call(now->times->loop, look, now);
 }
 
-lapse_result watcher_times_wait(struct watcher_times *times, uint32_t first, uint32_t n, uint32_t timeout_ms,
+lapse_result watcher_times_wait(struct watcher_times *times, uint32_t first, uint32_t n, uint32_t patience_ms,
                                 uint64_t *missing, struct lapse_error *error)
 {
     struct look now = {.times = times, .first = first, .n = n};
@@ -165,7 +165,7 @@ lapse_result watcher_times_wait(struct watcher_times *times, uint32_t first, uin
     CHECK(first + n <= times->n_items);
     bench_loop_call(times->loop, look, &now);
     uint64_t counted_at = now.events, missing_before = now.missing;
-    while (now.missing > 0 && !bench_interrupted() && bench_now_ns() - since_ns < (int64_t)timeout_ms * 1000000) {
+    while (now.missing > 0 && !bench_interrupted() && bench_now_ns() - since_ns < (int64_t)patience_ms * 1000000) {
         bench_pause_ms(POLL_MS);
         recount_if_due(&now, &counted_at);
         if (bench_now_ns() - checked_ns > RECOUNT_INTERVAL_NS) {

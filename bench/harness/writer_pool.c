@@ -358,7 +358,7 @@ static void read_progress(void *arg)
     view->all = pool->next == pool->n && pool->made.acked == pool->made.sent;
 }
 
-lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t timeout_ms, struct lapse_error *error)
+lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t patience_ms, struct lapse_error *error)
 {
     struct view view = {.pool = pool};
     uint32_t acked = 0;
@@ -375,8 +375,8 @@ lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t timeout_ms, str
         if (view.made.acked != acked)
             since_ns = now_ns;
         acked = view.made.acked;
-        if (now_ns - since_ns > (int64_t)timeout_ms * 1000000)
-            return lapse_fail(error, LAPSE_UNAVAILABLE, "no write was acknowledged for %u s%s%s", timeout_ms / 1000,
+        if (now_ns - since_ns > (int64_t)patience_ms * 1000000)
+            return lapse_fail(error, LAPSE_UNAVAILABLE, "no write was acknowledged for %u s%s%s", patience_ms / 1000,
                               pool->refusal.message[0] != '\0' ? "; the last one failed: " : "", pool->refusal.message);
         if (now_ns - checked_ns > CHECK_EVERY_MS * 1000000LL) {
             lapse_result result = system_check(pool->system, error);

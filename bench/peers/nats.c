@@ -1,12 +1,12 @@
 /* NATS JetStream as a system under test: Debian's server, with a key-value bucket on all nodes.
  *
- * An item is a key of the bucket; it ends by a deletion that the stream acknowledges. A watcher is what a client
- * library's KV watch is: an ordered push consumer of the stream, on its own connection. (A plain subscription to the
- * bucket's subjects would be quicker, but it reports a deletion when it is requested, not when it is decided.)
+ * An item is a key in the bucket, and ends with a deletion that the stream acknowledges. A watcher works like a client
+ * library's KV watch: it is an ordered push consumer of the stream, on its own connection. A plain subscription to the
+ * bucket's subjects would be faster, but it reports a deletion when it is requested, not when it is committed.
  *
- * Before 2.11 keys have no deadlines of their own, only the whole bucket has one: so this kind can't expire items.
- * Before 2.10 a stream's file is synced every two minutes, whatever the settings: an acknowledged write is in the
- * memory of a majority. For 2.9 the defaults are the fairest tuning. */
+ * Before version 2.11, only the whole bucket can have a TTL, so this kind cannot expire items. Before 2.10, a stream's
+ * file is synced every two minutes regardless of the settings, so an acknowledged write is only in the memory of a
+ * majority. For 2.9, the defaults are the fairest tuning. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -51,7 +51,7 @@ static void write_config(const struct peer *nats, uint32_t node, FILE *file)
     fprintf(file, "  ]\n}\n");
 }
 
-static lapse_result configure(const struct peer *nats, uint32_t node, struct lapse_error *error)
+static lapse_result configure_node(const struct peer *nats, uint32_t node, struct lapse_error *error)
 {
     char path[PROCESS_PATH_SIZE + 32];
     snprintf(path, sizeof path, "%s/node%u.conf", nats->system.dir, node);
@@ -69,21 +69,21 @@ static lapse_result start_node(struct peer *nats, uint32_t node, struct lapse_er
     peer_place(&args, "-c");
     peer_place(&args, "%s/node%u.conf", nats->system.dir, node);
     lapse_result result = peer_start_node(nats, node, &args, error);
-    /* The server's settings are in its configuration file; its only flags are those that the caller adds. */
+    /* Report the settings of the configuration file. The only flags are those that the caller adds. */
     snprintf(nats->system.flags, sizeof nats->system.flags, "jetstream: replicas %u, file storage, synced every 2 min",
              nats->system.n_nodes);
     return result;
 }
 
-/* Whether its JetStream is up and has what the others have. */
+/* Returns whether the node's JetStream is running and has caught up. */
 static bool is_healthy(struct peer *nats, uint32_t node)
 {
-    char address[PEER_ADDRESS_SIZE], answer[2048];
+    char address[PEER_ADDRESS_SIZE], response[2048];
     struct lapse_error unused;
     snprintf(address, sizeof address, "127.0.0.1:%u", nats->ports[node - 1][PORT_MONITOR]);
     lapse_result result =
-        peer_ask(address, "GET /healthz HTTP/1.0\r\nHost: localhost\r\n\r\n", NULL, answer, sizeof answer, &unused);
-    return lapse_is_ok(result) && strstr(answer, "\"ok\"") != NULL;
+        peer_ask(address, "GET /healthz HTTP/1.0\r\nHost: localhost\r\n\r\n", NULL, response, sizeof response, &unused);
+    return lapse_is_ok(result) && strstr(response, "\"ok\"") != NULL;
 }
 
 static lapse_result wait_for_node(struct peer *nats, uint32_t node, struct lapse_error *error)
@@ -96,7 +96,7 @@ static lapse_result wait_for_node(struct peer *nats, uint32_t node, struct lapse
     return result;
 }
 
-static lapse_result restart(struct system *system, uint32_t node, struct lapse_error *error)
+static lapse_result restart_node(struct system *system, uint32_t node, struct lapse_error *error)
 {
     lapse_result result = start_node(peer_of(system), node, error);
     return lapse_is_ok(result) ? wait_for_node(peer_of(system), node, error) : result;
@@ -104,23 +104,24 @@ static lapse_result restart(struct system *system, uint32_t node, struct lapse_e
 
 /* --- the bucket --------------------------------------------------------------------------------------------------- */
 
-/* The name of the server that leads the bucket, as `node` knows it. */
+/* Queries `node` for the name of the server that leads the bucket. */
 static bool leader_name(struct peer *nats, uint32_t node, char name[64])
 {
-    char answer[INFO_SIZE];
+    char response[INFO_SIZE];
     struct lapse_error unused;
     const char *request = HELLO "PUB $JS.API.STREAM.INFO." STREAM " answer 0\r\n\r\n";
-    return lapse_is_ok(peer_ask(nats->address[node - 1], request, "\"replicas\":", answer, sizeof answer, &unused)) &&
-           peer_json_text(answer, "leader", name, 64);
+    return lapse_is_ok(
+               peer_ask(nats->address[node - 1], request, "\"replicas\":", response, sizeof response, &unused)) &&
+           peer_json_text(response, "leader", name, 64);
 }
 
 static bool server_name(struct peer *nats, uint32_t node, char name[64])
 {
-    char answer[INFO_SIZE], *version = nats->system.version;
+    char response[INFO_SIZE], *version = nats->system.version;
     struct lapse_error unused;
-    return lapse_is_ok(peer_ask(nats->address[node - 1], HELLO, "\r\n", answer, sizeof answer, &unused)) &&
-           peer_json_text(answer, "version", version, sizeof nats->system.version) &&
-           peer_json_text(answer, "server_name", name, 64);
+    return lapse_is_ok(peer_ask(nats->address[node - 1], HELLO, "\r\n", response, sizeof response, &unused)) &&
+           peer_json_text(response, "version", version, sizeof nats->system.version) &&
+           peer_json_text(response, "server_name", name, 64);
 }
 
 static bool find_leader(struct peer *nats, uint32_t *node)
@@ -149,10 +150,10 @@ static lapse_result leader(struct system *system, uint32_t *node, struct lapse_e
     return result;
 }
 
-/* What a client library makes for a bucket with a history of one. */
-static bool make_bucket(struct peer *nats)
+/* Creates the bucket as a client library does for a history of one. */
+static bool create_bucket(struct peer *nats)
 {
-    char body[512], request[1024], answer[INFO_SIZE];
+    char body[512], request[1024], response[INFO_SIZE];
     struct lapse_error unused;
     uint32_t n = nats->system.n_nodes;
     int len = snprintf(body, sizeof body,
@@ -162,28 +163,29 @@ static bool make_bucket(struct peer *nats)
                        n);
     CHECK(len > 0 && (size_t)len < sizeof body);
     snprintf(request, sizeof request, HELLO "PUB $JS.API.STREAM.CREATE." STREAM " answer %d\r\n%s\r\n", len, body);
-    return lapse_is_ok(peer_ask(nats->address[0], request, "\"did_create\":true", answer, sizeof answer, &unused));
+    return lapse_is_ok(peer_ask(nats->address[0], request, "\"did_create\":true", response, sizeof response, &unused));
 }
 
 static lapse_result start_nodes(struct peer *nats, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     struct peer_wait wait = peer_wait_for("a bucket");
-    uint32_t n = nats->is_ours ? nats->system.n_nodes : 0, who;
+    uint32_t n = nats->is_ours ? nats->system.n_nodes : 0, leader_node;
     char name[64];
     for (uint32_t i = 1; i <= n && lapse_is_ok(result); i++) {
-        result = configure(nats, i, error);
+        result = configure_node(nats, i, error);
         if (lapse_is_ok(result))
             result = start_node(nats, i, error);
     }
     for (uint32_t i = 1; i <= n && lapse_is_ok(result); i++)
         result = wait_for_node(nats, i, error);
-    while (lapse_is_ok(result) && !(server_name(nats, 1, name) && make_bucket(nats)))
+    while (lapse_is_ok(result) && !(server_name(nats, 1, name) && create_bucket(nats)))
         result = peer_wait_more(nats, &wait, error);
-    return lapse_is_ok(result) ? leader(&nats->system, &who, error) : result;
+    return lapse_is_ok(result) ? leader(&nats->system, &leader_node, error) : result;
 }
 
-static lapse_result start(const struct system_options *options, struct system **system, struct lapse_error *error)
+static lapse_result start_cluster(const struct system_options *options, struct system **system,
+                                  struct lapse_error *error)
 {
     struct peer *nats = mem_calloc(1, sizeof *nats);
     lapse_result result = peer_begin(nats, &kind_nats, options, "nats-server", N_PORTS, error);
@@ -255,10 +257,10 @@ const struct system_kind kind_nats = {
     .tunings = tunings,
     .can = SYSTEM_CAN_FAIL_OVER | SYSTEM_CAN_WATCH,
     .is_here = is_here,
-    .start = start,
+    .start = start_cluster,
     .stop = peer_stop,
     .leader = leader,
-    .restart = restart,
+    .restart = restart_node,
     .writer_open = writer_open,
     .writer_close = writer_close,
     .item_make = item_make,

@@ -18,7 +18,7 @@ enum { SUBSCRIPTION_ANSWERS = 1, SUBSCRIPTION_CHANGES = 2 };
 
 /* --- writing ------------------------------------------------------------------------------------------------------ */
 
-/* "_INBOX.lapse-bench-PID-LINK": the answers to this link arrive below it, by number. */
+/* Writes "_INBOX.lapse-bench-PID-LINK". Responses to this link arrive below that subject, by request number. */
 static void inbox_name(const struct peer_link *link, char out[INBOX_SIZE])
 {
     snprintf(out, INBOX_SIZE, "_INBOX.lapse-bench-%d-%llu", (int)getpid(), (unsigned long long)link->id);
@@ -39,7 +39,7 @@ static void write_text(struct peer_link *link, const char *format, ...)
         peer_link_write(link, slice_of(text, (size_t)n));
 }
 
-static void greet(struct peer_link *link)
+static void send_greeting(struct peer_link *link)
 {
     char inbox[INBOX_SIZE];
     inbox_name(link, inbox);
@@ -50,7 +50,7 @@ static void greet(struct peer_link *link)
                inbox, SUBSCRIPTION_ANSWERS);
 }
 
-/* One more word in the subject: watchers only see subjects without it. */
+/* Returns an extra subject token for quiet items. Watchers receive only subjects without it. */
 static const char *quiet_prefix(bool quiet)
 {
     return quiet ? "quiet." : "";
@@ -73,7 +73,7 @@ void nats_delete(struct peer_link *link, uint32_t number, uint32_t item, bool qu
                number, sizeof DELETED - 1, sizeof DELETED - 1);
 }
 
-/* The same request as from a client library's ordered consumer. */
+/* Sends the same request as a client library's ordered consumer. */
 void nats_watch(struct peer_link *link, uint32_t number)
 {
     char inbox[INBOX_SIZE], config[640], policy[64] = "\"new\"";
@@ -111,7 +111,7 @@ static bool parse_number(struct slice text, uint64_t *value)
     return text.len > 0;
 }
 
-static uint32_t split(struct slice line, struct slice words[WORDS_MAX])
+static uint32_t split_words(struct slice line, struct slice words[WORDS_MAX])
 {
     uint32_t n = 0;
     for (size_t i = 0; i < line.len && n < WORDS_MAX;) {
@@ -130,7 +130,7 @@ static bool contains(struct slice text, const char *what)
     return memmem(text.data, text.len, what, strlen(what)) != NULL;
 }
 
-/* The number behind the last dot of a subject. */
+/* Parses the number after the last dot of a subject. */
 static bool last_number(struct slice subject, uint32_t *number)
 {
     uint64_t value;
@@ -143,7 +143,7 @@ static bool last_number(struct slice subject, uint32_t *number)
     return ok;
 }
 
-static void on_answer(struct peer_link *link, const struct message *message)
+static void handle_response(struct peer_link *link, const struct message *message)
 {
     struct lapse_error error;
     uint32_t number;
@@ -183,13 +183,13 @@ static void on_change(struct peer_link *link, const struct message *message)
         if (contains(message->header, "KV-Operation: DEL") && last_number(message->subject, &item))
             link->user->on_gone(link, item);
     } else if (contains(message->header, "NATS/1.0 100") && message->reply.len > 0) {
-        /* Flow control: the server wants to know that this was read. */
+        /* The server requires a reply to a flow-control message. */
         write_text(link, "PUB %.*s 0\r\n\r\n", (int)message->reply.len, (const char *)message->reply.data);
     }
 }
 
-static size_t take_message(struct peer_link *link, struct slice bytes, struct slice words[WORDS_MAX], uint32_t n,
-                           size_t at)
+static size_t handle_message(struct peer_link *link, struct slice bytes, struct slice words[WORDS_MAX], uint32_t n,
+                             size_t at)
 {
     struct message message = {0};
     bool has_header = words[0].data[0] == 'H';
@@ -211,11 +211,11 @@ static size_t take_message(struct peer_link *link, struct slice bytes, struct sl
     if (message.subscription == SUBSCRIPTION_CHANGES)
         on_change(link, &message);
     else
-        on_answer(link, &message);
+        handle_response(link, &message);
     return at + len + 2;
 }
 
-static void take_line(struct peer_link *link, struct slice line)
+static void handle_line(struct peer_link *link, struct slice line)
 {
     if (slice_starts_with(line, slice_str("PING")))
         write_text(link, "PONG\r\n");
@@ -223,10 +223,10 @@ static void take_line(struct peer_link *link, struct slice line)
         peer_link_ready(link);
     else if (slice_starts_with(line, slice_str("-ERR")))
         peer_link_break(link, LAPSE_UNAVAILABLE, "%s: %.*s", link->address, (int)line.len, (const char *)line.data);
-    /* INFO, +OK: nothing to do */
+    /* INFO and +OK need no action. */
 }
 
-static size_t take(struct peer_link *link, struct slice bytes)
+static size_t consume_input(struct peer_link *link, struct slice bytes)
 {
     struct slice words[WORDS_MAX];
     const uint8_t *end = memmem(bytes.data, bytes.len, "\r\n", 2);
@@ -238,11 +238,11 @@ static size_t take(struct peer_link *link, struct slice bytes)
     size_t len = (size_t)(end - bytes.data);
     struct slice line = slice_of(bytes.data, len);
     if (slice_starts_with(line, slice_str("MSG ")) || slice_starts_with(line, slice_str("HMSG "))) {
-        uint32_t n = split(line, words);
-        return take_message(link, bytes, words, n, len + 2);
+        uint32_t n = split_words(line, words);
+        return handle_message(link, bytes, words, n, len + 2);
     }
-    take_line(link, line);
+    handle_line(link, line);
     return len + 2;
 }
 
-const struct peer_link_protocol nats_protocol = {greet, take};
+const struct peer_link_protocol nats_protocol = {send_greeting, consume_input};

@@ -1,9 +1,9 @@
-/* NATS's client protocol (docs.nats.io, "Client Protocol") and the part of JetStream's that a key-value bucket needs: a
- * key is a subject of a stream, a change is a published message that the stream acknowledges to an inbox, and a watch
- * is a push consumer of the stream.
+/* Implements the NATS client protocol (docs.nats.io, "Client Protocol") and the part of JetStream that a key-value
+ * bucket needs. A key is a subject of a stream. A change is a published message that the stream acknowledges to an
+ * inbox. A watch is a push consumer of the stream.
  *
- * NATS's own C client isn't used: it passes each message to another thread, even when libuv reads its sockets, and none
- * of the other systems' clients has that delay. */
+ * The NATS C client is not used, because it passes each message to another thread, even when libuv reads its sockets.
+ * The clients of the other systems have no such delay. */
 #ifndef LAPSE_BENCH_PEERS_NATS_LINK_H
 #define LAPSE_BENCH_PEERS_NATS_LINK_H
 
@@ -15,10 +15,11 @@
 
 extern const struct peer_link_protocol nats_protocol;
 
-/* Requests; `number` comes back in on_answer. A `quiet` item's key is one that no watcher is told of. */
+/* These send a request, whose `number` is passed to on_answer. No watcher receives the key of a `quiet` item. */
 void nats_put(struct peer_link *link, uint32_t number, uint32_t item, bool quiet);
 void nats_delete(struct peer_link *link, uint32_t number, uint32_t item, bool quiet);
-/* From its answer on, on_gone for each item of the bucket that is deleted. Resumes after the link's position. */
+/* Starts a watch, which resumes after the link's position. After its response, on_gone is called for each deleted
+ * item. */
 void nats_watch(struct peer_link *link, uint32_t number);
 
 #endif

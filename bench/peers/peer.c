@@ -13,7 +13,7 @@
 #define TIMEOUT_MS 60000
 #define POLL_MS 10
 
-/* --- beginning ---------------------------------------------------------------------------------------------------- */
+/* --- Setup -------------------------------------------------------------------------------------------------------- */
 
 static lapse_result choose_tuning(struct system *system, const char *wanted, struct lapse_error *error)
 {
@@ -41,12 +41,12 @@ static lapse_result find_program(struct peer *peer, const char *wanted, const ch
     return lapse_fail(error, LAPSE_NOT_FOUND, "%s is not here: install %s", program, peer->system.kind->package);
 }
 
-static lapse_result make_node(struct peer *peer, uint32_t i, uint32_t n_ports, struct lapse_error *error)
+static lapse_result prepare_node(struct peer *peer, uint32_t i, uint32_t n_ports, struct lapse_error *error)
 {
     struct process *process = &peer->system.nodes[i];
     char path[PROCESS_PATH_SIZE];
     snprintf(process->name, sizeof process->name, "%s %u", peer->system.kind->name, i + 1);
-    /* directory_make leaves room for such a name. */
+    /* directory_make leaves enough space for this name. */
     int n = snprintf(path, sizeof path, "%.200s/node%u", peer->system.dir, i + 1);
     CHECK(n > 0 && (size_t)n < sizeof path);
     n = snprintf(process->log, sizeof process->log, "%.200s/node%u.log", peer->system.dir, i + 1);
@@ -58,7 +58,7 @@ static lapse_result make_node(struct peer *peer, uint32_t i, uint32_t n_ports, s
     return result;
 }
 
-static lapse_result take_endpoints(struct peer *peer, const char *endpoints, struct lapse_error *error)
+static lapse_result parse_endpoints(struct peer *peer, const char *endpoints, struct lapse_error *error)
 {
     uint32_t n = 0;
     while (*endpoints != '\0') {
@@ -86,13 +86,13 @@ lapse_result peer_begin(struct peer *peer, const struct system_kind *kind, const
     if (!lapse_is_ok(result))
         return result;
     if (options->endpoints != NULL)
-        return take_endpoints(peer, options->endpoints, error);
+        return parse_endpoints(peer, options->endpoints, error);
     peer->is_ours = true;
     result = find_program(peer, options->program, program, error);
     if (lapse_is_ok(result))
         result = directory_make(peer->system.dir, error);
     for (uint32_t i = 0; i < peer->system.n_nodes && lapse_is_ok(result); i++)
-        result = make_node(peer, i, n_ports, error);
+        result = prepare_node(peer, i, n_ports, error);
     return result;
 }
 
@@ -124,7 +124,7 @@ bool peer_may_answer(const struct peer *peer, uint32_t node)
 
 /* --- starting a node ---------------------------------------------------------------------------------------------- */
 
-static const char *add(struct peer_args *args, const char *format, va_list values)
+static const char *add_argument(struct peer_args *args, const char *format, va_list values)
 {
     char *text = args->text + args->used;
     int n = vsnprintf(text, sizeof args->text - args->used, format, values);
@@ -139,12 +139,12 @@ void peer_place(struct peer_args *args, const char *format, ...)
 {
     va_list values;
     va_start(values, format);
-    (void)add(args, format, values);
+    (void)add_argument(args, format, values);
     va_end(values);
 }
 
-/* A flag that doesn't fit is left out of the report. */
-static void note(char *flags, size_t size, const char *flag)
+/* Appends a flag to the report's list, or omits it if it does not fit. */
+static void record_flag(char *flags, size_t size, const char *flag)
 {
     size_t used = strlen(flags), len = strlen(flag);
     if (used + len + 4 > size)
@@ -156,7 +156,7 @@ void peer_flag(struct peer_args *args, const char *format, ...)
 {
     va_list values;
     va_start(values, format);
-    note(args->flags, sizeof args->flags, add(args, format, values));
+    record_flag(args->flags, sizeof args->flags, add_argument(args, format, values));
     va_end(values);
 }
 

@@ -1,7 +1,7 @@
-/* What the kinds of peers share: a directory with nodes in it, their arguments and ports, waiting for them, and how an
- * item is stored: key "items/00000042", value 200 bytes of text.
+/* Code that all kinds of peers share: the nodes' directory, arguments and ports, waiting for nodes, and the format of
+ * an item. An item has a key such as "items/00000042" and a value of 200 bytes of text.
  *
- * A kind's own struct begins with a `struct peer`, which begins with the `struct system` that scenarios see. */
+ * A kind's own struct starts with a `struct peer`, which starts with the `struct system` that scenarios see. */
 #ifndef LAPSE_BENCH_PEERS_PEER_H
 #define LAPSE_BENCH_PEERS_PEER_H
 
@@ -10,7 +10,7 @@
 #include "bench/harness/system.h"
 
 #define PEER_KEY_PREFIX "items/"
-#define PEER_KEY_SIZE 24 /* with its NUL */
+#define PEER_KEY_SIZE 24 /* Includes the NUL. */
 #define PEER_VALUE_LEN 200
 #define PEER_ADDRESS_SIZE 80
 #define PEER_PORTS_MAX 3
@@ -18,11 +18,11 @@
 struct peer {
     struct system system;
     bool keep;
-    bool is_ours; /* started by this program, not --endpoints */
+    bool is_ours; /* The benchmark started the cluster; false with --endpoints. */
     char program[PROCESS_PATH_SIZE];
-    char *const *more_flags;                           /* the options' */
-    char address[SYSTEM_NODES_MAX][PEER_ADDRESS_SIZE]; /* where clients connect: "127.0.0.1:2379" */
-    uint16_t ports[SYSTEM_NODES_MAX][PEER_PORTS_MAX];  /* the first is the clients' */
+    char *const *more_flags;                           /* Additional flags from the options. */
+    char address[SYSTEM_NODES_MAX][PEER_ADDRESS_SIZE]; /* Client addresses, such as "127.0.0.1:2379". */
+    uint16_t ports[SYSTEM_NODES_MAX][PEER_PORTS_MAX];  /* The first is the client port. */
 };
 
 static inline struct peer *peer_of(struct system *system)
@@ -30,16 +30,18 @@ static inline struct peer *peer_of(struct system *system)
     return CONTAINER_OF(system, struct peer, system);
 }
 
-/* The part of kind->start that all kinds share: tuning, program (`program`, unless the options name one), a directory
- * with a subdirectory for each node ("node1"), logs, and `n_ports` ports for each node. With endpoints: only their
- * addresses. NOT_FOUND names the package; INVALID_ARGUMENT. Call peer_end() after a failure, too. */
+/* Performs the shared part of kind->start. It selects the tuning and finds the program, which is `program` unless the
+ * options name one. It creates a directory with a subdirectory ("node1") and a log for each node, and reserves
+ * `n_ports` ports per node. With endpoints, it only records their addresses.
+ *
+ * Returns NOT_FOUND with the package to install, or INVALID_ARGUMENT. Call peer_end() even after a failure. */
 lapse_result peer_begin(struct peer *peer, const struct system_kind *kind, const struct system_options *options,
                         const char *program, uint32_t n_ports, struct lapse_error *error) LAPSE_MUST_USE;
-/* Kills the nodes and removes the directory, or says where it was kept. The struct itself is the kind's to free. */
+/* Kills the nodes, and removes the directory or prints where it was kept. The kind frees the struct itself. */
 void peer_end(struct peer *peer);
-/* kind->stop: ends the peer and frees its kind's struct. */
+/* Implements kind->stop: calls peer_end and frees the kind's struct. */
 void peer_stop(struct system *system);
-/* False for a node of ours that is dead or frozen. */
+/* Returns false for a node that the benchmark started and that is dead or frozen. */
 bool peer_may_answer(const struct peer *peer, uint32_t node);
 
 /* --- starting a node ---------------------------------------------------------------------------------------------- */
@@ -51,14 +53,15 @@ struct peer_args {
     char *at[PEER_ARGS_MAX + 1];
     char text[4096];
     size_t used;
-    char flags[512]; /* what the report says */
+    char flags[512]; /* The flags for the report. */
 };
 
-/* An argument about places (directories, ports): not in the report. */
+/* Adds an argument that specifies a directory or port. It is not included in the report. */
 void peer_place(struct peer_args *args, const char *format, ...) LAPSE_PRINTF(2, 3);
-/* An argument about behaviour: in the report. */
+/* Adds an argument that affects behavior. It is included in the report. */
 void peer_flag(struct peer_args *args, const char *format, ...) LAPSE_PRINTF(2, 3);
-/* Runs the peer's program with `args`, then the options' flags, as node `node`; notes flags in the report. */
+/* Starts the peer's program as node `node`, with `args` followed by the options' flags. Records the flags for the
+ * report. */
 lapse_result peer_start_node(struct peer *peer, uint32_t node, struct peer_args *args,
                              struct lapse_error *error) LAPSE_MUST_USE;
 
@@ -66,19 +69,19 @@ lapse_result peer_start_node(struct peer *peer, uint32_t node, struct peer_args 
 
 struct peer_wait {
     int64_t until_ns;
-    const char *what; /* "a leader" */
+    const char *what; /* For example "a leader". */
 };
 
 struct peer_wait peer_wait_for(const char *what);
-/* Sleeps a little. UNAVAILABLE when a node has ended or the time is up, CANCELLED when a signal came. */
+/* Sleeps briefly. Returns UNAVAILABLE if a node has exited or the wait has timed out, or CANCELLED after a signal. */
 lapse_result peer_wait_more(struct peer *peer, const struct peer_wait *wait, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* --- items -------------------------------------------------------------------------------------------------------- */
 
 void peer_key(char out[PEER_KEY_SIZE], uint32_t item);
-/* False for a key that is no item's. */
+/* Parses the item number in a key. Returns false if the key does not belong to an item. */
 bool peer_item(struct slice key, uint32_t *item);
-/* 200 bytes of text that differ from item to item; NUL-terminated. */
+/* Writes the item's value: 200 bytes of text that differ for each item, NUL-terminated. */
 void peer_value(char out[PEER_VALUE_LEN + 1], uint32_t item);
 
 #endif

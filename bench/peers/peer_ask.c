@@ -33,8 +33,8 @@ static lapse_result connect_to(const char *address, uint32_t silence_s, int *fd,
     return result;
 }
 
-static lapse_result converse(int fd, const char *request, const char *enough, char *answer, size_t size,
-                             struct lapse_error *error)
+static lapse_result exchange_request(int fd, const char *request, const char *enough, char *answer, size_t size,
+                                     struct lapse_error *error)
 {
     size_t len = 0, sent = strlen(request);
     if (send(fd, request, sent, MSG_NOSIGNAL) != (ssize_t)sent)
@@ -68,7 +68,7 @@ lapse_result peer_ask_within(const char *address, uint32_t silence_s, const char
     lapse_result result = connect_to(address, silence_s, &fd, error);
     if (!lapse_is_ok(result))
         return result;
-    result = converse(fd, request, enough, answer, size, error);
+    result = exchange_request(fd, request, enough, answer, size, error);
     close(fd);
     return result;
 }

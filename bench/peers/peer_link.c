@@ -75,12 +75,12 @@ void peer_link_open(struct peer_link *link)
     link->state = LINK_CONNECTING;
     link->ending = false;
     link->received_ns = bench_now_ns();
-    /* Addresses were looked at when the system was started. */
+    /* The addresses were validated when the system was started. */
     lapse_result result = tcp_connect(link->loop, link->address, &options, handler, link, &link->stream, &error);
     CHECK(lapse_is_ok(result));
 }
 
-static void end(struct peer_link *link, const struct lapse_error *why)
+static void close_link(struct peer_link *link, const struct lapse_error *why)
 {
     if (link->state == LINK_CLOSED || link->ending)
         return;
@@ -91,9 +91,9 @@ static void end(struct peer_link *link, const struct lapse_error *why)
 
 void peer_link_close(struct peer_link *link)
 {
-    /* With an error as its reason a stream doesn't wait until a peer that may be frozen has read what is queued. */
+    /* Close with an error, so that the stream does not wait for a possibly frozen peer to read the queued data. */
     const struct lapse_error why = {LAPSE_CANCELLED, "closed by this side"};
-    end(link, &why);
+    close_link(link, &why);
 }
 
 void peer_link_break(struct peer_link *link, enum lapse_code code, const char *format, ...)
@@ -103,7 +103,7 @@ void peer_link_break(struct peer_link *link, enum lapse_code code, const char *f
     va_start(values, format);
     (void)vsnprintf(why.message, sizeof why.message, format, values);
     va_end(values);
-    end(link, &why);
+    close_link(link, &why);
 }
 
 /* --- writing ------------------------------------------------------------------------------------------------------ */
@@ -136,8 +136,8 @@ void peer_link_ready(struct peer_link *link)
 
 /* --- reading ------------------------------------------------------------------------------------------------------ */
 
-/* Takes whole messages and returns how many bytes they had. */
-static size_t take_all(struct peer_link *link, struct slice bytes)
+/* Consumes complete messages, and returns their total length. */
+static size_t consume_messages(struct peer_link *link, struct slice bytes)
 {
     size_t used = 0;
     while (used < bytes.len && !link->ending) {
@@ -154,7 +154,7 @@ void peer_link_feed(struct peer_link *link, struct slice bytes)
 {
     size_t used;
     if (link->rest.len == 0) {
-        used = take_all(link, bytes);
+        used = consume_messages(link, bytes);
         bytes = slice_of(bytes.data + used, bytes.len - used);
     }
     if (bytes.len == 0 || link->ending)
@@ -163,8 +163,8 @@ void peer_link_feed(struct peer_link *link, struct slice bytes)
         peer_link_break(link, LAPSE_INTERNAL, "%s sent a message that is too long", link->address);
         return;
     }
-    used = take_all(link, buf_slice(&link->rest));
+    used = consume_messages(link, buf_slice(&link->rest));
     buf_consume(&link->rest, used);
     if (link->rest.len == 0)
-        buf_free(&link->rest); /* an idle link holds no buffer */
+        buf_free(&link->rest); /* An idle link holds no buffer. */
 }

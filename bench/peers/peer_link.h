@@ -1,10 +1,10 @@
-/* A plain TCP connection to a peer whose protocol is messages on one ordered stream (NATS), on a bench loop.
+/* A plain TCP connection, on a bench loop, to a peer whose protocol sends messages over one ordered stream (NATS).
  *
  *   closed --peer_link_open--> connecting --> greeting --peer_link_ready--> ready
  *      \_______________________|_____________|_______________________/
  *
- * The protocol greets and takes messages apart; the user (a writer, a watcher) is told what they mean. All of it runs
- * on the loop's thread. */
+ * The protocol sends the greeting and parses messages. The user (a writer or a watcher) receives the results through
+ * callbacks. All code runs on the loop's thread. */
 #ifndef LAPSE_BENCH_PEERS_PEER_LINK_H
 #define LAPSE_BENCH_PEERS_PEER_LINK_H
 
@@ -15,20 +15,21 @@
 struct peer_link;
 
 struct peer_link_protocol {
-    /* Connected: say hello by peer_link_write_now. */
+    /* Called when connected, to send the greeting with peer_link_write_now. */
     void (*greet)(struct peer_link *link);
-    /* Takes one message from the front: its length, 0 as long as it isn't whole. May call peer_link_ready,
-     * peer_link_break and the user's functions. */
+    /* Consumes the first message and returns its length, or 0 if it is incomplete. It may call peer_link_ready,
+     * peer_link_break and the user's callbacks. */
     size_t (*take)(struct peer_link *link, struct slice bytes);
 };
 
-/* Never called on the stack of a call into the link, but for peer_link_ready and from within `take`. */
+/* These callbacks never run on the stack of a call into the link, except from peer_link_ready and from within
+ * `take`. */
 struct peer_link_user {
     void (*on_ready)(struct peer_link *link);
-    /* The request with this number was answered; `error` NULL: well. */
+    /* Called with the response to request `number`. `error` is NULL on success. */
     void (*on_answer)(struct peer_link *link, uint32_t number, const struct lapse_error *error);
     void (*on_gone)(struct peer_link *link, uint32_t item);
-    /* The connection has ended, or never came about; the link may be opened again or freed. */
+    /* Called when the connection has closed or could not be established. The link may then be reopened or freed. */
     void (*on_closed)(struct peer_link *link, const struct lapse_error *why);
 };
 
@@ -38,41 +39,41 @@ struct peer_link {
     const struct peer_link_protocol *protocol;
     const struct peer_link_user *user;
     uv_loop_t *loop;
-    const char *address; /* borrowed */
+    const char *address; /* Borrowed. */
     struct stream *stream;
     enum peer_link_state state;
     bool ending;
-    uint64_t id;         /* unique in this process */
-    uint64_t position;   /* The protocol's: the last change that a watch has received; 0: none. */
-    int64_t received_ns; /* When bytes arrived last. */
-    struct buf rest;     /* a message that isn't whole yet */
-    struct buf waiting;  /* written before it was ready */
+    uint64_t id;         /* Unique in this process. */
+    uint64_t position;   /* The last change that a watch has received; 0: none. The protocol maintains it. */
+    int64_t received_ns; /* Time at which bytes last arrived. */
+    struct buf rest;     /* An incomplete message. */
+    struct buf waiting;  /* Bytes written before the link was ready. */
 };
 
-/* A closed link. `address` outlives it. */
+/* Initializes a closed link. `address` must outlive it. */
 void peer_link_init(struct peer_link *link, uv_loop_t *loop, const char *address,
                     const struct peer_link_protocol *protocol, const struct peer_link_user *user);
-/* Frees what it holds; it must be closed. */
+/* Frees the buffers of a closed link. */
 void peer_link_free(struct peer_link *link);
 
-/* Gives a closed link another id: messages for the old id aren't for it. */
+/* Gives a closed link a new ID, so that it does not receive messages for the old ID. */
 void peer_link_renew(struct peer_link *link);
 
-/* From LINK_CLOSED. Outcome through on_ready or on_closed. */
+/* Opens a link in the state LINK_CLOSED. Either on_ready or on_closed reports the outcome. */
 void peer_link_open(struct peer_link *link);
-/* Ends it at once; on_closed follows from the loop. Does nothing when it is closed. */
+/* Closes the link immediately, after which the loop calls on_closed. Does nothing if it is already closed. */
 void peer_link_close(struct peer_link *link);
-/* The same for a reason. */
+/* Like peer_link_close, with an error as the reason. */
 void peer_link_break(struct peer_link *link, enum lapse_code code, const char *format, ...) LAPSE_PRINTF(3, 4);
 
-/* Queues bytes; they leave when the link is ready. */
+/* Queues bytes, which are sent when the link is ready. */
 void peer_link_write(struct peer_link *link, struct slice bytes);
-/* For greetings. */
+/* Sends bytes without waiting until the link is ready, for greetings. */
 void peer_link_write_now(struct peer_link *link, struct slice bytes);
-/* The protocol: the peer has answered the greeting. */
+/* Marks the link as ready. The protocol calls it when the peer has responded to the greeting. */
 void peer_link_ready(struct peer_link *link);
 
-/* Takes bytes that arrived: called by the stream, and by tests. */
+/* Processes received bytes. The stream and tests call it. */
 void peer_link_feed(struct peer_link *link, struct slice bytes);
 
 #endif

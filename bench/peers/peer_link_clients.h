@@ -17,13 +17,14 @@ struct peer_link_writer {
     struct lapse_error error;
 };
 
-/* From the scenario's thread; returns when connected. A writer whose connection breaks connects again when it is given
- * something to do. After a failure it is closed already. */
+/* Opens a writer from the scenario's thread, and returns when it is connected. A disconnected writer reconnects on its
+ * next request. After a failure, the writer is already closed. */
 lapse_result peer_writer_open(struct peer_link_writer *writer, struct bench_loop *loop, const char *address,
                               const struct peer_link_protocol *protocol, struct lapse_error *error) LAPSE_MUST_USE;
-/* What is under way is done with CANCELLED before this returns. */
+/* Closes the writer. Requests in flight fail with CANCELLED before this returns. */
 void peer_writer_close(struct peer_link_writer *writer);
-/* On the loop: a number for a request that the caller encodes and hands to peer_link_write. */
+/* Registers a request and returns its number. The caller encodes the request and passes it to peer_link_write. Call it
+ * on the loop. */
 uint32_t peer_writer_number(struct peer_link_writer *writer, system_done done, void *arg);
 
 /* --- watchers ----------------------------------------------------------------------------------------------------- */
@@ -31,11 +32,11 @@ uint32_t peer_writer_number(struct peer_link_writer *writer, system_done done, v
 struct peer_link_watchers_options {
     const struct peer_link_protocol *protocol;
     int64_t silence_timeout_ns; /* After this silence a watcher resumes at the next node. */
-    /* The link is ready: ask to be told. Its on_answer, whatever the number, says that it will be. */
+    /* Sends the subscription once the link is ready. The next on_answer, with any number, confirms it. */
     void (*subscribe)(struct peer_link *link);
 };
 
-/* struct system_kind's watchers_open and watchers_close; `options` outlives them. */
+/* These implement watchers_open and watchers_close of struct system_kind. `options` must outlive the watchers. */
 lapse_result peer_watchers_open(const struct peer_link_watchers_options *options, struct system *system,
                                 struct bench_loop *loop, uint32_t n, uint32_t node, system_gone gone, void *args,
                                 size_t size, struct system_watcher **watchers,

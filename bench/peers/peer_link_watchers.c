@@ -1,4 +1,5 @@
-/* `n` links, opened a few at a time so that no server's backlog overflows, and closed all at once. */
+/* Watchers with one link each. They are opened in batches, so that no server's backlog overflows, and closed all at
+ * once. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -9,8 +10,9 @@
 #define RECHECK_MS 200u
 #define OPENING_MAX 32u
 #define RETRY_MS 50u
-/* A watcher that isn't confirmed within this time starts again: NATS sometimes doesn't answer a consumer's creation. */
-#define AGAIN_AFTER_NS 5000000000
+/* A watcher that is not confirmed within this time reconnects, because NATS sometimes does not respond to a consumer's
+ * creation. */
+#define SUBSCRIBE_TIMEOUT_NS 5000000000
 
 struct peer_link_watcher {
     struct peer_link link;
@@ -25,12 +27,12 @@ struct system_watcher {
     const struct peer_link_watchers_options *options;
     const struct peer *peer;
     struct bench_loop *loop;
-    struct bench_gate *gate; /* all told; then, all closed */
+    struct bench_gate *gate; /* Waits until all are subscribed, and later until all are closed. */
     system_gone gone;
     uv_timer_t recheck, retry;
     uint32_t n, started, n_told;
     bool closing;
-    struct lapse_error error; /* why one could not be opened */
+    struct lapse_error error; /* Why a watcher could not be opened. */
     struct peer_link_watcher list[];
 };
 
@@ -116,7 +118,7 @@ static void on_recheck(uv_timer_t *timer)
     for (uint32_t i = 0; i < all->started; i++) {
         struct peer_link_watcher *watcher = &all->list[i];
         watcher->again =
-            watcher->link.state == LINK_READY && !watcher->told && now_ns - watcher->asked_ns > AGAIN_AFTER_NS;
+            watcher->link.state == LINK_READY && !watcher->told && now_ns - watcher->asked_ns > SUBSCRIBE_TIMEOUT_NS;
         if (watcher->again || (watcher->told && now_ns - watcher->link.received_ns > all->options->silence_timeout_ns))
             peer_link_close(&watcher->link);
     }
@@ -190,7 +192,7 @@ static void close_on_loop(void *arg)
     struct system_watcher *all = arg;
     uint32_t open = 0;
     all->closing = true;
-    bench_gate_free(all->gate); /* it may still expect that all are told */
+    bench_gate_free(all->gate); /* The old gate may still be waiting for subscriptions. */
     all->gate = bench_gate_new();
     for (uint32_t i = 0; i < all->started; i++)
         open += all->list[i].link.state != LINK_CLOSED;

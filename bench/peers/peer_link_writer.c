@@ -8,7 +8,7 @@ static struct peer_link_writer *of_link(struct peer_link *link)
     return CONTAINER_OF(link, struct peer_link_writer, link);
 }
 
-static void opened(struct peer_link_writer *writer, const struct lapse_error *error)
+static void finish_open(struct peer_link_writer *writer, const struct lapse_error *error)
 {
     if (!writer->opening)
         return;
@@ -20,7 +20,7 @@ static void opened(struct peer_link_writer *writer, const struct lapse_error *er
 
 static void on_ready(struct peer_link *link)
 {
-    opened(of_link(link), NULL);
+    finish_open(of_link(link), NULL);
 }
 
 static void on_answer(struct peer_link *link, uint32_t number, const struct lapse_error *error)
@@ -30,7 +30,7 @@ static void on_answer(struct peer_link *link, uint32_t number, const struct laps
 
 static void on_gone(struct peer_link *link, uint32_t item)
 {
-    (void)link, (void)item; /* a writer watches nothing */
+    (void)link, (void)item; /* A writer has no watch. */
 }
 
 static void on_closed(struct peer_link *link, const struct lapse_error *why)
@@ -39,7 +39,7 @@ static void on_closed(struct peer_link *link, const struct lapse_error *why)
     struct lapse_error error = *why;
     error.code = writer->closing ? LAPSE_CANCELLED : LAPSE_UNAVAILABLE;
     peer_pending_finish_all(&writer->pending, &error);
-    opened(writer, why);
+    finish_open(writer, why);
     if (writer->closing)
         bench_gate_step(writer->gate);
 }
@@ -87,7 +87,7 @@ static void close_on_loop(void *arg)
     struct peer_link_writer *writer = arg;
     const struct lapse_error cancelled = {LAPSE_CANCELLED, "the writer was closed"};
     writer->closing = true;
-    opened(writer, &cancelled);
+    finish_open(writer, &cancelled);
     peer_pending_finish_all(&writer->pending, &cancelled);
     bench_gate_expect(writer->gate, writer->link.state == LINK_CLOSED ? 0 : 1);
     peer_link_close(&writer->link);

@@ -12,7 +12,7 @@ static struct peer_pending_one *at(const struct peer_pending *pending, uint32_t 
     return &pending->list[number & (pending->capacity - 1)];
 }
 
-static void grow(struct peer_pending *pending)
+static void grow_list(struct peer_pending *pending)
 {
     struct peer_pending old = *pending;
     pending->capacity = old.capacity == 0 ? CAPACITY_MIN : 2 * old.capacity;
@@ -26,7 +26,7 @@ uint32_t peer_pending_add(struct peer_pending *pending, system_done done, void *
 {
     CHECK(done != NULL);
     if (pending->next - pending->first == pending->capacity)
-        grow(pending);
+        grow_list(pending);
     *at(pending, pending->next) = (struct peer_pending_one){done, arg};
     return pending->next++;
 }

@@ -1,4 +1,4 @@
-/* SVG plots, drawn by gnuplot from a script with the data in it. */
+/* Draws SVG plots by sending gnuplot a script that contains the data. */
 #include <ctype.h>
 #include <errno.h>
 #include <signal.h>
@@ -10,7 +10,7 @@
 
 #define NAME_SIZE 160
 
-/* SCENARIO-SYSTEM-NAME, of characters that any file system takes. */
+/* Writes SCENARIO-SYSTEM-NAME, using only characters that every file system accepts. */
 static void plot_name(const struct report *report, const char *name, char out[NAME_SIZE])
 {
     snprintf(out, NAME_SIZE, "%s-%s-%s", report->scenario, report->system == NULL ? "machine" : report->system, name);
@@ -19,7 +19,7 @@ static void plot_name(const struct report *report, const char *name, char out[NA
             *at = '_';
 }
 
-/* In a gnuplot string in double quotes. */
+/* Prints a double-quoted gnuplot string. */
 static void print_quoted(FILE *out, const char *text)
 {
     fputc('"', out);

@@ -1,4 +1,4 @@
-/* What a run found, gathered; see report.h. How it is shown: report_table.c, report_json.c, plot.c. */
+/* Collects the results of a run; see report.h. report_table.c, report_json.c and plot.c present them. */
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,7 +23,7 @@ void samples_free(struct samples *samples)
     *samples = (struct samples){0};
 }
 
-static int compare(const void *a, const void *b)
+static int compare_samples(const void *a, const void *b)
 {
     int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
     return (x > y) - (x < y);
@@ -42,8 +42,8 @@ int64_t samples_percentile(struct samples *samples, double percent)
     if (samples->n == 0)
         return 0;
     if (!is_sorted(samples))
-        qsort(samples->ns, samples->n, sizeof *samples->ns, compare);
-    /* Nearest rank: percent * n / 100, rounded up. The small difference keeps 99 % of 1,000 at rank 990. */
+        qsort(samples->ns, samples->n, sizeof *samples->ns, compare_samples);
+    /* The nearest rank is percent * n / 100, rounded up. The tolerance keeps 99% of 1,000 at rank 990. */
     double exact = percent / 100 * (double)samples->n;
     size_t rank = (size_t)exact;
     if (exact - (double)rank > 1e-9 * (double)samples->n)
@@ -144,10 +144,10 @@ void report_free(struct report *report)
     free(report);
 }
 
-/* Room for one more in an array of `n`; arrays here are short. */
+/* Grows an array of `n` elements by one, and yields the new element. These arrays are short. */
 #define GROW(array, n) ((array) = mem_realloc((array), ((n) + 1) * sizeof *(array)), &(array)[(n)++])
 
-static struct report_setting_entry *setting(struct report *report, const char *name)
+static struct report_setting_entry *find_or_add_setting(struct report *report, const char *name)
 {
     for (size_t i = 0; i < report->n_settings; i++)
         if (strcmp(report->settings[i].name, name) == 0)
@@ -159,12 +159,12 @@ static struct report_setting_entry *setting(struct report *report, const char *n
 
 void report_setting(struct report *report, const char *name, int64_t value)
 {
-    setting(report, name)->number = value;
+    find_or_add_setting(report, name)->number = value;
 }
 
 void report_setting_text(struct report *report, const char *name, const char *value)
 {
-    struct report_setting_entry *entry = setting(report, name);
+    struct report_setting_entry *entry = find_or_add_setting(report, name);
     free(entry->text);
     entry->text = mem_strdup(value);
 }
@@ -213,7 +213,8 @@ void report_count(struct report *report, const char *name, const char *what, uin
     report_value(report, name, what, "", report_value_of(report, name) + (double)n);
 }
 
-/* As Prometheus' histogram_quantile: what is in a bucket counts as evenly spread between its bounds. */
+/* Estimates a percentile as Prometheus' histogram_quantile does, assuming that values are evenly spread within a
+ * bucket. */
 static double bucket_percentile_ms(const uint64_t buckets[REPORT_BUCKETS], uint64_t n, double percent)
 {
     double rank = percent / 100 * (double)n, before = 0;

@@ -1,4 +1,4 @@
-/* A report's parts, for the files that show it: report_table.c, report_json.c, plot.c. */
+/* The contents of a report, for the files that present it, such as report_table.c, report_json.c and plot.c. */
 #ifndef LAPSE_BENCH_REPORT_REPORT_INTERNAL_H
 #define LAPSE_BENCH_REPORT_REPORT_INTERNAL_H
 
@@ -24,7 +24,7 @@ struct report_part_entry {
 
 struct report_setting_entry {
     char *name;
-    char *text; /* NULL: a number */
+    char *text; /* NULL if the setting is a number. */
     int64_t number;
 };
 
@@ -51,18 +51,18 @@ struct report_machine {
 
 struct report {
     char *scenario;
-    char *system, *version, *tuning, *flags; /* system NULL: of the machine alone */
+    char *system, *version, *tuning, *flags; /* NULL in a report about the machine only. */
     uint32_t nodes;
-    char time[32]; /* UTC, when it began */
+    char time[32]; /* Start time, in UTC. */
     struct report_machine machine;
     struct report_setting_entry *settings;
-    struct report_set **sets; /* pointers: scenarios hold on to the samples */
+    struct report_set **sets; /* Allocated separately, because scenarios keep pointers to the samples. */
     struct report_figure *figures;
     struct report_part_entry *parts;
     struct report_series *series;
     char **notes;
     size_t n_settings, n_sets, n_figures, n_parts, n_series, n_notes;
-    char *partial; /* NULL: complete */
+    char *partial; /* Why the run is incomplete; NULL if it is complete. */
 };
 
 void report_machine_read(struct report_machine *machine);

@@ -1,4 +1,4 @@
-/* A report for programs: "lapse-bench/1", which docs/benchmark.md describes. */
+/* Writes a report as JSON, in the schema "lapse-bench/1" of docs/benchmark.md. */
 #include <errno.h>
 #include <string.h>
 
@@ -36,7 +36,7 @@ static json_t *settings_json(const struct report *report)
     return json;
 }
 
-/* The distribution: [percent, ms] at each hundredth, and finer at the end. */
+/* Returns the distribution as [percent, ms] pairs at each whole percentile, with finer steps in the tail. */
 static json_t *distribution_json(struct samples *samples)
 {
     static const double tail[] = {99.5, 99.9, 99.95, 99.99, 100};

@@ -1,4 +1,4 @@
-/* The machine on which the report was made. What can't be found out is "unknown". */
+/* Describes the machine on which the benchmark runs. A value that cannot be determined is "unknown". */
 #include <errno.h>
 #include <mntent.h>
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 
 #include "bench/report/report_internal.h"
 
-static void read_processor(char *out, size_t size)
+static void read_cpu_model(char *out, size_t size)
 {
     char line[256];
     FILE *file = fopen("/proc/cpuinfo", "r");
@@ -25,7 +25,7 @@ static void read_processor(char *out, size_t size)
         fclose(file);
 }
 
-/* The file system of the data directory: that of the mount with the longest prefix of its path. */
+/* Finds the file system of the data directory, which is that of the mount point with the longest matching prefix. */
 static void read_file_system(char *out, size_t size)
 {
     const char *parent = getenv("TMPDIR");
@@ -60,6 +60,6 @@ void report_machine_read(struct report_machine *machine)
         snprintf(machine->kernel, sizeof machine->kernel, "%.20s %.100s", kernel.sysname, kernel.release);
     else
         snprintf(machine->kernel, sizeof machine->kernel, "unknown");
-    read_processor(machine->processor, sizeof machine->processor);
+    read_cpu_model(machine->processor, sizeof machine->processor);
     read_file_system(machine->file_system, sizeof machine->file_system);
 }

@@ -1,4 +1,4 @@
-/* A report for people. */
+/* Prints a report as a text table. */
 #include <inttypes.h>
 
 #include "bench/report/report_internal.h"

@@ -1,14 +1,14 @@
-/* How many requests a second pass `lapse agent`: through nginx, which asks it about each (auth_request), and asked
+/* Measures the request rate of `lapse agent`, both through nginx, which checks each request with it (auth_request), and
  * directly.
  *
- *   this program --HTTP--> nginx --auth_request--> lapse agent (its memory)        "proxy"
+ *   this program --HTTP--> nginx --auth_request--> lapse agent (its cache)        "proxy"
  *                            '--> a small file
  *   this program --HTTP--> lapse agent                                            "direct"
- *   this program --HTTP--> nginx, nobody asked: what the proxy does by itself     "bare"
+ *   this program --HTTP--> nginx without a check, as a baseline                   "bare"
  *
- * Then downloads through nginx are cut off by revocations: downloads.h.
+ * It then measures how revocations terminate downloads through nginx; see downloads.h.
  *
- * Closed loops: each connection sends its next request when the last one is answered. */
+ * The load is a closed loop: each connection sends its next request when it receives the previous response. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,7 +31,7 @@
 #define POLL_MS 20
 #define TEXT_MAX 8192
 #define REQUEST_SIZE 512
-#define LARGE (4LL << 30) /* without a block on disk; no download comes to its end */
+#define LARGE (4LL << 30) /* Size of a sparse file, which no download completes. */
 #define DOWNLOADS 50
 
 #define PROXIES_MAX 4
@@ -43,14 +43,14 @@ struct web {
     char dir[PROCESS_PATH_SIZE];
     char lapse[PROCESS_PATH_SIZE], nginx[PROCESS_PATH_SIZE];
     uint16_t ports[PORTS];
-    /* nginx's workers outlive a master that is killed, so each is a process of ours without a master. */
+    /* Each nginx is a child process without a master, because workers would outlive a killed master. */
     struct process agent, proxies[PROXIES_MAX];
     uint32_t n_proxies;
 };
 
 /* --- files -------------------------------------------------------------------------------------------------------- */
 
-/* Every request is about item 0, whose grant is live, except for downloads. */
+/* Writes the agent's configuration. Every request except a download maps to item 0, whose grant is active. */
 static lapse_result agent_config(const struct web *web, struct lapse_error *error)
 {
     struct cluster_user user;
@@ -84,7 +84,8 @@ static lapse_result agent_config(const struct web *web, struct lapse_error *erro
     "$server_protocol\";\n"                                                                                            \
     "proxy_set_header X-Real-IP $remote_addr; proxy_connect_timeout 1s; proxy_read_timeout 15s; }\n"
 
-/* As in dist/nginx/lapse.conf, but without passwords: hashing them would be what is measured. */
+/* Writes the nginx configuration as in dist/nginx/lapse.conf, but without passwords, whose hashing would dominate the
+ * result. */
 static lapse_result proxy_config(const struct web *web, struct lapse_error *error)
 {
     struct buf text;
@@ -188,7 +189,7 @@ static lapse_result processes_check(struct web *web, struct lapse_error *error)
     "GET /auth HTTP/1.1\r\nHost: localhost\r\nX-Original-URI: /page\r\nX-Original-Method: GET\r\n"                     \
     "X-Original-Host: bench\r\nX-Real-IP: 127.0.0.1\r\n\r\n"
 
-/* Waits until a request passes both. */
+/* Waits until nginx and the agent permit a request. */
 static lapse_result wait_permitted(struct web *web, struct lapse_error *error)
 {
     int64_t until_ns = bench_now_ns() + TIMEOUT_MS * 1000000LL;
@@ -210,8 +211,8 @@ static lapse_result wait_permitted(struct web *web, struct lapse_error *error)
 
 /* --- measuring ---------------------------------------------------------------------------------------------------- */
 
-static lapse_result measure(struct web *web, int port, const char *request, const char *name, const char *what,
-                            struct lapse_error *error)
+static lapse_result measure_load(struct web *web, int port, const char *request, const char *name, const char *what,
+                                 struct lapse_error *error)
 {
     const struct bench_settings *settings = &web->bench->settings;
     struct report *report = web->bench->report;
@@ -235,26 +236,26 @@ static lapse_result measure(struct web *web, int port, const char *request, cons
     return result;
 }
 
-static uint32_t downloads(const struct bench *bench)
+static uint32_t count_downloads(const struct bench *bench)
 {
     return bench->settings.brief ? 3 : DOWNLOADS;
 }
 
 static lapse_result measure_all(struct web *web, struct lapse_error *error)
 {
-    lapse_result result = measure(web, PORT_CHECKED, REQUEST, "proxy", "nginx asks the agent", error);
+    lapse_result result = measure_load(web, PORT_CHECKED, REQUEST, "proxy", "nginx asks the agent", error);
     if (lapse_is_ok(result))
-        result = measure(web, PORT_AGENT, REQUEST_DIRECT, "direct", "the agent itself", error);
+        result = measure_load(web, PORT_AGENT, REQUEST_DIRECT, "direct", "the agent itself", error);
     if (lapse_is_ok(result))
-        result = measure(web, PORT_BARE, REQUEST, "bare", "nginx asks nobody", error);
+        result = measure_load(web, PORT_BARE, REQUEST, "bare", "nginx asks nobody", error);
     if (lapse_is_ok(result) && geteuid() != 0)
         report_note(web->bench->report, "as root it measures how long downloads go on, too");
     else if (lapse_is_ok(result))
-        result = downloads_run(web->bench, web->ports[PORT_CHECKED], 1, downloads(web->bench), error);
+        result = downloads_run(web->bench, web->ports[PORT_CHECKED], 1, count_downloads(web->bench), error);
     return result;
 }
 
-static lapse_result check(struct bench *bench, struct lapse_error *error)
+static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {
     struct bench_settings *settings = &bench->settings;
     settings->connections = settings->connections > 0 ? settings->connections : CONNECTIONS;
@@ -265,14 +266,14 @@ static lapse_result check(struct bench *bench, struct lapse_error *error)
     return lapse_ok();
 }
 
-static lapse_result prepare(struct web *web, struct lapse_error *error)
+static lapse_result prepare_servers(struct web *web, struct lapse_error *error)
 {
     struct bench *bench = web->bench;
     lapse_result result = programs_find(web, error);
     if (lapse_is_ok(result))
-        result = system_reserve(bench->system, 1 + downloads(bench), error);
+        result = system_reserve(bench->system, 1 + count_downloads(bench), error);
     if (lapse_is_ok(result))
-        result = system_make_items(bench->system, bench->writers, 0, 1 + downloads(bench), 0, error);
+        result = system_make_items(bench->system, bench->writers, 0, 1 + count_downloads(bench), 0, error);
     if (lapse_is_ok(result))
         result = ports_find(web->ports, PORTS, error);
     if (lapse_is_ok(result))
@@ -286,12 +287,12 @@ static lapse_result prepare(struct web *web, struct lapse_error *error)
     return lapse_is_ok(result) ? processes_start(web, error) : result;
 }
 
-static lapse_result run(struct bench *bench, struct lapse_error *error)
+static lapse_result run_agent(struct bench *bench, struct lapse_error *error)
 {
     struct web web = {.bench = bench};
     report_setting(bench->report, "connections", bench->settings.connections);
     report_setting(bench->report, "seconds", bench->settings.seconds);
-    lapse_result result = prepare(&web, error);
+    lapse_result result = prepare_servers(&web, error);
     if (lapse_is_ok(result))
         result = wait_permitted(&web, error);
     if (lapse_is_ok(result))
@@ -309,6 +310,6 @@ const struct scenario scenario_agent = {
     .flags = "--connections --duration --plots",
     .endpoint_flags = "--connections --duration --plots",
     .needs = NEEDS_LAPSE,
-    .check = check,
-    .run = run,
+    .check = validate_settings,
+    .run = run_agent,
 };

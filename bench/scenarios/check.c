@@ -1,5 +1,6 @@
-/* What a decision at an enforcement point costs. There is no cluster: the guard checks its cache of --items grants
- * (bench/micro/guard_checks.h), first while nothing changes, then while grants change as fast as in a busy cluster. */
+/* Measures the cost of a decision at an enforcement point, without a cluster. The guard checks its cache of --items
+ * grants (bench/micro/guard_checks.h), first without changes, and then while grants change as fast as in a busy
+ * cluster. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -11,7 +12,7 @@
 #define SECONDS 3
 #define THREADS 2
 
-static lapse_result check(struct bench *bench, struct lapse_error *error)
+static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {
     struct bench_settings *settings = &bench->settings;
     settings->items = settings->items > 0 ? settings->items : settings->brief ? 1000 : ITEMS;
@@ -21,8 +22,8 @@ static lapse_result check(struct bench *bench, struct lapse_error *error)
     return lapse_ok();
 }
 
-static void measure(struct bench *bench, struct guard_checks *checks, uint32_t changes, const char *prefix,
-                    const char *what)
+static void measure_checks(struct bench *bench, struct guard_checks *checks, uint32_t changes, const char *prefix,
+                           const char *what)
 {
     uint32_t seconds = bench->settings.seconds;
     char name[64], text[96];
@@ -41,7 +42,7 @@ static void measure(struct bench *bench, struct guard_checks *checks, uint32_t c
     report_value(bench->report, name, text, "1/s", guard_checks_throughput(checks, changes, THREADS, seconds));
 }
 
-static lapse_result run(struct bench *bench, struct lapse_error *error)
+static lapse_result run_checks(struct bench *bench, struct lapse_error *error)
 {
     static const struct {
         uint32_t changes;
@@ -56,7 +57,7 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
         if (bench_interrupted())
             result = lapse_fail(error, LAPSE_CANCELLED, "interrupted");
         else
-            measure(bench, checks, loads[i].changes, loads[i].prefix, loads[i].what);
+            measure_checks(bench, checks, loads[i].changes, loads[i].prefix, loads[i].what);
     }
     guard_checks_free(checks);
     return result;
@@ -67,6 +68,6 @@ const struct scenario scenario_check = {
     .summary = "a decision at an enforcement point, beside many grants and while they change",
     .flags = "--items --duration",
     .needs = NEEDS_NO_SYSTEM,
-    .check = check,
-    .run = run,
+    .check = validate_settings,
+    .run = run_checks,
 };

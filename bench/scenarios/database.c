@@ -1,8 +1,8 @@
-/* People at a database behind `lapse proxy`: how long after a revocation their connections are closed, and how much the
- * proxy slows their work, beside PgBouncer (databases.h shows the ways).
+/* Measures `lapse proxy` in front of a database: the time from a revocation until the user's connections are closed,
+ * and the proxy's overhead compared with PgBouncer. databases.h shows the connection paths.
  *
- * Each round first revokes a grant under 1, 100, ... connections, then runs pgbench by each way in turn. Each round
- * begins with another way, and ratios are taken within a round, since the machine's speed changes from minute to
+ * It revokes a grant with 1, 100, ... connections, and then runs pgbench over each path in turn. Each round starts with
+ * a different path, and ratios are computed within a round, because the machine's speed varies from minute to
  * minute. */
 #include <stdio.h>
 #include <string.h>
@@ -21,7 +21,7 @@
 #define SECONDS 3u
 #define SCALE 10u
 #define MORE_TIME 4
-/* Rates and ratios are kept as samples, which are whole numbers. */
+/* Scale factor for rates and ratios, which are stored as integer samples. */
 #define FRACTION 1e6
 
 static const struct pgbench_load loads[] = {
@@ -36,9 +36,10 @@ struct people {
         us[ARRAY_LEN(loads)][DATABASE_WAYS];
 };
 
-/* ---- What it costs meanwhile */
+/* --- Overhead ----------------------------------------------------------------------------------------------------- */
 
-/* On a busy machine the logins can take all of the time: then pgbench gets more. */
+/* Runs pgbench. On a busy machine the logins can take the whole duration, in which case it retries with a longer
+ * duration. */
 static lapse_result run_pgbench(struct people *people, enum database_way way, struct pgbench_load load,
                                 struct pgbench_outcome *outcome, struct lapse_error *error)
 {
@@ -50,7 +51,7 @@ static lapse_result run_pgbench(struct people *people, enum database_way way, st
     return result;
 }
 
-static lapse_result turn(struct people *people, uint32_t round, size_t load, struct lapse_error *error)
+static lapse_result measure_paths(struct people *people, uint32_t round, size_t load, struct lapse_error *error)
 {
     struct pgbench_load with = loads[load];
     struct pgbench_outcome outcomes[DATABASE_WAYS] = {0};
@@ -95,7 +96,7 @@ static void report_way(struct people *people, size_t load, enum database_way way
         report_value(report, name, "  processor time between, a transaction", "us", median(&people->us[load][way]));
 }
 
-static lapse_result work(struct people *people, struct lapse_error *error)
+static lapse_result measure_overhead(struct people *people, struct lapse_error *error)
 {
     const struct bench_settings *settings = &people->bench->settings;
     struct bench *bench = people->bench;
@@ -104,7 +105,7 @@ static lapse_result work(struct people *people, struct lapse_error *error)
     lapse_result result = system_make_items(bench->system, bench->writers, grant, 1, 0, error);
     for (uint32_t round = 0; round < settings->rounds && lapse_is_ok(result); round++)
         for (size_t load = first; load < ARRAY_LEN(loads) && lapse_is_ok(result); load++)
-            result = turn(people, round, load, error);
+            result = measure_paths(people, round, load, error);
     for (size_t load = first; load < ARRAY_LEN(loads); load++)
         for (int way = 0; way < DATABASE_WAYS && people->rates[load][0].n > 0; way++)
             report_way(people, load, (enum database_way)way);
@@ -113,7 +114,7 @@ static lapse_result work(struct people *people, struct lapse_error *error)
 
 /* ---- The scenario */
 
-static lapse_result check(struct bench *bench, struct lapse_error *error)
+static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {
     struct bench_settings *settings = &bench->settings;
     if (settings->brief && settings->seconds > 0)
@@ -130,7 +131,7 @@ static lapse_result check(struct bench *bench, struct lapse_error *error)
     return lapse_ok();
 }
 
-static lapse_result prepare(struct people *people, struct lapse_error *error)
+static lapse_result prepare_databases(struct people *people, struct lapse_error *error)
 {
     struct bench *bench = people->bench;
     people->databases = (struct databases){.system = bench->system,
@@ -145,18 +146,18 @@ static lapse_result prepare(struct people *people, struct lapse_error *error)
     return result;
 }
 
-static lapse_result run(struct bench *bench, struct lapse_error *error)
+static lapse_result run_database(struct bench *bench, struct lapse_error *error)
 {
     struct people people = {.bench = bench};
     struct lapse_error death;
     report_setting(bench->report, "connections", bench->settings.connections);
     report_setting(bench->report, "rounds", bench->settings.rounds);
     report_setting(bench->report, "seconds", bench->settings.seconds);
-    lapse_result result = prepare(&people, error);
+    lapse_result result = prepare_databases(&people, error);
     if (lapse_is_ok(result))
         result = database_end_run(bench, &people.databases, error);
     if (lapse_is_ok(result))
-        result = work(&people, error);
+        result = measure_overhead(&people, error);
     if (!lapse_is_ok(result) && !lapse_is_ok(databases_check(&people.databases, &death)))
         *error = death;
     databases_stop(&people.databases);
@@ -174,6 +175,6 @@ const struct scenario scenario_database = {
     .summary = "connections closed by a revocation at lapse proxy, and pgbench through it",
     .flags = "--connections --rounds --duration --plots",
     .needs = NEEDS_LAPSE,
-    .check = check,
-    .run = run,
+    .check = validate_settings,
+    .run = run_database,
 };

@@ -18,11 +18,11 @@ struct ending {
     struct bench_gate *answered;
     uint32_t item;
     int64_t sent_ns, answered_ns;
-    struct lapse_error refusal; /* LAPSE_OK: it was enforced */
+    struct lapse_error refusal; /* LAPSE_OK if the revocation was enforced. */
 };
 
-/* No other attempt while connections close: the server may be slower than the proxy waits, and a second answer would
- * hide that. */
+/* Records the response without retrying. The server may take longer to close the connections than the proxy waits, and
+ * a second response would hide that. */
 static void on_answer(void *arg, const struct lapse_error *error)
 {
     struct ending *ending = arg;
@@ -38,7 +38,7 @@ static void send_revoke(void *arg)
     ending->bench->system->kind->item_end(ending->writer, ending->item, on_answer, ending);
 }
 
-static void note_end(const struct ending *ending, uint32_t n, int64_t last_ns)
+static void record_times(const struct ending *ending, uint32_t n, int64_t last_ns)
 {
     char name[32], what[64];
     struct report *report = ending->bench->report;
@@ -56,7 +56,7 @@ static void note_end(const struct ending *ending, uint32_t n, int64_t last_ns)
     samples_add(report_samples(report, name, "  from that answer to the last closed"), last_ns - ending->answered_ns);
 }
 
-static lapse_result end_access(struct ending *ending, uint32_t n, struct lapse_error *error)
+static lapse_result measure_revocation(struct ending *ending, uint32_t n, struct lapse_error *error)
 {
     struct bench *bench = ending->bench;
     struct connections *connections = NULL;
@@ -71,7 +71,7 @@ static lapse_result end_access(struct ending *ending, uint32_t n, struct lapse_e
         bench_loop_call(bench->writers, send_revoke, ending);
         progress("revoked", 0, 0);
         result = connections_wait_closed(connections, TIMEOUT_MS, &last_ns, error);
-        /* A Revoke that met an election may never have been committed. */
+        /* A Revoke that coincided with an election may never have been committed. */
         if (result.code != LAPSE_DEADLINE_EXCEEDED || !bench_gate_wait(ending->answered, TIMEOUT_MS))
             break;
         report_note(bench->report, "%u connections stayed open; Revoke had answered: %s", n,
@@ -82,7 +82,7 @@ static lapse_result end_access(struct ending *ending, uint32_t n, struct lapse_e
     if (lapse_is_ok(result) && !bench_gate_wait(ending->answered, TIMEOUT_MS))
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "Revoke was not answered within %u s", TIMEOUT_MS / 1000);
     if (lapse_is_ok(result))
-        note_end(ending, n, last_ns);
+        record_times(ending, n, last_ns);
     connections_free(connections);
     return result;
 }
@@ -100,7 +100,7 @@ lapse_result database_end_run(struct bench *bench, const struct databases *datab
         for (uint32_t i = 0; i < bench->settings.rounds && lapse_is_ok(result); i++) {
             ending.item = DATABASES_ITEM(step * bench->settings.rounds + i);
             if (steps[step] < most || step == DATABASE_END_STEPS - 1)
-                result = end_access(&ending, steps[step], error);
+                result = measure_revocation(&ending, steps[step], error);
         }
     bench->system->kind->writer_close(ending.writer);
     bench_gate_free(ending.answered);

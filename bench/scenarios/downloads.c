@@ -13,17 +13,18 @@
 #include "bench/lapse/cluster.h"
 
 #define PIECE (64 * 1024)
-#define PAUSE_NS 200000         /* between pieces, so that the processors are not what is measured */
-#define BEFORE_NS 20000000LL    /* it flows for so long before it is revoked */
-#define GOES_ON_NS 2000000000LL /* and is not ended after this */
+#define PAUSE_NS 200000      /* Pause between reads, so that the CPUs are not the bottleneck. */
+#define BEFORE_NS 20000000LL /* Duration of a download before its revocation. */
+#define TERMINATION_TIMEOUT_NS                                                                                         \
+    2000000000LL /* A download that lasts this long after its revocation has not been terminated. */
 
 struct download {
     int fd;
-    int64_t last_ns; /* when the last byte came */
+    int64_t last_ns; /* Arrival time of the last byte. */
     bool ended;
 };
 
-static lapse_result begin(uint16_t port, uint32_t item, struct download *download, struct lapse_error *error)
+static lapse_result start_download(uint16_t port, uint32_t item, struct download *download, struct lapse_error *error)
 {
     char subject[CLUSTER_TEXT_SIZE], resource[CLUSTER_TEXT_SIZE], request[256], answer[13] = "";
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
@@ -55,15 +56,15 @@ static void read_until(struct download *download, int64_t until_ns)
     }
 }
 
-static lapse_result cut(struct writer_pool *pool, struct download *download, struct writer_pool_write *write,
-                        struct lapse_error *error)
+static lapse_result revoke_download(struct writer_pool *pool, struct download *download,
+                                    struct writer_pool_write *write, struct lapse_error *error)
 {
     read_until(download, bench_now_ns() + BEFORE_NS);
     if (download->ended)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "a download ended before its grant did");
     writer_pool_send_closed(pool, write, 1, 1, NULL, NULL);
-    read_until(download, bench_now_ns() + GOES_ON_NS);
-    lapse_result result = writer_pool_wait(pool, GOES_ON_NS / 1000000, error);
+    read_until(download, bench_now_ns() + TERMINATION_TIMEOUT_NS);
+    lapse_result result = writer_pool_wait(pool, TERMINATION_TIMEOUT_NS / 1000000, error);
     if (lapse_is_ok(result) && !download->ended)
         return lapse_fail(error, LAPSE_UNAVAILABLE,
                           "a download goes on after its grant was revoked: may the agent close connections (root)?");
@@ -80,9 +81,9 @@ lapse_result downloads_run(struct bench *bench, uint16_t port, uint32_t first, u
     for (uint32_t i = 0; i < n && lapse_is_ok(result); i++) {
         struct writer_pool_write write = {.item = first + i};
         struct download download;
-        result = begin(port, write.item, &download, error);
+        result = start_download(port, write.item, &download, error);
         if (lapse_is_ok(result))
-            result = cut(pool, &download, &write, error);
+            result = revoke_download(pool, &download, &write, error);
         (void)close(download.fd);
         if (!lapse_is_ok(result))
             break;

@@ -1,17 +1,19 @@
-/* How late does a deadline's event come?
+/* Measures how long after a deadline its event arrives.
  *
  *   item_make(ttl) sent ------- acknowledged ---------------------- deadline ---- event at the last watcher
  *     |<------------------ ttl ----------------->|<--- "lateness" ----------------------->|
  *                        |<------------------ ttl ----------------->|<- "lateness_least" ->|
  *
- * No system says by this machine's clock when its deadline is: it lies between (sent + ttl) and (acknowledged + ttl).
- * The true lateness is between the two figures; `lateness`, the greater one, is what is compared.
+ * No system reports its deadline by this machine's clock. The deadline is between (sent + ttl) and (acknowledged +
+ * ttl), so the true lateness is between the two figures. The larger figure, `lateness`, is used for comparisons.
  *
- * 1. Single deadlines, one at a time, at random phases of whatever clock the system sweeps by.
- * 2. A burst: N items whose deadlines lie within one second, spread evenly (for systems that take whole seconds only:
- *    as evenly as the makes were sent). Meanwhile other writes start at even distances; their latency before, during
- *    and after says what a cliff costs everybody else.
- * Both beside M other items whose deadlines are far away, if asked for. */
+ * There are two phases:
+ * - Single deadlines, one at a time, at random phases of the system's expiry timer.
+ * - A burst of N items whose deadlines are spread evenly over one second. For systems with whole-second TTLs, they are
+ *   spread as evenly as the items were created. Other writes start at a fixed rate, and their latency before and during
+ *   the burst shows its cost to other clients.
+ *
+ * With --preload, both phases run alongside M other items with distant deadlines. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <time.h>
@@ -31,12 +33,12 @@
 #define SINGLE_TTL_MS 300
 #define FAR_MS 3600000
 #define TIMEOUT_MS 60000
-/* Redis may notice a deadline a minute late when it has many others. */
-#define EVENT_PATIENCE_MS 120000
+/* Redis may expire a key a minute late if it has many other keys with a TTL. */
+#define EVENT_TIMEOUT_MS 120000
 #define WINDOW_NS 1000000000LL
-/* Other writes go on for so long at most. */
+/* Maximum duration of the other writes. */
 #define WRITES_S 300
-/* Making the burst's items may take longer than estimated: by this factor, and by this much more. */
+/* Safety factor and additional margin for the estimated time to create the burst's items. */
 #define SLOWER 2
 #define SPARE_MS 1500
 #define PILOT_MIN 100u
@@ -45,12 +47,13 @@
 struct expiry {
     struct bench *bench;
     struct watcher_times *times;
-    struct writer_pool *pool, *others; /* the burst's writers; the other writes' */
-    uint32_t next;                     /* the next item's number */
-    int64_t window_ns;                 /* where the burst's deadlines begin */
-    uint32_t first, n;                 /* the burst's items */
-    uint32_t late_made;                /* made too late for the window */
-    struct writer_pool_write alone;    /* the single deadline's: the pool looks at it until it is closed */
+    struct writer_pool *pool, *others; /* Writers for the burst, and for the other writes. */
+    uint32_t next;                     /* The next item's number. */
+    int64_t window_ns;                 /* Start of the burst's deadlines. */
+    uint32_t first, n;                 /* The burst's items. */
+    uint32_t late_made;                /* Number of items that were created too late for the window. */
+    /* The write of a single deadline. The pool may access it until the pool is closed. */
+    struct writer_pool_write alone;
     struct writer_pool_write *makes, *writes;
     uint32_t n_writes;
     uint64_t random;
@@ -58,7 +61,7 @@ struct expiry {
 
 /* --- deadlines ---------------------------------------------------------------------------------------------------- */
 
-/* The shortest ttl that the system accepts and that isn't less than `ms`. */
+/* Returns the shortest TTL of at least `ms` that the system accepts. */
 static int64_t ttl_allowed(const struct system_kind *kind, int64_t ms)
 {
     int64_t step = kind->ttl_ms_step > 0 ? kind->ttl_ms_step : 1;
@@ -83,19 +86,19 @@ static void note_lateness(struct expiry *x, const char *prefix, const struct wri
 static lapse_result events_wait(struct expiry *x, uint32_t first, uint32_t n, struct lapse_error *error)
 {
     uint64_t missing;
-    lapse_result result = watcher_times_wait(x->times, first, n, EVENT_PATIENCE_MS, &missing, error);
+    lapse_result result = watcher_times_wait(x->times, first, n, EVENT_TIMEOUT_MS, &missing, error);
     if (lapse_is_ok(result) && missing > 0)
         report_note(x->bench->report,
                     "%" PRIu64 " of %" PRIu64
                     " events were not told: none came for %d s. A watcher that is left too far "
                     "behind gets the state instead, or nothing",
-                    missing, (uint64_t)n * x->bench->system->n_nodes, EVENT_PATIENCE_MS / 1000);
+                    missing, (uint64_t)n * x->bench->system->n_nodes, EVENT_TIMEOUT_MS / 1000);
     return result;
 }
 
-/* --- one at a time ------------------------------------------------------------------------------------------------ */
+/* --- Single deadlines --------------------------------------------------------------------------------------------- */
 
-static lapse_result single(struct expiry *x, struct lapse_error *error)
+static lapse_result measure_single(struct expiry *x, struct lapse_error *error)
 {
     struct writer_pool_write *make = &x->alone;
     *make = (struct writer_pool_write){
@@ -113,20 +116,21 @@ static lapse_result single(struct expiry *x, struct lapse_error *error)
     return result;
 }
 
-static lapse_result singles(struct expiry *x, struct lapse_error *error)
+static lapse_result measure_singles(struct expiry *x, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < x->bench->settings.rounds && lapse_is_ok(result); i++) {
         progress("expiry: single deadlines", i, x->bench->settings.rounds);
-        result = bench_interrupted() ? lapse_fail(error, LAPSE_CANCELLED, "interrupted") : single(x, error);
+        result = bench_interrupted() ? lapse_fail(error, LAPSE_CANCELLED, "interrupted") : measure_single(x, error);
     }
     return result;
 }
 
-/* --- many in one second ------------------------------------------------------------------------------------------- */
+/* --- The burst ---------------------------------------------------------------------------------------------------- */
 
-/* Called on the writers' loop, just before an item is made: sets the ttl that puts its deadline into the window. */
-static void aim(void *arg, struct writer_pool_write *make)
+/* Sets the TTL that puts an item's deadline into the window. It runs on the writers' loop, just before the item is
+ * created. */
+static void set_ttl_for_window(void *arg, struct writer_pool_write *make)
 {
     struct expiry *x = arg;
     const struct system_kind *kind = x->bench->system->kind;
@@ -144,8 +148,8 @@ static uint32_t pilot_items(const struct expiry *x)
     return n < PILOT_MIN ? PILOT_MIN : n > PILOT_MAX ? PILOT_MAX : n;
 }
 
-/* Makes items without a near deadline, to see how fast this system makes them. */
-static lapse_result pilot(struct expiry *x, double *per_s, struct lapse_error *error)
+/* Creates items with distant deadlines, to measure the system's creation rate. */
+static lapse_result measure_creation_rate(struct expiry *x, double *per_s, struct lapse_error *error)
 {
     uint32_t n = pilot_items(x);
     struct writer_pool_write *writes = mem_calloc(n, sizeof *writes);
@@ -159,11 +163,11 @@ static lapse_result pilot(struct expiry *x, double *per_s, struct lapse_error *e
     return result;
 }
 
-static lapse_result burst_make(struct expiry *x, struct lapse_error *error)
+static lapse_result create_burst(struct expiry *x, struct lapse_error *error)
 {
     const struct bench *bench = x->bench;
     double per_s = 0;
-    lapse_result result = pilot(x, &per_s, error);
+    lapse_result result = measure_creation_rate(x, &per_s, error);
     if (!lapse_is_ok(result))
         return result;
     x->first = x->next;
@@ -172,7 +176,7 @@ static lapse_result burst_make(struct expiry *x, struct lapse_error *error)
         x->makes[i] = (struct writer_pool_write){.item = x->first + i, .verb = WRITER_POOL_MAKE};
     int64_t making_ns = (int64_t)(SLOWER * 1e9 * x->n / per_s);
     x->window_ns = bench_now_ns() + making_ns + (ttl_allowed(bench->system->kind, 1) + SPARE_MS) * 1000000;
-    writer_pool_send_closed(x->pool, x->makes, x->n, IN_FLIGHT, aim, x);
+    writer_pool_send_closed(x->pool, x->makes, x->n, IN_FLIGHT, set_ttl_for_window, x);
     return writer_pool_wait(x->pool, TIMEOUT_MS, error);
 }
 
@@ -222,8 +226,8 @@ static void note_burst(struct expiry *x, uint32_t n_others)
         report_note(report, "%u items were made too late for the window: their deadlines came after it", x->late_made);
 }
 
-/* For metrics before and after: 0 when the system doesn't report this one. */
-static double metric(struct expiry *x, uint32_t node, const char *name)
+/* Returns a metric, or 0 if the system does not report it. */
+static double read_metric(struct expiry *x, uint32_t node, const char *name)
 {
     struct system *system = x->bench->system;
     struct lapse_error ignored;
@@ -236,9 +240,9 @@ static double metric(struct expiry *x, uint32_t node, const char *name)
 static void note_metrics(struct expiry *x, double term_before)
 {
     struct system *system = x->bench->system;
-    double longest = 0, term = metric(x, 1, "elections");
+    double longest = 0, term = read_metric(x, 1, "elections");
     for (uint32_t node = 1; node <= system->n_nodes; node++) {
-        double us = metric(x, node, "loop_us_max");
+        double us = read_metric(x, node, "loop_us_max");
         longest = us > longest ? us : longest;
     }
     if (term > 0)
@@ -248,11 +252,11 @@ static void note_metrics(struct expiry *x, double term_before)
                      longest / 1000);
 }
 
-static lapse_result burst(struct expiry *x, struct lapse_error *error)
+static lapse_result measure_burst(struct expiry *x, struct lapse_error *error)
 {
-    double term_before = metric(x, 1, "elections");
+    double term_before = read_metric(x, 1, "elections");
     progress("expiry: making items", 0, x->n);
-    lapse_result result = burst_make(x, error);
+    lapse_result result = create_burst(x, error);
     if (!lapse_is_ok(result))
         return result;
     int64_t calm_ns = x->window_ns - bench_now_ns() - 2 * WINDOW_NS;
@@ -271,9 +275,9 @@ static lapse_result burst(struct expiry *x, struct lapse_error *error)
     return result;
 }
 
-/* --- all of it ---------------------------------------------------------------------------------------------------- */
+/* --- The scenario ------------------------------------------------------------------------------------------------- */
 
-static lapse_result check(struct bench *bench, struct lapse_error *error)
+static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {
     struct bench_settings *settings = &bench->settings;
     bool both = settings->rounds == 0 && settings->items == 0;
@@ -291,7 +295,7 @@ static lapse_result check(struct bench *bench, struct lapse_error *error)
     return lapse_ok();
 }
 
-static lapse_result prepare(struct expiry *x, struct lapse_error *error)
+static lapse_result prepare_expiry(struct expiry *x, struct lapse_error *error)
 {
     struct bench *bench = x->bench;
     const struct bench_settings *settings = &bench->settings;
@@ -315,14 +319,14 @@ static lapse_result prepare(struct expiry *x, struct lapse_error *error)
     return lapse_is_ok(result) ? writer_pool_open(bench->system, bench->writers, &x->others, error) : result;
 }
 
-static lapse_result run(struct bench *bench, struct lapse_error *error)
+static lapse_result run_expiry(struct bench *bench, struct lapse_error *error)
 {
     struct expiry x = {.bench = bench, .random = 88172645463325252ULL};
-    lapse_result result = prepare(&x, error);
+    lapse_result result = prepare_expiry(&x, error);
     if (lapse_is_ok(result))
-        result = singles(&x, error);
+        result = measure_singles(&x, error);
     if (lapse_is_ok(result) && x.n > 0)
-        result = burst(&x, error);
+        result = measure_burst(&x, error);
     writer_pool_close(x.others);
     writer_pool_close(x.pool);
     watcher_times_close(x.times);
@@ -337,6 +341,6 @@ const struct scenario scenario_expiry = {
     .flags = "--rounds --items --preload --rate --plots",
     .endpoint_flags = "--rounds --items --preload --rate --plots",
     .needs = NEEDS_EXPIRY | NEEDS_WATCH,
-    .check = check,
-    .run = run,
+    .check = validate_settings,
+    .run = run_expiry,
 };

@@ -256,7 +256,7 @@ static lapse_result run_rounds(struct bench *bench, struct lapse_error *error)
     return result;
 }
 
-static lapse_result run(struct bench *bench, struct lapse_error *error)
+static lapse_result run_failover(struct bench *bench, struct lapse_error *error)
 {
     const struct bench_settings *settings = &bench->settings;
     report_setting(bench->report, "rate", settings->rate);
@@ -322,7 +322,7 @@ static lapse_result check_load(struct bench *bench, struct lapse_error *error)
     return lapse_ok();
 }
 
-static lapse_result check(struct bench *bench, struct lapse_error *error)
+static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {
     struct bench_settings *settings = &bench->settings;
     settings->fault = settings->fault != NULL ? settings->fault : "kill";
@@ -348,6 +348,6 @@ const struct scenario scenario_failover = {
     .flags = "--rounds --rate --duration --fault --victim --until --points --lease --plots",
     .endpoint_flags = "--rate --duration --until --points --lease --metrics --plots",
     .needs = NEEDS_FAIL_OVER | NEEDS_THREE_NODES,
-    .check = check,
-    .run = run,
+    .check = validate_settings,
+    .run = run_failover,
 };

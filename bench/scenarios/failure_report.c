@@ -187,7 +187,7 @@ static lapse_result check_writable(const char *path, struct lapse_error *error)
     return lapse_ok();
 }
 
-static lapse_result run(struct bench *bench, struct lapse_error *error)
+static lapse_result run_report(struct bench *bench, struct lapse_error *error)
 {
     const char *html = bench->html != NULL ? bench->html : "lapse-bench-report.html";
     const char *json = bench->json != NULL ? bench->json : "lapse-bench-report.json";
@@ -217,7 +217,7 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
     return result;
 }
 
-static lapse_result check(struct bench *bench, struct lapse_error *error)
+static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {
     if (bench->settings.rounds == 0 && bench->options.endpoints == NULL)
         bench->deadline_ns = bench_now_ns() + BUDGET_S * NS_PER_S;
@@ -232,6 +232,6 @@ const struct scenario command_report = {
     .endpoint_flags = "--credentials --metrics --html --json --rate --duration --points --lease --brief",
     .needs = NEEDS_LAPSE | NEEDS_THREE_NODES,
     .is_command = true,
-    .check = check,
-    .run = run,
+    .check = validate_settings,
+    .run = run_report,
 };

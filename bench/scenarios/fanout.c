@@ -1,9 +1,9 @@
-/* Many watchers, each with a connection: how long until the last of them knows, how others' writes are delayed by that,
- * and how much memory a connection takes in its node.
+/* Measures many watchers, each with its own connection: the time until the last watcher receives an event, the
+ * resulting delay of other writes, and a node's memory per connection.
  *
- * One item after the other is ended, and all watchers are told. Meanwhile a second connection writes at even distances,
- * so that some of its writes come while the watchers are being told. Resident memory is that of the nodes' processes,
- * before the first watcher and after the last. */
+ * Items are ended one after another, and all watchers receive each event. Meanwhile a second connection writes at a
+ * fixed rate, so some of its writes coincide with the fan-out. The resident memory of the nodes' processes is read
+ * before the first watcher opens and after the last. */
 #include <inttypes.h>
 #include <time.h>
 
@@ -14,7 +14,7 @@
 #define BACKGROUND_RATE 50u
 #define BACKGROUND_ITEMS 100000u
 
-static lapse_result check(struct bench *bench, struct lapse_error *error)
+static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {
     struct bench_settings *settings = &bench->settings;
     (void)error;
@@ -29,7 +29,7 @@ static lapse_result check(struct bench *bench, struct lapse_error *error)
     return lapse_ok();
 }
 
-static uint64_t resident(const struct bench *bench)
+static uint64_t sum_resident_bytes(const struct bench *bench)
 {
     uint64_t sum = 0;
     for (uint32_t i = 0; i < bench->system->n_nodes; i++)
@@ -39,7 +39,7 @@ static uint64_t resident(const struct bench *bench)
 
 static void note_memory(struct bench *bench, uint64_t before)
 {
-    uint64_t after = resident(bench);
+    uint64_t after = sum_resident_bytes(bench);
     double n = bench->settings.subscribers;
     if (before > 0 && after > before)
         report_value(bench->report, "connection_bytes", "resident memory of the nodes a connection", "bytes",
@@ -53,7 +53,7 @@ static void note_thread_cpu(void *arg)
     *(uint64_t *)arg = (uint64_t)used.tv_sec * 1000000 + (uint64_t)used.tv_nsec / 1000;
 }
 
-/* Processor time so far, of the nodes and of the thread that reads for all watchers. */
+/* Reads the CPU time used so far by the nodes, and by the thread that reads for all watchers. */
 static void cpu_used(const struct bench *bench, uint64_t us[2])
 {
     us[0] = 0;
@@ -62,7 +62,7 @@ static void cpu_used(const struct bench *bench, uint64_t us[2])
     bench_loop_call(bench->watchers, note_thread_cpu, &us[1]);
 }
 
-/* Reports the cost of a delivery and of a connection, for capacity planning (docs/scale.md). */
+/* Reports the CPU time per delivery, for capacity planning (docs/scale.md). */
 static void note_cpu(struct bench *bench, const uint64_t before[2])
 {
     uint64_t after[2];
@@ -74,7 +74,7 @@ static void note_cpu(struct bench *bench, const uint64_t before[2])
                  (double)(after[1] - before[1]) / deliveries);
 }
 
-static lapse_result measure(struct bench *bench, uint32_t leader, struct lapse_error *error)
+static lapse_result measure_fanout(struct bench *bench, uint32_t leader, struct lapse_error *error)
 {
     const struct bench_settings *settings = &bench->settings;
     uint32_t n = settings->warmup + settings->writes;
@@ -83,7 +83,7 @@ static lapse_result measure(struct bench *bench, uint32_t leader, struct lapse_e
     const struct steady_options others = {leader, n, BACKGROUND_ITEMS, settings->background};
     struct spread *spread = NULL;
     struct steady *steady = NULL;
-    uint64_t failed = 0, before = resident(bench), cpu[2];
+    uint64_t failed = 0, before = sum_resident_bytes(bench), cpu[2];
     lapse_result result = spread_open(bench, &options, &spread, error);
     if (lapse_is_ok(result)) {
         note_memory(bench, before);
@@ -103,7 +103,7 @@ static lapse_result measure(struct bench *bench, uint32_t leader, struct lapse_e
     return result;
 }
 
-static lapse_result run(struct bench *bench, struct lapse_error *error)
+static lapse_result run_fanout(struct bench *bench, struct lapse_error *error)
 {
     const struct bench_settings *settings = &bench->settings;
     uint32_t n = settings->warmup + settings->writes, leader = 1;
@@ -116,7 +116,7 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
         result = system_make_items(bench->system, bench->writers, 0, n, 0, error);
     if (lapse_is_ok(result))
         result = bench->system->kind->leader(bench->system, &leader, error);
-    return lapse_is_ok(result) ? measure(bench, leader, error) : result;
+    return lapse_is_ok(result) ? measure_fanout(bench, leader, error) : result;
 }
 
 const struct scenario scenario_fanout = {
@@ -125,6 +125,6 @@ const struct scenario scenario_fanout = {
     .flags = "--subscribers --writes --warmup --rate --background --plots",
     .endpoint_flags = "--subscribers --writes --warmup --rate --background --plots",
     .needs = NEEDS_WATCH,
-    .check = check,
-    .run = run,
+    .check = validate_settings,
+    .run = run_fanout,
 };

@@ -1,5 +1,6 @@
-/* What this machine can do at best: syncs, a quorum of them, round trips, and bare fan-out, plain and with TLS 1.3. The
- * figures of any store depend on these, so they are measured in the same run, with code that does nothing else. */
+/* Measures the best that this machine can achieve: syncs, a quorum of syncs, round trips, and bare fan-out, with and
+ * without TLS 1.3. The figures of every store depend on these, so they are measured in the same run, with code that
+ * does nothing else. */
 #include "bench/scenarios/floor.h"
 
 #include <errno.h>
@@ -37,7 +38,7 @@ lapse_result floor_child_start(struct floor_child *child, void (*work)(void *arg
     pid_t pid = fork();
     if (pid == 0) {
         prctl(PR_SET_PDEATHSIG, SIGKILL);
-        signal(SIGINT, SIG_IGN); /* of the terminal: it is this program that ends its children */
+        signal(SIGINT, SIG_IGN); /* Ignore the terminal's SIGINT, because the parent terminates its children. */
         close(pair[0]);
         work(arg, pair[1]);
         _exit(0);
@@ -56,7 +57,8 @@ void floor_child_end(struct floor_child *child)
 {
     if (child->pid == 0)
         return;
-    kill(child->pid, SIGKILL); /* closing would not end it: later children have copies of its pair */
+    /* Closing the socket would not stop it, because later children have copies of the descriptor. */
+    kill(child->pid, SIGKILL);
     close(child->fd);
     while (waitpid(child->pid, NULL, 0) < 0 && errno == EINTR)
         ;
@@ -87,7 +89,7 @@ void floor_pause(void)
     nanosleep(&(struct timespec){0, PAUSE_NS}, NULL);
 }
 
-static lapse_result lost(struct lapse_error *error)
+static lapse_result fail_child_exited(struct lapse_error *error)
 {
     return bench_interrupted() ? lapse_fail(error, LAPSE_CANCELLED, "interrupted")
                                : lapse_fail(error, LAPSE_UNAVAILABLE, "a child of this program has ended");
@@ -109,8 +111,8 @@ static bool write_zeros(int fd)
     return fdatasync(fd) == 0;
 }
 
-/* `written`: filled with zeros, so that a sync doesn't change the file's metadata; otherwise its space is only
- * reserved. */
+/* Opens a log file. If `written` is set, the file is filled with zeros, so that a sync does not change its metadata.
+ * Otherwise its space is only reserved. */
 static lapse_result log_open(const char *dir, uint32_t i, bool written, struct log_file *file,
                              struct lapse_error *error)
 {
@@ -157,7 +159,7 @@ struct voter {
     uint32_t number;
 };
 
-static void vote(void *arg, int fd)
+static void run_voter(void *arg, int fd)
 {
     struct voter *voter = arg;
     struct log_file file;
@@ -167,7 +169,8 @@ static void vote(void *arg, int fd)
         ;
 }
 
-/* Waits until two of three report that it is on their disk, then for the third. -1: one of them has ended. */
+/* Returns the time until two of three voters have synced, after also waiting for the third. Returns -1 if a voter has
+ * exited. */
 static int64_t quorum_round(struct floor_child voters[VOTERS])
 {
     struct pollfd polled[VOTERS];
@@ -200,12 +203,12 @@ static lapse_result quorum_syncs(struct floor_run *run, struct lapse_error *erro
     struct floor_child voters[VOTERS] = {0};
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < VOTERS && lapse_is_ok(result); i++)
-        result = floor_child_start(&voters[i], vote, &(struct voter){run->dir, i + 1}, error);
+        result = floor_child_start(&voters[i], run_voter, &(struct voter){run->dir, i + 1}, error);
     for (uint32_t i = 0; i < run->rounds && lapse_is_ok(result); i++) {
         floor_pause();
         int64_t ns = quorum_round(voters);
         if (ns < 0)
-            result = lost(error);
+            result = fail_child_exited(error);
         else
             samples_add(samples, ns);
     }
@@ -235,8 +238,8 @@ static int listen_on_loopback(struct sockaddr_in *address)
     return fd;
 }
 
-/* The other end of the connection, which waits in the listener's queue. */
-static void echo(void *arg, int unused)
+/* Accepts the connection that waits in the listener's backlog, and echoes each byte. */
+static void run_echo(void *arg, int unused)
 {
     int on = 1, fd = accept(*(int *)arg, NULL, NULL);
     (void)unused;
@@ -257,12 +260,12 @@ lapse_result floor_round_trips(struct floor_run *run, struct lapse_error *error)
     if (connect(fd, (struct sockaddr *)&address, sizeof address) != 0)
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "loopback: %s", strerror(errno));
     if (lapse_is_ok(result))
-        result = floor_child_start(&child, echo, &listener, error);
+        result = floor_child_start(&child, run_echo, &listener, error);
     for (uint32_t i = 0; i < run->rounds && lapse_is_ok(result); i++) {
         floor_pause();
         int64_t start = bench_now_ns();
         if (!floor_send(fd) || !floor_receive(fd))
-            result = lost(error);
+            result = fail_child_exited(error);
         else
             samples_add(samples, bench_now_ns() - start);
     }
@@ -275,7 +278,7 @@ lapse_result floor_round_trips(struct floor_run *run, struct lapse_error *error)
 
 /* --- the scenario ------------------------------------------------------------------------------------------------- */
 
-static lapse_result check(struct bench *bench, struct lapse_error *error)
+static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {
     struct bench_settings *settings = &bench->settings;
     (void)error;
@@ -284,7 +287,7 @@ static lapse_result check(struct bench *bench, struct lapse_error *error)
     return lapse_ok();
 }
 
-static lapse_result fanouts(struct floor_run *run, struct lapse_error *error)
+static lapse_result measure_fanouts(struct floor_run *run, struct lapse_error *error)
 {
     static const uint32_t usual[] = {3, 300, 3000};
     const struct bench_settings *settings = &run->bench->settings;
@@ -311,7 +314,7 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
     if (lapse_is_ok(result))
         result = floor_round_trips(&run, error);
     if (lapse_is_ok(result))
-        result = fanouts(&run, error);
+        result = measure_fanouts(&run, error);
     directory_remove(run.dir);
     return result;
 }
@@ -321,6 +324,6 @@ const struct scenario scenario_floor = {
     .summary = "this machine at best: syncs, a quorum of them, round trips, bare fan-out, plain and TLS",
     .flags = "--connections --writes --plots",
     .needs = NEEDS_NO_SYSTEM,
-    .check = check,
+    .check = validate_settings,
     .run = run,
 };

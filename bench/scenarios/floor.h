@@ -1,4 +1,5 @@
-/* The parts of scenario floor: what this machine can do at best, in the same run as what is compared with it. */
+/* The parts of the scenario `floor`, which measures this machine's best case in the same run as the systems compared
+ * with it. */
 #ifndef LAPSE_BENCH_SCENARIOS_FLOOR_H
 #define LAPSE_BENCH_SCENARIOS_FLOOR_H
 
@@ -11,18 +12,18 @@ struct floor_run {
     uint32_t rounds;
 };
 
-/* Children talk to this program by a socket pair: one byte to a child starts a piece of work, one byte back says that
- * it is done. They end with this program at the latest. */
+/* A child process, connected by a socket pair. One byte to the child starts a unit of work, and one byte back reports
+ * its completion. Children are killed when this program exits. */
 struct floor_child {
     pid_t pid;
     int fd;
 };
-/* Forks; the child runs work(arg, fd) and exits. There must be no other threads. */
+/* Forks a child that runs work(arg, fd) and exits. There must be no other threads. */
 lapse_result floor_child_start(struct floor_child *child, void (*work)(void *arg, int fd), void *arg,
                                struct lapse_error *error) LAPSE_MUST_USE;
-/* Kills it. Accepts one that was never started. */
+/* Kills the child. Accepts a child that was never started. */
 void floor_child_end(struct floor_child *child);
-/* False when the other end is closed. */
+/* These send and receive one byte. They return false if the other end is closed. */
 bool floor_send(int fd);
 bool floor_receive(int fd);
 /* Sleeps, so that rounds have the pace of single requests. */
@@ -30,7 +31,7 @@ void floor_pause(void);
 
 lapse_result floor_syncs(struct floor_run *run, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result floor_round_trips(struct floor_run *run, struct lapse_error *error) LAPSE_MUST_USE;
-/* To `n` connections, from three processes to one thread of this one. */
+/* Measures the fan-out to `n` connections, from three processes to one thread of this process. */
 lapse_result floor_fanout(struct floor_run *run, uint32_t n, bool tls, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -1,11 +1,12 @@
-/* Bare fan-out: three processes each write one record to each of their connections, one thread reads them all. No
- * framing, no consensus, nothing shared: what any server and reader of so many connections pay at least.
+/* Measures bare fan-out. Three processes write one record to each of their connections, and one thread reads them all.
+ * There is no framing, consensus or shared state, so this is the minimum cost for any server and reader of that many
+ * connections.
  *
  *   this thread --start--> sender 1..3: for each of its connections: write (SSL_write)
  *        ^                      |
- *        +---- epoll, read (SSL_read) each; the last one's moment counts
+ *        +---- epoll, read (SSL_read) each; the time of the last record counts
  *
- * The record is as long as Lapse's event of a revocation with its frame. */
+ * The record has the size of a Lapse revocation event, including its frame. */
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -36,13 +37,13 @@ struct sender {
     int listener;
     struct sockaddr_in address;
     uint32_t n;
-    SSL_CTX *tls; /* NULL: plain */
+    SSL_CTX *tls; /* NULL without TLS. */
     struct floor_child child;
 };
 
 struct reader {
     int fd;
-    SSL *ssl; /* NULL: plain */
+    SSL *ssl; /* NULL without TLS. */
 };
 
 struct fan {
@@ -80,7 +81,7 @@ static bool sender_write(const struct reader *end, const uint8_t *record)
     return send(end->fd, record, RECORD_BYTES, MSG_NOSIGNAL) == RECORD_BYTES;
 }
 
-/* A child's life. What it holds goes with it. */
+/* Runs a sender in a child process. Its resources are released when it exits. */
 static void sender_work(void *arg, int fd)
 {
     static const uint8_t record[RECORD_BYTES] = {1};
@@ -119,7 +120,7 @@ static lapse_result tls_set_up(struct fan *fan, struct lapse_error *error)
           SSL_CTX_use_PrivateKey_file(tls, key, SSL_FILETYPE_PEM) == 1);
     for (int i = 0; i < SENDERS; i++)
         fan->senders[i].tls = tls;
-    fan->tls = context_new(TLS_client_method()); /* whom it talks to is no question here */
+    fan->tls = context_new(TLS_client_method()); /* The server's certificate need not be verified here. */
     return result;
 }
 
@@ -192,7 +193,7 @@ static void tear_down(struct fan *fan)
 
 /* --- measuring ---------------------------------------------------------------------------------------------------- */
 
-/* The number of bytes; 0: there are none, or the connection has ended. */
+/* Returns the number of bytes read, or 0 if none are available or the connection has closed. */
 static size_t read_one(const struct reader *reader, uint8_t *into)
 {
     ssize_t n = reader->ssl != NULL ? SSL_read(reader->ssl, into, READ_BYTES) : recv(reader->fd, into, READ_BYTES, 0);
@@ -201,7 +202,7 @@ static size_t read_one(const struct reader *reader, uint8_t *into)
     return n > 0 ? (size_t)n : 0;
 }
 
-/* One record to all. False when not all came. */
+/* Sends one record to every connection. Returns false if some records did not arrive. */
 static bool one_round(struct fan *fan, int64_t *last_ns)
 {
     static uint8_t bytes[READ_BYTES];
@@ -213,7 +214,7 @@ static bool one_round(struct fan *fan, int64_t *last_ns)
             return false;
     while (got < need) {
         int n = epoll_wait(fan->epoll, events, EVENTS, TIMEOUT_MS);
-        if (n == 0 || (n < 0 && errno != EINTR)) /* also when the process was stopped for a moment */
+        if (n == 0 || (n < 0 && errno != EINTR)) /* EINTR also occurs after the process was briefly stopped. */
             return false;
         for (int i = 0; i < n; i++)
             got += read_one(&fan->readers[events[i].data.u32], bytes);
@@ -222,10 +223,10 @@ static bool one_round(struct fan *fan, int64_t *last_ns)
     return true;
 }
 
-static lapse_result measure(struct fan *fan, const char *kind, struct lapse_error *error)
+static lapse_result measure_rounds(struct fan *fan, const char *kind, struct lapse_error *error)
 {
     char name[64], what[80];
-    uint32_t rounds = fan->run->rounds / (fan->n >= 1000 ? 4 : 1); /* each is long */
+    uint32_t rounds = fan->run->rounds / (fan->n >= 1000 ? 4 : 1); /* Use fewer rounds if each is long. */
     snprintf(name, sizeof name, "fanout_%s_%u", kind, fan->n);
     snprintf(what, sizeof what, "bare fan-out, %s, to the last of %u", kind, fan->n);
     struct samples *last = report_samples(fan->run->bench->report, name, what);
@@ -252,7 +253,7 @@ lapse_result floor_fanout(struct floor_run *run, uint32_t n, bool tls, struct la
     if (lapse_is_ok(result))
         result = set_up(&fan, error);
     if (lapse_is_ok(result))
-        result = measure(&fan, tls ? "tls" : "plain", error);
+        result = measure_rounds(&fan, tls ? "tls" : "plain", error);
     tear_down(&fan);
     return result;
 }

@@ -14,17 +14,17 @@
 #include "base/check.h"
 #include "bench/harness/loop.h"
 
-#define ANSWER_MAX 8192
+#define RESPONSE_MAX 8192
 #define EVENTS 64
 #define POLL_MS 100
-/* Without any answer for so long the other end counts as hung. */
+/* A server that sends no response for this long is considered hung. */
 #define TIMEOUT_NS 10000000000LL
 
 struct connection {
     int fd;
     int64_t sent_ns;
     size_t len;
-    char answer[ANSWER_MAX + 1];
+    char answer[RESPONSE_MAX + 1];
 };
 
 struct run {
@@ -37,7 +37,7 @@ struct run {
     int epoll;
 };
 
-static lapse_result dial(uint16_t port, int *out, struct lapse_error *error)
+static lapse_result connect_to_port(uint16_t port, int *out, struct lapse_error *error)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1;
@@ -53,8 +53,8 @@ static lapse_result dial(uint16_t port, int *out, struct lapse_error *error)
     return lapse_ok();
 }
 
-/* An empty socket buffer has room for a whole request. */
-static lapse_result ask(struct run *run, struct connection *connection, struct lapse_error *error)
+/* Sends the request, which fits into an empty socket buffer. */
+static lapse_result send_request(struct run *run, struct connection *connection, struct lapse_error *error)
 {
     connection->len = 0;
     connection->sent_ns = bench_now_ns();
@@ -64,26 +64,27 @@ static lapse_result ask(struct run *run, struct connection *connection, struct l
     return lapse_ok();
 }
 
-/* The status of a complete answer; 0: there is more to come; -1: it can't be read. */
-static int answer_status(const struct connection *connection)
+/* Returns the status of a complete response, 0 if it is incomplete, or -1 if it is malformed. */
+static int response_status(const struct connection *connection)
 {
     const char *text = connection->answer, *end = strstr(text, "\r\n\r\n");
     unsigned long length = 0;
     if (end == NULL)
-        return connection->len == ANSWER_MAX ? -1 : 0;
+        return connection->len == RESPONSE_MAX ? -1 : 0;
     for (const char *line = text; line < end; line = strstr(line, "\r\n") + 2)
         if (strncasecmp(line, "Content-Length:", 15) == 0)
             length = strtoul(line + 15, NULL, 10);
     size_t whole = (size_t)(end - text) + 4 + length;
-    if (strncmp(text, "HTTP/1.1 ", 9) != 0 || whole > ANSWER_MAX || connection->len > whole)
+    if (strncmp(text, "HTTP/1.1 ", 9) != 0 || whole > RESPONSE_MAX || connection->len > whole)
         return -1;
     return connection->len == whole ? atoi(text + 9) : 0;
 }
 
-/* Reads what there is. `status` as above. */
-static lapse_result receive(uint16_t port, struct connection *connection, int *status, struct lapse_error *error)
+/* Reads the available bytes, and sets `*status` to the result of response_status. */
+static lapse_result read_response(uint16_t port, struct connection *connection, int *status, struct lapse_error *error)
 {
-    ssize_t n = recv(connection->fd, connection->answer + connection->len, ANSWER_MAX - connection->len, MSG_DONTWAIT);
+    ssize_t n =
+        recv(connection->fd, connection->answer + connection->len, RESPONSE_MAX - connection->len, MSG_DONTWAIT);
     *status = 0;
     if (n < 0 && (errno == EAGAIN || errno == EINTR))
         return lapse_ok();
@@ -92,7 +93,7 @@ static lapse_result receive(uint16_t port, struct connection *connection, int *s
                           n == 0 ? "the connection was closed" : strerror(errno));
     connection->len += (size_t)n;
     connection->answer[connection->len] = '\0';
-    *status = answer_status(connection);
+    *status = response_status(connection);
     if (*status < 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "127.0.0.1:%u: not an answer that can be read: %.40s", port,
                           connection->answer);
@@ -102,7 +103,7 @@ static lapse_result receive(uint16_t port, struct connection *connection, int *s
 static lapse_result on_ready(struct run *run, struct connection *connection, struct lapse_error *error)
 {
     int status;
-    lapse_result result = receive(run->load->port, connection, &status, error);
+    lapse_result result = read_response(run->load->port, connection, &status, error);
     if (!lapse_is_ok(result) || status == 0)
         return result;
     samples_add(run->samples, bench_now_ns() - connection->sent_ns);
@@ -112,7 +113,7 @@ static lapse_result on_ready(struct run *run, struct connection *connection, str
         run->outcome->others++;
         run->outcome->other_status = status;
     }
-    return ask(run, connection, error);
+    return send_request(run, connection, error);
 }
 
 static lapse_result open_all(struct run *run, struct lapse_error *error)
@@ -121,27 +122,28 @@ static lapse_result open_all(struct run *run, struct lapse_error *error)
     for (uint32_t i = 0; i < run->load->connections && lapse_is_ok(result); i++) {
         struct connection *connection = &run->connections[i];
         struct epoll_event event = {.events = EPOLLIN, .data.ptr = connection};
-        result = dial(run->load->port, &connection->fd, error);
+        result = connect_to_port(run->load->port, &connection->fd, error);
         if (!lapse_is_ok(result))
             return result;
         run->n = i + 1;
         CHECK(epoll_ctl(run->epoll, EPOLL_CTL_ADD, connection->fd, &event) == 0);
-        result = ask(run, connection, error);
+        result = send_request(run, connection, error);
     }
     return result;
 }
 
-static lapse_result go(struct run *run, struct lapse_error *error)
+static lapse_result run_load(struct run *run, struct lapse_error *error)
 {
     struct epoll_event events[EVENTS];
-    int64_t begin_ns = bench_now_ns(), end_ns = begin_ns + (int64_t)run->load->ms * 1000000, heard_ns = begin_ns;
+    int64_t begin_ns = bench_now_ns(), end_ns = begin_ns + (int64_t)run->load->ms * 1000000,
+            last_response_ns = begin_ns;
     lapse_result result = open_all(run, error);
     while (lapse_is_ok(result) && bench_now_ns() < end_ns) {
         if (bench_interrupted())
             return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
         int n = epoll_wait(run->epoll, events, EVENTS, POLL_MS);
-        heard_ns = n > 0 ? bench_now_ns() : heard_ns;
-        if (bench_now_ns() - heard_ns > TIMEOUT_NS)
+        last_response_ns = n > 0 ? bench_now_ns() : last_response_ns;
+        if (bench_now_ns() - last_response_ns > TIMEOUT_NS)
             return lapse_fail(error, LAPSE_UNAVAILABLE, "127.0.0.1:%u: no answer for %d s", run->load->port,
                               (int)(TIMEOUT_NS / 1000000000));
         for (int i = 0; i < n && lapse_is_ok(result); i++)
@@ -160,7 +162,7 @@ lapse_result http_load_run(const struct http_load *load, struct samples *samples
     run.connections = mem_calloc(load->connections, sizeof *run.connections);
     run.epoll = epoll_create1(EPOLL_CLOEXEC);
     CHECK(run.epoll >= 0);
-    lapse_result result = go(&run, error);
+    lapse_result result = run_load(&run, error);
     for (uint32_t i = 0; i < run.n; i++)
         close(run.connections[i].fd);
     close(run.epoll);
@@ -171,20 +173,20 @@ lapse_result http_load_run(const struct http_load *load, struct samples *samples
 lapse_result http_load_once(uint16_t port, const char *request, int *status, struct lapse_error *error)
 {
     struct connection *connection = mem_calloc(1, sizeof *connection);
-    const struct timeval patience = {.tv_sec = TIMEOUT_NS / 1000000000};
-    lapse_result result = dial(port, &connection->fd, error);
+    const struct timeval timeout = {.tv_sec = TIMEOUT_NS / 1000000000};
+    lapse_result result = connect_to_port(port, &connection->fd, error);
     if (!lapse_is_ok(result)) {
         free(connection);
         return result;
     }
-    CHECK(setsockopt(connection->fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience) == 0);
+    CHECK(setsockopt(connection->fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) == 0);
     ssize_t sent = send(connection->fd, request, strlen(request), MSG_NOSIGNAL);
     *status = 0;
     while (sent > 0 && lapse_is_ok(result) && *status == 0) {
         char byte;
         if (recv(connection->fd, &byte, 1, MSG_PEEK) < 0 && errno != EINTR)
             break;
-        result = receive(port, connection, status, error);
+        result = read_response(port, connection, status, error);
     }
     if (lapse_is_ok(result) && *status == 0)
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "127.0.0.1:%u: %s", port, strerror(errno));

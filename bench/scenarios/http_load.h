@@ -1,5 +1,5 @@
-/* HTTP/1.1 requests over connections that stay open, as fast as they are answered: one on each connection at a time (a
- * closed loop). One thread, the caller's, and epoll. */
+/* Generates HTTP/1.1 load over persistent connections, in a closed loop with one request per connection at a time. It
+ * uses epoll on the caller's thread. */
 #ifndef LAPSE_BENCH_SCENARIOS_HTTP_LOAD_H
 #define LAPSE_BENCH_SCENARIOS_HTTP_LOAD_H
 
@@ -8,22 +8,23 @@
 #define HTTP_LOAD_CONNECTIONS_MAX 1024
 
 struct http_load {
-    uint16_t port;       /* of 127.0.0.1 */
-    const char *request; /* all of it, with the empty line */
+    uint16_t port;       /* A port on 127.0.0.1. */
+    const char *request; /* The complete request, including the empty line. */
     uint32_t connections;
     uint32_t ms;
 };
 
 struct http_outcome {
-    uint64_t ok, others; /* answered with 200, or otherwise */
-    int other_status;    /* one of those */
-    double per_s;        /* answered */
+    uint64_t ok, others; /* Responses with status 200, and with other statuses. */
+    int other_status;    /* One of the other statuses. */
+    double per_s;        /* Responses per second. */
 };
 
-/* Adds each answer's latency to `samples`. UNAVAILABLE: nobody listens, or a connection broke; CANCELLED. */
+/* Runs the load, and adds each response's latency to `samples`. Returns UNAVAILABLE if a connection cannot be opened or
+ * breaks, or CANCELLED. */
 lapse_result http_load_run(const struct http_load *load, struct samples *samples, struct http_outcome *outcome,
                            struct lapse_error *error) LAPSE_MUST_USE;
-/* One request, one answer: its status. UNAVAILABLE as above. */
+/* Sends one request, and sets `*status` from the response. Returns UNAVAILABLE as http_load_run does. */
 lapse_result http_load_once(uint16_t port, const char *request, int *status, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -1,11 +1,11 @@
-/* How much memory a member needs for its items: resident memory before and after making them, and the number that it
- * reports. */
+/* Measures a member's memory for its items: the resident memory before and after creating them, and the usage that the
+ * member reports. */
 #include "bench/scenarios/scenario.h"
 
 #define ITEMS 1000000
 #define ITEMS_BRIEF 1000
 
-static lapse_result check(struct bench *bench, struct lapse_error *error)
+static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {
     struct bench_settings *settings = &bench->settings;
     (void)error;
@@ -17,7 +17,7 @@ struct sums {
     double least, most, accounted;
 };
 
-static struct sums members_look(struct system *system)
+static struct sums read_memory(struct system *system)
 {
     struct sums sums = {0};
     for (uint32_t node = 1; node <= system->n_nodes; node++) {
@@ -32,18 +32,18 @@ static struct sums members_look(struct system *system)
     return sums;
 }
 
-static lapse_result run(struct bench *bench, struct lapse_error *error)
+static lapse_result run_memory(struct bench *bench, struct lapse_error *error)
 {
     struct system *system = bench->system;
     uint32_t items = bench->settings.items;
     report_setting(bench->report, "items", items);
     lapse_result result = system_reserve(system, items, error);
-    struct sums before = members_look(system);
+    struct sums before = read_memory(system);
     if (lapse_is_ok(result))
         result = system_make_items(system, bench->writers, 0, items, 0, error);
     if (!lapse_is_ok(result))
         return result;
-    struct sums after = members_look(system);
+    struct sums after = read_memory(system);
     struct report *report = bench->report;
     report_value(report, "resident_empty", "resident memory of a member without items, the greatest", "MB",
                  before.most / 1e6);
@@ -62,6 +62,6 @@ const struct scenario scenario_memory = {
     .summary = "resident memory of a member, and for each item",
     .flags = "--items",
     .needs = 0,
-    .check = check,
-    .run = run,
+    .check = validate_settings,
+    .run = run_memory,
 };

@@ -1,12 +1,12 @@
-/* Does a deadline hold when the leader dies before it?
+/* Measures whether a deadline is kept when the leader dies before it.
  *
- *   items made, ttl 10 s ---- 7 s: kill -9 of the leader ---- 10 s: their deadlines -- events at the other nodes
+ *   items created, ttl 10 s ---- 7 s: kill -9 of the leader ---- 10 s: their deadlines -- events at the other nodes
  *
- * A system that begins to count anew in its new leader lets them live on. How long an item outlives its deadline is
- * reckoned from (sent + ttl), the least that its deadline can be (see expiry.c).
+ * A system whose new leader restarts the TTL extends the items' lifetime. The overrun is measured from (sent + ttl),
+ * the earliest possible deadline (see expiry.c).
  *
- * With Lapse real guards ask all the time whether the item's grant still allows: the last permit is compared with the
- * latest that the deadline can be (acknowledged + ttl). Not one may come after it. */
+ * With Lapse, real guards continuously check the items' grants. The last permit is compared with the latest possible
+ * deadline (acknowledged + ttl), and must never be later. */
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -30,37 +30,37 @@
 #define TIMEOUT_MS 60000
 #define IN_FLIGHT 16
 #define POINTS 3
-#define SWEEP_NS 200000
+#define CHECK_INTERVAL_NS 200000
 
 struct overrun {
     struct bench *bench;
     struct watcher_times *times;
     struct writer_pool_write *makes;
     int64_t ttl_ms;
-    uint32_t first; /* item of this round */
+    uint32_t first; /* The first item of this round. */
 
-    struct lapse_points *points; /* NULL: not Lapse */
+    struct lapse_points *points; /* NULL for systems other than Lapse. */
     pthread_t checker;
     atomic_bool stop;
-    int64_t *permitted_ns; /* by item of this round: the last permit at any point */
+    int64_t *permitted_ns; /* Time of the last permit at any point, for each item of this round. */
     uint64_t checks;
 };
 
 /* --- the points --------------------------------------------------------------------------------------------------- */
 
-static void *check_all_the_time(void *arg)
+static void *check_continuously(void *arg)
 {
     struct overrun *o = arg;
     while (!atomic_load(&o->stop)) {
         for (uint32_t i = 0; i < o->bench->settings.items; i++)
             for (uint32_t point = 0; point < POINTS; point++) {
-                /* Taken before the question: so the permit isn't earlier than this. */
+                /* Read the time before the check, so that the permit is no earlier than this time. */
                 int64_t now_ns = bench_now_ns();
                 if (lapse_points_check(o->points, point, o->first + i))
                     o->permitted_ns[i] = now_ns;
                 o->checks++;
             }
-        (void)nanosleep(&(struct timespec){0, SWEEP_NS}, NULL);
+        (void)nanosleep(&(struct timespec){0, CHECK_INTERVAL_NS}, NULL);
     }
     return NULL;
 }
@@ -71,7 +71,7 @@ static void checker_start(struct overrun *o)
         return;
     memset(o->permitted_ns, 0, o->bench->settings.items * sizeof *o->permitted_ns);
     atomic_store(&o->stop, false);
-    CHECK(pthread_create(&o->checker, NULL, check_all_the_time, o) == 0);
+    CHECK(pthread_create(&o->checker, NULL, check_continuously, o) == 0);
 }
 
 static void checker_stop(struct overrun *o)
@@ -93,7 +93,7 @@ static void pause_until(int64_t at_ns)
     }
 }
 
-static lapse_result make(struct overrun *o, struct lapse_error *error)
+static lapse_result create_items(struct overrun *o, struct lapse_error *error)
 {
     struct writer_pool *pool = NULL;
     uint32_t n = o->bench->settings.items;
@@ -113,10 +113,10 @@ static void note_item(struct overrun *o, uint32_t i)
 {
     struct report *report = o->bench->report;
     const struct writer_pool_write *write = &o->makes[i];
-    int64_t told_ns = watcher_times_last_ns(o->times, write->item), ttl_ns = o->ttl_ms * 1000000;
-    if (told_ns != 0)
+    int64_t event_ns = watcher_times_last_ns(o->times, write->item), ttl_ns = o->ttl_ms * 1000000;
+    if (event_ns != 0)
         samples_add(report_samples(report, "outlived", "event at the last other node's watcher, after the deadline"),
-                    told_ns - (write->sent_ns + ttl_ns));
+                    event_ns - (write->sent_ns + ttl_ns));
     if (o->points != NULL && o->permitted_ns[i] != 0)
         samples_add(report_samples(report, "last_permit", "last permit at any point, after the latest deadline"),
                     o->permitted_ns[i] - (write->acked_ns + ttl_ns));
@@ -138,7 +138,7 @@ static lapse_result one_round(struct overrun *o, struct lapse_error *error)
 {
     struct system *system = o->bench->system;
     uint32_t leader = 0;
-    lapse_result result = make(o, error);
+    lapse_result result = create_items(o, error);
     if (!lapse_is_ok(result))
         return result;
     checker_start(o);
@@ -158,9 +158,9 @@ static lapse_result one_round(struct overrun *o, struct lapse_error *error)
     return lapse_is_ok(result) ? watcher_times_take_in(o->times, leader, error) : result;
 }
 
-/* --- all of them -------------------------------------------------------------------------------------------------- */
+/* --- The scenario ------------------------------------------------------------------------------------------------- */
 
-static lapse_result check(struct bench *bench, struct lapse_error *error)
+static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {
     struct bench_settings *settings = &bench->settings;
     settings->rounds = settings->rounds > 0 ? settings->rounds : settings->brief ? 1 : ROUNDS;
@@ -170,7 +170,7 @@ static lapse_result check(struct bench *bench, struct lapse_error *error)
     return lapse_ok();
 }
 
-static lapse_result prepare(struct overrun *o, struct lapse_error *error)
+static lapse_result prepare_overrun(struct overrun *o, struct lapse_error *error)
 {
     struct bench *bench = o->bench;
     const struct system_kind *kind = bench->system->kind;
@@ -202,10 +202,10 @@ static void note_permits(struct overrun *o)
     report_value(report, "permit_checks", "questions to the points", "", (double)o->checks);
 }
 
-static lapse_result run(struct bench *bench, struct lapse_error *error)
+static lapse_result run_overrun(struct bench *bench, struct lapse_error *error)
 {
     struct overrun o = {.bench = bench};
-    lapse_result result = prepare(&o, error);
+    lapse_result result = prepare_overrun(&o, error);
     for (uint32_t i = 0; i < bench->settings.rounds && lapse_is_ok(result); i++) {
         progress("overrun: rounds", i, bench->settings.rounds);
         result = bench_interrupted() ? lapse_fail(error, LAPSE_CANCELLED, "interrupted") : one_round(&o, error);
@@ -224,6 +224,6 @@ const struct scenario scenario_overrun = {
     .summary = "how long an item outlives its deadline when the leader dies before it",
     .flags = "--items --rounds --plots",
     .needs = NEEDS_EXPIRY | NEEDS_FAIL_OVER | NEEDS_WATCH | NEEDS_THREE_NODES,
-    .check = check,
-    .run = run,
+    .check = validate_settings,
+    .run = run_overrun,
 };

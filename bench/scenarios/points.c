@@ -1,8 +1,8 @@
-/* What do thousands of enforcement points with leases cost, and what happens to them when their node dies?
+/* Measures the cost of thousands of enforcement points with leases, and their failover when their node dies.
  *
- *   all register --> they rest --> revocations that each of them confirms --> a node fails --> all are at the others
+ *   all register --> idle --> revocations that every point confirms --> a node fails --> all move to other nodes
  *
- * The points are real guards, which share the machine with the nodes: the nodes' processor time is reported apart. */
+ * The points are real guards. They share the machine with the nodes, so the nodes' CPU time is reported separately. */
 #include <string.h>
 
 #include "bench/lapse/cluster.h"
@@ -14,9 +14,9 @@
 #define POINTS_BRIEF 10u
 #define BACK_MS 60000
 #define STOP_MS 30000
-#define LOOK_MS 250
+#define POLL_INTERVAL_MS 250
 
-static lapse_result check(struct bench *bench, struct lapse_error *error)
+static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {
     struct bench_settings *settings = &bench->settings;
     if (settings->fault != NULL && (strcmp(settings->fault, "partition") == 0 || strcmp(settings->fault, "none") == 0))
@@ -60,8 +60,8 @@ static lapse_result register_all(struct bench *bench, struct lapse_points **poin
     return result;
 }
 
-/* The points renew their leases, and nothing else happens. */
-static void rest(struct bench *bench)
+/* Measures the nodes while the points only renew their leases. */
+static void measure_idle(struct bench *bench)
 {
     int64_t began_ns = bench_now_ns();
     uint64_t cpu_us = system_cpu_us(bench->system), resident = 0;
@@ -90,9 +90,9 @@ static lapse_result revoke_all(struct bench *bench, uint32_t leader, struct laps
     return result;
 }
 
-/* Over all nodes but one: the points that they serve, and their processor time. */
-static lapse_result look_at_others(struct system *system, uint32_t victim, uint32_t *served, uint64_t *cpu_us,
-                                   struct lapse_error *error)
+/* Sums the points served and the CPU time over all nodes except `victim`. */
+static lapse_result sum_other_nodes(struct system *system, uint32_t victim, uint32_t *served, uint64_t *cpu_us,
+                                    struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     *served = 0;
@@ -108,7 +108,7 @@ static lapse_result look_at_others(struct system *system, uint32_t victim, uint3
     return result;
 }
 
-/* A node fails; its points go to the others, and should be there before their leases end. */
+/* Fails a node. Its points should move to the other nodes before their leases expire. */
 static lapse_result lose_node(struct bench *bench, struct lapse_points *points, uint32_t victim,
                               struct lapse_error *error)
 {
@@ -116,7 +116,7 @@ static lapse_result lose_node(struct bench *bench, struct lapse_points *points, 
     const char *fault = bench->settings.fault != NULL ? bench->settings.fault : "kill";
     uint32_t n = bench->settings.points, denials = lapse_points_look(points).denials, served;
     uint64_t began_cpu_us, cpu_us;
-    lapse_result result = look_at_others(system, victim, &served, &began_cpu_us, error);
+    lapse_result result = sum_other_nodes(system, victim, &served, &began_cpu_us, error);
     if (!lapse_is_ok(result))
         return result;
     uint32_t moving = n - served;
@@ -132,8 +132,8 @@ static lapse_result lose_node(struct bench *bench, struct lapse_points *points, 
     else
         process_end(&system->nodes[victim - 1], STOP_MS);
     do {
-        bench_pause_ms(LOOK_MS);
-        result = look_at_others(system, victim, &served, &cpu_us, error);
+        bench_pause_ms(POLL_INTERVAL_MS);
+        result = sum_other_nodes(system, victim, &served, &cpu_us, error);
         if (bench_interrupted())
             result = lapse_fail(error, LAPSE_CANCELLED, "interrupted");
         if (bench_now_ns() > until_ns)
@@ -146,13 +146,13 @@ static lapse_result lose_node(struct bench *bench, struct lapse_points *points, 
                  (double)(bench_now_ns() - began_ns) / 1e9);
     report_value(bench->report, "move_cpu", "the other nodes' processor time meanwhile, for each of them", "us",
                  (double)(cpu_us - began_cpu_us) / (moving > 0 ? moving : 1));
-    bench_pause_ms(bench->settings.brief ? 0 : 1000); /* the last ones get their first promise */
+    bench_pause_ms(bench->settings.brief ? 0 : 1000); /* The last points receive their first lease renewal. */
     report_value(bench->report, "denied", "times that a point denied everything meanwhile", "",
                  lapse_points_look(points).denials - denials);
     return result;
 }
 
-static lapse_result run(struct bench *bench, struct lapse_error *error)
+static lapse_result run_points(struct bench *bench, struct lapse_error *error)
 {
     struct lapse_points *points = NULL;
     uint32_t leader = 1, writes = bench->settings.writes;
@@ -167,7 +167,7 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
     if (lapse_is_ok(result))
         result = bench->system->kind->leader(bench->system, &leader, error);
     if (lapse_is_ok(result)) {
-        rest(bench);
+        measure_idle(bench);
         cluster_set_wait(bench->system, LAPSE_WAIT_ENFORCED);
         result = revoke_all(bench, leader, error);
     }
@@ -176,7 +176,8 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
         result = bench->system->kind->leader(bench->system, &leader, error);
     if (lapse_is_ok(result) && bench->system->nodes[0].pid != 0)
         result = lose_node(bench, points, is_leader ? leader : leader % bench->system->n_nodes + 1, error);
-    /* Thousands of points that can't say goodbye would keep a failed run from ending. */
+    /* Skip this after a failure, because thousands of points that cannot deregister would prevent the run from
+     * ending. */
     if (lapse_is_ok(result))
         lapse_points_close(points);
     return result;
@@ -188,6 +189,6 @@ const struct scenario scenario_points = {
     .flags = "--points --lease --writes --duration --fault --victim --plots",
     .endpoint_flags = "--points --lease --writes --duration --plots",
     .needs = NEEDS_LAPSE | NEEDS_THREE_NODES,
-    .check = check,
-    .run = run,
+    .check = validate_settings,
+    .run = run_points,
 };

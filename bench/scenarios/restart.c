@@ -1,6 +1,7 @@
-/* How long until a member is back that was killed beside many items?
+/* Measures how long a killed member with many items takes to recover.
  *
- *   kill -9 of a follower --> some writes that it misses --> started --> takes calls ("ready") --> has caught up */
+ *   kill -9 of a follower --> writes that it misses --> started --> accepts calls ("ready") --> has caught up
+ */
 #include <stdlib.h>
 
 #include "base/bytes.h"
@@ -16,7 +17,7 @@
 #define IN_FLIGHT 64
 #define TIMEOUT_MS 60000
 
-static lapse_result check(struct bench *bench, struct lapse_error *error)
+static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {
     struct bench_settings *settings = &bench->settings;
     (void)error;
@@ -28,7 +29,7 @@ static lapse_result check(struct bench *bench, struct lapse_error *error)
     return lapse_ok();
 }
 
-/* Ends [first, first + n) while a node is down. */
+/* Ends items [first, first + n) while a node is down, and closes `pool`. */
 static lapse_result writes_missed(struct bench *bench, struct writer_pool *pool, uint32_t first,
                                   struct lapse_error *error)
 {
@@ -71,7 +72,7 @@ static lapse_result one_round(struct bench *bench, uint32_t round, struct lapse_
     return result;
 }
 
-static lapse_result run(struct bench *bench, struct lapse_error *error)
+static lapse_result run_restart(struct bench *bench, struct lapse_error *error)
 {
     struct system *system = bench->system;
     const struct bench_settings *settings = &bench->settings;
@@ -93,6 +94,6 @@ const struct scenario scenario_restart = {
     .summary = "how long a killed member takes to serve and to catch up beside many items",
     .flags = "--items --rounds --writes --plots",
     .needs = NEEDS_FAIL_OVER | NEEDS_THREE_NODES,
-    .check = check,
-    .run = run,
+    .check = validate_settings,
+    .run = run_restart,
 };

@@ -1,7 +1,8 @@
-/* How long after a revocation is asked for does everybody know of it?
+/* Measures the time from a revocation request until every watcher has received it.
  *
- * One connection, to the leader, ends items. The watchers, each with a connection, are spread over the nodes. With
- * --until the acknowledgement itself says that every enforcement point denies; then each node has a real guard. */
+ * One connection to the leader ends items. The watchers, each with its own connection, are spread over the nodes. With
+ * --until received or enforced, there is one real guard per node, and the acknowledgement confirms that every
+ * enforcement point denies the access. */
 #include <string.h>
 
 #include "bench/lapse/cluster.h"
@@ -11,11 +12,11 @@
 #include "bench/scenarios/spread.h"
 #include "bench/scenarios/steady.h"
 
-/* Other writes go on for at most this long, at the rate that was asked for. */
+/* Maximum duration of the background writes, at the requested rate. */
 #define BACKGROUND_S_MAX 300u
 #define BACKGROUND_ITEMS_MAX 2000000u
 
-static lapse_result check(struct bench *bench, struct lapse_error *error)
+static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {
     struct bench_settings *settings = &bench->settings;
     if (settings->subscribers == 0)
@@ -49,7 +50,7 @@ static void note_settings(const struct bench *bench)
         report_setting_text(bench->report, "wait", settings->wait);
 }
 
-static lapse_result prepare(struct bench *bench, struct lapse_error *error)
+static lapse_result create_items(struct bench *bench, struct lapse_error *error)
 {
     uint32_t n = bench->settings.warmup + bench->settings.writes;
     bench->system->quiet_from = n;
@@ -57,7 +58,7 @@ static lapse_result prepare(struct bench *bench, struct lapse_error *error)
     return lapse_is_ok(result) ? system_make_items(bench->system, bench->writers, 0, n, 0, error) : result;
 }
 
-/* --until is for Lapse only. */
+/* Starts the guards that --until requires. That flag applies only to Lapse. */
 static lapse_result points_open(struct bench *bench, struct lapse_points **points, struct lapse_error *error)
 {
     const char *wait = bench->settings.wait;
@@ -67,7 +68,7 @@ static lapse_result points_open(struct bench *bench, struct lapse_points **point
     return lapse_points_open(bench->system, &(struct lapse_points_options){.n = bench->system->n_nodes}, points, error);
 }
 
-static lapse_result measure(struct bench *bench, uint32_t leader, struct lapse_error *error)
+static lapse_result measure_revocations(struct bench *bench, uint32_t leader, struct lapse_error *error)
 {
     const struct bench_settings *settings = &bench->settings;
     const struct spread_options options = {leader, settings->subscribers, settings->warmup, settings->writes,
@@ -93,18 +94,18 @@ static lapse_result measure(struct bench *bench, uint32_t leader, struct lapse_e
     return result;
 }
 
-static lapse_result run(struct bench *bench, struct lapse_error *error)
+static lapse_result run_revocation(struct bench *bench, struct lapse_error *error)
 {
     struct lapse_points *points = NULL;
     uint32_t leader = 1;
     note_settings(bench);
-    lapse_result result = prepare(bench, error);
+    lapse_result result = create_items(bench, error);
     if (lapse_is_ok(result))
         result = points_open(bench, &points, error);
     if (lapse_is_ok(result))
         result = bench->system->kind->leader(bench->system, &leader, error);
     if (lapse_is_ok(result))
-        result = measure(bench, leader, error);
+        result = measure_revocations(bench, leader, error);
     lapse_points_close(points);
     return result;
 }
@@ -115,6 +116,6 @@ const struct scenario scenario_revocation = {
     .flags = "--subscribers --writes --warmup --rate --background --until --plots",
     .endpoint_flags = "--subscribers --writes --warmup --rate --background --until --metrics --plots",
     .needs = NEEDS_WATCH,
-    .check = check,
-    .run = run,
+    .check = validate_settings,
+    .run = run_revocation,
 };

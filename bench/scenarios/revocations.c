@@ -13,7 +13,7 @@
 /* Longer than any subscriber or guard needs to leave a silent node. */
 #define STAGE_TIMEOUT_MS 30000
 #define POLL_MS 5
-/* The calls of so many seconds can wait for enforcement without delaying the next call. */
+/* This many seconds of calls can wait for enforcement without delaying the next call. */
 #define WAITING_S 8
 
 struct revocations {

@@ -5,7 +5,7 @@
 
 #include "bench/harness/progress.h"
 
-/* How long it may take until a node is seen to have died. */
+/* Maximum time until a node's exit is detected. */
 #define DEATH_NS 1000000000
 
 lapse_result bench_start_system(struct bench *bench, struct lapse_error *error)
@@ -28,8 +28,8 @@ void bench_stop_system(struct bench *bench)
     bench->system = NULL;
 }
 
-/* A node's death explains a failure better than the call that noticed it. The node's connections close a moment before
- * its process can be waited for. */
+/* Returns whether a node has died, which explains a failure better than the error of the affected call. It waits
+ * briefly, because a node's connections close just before its process can be reaped. */
 static bool has_died(struct bench *bench, struct lapse_error *death)
 {
     const struct timespec pause = {.tv_nsec = 10 * 1000000};
@@ -39,7 +39,7 @@ static bool has_died(struct bench *bench, struct lapse_error *death)
     return false;
 }
 
-/* A figure that shows the effect of a limit must not be taken for the cluster's speed. */
+/* Adds a note if the cluster's limits affected the run, so that the figures are not mistaken for its capacity. */
 static void note_limits(struct report *report, const struct system *system)
 {
     const struct system_limited *limited = system == NULL ? &(struct system_limited){0} : &system->limited;
@@ -59,7 +59,7 @@ lapse_result bench_run_scenario(struct bench *bench, const struct scenario *scen
 {
     struct lapse_error death;
     bench->report = report_new(scenario->name, bench->system);
-    if (bench->system != NULL) { /* floor forks, for which it must be alone */
+    if (bench->system != NULL) { /* `floor` forks, so it must run without other threads. */
         bench->writers = bench_loop_start("writers");
         bench->watchers = bench_loop_start("watchers");
     }

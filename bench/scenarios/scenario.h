@@ -1,24 +1,25 @@
-/* Scenarios: one file each in bench/scenarios/, in the table of bench/lapse_bench.c. */
+/* The interface of scenarios. Each has a file in bench/scenarios/ and an entry in the table in bench/lapse_bench.c. */
 #ifndef LAPSE_BENCH_SCENARIOS_SCENARIO_H
 #define LAPSE_BENCH_SCENARIOS_SCENARIO_H
 
 #include "bench/harness/system.h"
 #include "bench/report/report.h"
 
-/* What the command line says; a scenario uses what its help names. 0 (or NULL): its own default. */
+/* Settings from the command line. A scenario uses those that its help lists. 0 or NULL selects the scenario's
+ * default. */
 struct bench_settings {
     uint32_t nodes, subscribers, writes, warmup, rounds, items, in_flight, seconds, connections;
-    uint32_t rate;       /* operations a second, at even distances; 0: one after the other */
-    uint32_t background; /* revocation: other writes a second meanwhile */
-    uint32_t points;     /* enforcement points */
-    uint32_t lease;      /* points: theirs, in ms */
-    uint32_t beside;     /* expiry: so many other items with deadlines far away */
+    uint32_t rate;       /* Operations per second, at even intervals; 0: sequentially. */
+    uint32_t background; /* revocation, fanout: concurrent other writes per second. */
+    uint32_t points;     /* Number of enforcement points. */
+    uint32_t lease;      /* Lease of each enforcement point, in ms. */
+    uint32_t beside;     /* --preload: number of other items, with distant deadlines. */
     const char *wait;    /* revocation, failover (Lapse): committed, received, enforced */
     const char *fault;   /* failover: kill, freeze, partition; points: kill, freeze, stop */
     const char *victim;  /* failover, points: leader, follower */
-    bool no_peers;       /* report */
-    bool has_warmup;     /* --warmup was given, so that 0 means none */
-    bool brief;          /* a short form, for function, not for figures */
+    bool no_peers;       /* For `report`: measure only Lapse. */
+    bool has_warmup;     /* --warmup was given, so 0 means no warm-up. */
+    bool brief;          /* A short functional check, whose figures are meaningless. */
 };
 
 struct bench {
@@ -26,12 +27,12 @@ struct bench {
     struct system_options options;
     const char *json, *html, *pki; /* From the command line; may be NULL. */
     const struct system_kind *kind;
-    struct system *system; /* NULL for scenarios of the machine alone */
+    struct system *system; /* NULL for scenarios that measure only the machine. */
     int64_t started_ns;    /* When the system was started. */
     uint32_t next_item;    /* The first unused item, for scenarios that run on one system several times. */
     int64_t deadline_ns;   /* `failover` starts no round that would end after this time; 0: no limit. */
     struct bench_loop *writers, *watchers;
-    struct report *report; /* what was measured so far stays in it when a scenario fails */
+    struct report *report; /* Keeps the results so far if a scenario fails. */
 };
 
 enum scenario_needs {
@@ -45,14 +46,14 @@ enum scenario_needs {
 
 struct scenario {
     const char *name;
-    const char *summary; /* one line of help */
+    const char *summary; /* One line of help. */
     /* The flags that take effect, such as "--writes --rate", on a cluster that it starts and with --endpoints. Other
      * flags are rejected, apart from those that select the system. NULL: it does not support such a cluster. */
     const char *flags, *endpoint_flags;
-    unsigned needs; /* enum scenario_needs */
+    unsigned needs; /* Bits of enum scenario_needs. */
     /* Set if `run` starts its own systems and writes its own output. Only the listed flags are accepted then. */
     bool is_command;
-    /* Fills in defaults and refuses impossible ones (INVALID_ARGUMENT); NULL: nothing to say. */
+    /* Fills in defaults, and returns INVALID_ARGUMENT for invalid settings; may be NULL. */
     lapse_result (*check)(struct bench *bench, struct lapse_error *error);
     lapse_result (*run)(struct bench *bench, struct lapse_error *error);
 };

@@ -13,16 +13,16 @@
 #define NS_PER_S 1000000000LL
 #define TIMEOUT_MS 30000
 #define POLL_MS 500
-/* In a running cluster: so long may nobody acknowledge anything, and so long is a watcher waited for. */
-#define OTHERS_PATIENCE_MS 60000
-#define TOLD_PATIENCE_MS 2000
+/* Timeouts in a running cluster: without any acknowledgement, and for a watcher's event. */
+#define ACK_TIMEOUT_MS 60000
+#define EVENT_TIMEOUT_MS 2000
 
-/* How one item's end spreads. Each loop writes its own members; the scenario reads them when the gate has opened or
- * both loops are idle. */
+/* The timestamps of one item's end. Each loop writes its own members. The scenario reads them when the gate has opened
+ * or both loops are idle. */
 struct spreading {
     struct spread *spread;
-    int64_t start_ns, ack_ns;             /* writers' loop */
-    int64_t first_ns, median_ns, last_ns; /* watchers' loop; 0: not yet */
+    int64_t start_ns, ack_ns;             /* Written by the writers' loop. */
+    int64_t first_ns, median_ns, last_ns; /* Written by the watchers' loop; 0 until then. */
     uint32_t told;
 };
 
@@ -33,19 +33,20 @@ struct spread {
     struct system_watcher *watchers;
     struct spreading *items;
     uint32_t n;
-    struct bench_gate *gate; /* two steps an item: acknowledged, and told to the last; one without watchers */
+    /* Two steps per item: the acknowledgement, and the last watcher's event. One step without watchers. */
+    struct bench_gate *gate;
     struct pacer *pacer;
-    uint32_t next; /* to be started */
+    uint32_t next; /* The next item to start. */
     int64_t begin_ns;
     _Atomic uint64_t strays;
-    struct lapse_error refusal; /* writers' loop; code OK: none */
+    struct lapse_error refusal; /* Written by the writers' loop; LAPSE_OK if there is no error. */
     _Atomic bool refused;
 
-    /* In a running cluster, instead of the writer and the gate. */
+    /* A running cluster uses these instead of the writer and the gate. */
     bool others;
     struct writer_pool *pool;
     struct writer_pool_write *writes;
-    uint32_t late; /* items of which some watcher wasn't told in time */
+    uint32_t late; /* Number of items that some watcher did not receive in time. */
 };
 
 /* --- loops -------------------------------------------------------------------------------------------------------- */
@@ -138,7 +139,7 @@ static uint32_t steps_of_one(const struct spread *spread)
     return spread->options.watchers > 0 ? 2 : 1;
 }
 
-/* Waits until everything expected has come, and checks from time to time whether it still can. */
+/* Waits for all expected steps, and periodically checks for failures. */
 static lapse_result wait_for(struct spread *spread, int64_t timeout_ms, struct lapse_error *error)
 {
     int64_t until_ns = bench_now_ns() + timeout_ms * 1000000;
@@ -183,38 +184,38 @@ static lapse_result run_open(struct spread *spread, struct lapse_error *error)
 
 /* --- a running cluster -------------------------------------------------------------------------------------------- */
 
-/* In a running cluster people may kill any node meanwhile, and the effect is a result. So a write that its node doesn't
- * acknowledge is tried at the next one, as by a client with a list of endpoints. A watcher that hears nothing, since
- * its node hangs or is cut off, delays nobody: its time counts when it is told at last. */
+/* Operators may kill any node of a running cluster during the run, and the effect is part of the result. An
+ * unacknowledged write is therefore retried at the next node, as by a client with a list of endpoints. A watcher whose
+ * node hangs or is partitioned does not block the run, and its time is recorded when the event finally arrives. */
 
-struct telling {
+struct delivery {
     const struct spread *spread;
     uint32_t first, n, missing;
 };
 
-static void count_untold(void *arg)
+static void count_undelivered(void *arg)
 {
-    struct telling *telling = arg;
-    telling->missing = 0;
-    for (uint32_t i = telling->first; i < telling->first + telling->n; i++)
-        telling->missing += telling->spread->items[i].last_ns == 0;
+    struct delivery *delivery = arg;
+    delivery->missing = 0;
+    for (uint32_t i = delivery->first; i < delivery->first + delivery->n; i++)
+        delivery->missing += delivery->spread->items[i].last_ns == 0;
 }
 
-static lapse_result await_told(struct spread *spread, uint32_t first, uint32_t n, struct lapse_error *error)
+static lapse_result await_delivery(struct spread *spread, uint32_t first, uint32_t n, struct lapse_error *error)
 {
-    struct telling telling = {spread, first, n, n};
-    int64_t until_ns = bench_now_ns() + TOLD_PATIENCE_MS * 1000000LL;
+    struct delivery delivery = {spread, first, n, n};
+    int64_t until_ns = bench_now_ns() + EVENT_TIMEOUT_MS * 1000000LL;
     while (spread->options.watchers > 0 && !bench_interrupted()) {
-        bench_loop_call(spread->bench->watchers, count_untold, &telling);
-        if (telling.missing == 0 || bench_now_ns() > until_ns)
+        bench_loop_call(spread->bench->watchers, count_undelivered, &delivery);
+        if (delivery.missing == 0 || bench_now_ns() > until_ns)
             break;
         bench_pause_ms(n == 1 ? 1 : 50);
     }
-    spread->late += spread->options.watchers > 0 ? telling.missing : 0;
+    spread->late += spread->options.watchers > 0 ? delivery.missing : 0;
     return bench_interrupted() ? lapse_fail(error, LAPSE_CANCELLED, "interrupted") : lapse_ok();
 }
 
-/* After another node had to be asked: finds the present leader, which answers soonest. */
+/* Switches to the current leader, which responds fastest, after a write had to use another node. */
 static lapse_result follow_leader(struct spread *spread, uint32_t *place, struct lapse_error *error)
 {
     struct system *system = spread->bench->system;
@@ -233,9 +234,9 @@ static lapse_result run_others_closed(struct spread *spread, struct lapse_error 
     for (uint32_t i = 0; i < spread->n && lapse_is_ok(result); i++) {
         progress("ending items", i, spread->n);
         writer_pool_send_closed(spread->pool, &spread->writes[i], 1, 1, NULL, NULL);
-        result = writer_pool_wait(spread->pool, OTHERS_PATIENCE_MS, error);
+        result = writer_pool_wait(spread->pool, ACK_TIMEOUT_MS, error);
         if (lapse_is_ok(result))
-            result = await_told(spread, i, 1, error);
+            result = await_delivery(spread, i, 1, error);
         if (lapse_is_ok(result))
             result = follow_leader(spread, &place, error);
     }
@@ -249,14 +250,14 @@ static lapse_result run_others_open(struct spread *spread, struct lapse_error *e
     for (uint32_t i = 0; i < spread->n; i++)
         spread->writes[i].due_ns = due_of(spread, i);
     writer_pool_send_paced(spread->pool, spread->writes, spread->n);
-    lapse_result result = writer_pool_wait(spread->pool, OTHERS_PATIENCE_MS, error);
-    return lapse_is_ok(result) ? await_told(spread, 0, spread->n, error) : result;
+    lapse_result result = writer_pool_wait(spread->pool, ACK_TIMEOUT_MS, error);
+    return lapse_is_ok(result) ? await_delivery(spread, 0, spread->n, error) : result;
 }
 
 static lapse_result run_others(struct spread *spread, struct lapse_error *error)
 {
     lapse_result result = spread->options.rate == 0 ? run_others_closed(spread, error) : run_others_open(spread, error);
-    writer_pool_close(spread->pool); /* until then it may still write to them */
+    writer_pool_close(spread->pool); /* The pool may update `writes` until it is closed. */
     spread->pool = NULL;
     for (uint32_t i = 0; i < spread->n; i++) {
         const struct writer_pool_write *write = &spread->writes[i];
@@ -268,30 +269,30 @@ static lapse_result run_others(struct spread *spread, struct lapse_error *error)
                     "%" PRIu32
                     " times a watcher had not been told %d s after the acknowledgement: its node was cut off "
                     "or hung",
-                    spread->late, TOLD_PATIENCE_MS / 1000);
+                    spread->late, EVENT_TIMEOUT_MS / 1000);
     return result;
 }
 
-static void nothing(void *arg)
+static void do_nothing(void *arg)
 {
     (void)arg;
 }
 
-static void add(struct samples *samples, int64_t at_ns, int64_t start_ns)
+static void add_latency(struct samples *samples, int64_t at_ns, int64_t start_ns)
 {
     if (at_ns != 0 && start_ns != 0)
         samples_add(samples, at_ns - start_ns);
 }
 
-static void collect(struct spread *spread)
+static void collect_samples(struct spread *spread)
 {
     struct report *report = spread->bench->report;
     struct samples *ack = report_samples(report, "ack", "acknowledged to its caller"), *first, *median, *last;
-    /* After a call to each loop, what they wrote can be read. */
-    bench_loop_call(spread->bench->writers, nothing, NULL);
-    bench_loop_call(spread->bench->watchers, nothing, NULL);
+    /* A call to each loop makes its writes visible to this thread. */
+    bench_loop_call(spread->bench->writers, do_nothing, NULL);
+    bench_loop_call(spread->bench->watchers, do_nothing, NULL);
     for (uint32_t i = spread->options.warmup; i < spread->n; i++)
-        add(ack, spread->items[i].ack_ns, spread->items[i].start_ns);
+        add_latency(ack, spread->items[i].ack_ns, spread->items[i].start_ns);
     if (atomic_load(&spread->strays) > 0)
         report_note(report, "watchers were told %" PRIu64 " times of what they knew", atomic_load(&spread->strays));
     if (spread->options.watchers == 0)
@@ -302,10 +303,10 @@ static void collect(struct spread *spread)
     for (uint32_t i = spread->options.warmup; i < spread->n; i++) {
         const struct spreading *one = &spread->items[i];
         if (one->last_ns == 0)
-            continue; /* of a run that failed */
-        add(first, one->first_ns, one->start_ns);
-        add(median, one->median_ns, one->start_ns);
-        add(last, one->last_ns, one->start_ns);
+            continue; /* The run failed before this item reached all watchers. */
+        add_latency(first, one->first_ns, one->start_ns);
+        add_latency(median, one->median_ns, one->start_ns);
+        add_latency(last, one->last_ns, one->start_ns);
     }
 }
 
@@ -315,7 +316,7 @@ lapse_result spread_run(struct spread *spread, struct lapse_error *error)
                           : spread->options.rate == 0 ? run_closed(spread, error)
                                                       : run_open(spread, error);
     progress_end();
-    collect(spread);
+    collect_samples(spread);
     return result;
 }
 
@@ -348,7 +349,7 @@ lapse_result spread_open(struct bench *bench, const struct spread_options *optio
                               ? others_open(spread, error)
                               : kind->writer_open(bench->system, bench->writers, options->node, &spread->writer, error);
     if (lapse_is_ok(result) && options->watchers > 0)
-        /* All watchers have the same argument: it doesn't matter which of them was told. */
+        /* All watchers share one argument, because only the number of events matters. */
         result = kind->watchers_open(bench->system, bench->watchers, options->watchers, 0, on_gone, spread, 0,
                                      &spread->watchers, error);
     progress_end();

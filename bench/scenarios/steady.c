@@ -22,7 +22,7 @@ struct steady {
     struct steady_write *writes;
     int64_t begin_ns;
     uint32_t started;
-    /* Of the loop. */
+    /* Owned by the loop's thread. */
     struct samples acks;
     uint64_t failed;
 };
@@ -55,7 +55,7 @@ static void on_due(void *arg)
         pacer_set(steady->pacer, due_of(steady, steady->started));
 }
 
-static void begin(void *arg)
+static void start_pacer(void *arg)
 {
     struct steady *steady = arg;
     steady->begin_ns = bench_now_ns();
@@ -63,7 +63,7 @@ static void begin(void *arg)
     pacer_set(steady->pacer, steady->begin_ns);
 }
 
-static void end(void *arg)
+static void stop_pacer(void *arg)
 {
     struct steady *steady = arg;
     pacer_close(steady->pacer);
@@ -80,7 +80,7 @@ lapse_result steady_start(struct system *system, struct bench_loop *loop, const 
     struct steady *steady = mem_calloc(1, sizeof *steady);
     *steady = (struct steady){.system = system, .loop = loop, .options = *options, .writer = writer};
     steady->writes = mem_calloc(options->n, sizeof *steady->writes);
-    bench_loop_call(loop, begin, steady);
+    bench_loop_call(loop, start_pacer, steady);
     *out = steady;
     return result;
 }
@@ -89,8 +89,8 @@ void steady_stop(struct steady *steady, struct samples *acks, uint64_t *failed)
 {
     if (steady == NULL)
         return;
-    bench_loop_call(steady->loop, end, steady);
-    steady->system->kind->writer_close(steady->writer); /* after this the loop is through with it */
+    bench_loop_call(steady->loop, stop_pacer, steady);
+    steady->system->kind->writer_close(steady->writer); /* After this, the loop no longer uses `steady`. */
     for (size_t i = 0; acks != NULL && i < steady->acks.n; i++)
         samples_add(acks, steady->acks.ns[i]);
     *failed += steady->failed;

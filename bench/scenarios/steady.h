@@ -1,6 +1,5 @@
-/* Writes beside what is measured: one connection that makes items at even distances, whatever becomes of the earlier
- * ones (an open loop). Its acknowledgements are samples of their own, each counted from the moment at which its write
- * was to start. */
+/* Background writes during a measurement. One connection creates items at even intervals, regardless of earlier writes
+ * (an open loop). The acknowledgements form a separate set of samples, each timed from the write's scheduled start. */
 #ifndef LAPSE_BENCH_SCENARIOS_STEADY_H
 #define LAPSE_BENCH_SCENARIOS_STEADY_H
 
@@ -11,14 +10,15 @@ struct steady;
 
 struct steady_options {
     uint32_t node;
-    uint32_t first, n; /* the items that it makes, [first, first + n); with the last of them it ends */
-    uint32_t rate;     /* a second */
+    uint32_t first, n; /* It creates items [first, first + n), and then stops. */
+    uint32_t rate;     /* Writes per second. */
 };
 
-/* Begins at once; the items must have been reserved. */
+/* Starts the writes immediately. The items must have been reserved. */
 lapse_result steady_start(struct system *system, struct bench_loop *loop, const struct steady_options *options,
                           struct steady **steady, struct lapse_error *error) LAPSE_MUST_USE;
-/* Ends it. Adds the samples to `acks` (may be NULL) and the number of those that failed to *failed. Accepts NULL. */
+/* Stops the writes. Adds the samples to `acks`, which may be NULL, and the number of failed writes to `*failed`.
+ * Accepts NULL. */
 void steady_stop(struct steady *steady, struct samples *acks, uint64_t *failed);
 
 #endif

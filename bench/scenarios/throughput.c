@@ -1,8 +1,9 @@
-/* How many writes a second are acknowledged, and how long each takes, when a given number is under way.
+/* Measures the acknowledged writes per second, and their latency, with a given number of writes in flight.
  *
- * A closed loop: each connection to the leader keeps its share of writes under way, and starts the next one when one is
- * done. Half of them make items, half end them: the mix of a store in a steady state. (A closed loop shows what the
- * system can do; --rate shows how long a write takes at a given load.) If asked for, M other items stay meanwhile. */
+ * This is a closed loop: each connection to the leader keeps its share of writes in flight, and starts the next when
+ * one completes. Half of the writes create items and half end them, as in a store in a steady state. A closed loop
+ * shows the system's capacity, whereas --rate in other scenarios shows the latency at a given load. With --preload, M
+ * other items exist throughout. */
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -14,13 +15,13 @@
 #define CONNECTIONS 4u
 #define NS_PER_S 1000000000LL
 #define ITEMS 1000000u
-/* Of the first second only the time after this counts: then connections and caches are warm. */
+/* Writes are measured only after this time, when connections and caches are warm. */
 #define WARM_UP_NS (NS_PER_S / 2)
 #define DRAIN_MS 30000
 
 struct load;
 
-/* One of those in flight: makes an item, ends it, and so on. Or, paced, one write. */
+/* One write in flight. A worker alternately creates an item and ends it. */
 struct worker {
     struct load *load;
     struct system_writer *writer;
@@ -33,9 +34,9 @@ struct load {
     struct bench *bench;
     struct system_writer *writers[CONNECTIONS];
     struct worker *workers;
-    struct bench_gate *gate; /* opens when the last worker has stopped */
+    struct bench_gate *gate; /* Opens when the last worker has stopped. */
     uint32_t n_workers;
-    uint32_t next_item; /* after the last one the first is made again: it ended long ago */
+    uint32_t next_item; /* Wraps around to the first item, which has long since ended. */
     uint64_t acknowledged, cpu_us;
     int64_t begin_ns, warm_ns, end_ns;
     struct samples make, end;
@@ -43,7 +44,7 @@ struct load {
     struct lapse_error failure;
 };
 
-static lapse_result check(struct bench *bench, struct lapse_error *error)
+static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {
     struct bench_settings *settings = &bench->settings;
     (void)error;
@@ -54,31 +55,31 @@ static lapse_result check(struct bench *bench, struct lapse_error *error)
     return lapse_ok();
 }
 
-static void go_on(struct worker *worker);
+static void send_next_write(struct worker *worker);
 
 static void on_done(void *arg, const struct lapse_error *error)
 {
     struct worker *worker = arg;
     struct load *load = worker->load;
     int64_t now = bench_now_ns();
-    if (error != NULL && error->code == LAPSE_CANCELLED) { /* its writer is being closed: nothing more goes there */
+    if (error != NULL && error->code == LAPSE_CANCELLED) { /* Its writer is being closed, so send no more writes. */
         bench_gate_step(load->gate);
         return;
     }
     if (error != NULL) {
         if (load->failed++ == 0)
             load->failure = *error;
-        worker->made = false; /* the next attempt is another item */
+        worker->made = false; /* The next attempt uses another item. */
     } else {
         if (worker->start_ns >= load->warm_ns && now <= load->end_ns)
             samples_add(worker->made ? &load->end : &load->make, now - worker->start_ns);
         worker->made = !worker->made;
         load->acknowledged++;
     }
-    go_on(worker);
+    send_next_write(worker);
 }
 
-static void go_on(struct worker *worker)
+static void send_next_write(struct worker *worker)
 {
     struct load *load = worker->load;
     const struct system_kind *kind = load->bench->system->kind;
@@ -96,17 +97,17 @@ static void go_on(struct worker *worker)
     }
 }
 
-static void begin(void *arg)
+static void start_workers(void *arg)
 {
     struct load *load = arg;
     load->begin_ns = bench_now_ns();
     load->warm_ns = load->begin_ns + (load->bench->settings.brief ? 0 : WARM_UP_NS);
     load->end_ns = load->warm_ns + load->bench->settings.seconds * NS_PER_S;
     for (uint32_t i = 0; i < load->n_workers; i++)
-        go_on(&load->workers[i]);
+        send_next_write(&load->workers[i]);
 }
 
-static void note(struct load *load)
+static void record_results(struct load *load)
 {
     struct report *report = load->bench->report;
     double seconds = load->bench->settings.seconds;
@@ -140,7 +141,7 @@ static lapse_result load_run(struct load *load, struct lapse_error *error)
     lapse_result result = lapse_ok();
     uint64_t cpu_us = system_cpu_us(load->bench->system);
     bench_gate_expect(load->gate, load->n_workers);
-    bench_loop_call(load->bench->writers, begin, load);
+    bench_loop_call(load->bench->writers, start_workers, load);
     for (uint32_t s = 0; !bench_gate_wait(load->gate, 1000) && lapse_is_ok(result); s++) {
         progress("seconds", s, seconds);
         result = system_check(load->bench->system, error);
@@ -155,7 +156,7 @@ static lapse_result load_run(struct load *load, struct lapse_error *error)
     return result;
 }
 
-static lapse_result run(struct bench *bench, struct lapse_error *error)
+static lapse_result run_throughput(struct bench *bench, struct lapse_error *error)
 {
     const struct bench_settings *settings = &bench->settings;
     struct load load = {.bench = bench, .n_workers = settings->in_flight};
@@ -171,10 +172,10 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
         result = open_writers(&load, error);
     if (lapse_is_ok(result))
         result = load_run(&load, error);
-    /* Closing them ends what is under way: then nothing of this frame is in use. */
+    /* Closing the writers cancels the writes in flight, so that nothing refers to this stack frame afterwards. */
     for (uint32_t i = 0; i < CONNECTIONS; i++)
         bench->system->kind->writer_close(load.writers[i]);
-    note(&load);
+    record_results(&load);
     bench_gate_free(load.gate);
     free(load.workers);
     return result;
@@ -186,6 +187,6 @@ const struct scenario scenario_throughput = {
     .flags = "--in-flight --duration --preload --plots",
     .endpoint_flags = "--in-flight --duration --preload --plots",
     .needs = 0,
-    .check = check,
-    .run = run,
+    .check = validate_settings,
+    .run = run_throughput,
 };

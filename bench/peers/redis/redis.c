@@ -1,9 +1,10 @@
-/* Redis as people use it for this purpose: a primary and replicas, an append-only file that is synced before each
- * answer, and WAIT after each write until a majority has it, the primary included. That is not consensus: nobody elects
- * another primary, and a replica confirms what it has in memory, not on its disk. So this kind doesn't fail over by
- * itself (Sentinel is not part of it), and node 1 remains the primary.
+/* Runs Redis as it is commonly deployed for this purpose: a primary with replicas, and an append-only file that is
+ * synced before each response. Each write is followed by WAIT until a majority has it, including the primary.
  *
- * Ends are reported by keyspace events: `del` and `expired`, on the primary and on every replica. */
+ * This is not consensus. No new primary is elected, and a replica confirms data in its memory, not on its disk. This
+ * kind therefore has no automatic failover (Sentinel is not used), and node 1 remains the primary.
+ *
+ * The keyspace events `del` and `expired` report ended items, on the primary and on every replica. */
 #include "bench/peers/redis/redis.h"
 
 #include <hiredis/adapters/libuv.h>
@@ -29,8 +30,8 @@ static bool is_here(void)
 
 /* --- connections -------------------------------------------------------------------------------------------------- */
 
-/* "host:port" in two. */
-static bool split(const char *address, char host[PEER_ADDRESS_SIZE], int *port)
+/* Splits "host:port". */
+static bool split_address(const char *address, char host[PEER_ADDRESS_SIZE], int *port)
 {
     const char *colon = strrchr(address, ':');
     return colon != NULL && slice_to_cstr(slice_of(address, (size_t)(colon - address)), host, PEER_ADDRESS_SIZE) &&
@@ -41,12 +42,12 @@ redisAsyncContext *redis_connect(uv_loop_t *loop, const char *address, void *dat
 {
     char host[PEER_ADDRESS_SIZE];
     int port;
-    if (!split(address, host, &port)) {
+    if (!split_address(address, host, &port)) {
         (void)lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s: not HOST:PORT", address);
         return NULL;
     }
     redisAsyncContext *context = redisAsyncConnect(host, port);
-    CHECK(context != NULL); /* out of memory */
+    CHECK(context != NULL); /* NULL means out of memory. */
     if (context->err != 0) {
         (void)lapse_fail(error, LAPSE_UNAVAILABLE, "%s: %s", address, context->errstr);
         redisAsyncFree(context);
@@ -57,20 +58,20 @@ redisAsyncContext *redis_connect(uv_loop_t *loop, const char *address, void *dat
     return context;
 }
 
-/* A question to a node, from the scenario's thread: its answer in `out` (cut to `size`). */
-static lapse_result ask(const struct peer *peer, uint32_t node, const char *question, char *out, size_t size,
-                        struct lapse_error *error)
+/* Sends a command to a node from the scenario's thread, and writes the response to `out`, truncated to `size`. */
+static lapse_result query_node(const struct peer *peer, uint32_t node, const char *command, char *out, size_t size,
+                               struct lapse_error *error)
 {
     char host[PEER_ADDRESS_SIZE];
     int port = 0;
     const char *address = peer->address[node - 1];
-    if (!split(address, host, &port))
+    if (!split_address(address, host, &port))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s: not HOST:PORT", address);
     redisContext *context = redisConnectWithTimeout(host, port, (struct timeval){CALL_TIMEOUT_S, 0});
     CHECK(context != NULL);
     redisReply *reply = NULL;
     if (context->err == 0 && redisSetTimeout(context, (struct timeval){CALL_TIMEOUT_S, 0}) == REDIS_OK)
-        reply = redisCommand(context, question);
+        reply = redisCommand(context, command);
     lapse_result result = lapse_ok();
     if (reply == NULL)
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s: %s", address, context->errstr);
@@ -84,8 +85,8 @@ static lapse_result ask(const struct peer *peer, uint32_t node, const char *ques
     return result;
 }
 
-/* A line "name:value" of an answer to INFO. */
-static bool field(const char *info, const char *name, char *out, size_t size)
+/* Reads the value of a "name:value" line in a response to INFO. */
+static bool read_field(const char *info, const char *name, char *out, size_t size)
 {
     size_t len = strlen(name);
     for (const char *line = info; line != NULL; line = strchr(line, '\n')) {
@@ -101,18 +102,18 @@ static bool field(const char *info, const char *name, char *out, size_t size)
 static bool field_is(const char *info, const char *name, const char *value)
 {
     char found[64];
-    return field(info, name, found, sizeof found) && strcmp(found, value) == 0;
+    return read_field(info, name, found, sizeof found) && strcmp(found, value) == 0;
 }
 
 /* --- servers ------------------------------------------------------------------------------------------------------ */
 
-static void tune(const struct redis_system *redis, struct peer_args *args)
+static void add_tuning_flags(const struct redis_system *redis, struct peer_args *args)
 {
     peer_flag(args, "--appendonly");
     peer_flag(args, "yes");
     peer_flag(args, "--appendfsync");
     peer_flag(args, "always");
-    peer_flag(args, "--save"); /* the append-only file is enough; no forks beside it */
+    peer_flag(args, "--save"); /* The append-only file is sufficient, so avoid forks for snapshots. */
     peer_flag(args, "%s", "");
     peer_flag(args, "--notify-keyspace-events");
     peer_flag(args, "Egx");
@@ -136,20 +137,20 @@ static lapse_result start_node(struct redis_system *redis, uint32_t node, struct
     peer_place(&args, "127.0.0.1");
     peer_place(&args, "--dir");
     peer_place(&args, "%s/node%u", peer->system.dir, node);
-    peer_place(&args, "--repl-diskless-sync-delay"); /* or a start takes five seconds */
+    peer_place(&args, "--repl-diskless-sync-delay"); /* Otherwise a start takes five seconds. */
     peer_place(&args, "0");
     if (node > 1) {
         peer_place(&args, "--replicaof");
         peer_place(&args, "127.0.0.1 %u", peer->ports[0][0]);
     }
-    tune(redis, &args);
+    add_tuning_flags(redis, &args);
     return peer_start_node(peer, node, &args, error);
 }
 
-/* Whether the node takes calls. */
+/* Returns whether the node accepts calls. */
 static bool is_up(struct redis_system *redis, uint32_t node, char *info, size_t size)
 {
-    return lapse_is_ok(ask(&redis->peer, node, "INFO", info, size, NULL)) && field_is(info, "loading", "0");
+    return lapse_is_ok(query_node(&redis->peer, node, "INFO", info, size, NULL)) && field_is(info, "loading", "0");
 }
 
 static bool is_caught_up(uint32_t node, const char *info)
@@ -168,7 +169,7 @@ static lapse_result wait_for(struct redis_system *redis, uint32_t node, const ch
         if (up && system->ready_ns == 0)
             system->ready_ns = bench_now_ns();
         if (up && is_caught_up(node, info)) {
-            (void)field(info, "redis_version", system->version, sizeof system->version);
+            (void)read_field(info, "redis_version", system->version, sizeof system->version);
             return result;
         }
         result = peer_wait_more(&redis->peer, &wait, error);
@@ -176,7 +177,8 @@ static lapse_result wait_for(struct redis_system *redis, uint32_t node, const ch
     return result;
 }
 
-static lapse_result start(const struct system_options *options, struct system **system, struct lapse_error *error)
+static lapse_result start_cluster(const struct system_options *options, struct system **system,
+                                  struct lapse_error *error)
 {
     struct redis_system *redis = mem_calloc(1, sizeof *redis);
     struct peer *peer = &redis->peer;
@@ -197,7 +199,7 @@ static lapse_result start(const struct system_options *options, struct system **
     return result;
 }
 
-static lapse_result leader(struct system *system, uint32_t *node, struct lapse_error *error)
+static lapse_result find_primary(struct system *system, uint32_t *node, struct lapse_error *error)
 {
     if (redis_of(system)->peer.is_ours && system->nodes[0].pid == 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "redis: the primary is dead, and nothing elects another");
@@ -205,7 +207,7 @@ static lapse_result leader(struct system *system, uint32_t *node, struct lapse_e
     return lapse_ok();
 }
 
-static lapse_result restart(struct system *system, uint32_t node, struct lapse_error *error)
+static lapse_result restart_node(struct system *system, uint32_t node, struct lapse_error *error)
 {
     struct redis_system *redis = redis_of(system);
     CHECK(redis->peer.is_ours && node >= 1 && node <= system->n_nodes && system->nodes[node - 1].pid == 0);
@@ -214,16 +216,16 @@ static lapse_result restart(struct system *system, uint32_t node, struct lapse_e
     return lapse_is_ok(result) ? wait_for(redis, node, "a restarted node", error) : result;
 }
 
-static lapse_result metric(struct system *system, uint32_t node, const char *name, double *value,
-                           struct lapse_error *error)
+static lapse_result read_metric(struct system *system, uint32_t node, const char *name, double *value,
+                                struct lapse_error *error)
 {
     char info[4096], text[32];
     if (strcmp(name, "accounted_bytes") != 0)
         return lapse_fail(error, LAPSE_NOT_FOUND, "redis has no metric %s", name);
-    lapse_result result = ask(&redis_of(system)->peer, node, "INFO memory", info, sizeof info, error);
+    lapse_result result = query_node(&redis_of(system)->peer, node, "INFO memory", info, sizeof info, error);
     if (!lapse_is_ok(result))
         return result;
-    if (!field(info, "used_memory", text, sizeof text))
+    if (!read_field(info, "used_memory", text, sizeof text))
         return lapse_fail(error, LAPSE_NOT_FOUND, "redis doesn't say what it uses");
     *value = strtod(text, NULL);
     return result;
@@ -236,11 +238,11 @@ const struct system_kind kind_redis = {
     .can = SYSTEM_CAN_EXPIRE | SYSTEM_CAN_WATCH,
     .ttl_ms_min = 1,
     .is_here = is_here,
-    .start = start,
+    .start = start_cluster,
     .stop = peer_stop,
-    .leader = leader,
-    .restart = restart,
-    .metric = metric,
+    .leader = find_primary,
+    .restart = restart_node,
+    .metric = read_metric,
     .writer_open = redis_writer_open,
     .writer_close = redis_writer_close,
     .item_make = redis_item_make,

@@ -1,4 +1,5 @@
-/* Inside the Redis kind: redis.c runs the servers, redis_writer.c and redis_watcher.c are its clients. */
+/* The internals of kind_redis. redis.c runs the servers, and redis_writer.c and redis_watcher.c implement the
+ * clients. */
 #ifndef LAPSE_BENCH_PEERS_REDIS_REDIS_H
 #define LAPSE_BENCH_PEERS_REDIS_REDIS_H
 
@@ -10,7 +11,8 @@
 struct redis_system {
     struct peer peer;
     struct socket_target targets[SYSTEM_NODES_MAX];
-    uint32_t replicas_needed; /* that must confirm a write (WAIT): with the primary a majority; 0: none is asked */
+    /* Replicas that must confirm a write (WAIT), which form a majority with the primary; 0: WAIT is not used. */
+    uint32_t replicas_needed;
 };
 
 static inline struct redis_system *redis_of(struct system *system)
@@ -18,8 +20,8 @@ static inline struct redis_system *redis_of(struct system *system)
     return (struct redis_system *)system;
 }
 
-/* Starts to connect on the loop's thread; `data` becomes the connection's. NULL with `error` when that fails at once.
- * Later failures come to hiredis' own callbacks. */
+/* Starts to connect, on the loop's thread, and stores `data` in the context. Returns NULL and sets `error` on an
+ * immediate failure. Later failures are reported to the hiredis callbacks. */
 redisAsyncContext *redis_connect(uv_loop_t *loop, const char *address, void *data, struct lapse_error *error);
 
 lapse_result redis_writer_open(struct system *system, struct bench_loop *loop, uint32_t node,

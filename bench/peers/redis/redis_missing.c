@@ -1,4 +1,4 @@
-/* Replaces redis.c in a build without hiredis, and says that the library is missing. */
+/* Replaces redis.c in a build without hiredis, and reports that the library is missing. */
 #include "bench/peers/kinds.h"
 
 static const char *const tunings[] = {"default", "tuned", "nowait", NULL};

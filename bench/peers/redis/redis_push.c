@@ -1,6 +1,6 @@
 #include "bench/peers/redis/redis_push.h"
 
-/* Longer than any that is subscribed to. */
+/* Longer than any string in the subscribed events. */
 #define TEXT_MAX 65536
 
 struct cursor {
@@ -8,8 +8,8 @@ struct cursor {
     bool malformed;
 };
 
-/* "C<digits>\r\n"; false: not whole, or malformed. */
-static bool take_number(struct cursor *cursor, char mark, uint32_t *number)
+/* Parses `mark`, digits and "\r\n". Returns false if the input is incomplete or malformed. */
+static bool parse_number(struct cursor *cursor, char mark, uint32_t *number)
 {
     const uint8_t *at = cursor->at;
     uint32_t value = 0;
@@ -32,10 +32,10 @@ static bool take_number(struct cursor *cursor, char mark, uint32_t *number)
     return true;
 }
 
-static bool take_text(struct cursor *cursor, struct slice *text)
+static bool parse_string(struct cursor *cursor, struct slice *text)
 {
     uint32_t len;
-    if (!take_number(cursor, '$', &len) || (size_t)(cursor->end - cursor->at) < (size_t)len + 2)
+    if (!parse_number(cursor, '$', &len) || (size_t)(cursor->end - cursor->at) < (size_t)len + 2)
         return false;
     *text = slice_of(cursor->at, len);
     if (cursor->at[len] != '\r' || cursor->at[len + 1] != '\n') {
@@ -46,19 +46,19 @@ static bool take_text(struct cursor *cursor, struct slice *text)
     return true;
 }
 
-static bool take(struct cursor *cursor, struct redis_push *push)
+static bool parse_push(struct cursor *cursor, struct redis_push *push)
 {
     struct slice kind, channel;
     uint32_t n;
-    if (!take_number(cursor, '*', &n) || !take_text(cursor, &kind) || !take_text(cursor, &channel))
+    if (!parse_number(cursor, '*', &n) || !parse_string(cursor, &kind) || !parse_string(cursor, &channel))
         return false;
     if (n == 3 && slice_equal(kind, slice_str("message"))) {
         push->kind = REDIS_PUSH_MESSAGE;
-        return take_text(cursor, &push->key);
+        return parse_string(cursor, &push->key);
     }
     if (n == 3 && slice_equal(kind, slice_str("subscribe"))) {
         push->kind = REDIS_PUSH_SUBSCRIBED;
-        return take_number(cursor, ':', &n);
+        return parse_number(cursor, ':', &n);
     }
     cursor->malformed = true;
     return false;
@@ -69,7 +69,7 @@ size_t redis_push_take(struct slice bytes, struct redis_push *push)
     if (bytes.len == 0)
         return 0;
     struct cursor cursor = {bytes.data, bytes.data + bytes.len, false};
-    if (take(&cursor, push))
+    if (parse_push(&cursor, push))
         return (size_t)(cursor.at - bytes.data);
     return cursor.malformed ? REDIS_PUSH_MALFORMED : 0;
 }

@@ -1,8 +1,8 @@
-/* Watchers of Redis: each has a connection, subscribed to the events `del` and `expired` of all keys. A replica deletes
- * what has expired at the primary, and reports `del`.
+/* Watchers for Redis. Each has a connection that subscribes to the `del` and `expired` events of all keys. A replica
+ * deletes a key that has expired at the primary, and reports `del`.
  *
- * Thousands of them share one thread, so they use the same lean sockets as the other systems (harness/socket.h):
- * hiredis, which the writers use, would take a fifth of the readers' time. */
+ * Thousands of watchers share one thread, so they use the same lightweight sockets as for the other systems
+ * (harness/socket.h). hiredis, which the writers use, would take a fifth of the readers' time. */
 #include "bench/peers/redis/redis.h"
 
 #include <stdlib.h>
@@ -20,10 +20,10 @@ static const char subscribe[] =
 
 struct watcher {
     struct system_watcher *all;
-    struct socket *socket; /* NULL: none yet, or lost */
+    struct socket *socket; /* NULL before connecting and after a disconnect. */
     void *arg;
     uint32_t confirmed;
-    struct buf rest; /* a push that isn't whole yet */
+    struct buf rest; /* An incomplete push. */
 };
 
 struct system_watcher {
@@ -55,8 +55,8 @@ static void on_push(struct watcher *watcher, const struct redis_push *push)
     }
 }
 
-/* Returns the part of a push that is left. */
-static struct slice take_pushes(struct watcher *watcher, struct slice bytes)
+/* Handles complete pushes, and returns the remaining bytes. */
+static struct slice handle_pushes(struct watcher *watcher, struct slice bytes)
 {
     struct redis_push push;
     size_t len;
@@ -65,11 +65,12 @@ static struct slice take_pushes(struct watcher *watcher, struct slice bytes)
         bytes = slice_of(bytes.data + len, bytes.len - len);
     }
     if (len == REDIS_PUSH_MALFORMED) {
-        char said[120];
+        char message[120];
         size_t n = 0;
-        while (n < bytes.len && n < sizeof said - 1 && bytes.data[n] >= ' ')
+        while (n < bytes.len && n < sizeof message - 1 && bytes.data[n] >= ' ')
             n++;
-        opening_failed(watcher, slice_to_cstr(slice_of(bytes.data, n), said, sizeof said) ? said : "malformed event");
+        opening_failed(watcher,
+                       slice_to_cstr(slice_of(bytes.data, n), message, sizeof message) ? message : "malformed event");
         socket_close(watcher->socket);
         bytes.len = 0;
     }
@@ -80,12 +81,12 @@ static void on_data(void *arg, struct slice bytes)
 {
     struct watcher *watcher = arg;
     if (watcher->rest.len == 0) {
-        struct slice left = take_pushes(watcher, bytes);
+        struct slice left = handle_pushes(watcher, bytes);
         CHECK(lapse_is_ok(buf_append(&watcher->rest, left.data, left.len)));
         return;
     }
     CHECK(lapse_is_ok(buf_append(&watcher->rest, bytes.data, bytes.len)));
-    struct slice left = take_pushes(watcher, buf_slice(&watcher->rest));
+    struct slice left = handle_pushes(watcher, buf_slice(&watcher->rest));
     buf_consume(&watcher->rest, watcher->rest.len - left.len);
 }
 
@@ -103,7 +104,7 @@ static void on_close(void *arg, const struct lapse_error *why)
     peer_fleet_closed(&watcher->all->fleet);
 }
 
-static void dial(struct peer_fleet *fleet, uint32_t i)
+static void start_watcher(struct peer_fleet *fleet, uint32_t i)
 {
     static const struct socket_handler handler = {on_open, on_data, on_close};
     struct system_watcher *all = of_fleet(fleet);
@@ -111,7 +112,7 @@ static void dial(struct peer_fleet *fleet, uint32_t i)
         socket_dial(bench_loop_uv(fleet->loop), &all->targets[peer_fleet_node(fleet, i) - 1], &handler, &all->each[i]);
 }
 
-static bool hang_up(struct peer_fleet *fleet, uint32_t i)
+static bool stop_watcher(struct peer_fleet *fleet, uint32_t i)
 {
     struct socket *socket = of_fleet(fleet)->each[i].socket;
     if (socket != NULL)
@@ -123,7 +124,7 @@ lapse_result redis_watchers_open(struct system *system, struct bench_loop *loop,
                                  system_gone gone, void *args, size_t size, struct system_watcher **out,
                                  struct lapse_error *error)
 {
-    static const struct peer_fleet_ops ops = {dial, hang_up};
+    static const struct peer_fleet_ops ops = {start_watcher, stop_watcher};
     const struct redis_system *redis = redis_of(system);
     struct system_watcher *all = mem_calloc(1, sizeof *all + n * sizeof all->each[0]);
     all->fleet = (struct peer_fleet){.ops = &ops, .peer = &redis->peer, .loop = loop, .n = n, .node = node};

@@ -1,12 +1,13 @@
-/* A writer of Redis. WAIT holds up its whole connection until the replicas have confirmed, so writes that are under way
- * at the same time need a connection each: a writer has a pool of them, as Redis' clients do.
+/* A writer for Redis. WAIT blocks its connection until the replicas have confirmed, so each concurrent write needs its
+ * own connection. A writer therefore has a connection pool, as Redis clients do.
  *
- *   item_make, item_end --> a free connection --SET or DEL, WAIT--> done     (none free: queued until one is)
+ *   item_make, item_end --> a free connection --SET or DEL, WAIT--> done     (queued while no connection is free)
  *
- * Items that no watcher is to be told of live in database 1, whose events nobody subscribes to; a connection changes
- * its database when it must.
+ * Quiet items are stored in database 1, whose events have no subscribers. A connection switches its database when
+ * necessary.
  *
- * Without WAIT one connection takes all writes, pipelined. All go to the primary: replicas are read-only. */
+ * Without WAIT, all writes are pipelined on one connection. All writes go to the primary, because replicas are
+ * read-only. */
 #include "bench/peers/redis/redis.h"
 
 #include <inttypes.h>
@@ -24,29 +25,29 @@ struct redis_op {
     struct redis_connection *on;
     struct redis_op *next;
     uint32_t item;
-    int64_t ttl_ms; /* -1: ends it */
+    int64_t ttl_ms; /* -1: delete the item. */
     uint32_t replies_left;
     system_done done;
     void *arg;
-    struct lapse_error error; /* code OK: none */
+    struct lapse_error error; /* LAPSE_OK if there is no error. */
 };
 
 struct redis_connection {
     struct system_writer *writer;
-    redisAsyncContext *context; /* NULL: lost */
-    bool busy;                  /* with WAIT: an operation is under way */
+    redisAsyncContext *context; /* NULL after a disconnect. */
+    bool busy;                  /* With WAIT: an operation is in progress. */
     uint32_t database;
 };
 
 struct system_writer {
     struct redis_system *redis;
     struct bench_loop *loop;
-    char replicas[16];                  /* for WAIT */
-    struct redis_op *first, **last;     /* waiting for a connection */
-    struct redis_op *ended, **ended_at; /* to be told on a fresh stack */
+    char replicas[16];                  /* The argument of WAIT. */
+    struct redis_op *first, **last;     /* Operations that wait for a connection. */
+    struct redis_op *ended, **ended_at; /* Failed operations whose callbacks have yet to run. */
     uv_timer_t *turn;
-    struct bench_gate *opening; /* while writer_open waits */
-    struct lapse_error lost;    /* why there is no connection any more; code OK: there is one */
+    struct bench_gate *opening; /* Set while writer_open waits. */
+    struct lapse_error lost;    /* Why the connection was lost; LAPSE_OK while connected. */
     bool closing;
     uint32_t n;
     struct redis_connection pool[WRITER_POOL_MAX];
@@ -60,7 +61,7 @@ static void op_finish(struct redis_op *op)
     free(op);
 }
 
-static void tell_ended(struct system_writer *writer)
+static void report_failed(struct system_writer *writer)
 {
     struct redis_op *op = writer->ended;
     writer->ended = NULL;
@@ -74,10 +75,10 @@ static void tell_ended(struct system_writer *writer)
 
 static void on_turn(uv_timer_t *turn)
 {
-    tell_ended(turn->data);
+    report_failed(turn->data);
 }
 
-/* Fails the operation later, not on this stack, which may be its caller's. */
+/* Fails the operation in a later loop iteration, because the current stack may be its caller's. */
 static void op_fail_later(struct redis_op *op, const struct lapse_error *error)
 {
     struct system_writer *writer = op->writer;
@@ -91,8 +92,8 @@ static void op_fail_later(struct redis_op *op, const struct lapse_error *error)
 
 static void start_queued(struct system_writer *writer);
 
-/* Nothing goes through this writer any more. */
-static void lose(struct redis_connection *connection, const char *why)
+/* Records a lost connection, after which the writer sends no more operations. */
+static void mark_lost(struct redis_connection *connection, const char *why)
 {
     struct system_writer *writer = connection->writer;
     connection->context = NULL;
@@ -100,10 +101,10 @@ static void lose(struct redis_connection *connection, const char *why)
         (void)lapse_fail(&writer->lost, LAPSE_UNAVAILABLE, "redis at %s: %s", writer->redis->peer.address[0], why);
 }
 
-static void take_reply(struct redis_op *op, const redisReply *reply)
+static void check_reply(struct redis_op *op, const redisReply *reply)
 {
     if (reply == NULL)
-        lose(op->on, "the connection was lost");
+        mark_lost(op->on, "the connection was lost");
     if (op->error.code != LAPSE_OK)
         return;
     if (reply == NULL)
@@ -113,7 +114,7 @@ static void take_reply(struct redis_op *op, const redisReply *reply)
         (void)lapse_fail(&op->error, LAPSE_UNAVAILABLE, "redis: %s", reply->str);
 }
 
-/* One of its replies has come, or (NULL) never will. */
+/* Counts one of the operation's replies, including one that was lost with the connection. */
 static void op_step(struct redis_op *op)
 {
     struct system_writer *writer = op->writer;
@@ -128,7 +129,7 @@ static void op_step(struct redis_op *op)
 static void on_write(redisAsyncContext *context, void *reply, void *arg)
 {
     (void)context;
-    take_reply(arg, reply);
+    check_reply(arg, reply);
     op_step(arg);
 }
 
@@ -137,7 +138,7 @@ static void on_wait(redisAsyncContext *context, void *answer, void *arg)
     struct redis_op *op = arg;
     const redisReply *reply = answer;
     (void)context;
-    take_reply(op, reply);
+    check_reply(op, reply);
     if (op->error.code == LAPSE_OK &&
         (reply->type != REDIS_REPLY_INTEGER || reply->integer < (long long)op->writer->redis->replicas_needed))
         (void)lapse_fail(&op->error, LAPSE_UNAVAILABLE, "redis: %lld of %u replicas confirmed within " WAIT_MS " ms",
@@ -165,7 +166,8 @@ static int send_end(const struct redis_op *op, redisAsyncContext *context)
 
 static void on_select(redisAsyncContext *context, void *reply, void *arg)
 {
-    (void)context, (void)reply, (void)arg; /* had it failed, the write behind it would be refused or told of */
+    /* If SELECT failed, the following write would be rejected or would reach the watchers. */
+    (void)context, (void)reply, (void)arg;
 }
 
 static void use_database(struct redis_connection *connection, uint32_t database)
@@ -185,7 +187,7 @@ static void send_on(struct redis_connection *connection, struct redis_op *op)
     op->replies_left = waits ? 2 : 1;
     connection->busy = waits;
     use_database(connection, system_is_quiet(&writer->redis->peer.system, op->item) ? 1 : 0);
-    /* A context that isn't being closed takes every command. */
+    /* A context that is not being closed accepts every command. */
     CHECK((op->ttl_ms < 0 ? send_end : send_make)(op, connection->context) == REDIS_OK);
     if (waits)
         CHECK(redisAsyncCommandArgv(connection->context, on_wait, op, 3, wait, NULL) == REDIS_OK);
@@ -213,22 +215,22 @@ static void on_connected(const redisAsyncContext *context, int status)
 {
     struct redis_connection *connection = context->data;
     if (status != REDIS_OK) {
-        lose(connection, context->errstr);
+        mark_lost(connection, context->errstr);
         fail_queued(connection->writer, &connection->writer->lost);
     }
     opening_step(connection->writer);
 }
 
-/* Called only after on_connected(), which counted it as opened. */
+/* Called only after on_connected(), which has counted the connection as opened. */
 static void on_disconnected(const redisAsyncContext *context, int status)
 {
     struct redis_connection *connection = context->data;
-    lose(connection, status == REDIS_OK ? "closed" : context->errstr);
+    mark_lost(connection, status == REDIS_OK ? "closed" : context->errstr);
     if (!connection->writer->closing)
         fail_queued(connection->writer, &connection->writer->lost);
 }
 
-/* NULL, and writer->lost says why, when it can't be opened. */
+/* Adds a connection to the pool. Returns NULL and sets writer->lost if it cannot be opened. */
 static struct redis_connection *connection_add(struct system_writer *writer)
 {
     struct redis_connection *connection = &writer->pool[writer->n];
@@ -311,7 +313,7 @@ lapse_result redis_writer_open(struct system *system, struct bench_loop *loop, u
 {
     struct system_writer *writer = mem_calloc(1, sizeof *writer);
     struct bench_gate *gate = bench_gate_new();
-    (void)node; /* there is one that writes */
+    (void)node; /* Only the primary accepts writes. */
     writer->redis = redis_of(system);
     writer->loop = loop;
     writer->last = &writer->first;
@@ -349,7 +351,7 @@ static void close_work(void *arg)
         if (writer->pool[i].context != NULL)
             redisAsyncFree(writer->pool[i].context);
     fail_queued(writer, &cancelled);
-    tell_ended(writer);
+    report_failed(writer);
     uv_close((uv_handle_t *)writer->turn, free_handle);
 }
 

@@ -104,7 +104,7 @@ static lapse_result start_node(struct vault *vault, uint32_t node, struct lapse_
 }
 
 /* Sends the key until the node is active or a standby. A new node rejects it until it has contacted the leader. */
-static lapse_result unseal(struct vault *vault, uint32_t node, struct lapse_error *error)
+static lapse_result unseal_node(struct vault *vault, uint32_t node, struct lapse_error *error)
 {
     const struct peer_wait wait = peer_wait_for("an unsealed node");
     char json[2 * VAULT_VALUE_SIZE], response[VAULT_RESPONSE_SIZE];
@@ -119,7 +119,7 @@ static lapse_result unseal(struct vault *vault, uint32_t node, struct lapse_erro
     return result;
 }
 
-static lapse_result initialize(struct vault *vault, struct lapse_error *error)
+static lapse_result initialize_vault(struct vault *vault, struct lapse_error *error)
 {
     const struct peer_wait wait = peer_wait_for("the first node");
     char response[VAULT_RESPONSE_SIZE];
@@ -134,7 +134,7 @@ static lapse_result initialize(struct vault *vault, struct lapse_error *error)
     if (keys == NULL || sscanf(keys, "\"keys\":[\"%127[0-9a-f]", vault->unseal_key) != 1 ||
         !peer_json_text(response, "root_token", vault->token, sizeof vault->token))
         return lapse_fail(error, LAPSE_INTERNAL, "vault was initialized, but returned no key or no root token");
-    return unseal(vault, 1, error);
+    return unseal_node(vault, 1, error);
 }
 
 static uint32_t count_voters(struct vault *vault)
@@ -155,13 +155,13 @@ static lapse_result start_cluster(struct vault *vault, struct lapse_error *error
     uint32_t leader;
     lapse_result result = start_node(vault, 1, error);
     if (lapse_is_ok(result))
-        result = initialize(vault, error);
+        result = initialize_vault(vault, error);
     if (lapse_is_ok(result))
         result = find_leader(system, &leader, error);
     for (uint32_t node = 2; node <= system->n_nodes && lapse_is_ok(result); node++)
         result = start_node(vault, node, error);
     for (uint32_t node = 2; node <= system->n_nodes && lapse_is_ok(result); node++)
-        result = unseal(vault, node, error);
+        result = unseal_node(vault, node, error);
     /* Autopilot promotes a new node after it has been healthy for ten seconds. */
     const struct peer_wait wait = peer_wait_for("all nodes to be voters");
     while (lapse_is_ok(result) && count_voters(vault) < system->n_nodes) {
@@ -171,10 +171,10 @@ static lapse_result start_cluster(struct vault *vault, struct lapse_error *error
     return result;
 }
 
-static lapse_result restart(struct system *system, uint32_t node, struct lapse_error *error)
+static lapse_result restart_node(struct system *system, uint32_t node, struct lapse_error *error)
 {
     lapse_result result = start_node(vault_of(system), node, error);
-    return lapse_is_ok(result) ? unseal(vault_of(system), node, error) : result;
+    return lapse_is_ok(result) ? unseal_node(vault_of(system), node, error) : result;
 }
 
 /* --- the database ------------------------------------------------------------------------------------------------- */
@@ -239,7 +239,7 @@ static lapse_result probe_revocation(struct vault *vault, struct lapse_error *er
 
 /* --- the system --------------------------------------------------------------------------------------------------- */
 
-static void stop(struct system *system)
+static void stop_vault(struct system *system)
 {
     if (system == NULL)
         return;
@@ -250,7 +250,7 @@ static void stop(struct system *system)
     free(vault);
 }
 
-static lapse_result start(const struct system_options *options, struct system **system, struct lapse_error *error)
+static lapse_result start_vault(const struct system_options *options, struct system **system, struct lapse_error *error)
 {
     struct vault *vault = mem_calloc(1, sizeof *vault);
     vault->postgres.connections_max = POSTGRES_CONNECTIONS;
@@ -266,12 +266,12 @@ static lapse_result start(const struct system_options *options, struct system **
     if (lapse_is_ok(result))
         *system = &vault->peer.system;
     else
-        stop(&vault->peer.system);
+        stop_vault(&vault->peer.system);
     return result;
 }
 
 /* `failover` calls this only while no writer is open, so the array may move. */
-static lapse_result reserve(struct system *system, uint32_t n, struct lapse_error *error)
+static lapse_result reserve_leases(struct system *system, uint32_t n, struct lapse_error *error)
 {
     struct vault *vault = vault_of(system);
     (void)error;
@@ -287,11 +287,11 @@ const struct system_kind kind_vault = {
     .is_failover_only = true,
     .rate_max = RATE_MAX,
     .is_here = is_here,
-    .start = start,
-    .stop = stop,
+    .start = start_vault,
+    .stop = stop_vault,
     .leader = find_leader,
-    .restart = restart,
-    .reserve = reserve,
+    .restart = restart_node,
+    .reserve = reserve_leases,
     .writer_open = vault_writer_open,
     .writer_close = vault_writer_close,
     .item_make = vault_item_make,

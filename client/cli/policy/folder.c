@@ -378,12 +378,12 @@ lapse_result folder_read(struct folder *folder, const char *path, struct lapse_e
 
 /* ---- Names */
 
-static lapse_result name_entry(struct folder *folder, struct folder_entry *entry, struct slice local_domains,
+static lapse_result name_entry(struct folder *folder, struct folder_entry *entry, struct slice own,
                                struct lapse_error *error)
 {
-    lapse_result result = change_item_canonical(&entry->item, local_domains, &folder->arena, error);
+    lapse_result result = change_item_canonical(&entry->item, own, &folder->arena, error);
     if (lapse_is_ok(result) && entry->member.len > 0)
-        result = name_canonical(&entry->member, "member", local_domains, &folder->arena, error);
+        result = name_canonical(&entry->member, "member", own, &folder->arena, error);
     if (lapse_is_ok(result) && entry->member.len > 0)
         result = member_validate(entry->member, error);
     if (lapse_is_ok(result) && entry->item.roles.owner.len > 0)
@@ -391,12 +391,12 @@ static lapse_result name_entry(struct folder *folder, struct folder_entry *entry
     return result;
 }
 
-lapse_result folder_name(struct folder *folder, struct slice local_domains, struct lapse_error *error)
+lapse_result folder_name(struct folder *folder, struct slice own, struct lapse_error *error)
 {
     struct buf domains;
     struct lapse_error why;
     buf_init(&domains, SIZE_MAX / 2);
-    lapse_result result = buf_append(&domains, local_domains.data, local_domains.len);
+    lapse_result result = buf_append(&domains, own.data, own.len);
     for (uint32_t i = 0; i < folder->n && lapse_is_ok(result); i++) {
         const struct change_item *item = &folder->entries[i].item;
         if (item->kind == ITEM_DOMAIN)

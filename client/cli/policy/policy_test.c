@@ -209,24 +209,23 @@ void policy_tests_free(struct policy_tests *tests)
 
 /* ---- Deciding */
 
-lapse_result policy_case_name(struct policy_case *asked, struct slice local_domains, struct arena *arena,
+lapse_result policy_case_name(struct policy_case *asked, struct slice own, struct arena *arena,
                               struct lapse_error *error)
 {
-    lapse_result result = name_canonical(&asked->requester, "requester", local_domains, arena, error);
+    lapse_result result = name_canonical(&asked->requester, "requester", own, arena, error);
     if (lapse_is_ok(result))
-        result = name_canonical(&asked->subject, "subject", local_domains, arena, error);
+        result = name_canonical(&asked->subject, "subject", own, arena, error);
     if (lapse_is_ok(result))
-        result = name_canonical(&asked->responsible, "responsible", local_domains, arena, error);
+        result = name_canonical(&asked->responsible, "responsible", own, arena, error);
     if (lapse_is_ok(result))
-        result = name_canonical(&asked->login_responsible, "responsible", local_domains, arena, error);
+        result = name_canonical(&asked->login_responsible, "responsible", own, arena, error);
     for (uint32_t i = 0; i < asked->responsible_groups.n && lapse_is_ok(result); i++)
-        result = name_canonical(&asked->responsible_groups.items[i], "responsible_groups", local_domains, arena, error);
+        result = name_canonical(&asked->responsible_groups.items[i], "responsible_groups", own, arena, error);
     for (uint32_t i = 0; i < asked->groups.n && lapse_is_ok(result); i++)
-        result = name_canonical(&asked->groups.items[i], "groups", local_domains, arena, error);
+        result = name_canonical(&asked->groups.items[i], "groups", own, arena, error);
     for (uint32_t i = 0; i < asked->subject_groups.n && lapse_is_ok(result); i++)
-        result = name_canonical(&asked->subject_groups.items[i], "subject_groups", local_domains, arena, error);
-    return lapse_is_ok(result) ? name_canonical(&asked->spiffe_id, "binding.spiffe_id", local_domains, arena, error)
-                               : result;
+        result = name_canonical(&asked->subject_groups.items[i], "subject_groups", own, arena, error);
+    return lapse_is_ok(result) ? name_canonical(&asked->spiffe_id, "binding.spiffe_id", own, arena, error) : result;
 }
 
 static int by_text(const void *a, const void *b)
