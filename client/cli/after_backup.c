@@ -12,9 +12,9 @@
 #include "client/cli/lists.h"
 #include "client/rpc.h"
 #include "proto/grant/lock.h"
+#include "proto/policy/change_set.h"
 
 #define HOUR_MS (3600LL * 1000)
-#define ROLES_MAX 5
 
 typedef lapse_result (*remove_call)(struct lapse_client *client, const struct lapse_remove_args *args,
                                     uint32_t timeout_ms, struct lapse_change *result, struct lapse_error *error);
@@ -216,10 +216,10 @@ static bool has_string(json_t *texts, const char *text)
 
 /* Returns the roles that are in both `now` and `then`. */
 static struct lapse_role_binding intersect_roles(const struct lapse_role_binding *now, const json_t *then,
-                                                 const char *role_names[ROLES_MAX])
+                                                 const char *role_names[ITEM_ROLES_MAX])
 {
     struct lapse_role_binding left = {.member = now->member, .roles = role_names};
-    for (size_t i = 0; i < now->n_roles && left.n_roles < ROLES_MAX; i++) {
+    for (size_t i = 0; i < now->n_roles && left.n_roles < ITEM_ROLES_MAX; i++) {
         if (!has_string(audit_member(then, "roles"), now->roles[i]))
             continue;
         role_names[left.n_roles++] = now->roles[i];
@@ -244,7 +244,7 @@ static bool is_as_then(const struct lapse_role_binding *left, const json_t *then
 static lapse_result compare_member(struct cli *cli, struct since *since, const struct lapse_role_binding *now,
                                    const json_t *then, bool acts, struct lapse_error *error)
 {
-    const char *role_names[ROLES_MAX];
+    const char *role_names[ITEM_ROLES_MAX];
     struct lapse_roles_change change;
     const struct lapse_set_roles_args args = {.binding = intersect_roles(now, then, role_names)};
     bool fewer = args.binding.n_roles < now->n_roles, own = strcmp(now->member, since->caller) == 0;
