@@ -675,9 +675,13 @@ lapse_result login_keep(const char *directory, struct lapse_error *error)
     if (is_fresh(directory))
         return result;
     int lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (lock < 0 || flock(lock, LOCK_EX) != 0)
-        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "you are not logged in (%s: %s): lapse login", directory,
-                          strerror(errno));
+    if (lock < 0 || flock(lock, LOCK_EX) != 0) {
+        result = lapse_fail(error, LAPSE_UNAUTHENTICATED, "you are not logged in (%s: %s): lapse login", directory,
+                            strerror(errno));
+        if (lock >= 0)
+            (void)close(lock);
+        return result;
+    }
     if (!is_fresh(directory)) { /* No other command has renewed it in the meantime. */
         json_t *state = json_load_file(login_file(directory, "login.json", path), 0, NULL);
         result = state == NULL ? lapse_fail(error, LAPSE_UNAUTHENTICATED, "you are not logged in: lapse login")
