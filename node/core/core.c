@@ -22,10 +22,10 @@
 #define STEP_DOWN_POLL_MS 10
 #define FLUSH_ROUNDS 4
 #define CORE_MAILBOX_MAX 65536u
-/* In rounds of housekeeping: ten seconds. */
+/* Ten seconds, in housekeeping rounds. */
 #define JOIN_AFTER_ROUNDS 100
 
-/* --- what the replica asks for --------------------------------------------------------------------------------- */
+/* --- Replica I/O -------------------------------------------------------------------------------------------------- */
 
 static void io_clock(void *arg, struct replica_time *now)
 {
@@ -45,13 +45,13 @@ static void submit_jobs(struct core *core)
     core->last_job = &core->jobs;
 }
 
-/* A leader's frames with new entries go out before its own disk is woken, which may take this thread's place: two
- * followers, or one and this node, make a majority, and those have further to go. */
+/* Queues a disk job. A leader sends its frames with new entries before it wakes its disk thread, which may preempt this
+ * thread. Two followers, or one follower and this node, form a majority, and the followers have the longer path. */
 static void io_storage(void *arg, struct storage_job *job)
 {
     struct core *core = arg;
     if (core->closing) {
-        storage_job_free(job); /* too late to be done: the node is past its last promise */
+        storage_job_free(job); /* The node is closing and will acknowledge nothing more. */
         return;
     }
     job->next = NULL;
@@ -70,9 +70,10 @@ static void io_send(void *arg, uint64_t to, struct slice frame)
 
 static const struct replica_io replica_io = {.clock = io_clock, .storage = io_storage, .send = io_send};
 
-/* --- what the replica tells ------------------------------------------------------------------------------------ */
+/* --- Replica observer --------------------------------------------------------------------------------------------- */
 
-/* Not what a node that was restarted reads of its log, and hears of the others, until it has caught up. */
+/* Updates the metrics for an event. Skips the events that a restarted node replays or receives until it has caught
+ * up. */
 static void count_event(const struct core *core, const struct store_event *event)
 {
     if (!core->has_served)
@@ -104,7 +105,7 @@ void core_own_domains(struct core *core, struct own_domains *copy)
     CHECK(pthread_mutex_unlock(&core->domains.lock) == 0);
 }
 
-static void publish_senders(const struct core *core)
+static void publish_scim_clients(const struct core *core)
 {
     if (core->on_senders != NULL)
         core->on_senders(core->on_senders_arg, replica_store(core->replica));
@@ -114,7 +115,7 @@ void core_on_senders(struct core *core, core_senders_cb changed, void *arg)
 {
     core->on_senders = changed;
     core->on_senders_arg = arg;
-    publish_senders(core);
+    publish_scim_clients(core);
 }
 
 static void warn_of_leaver(const struct store_event *event)
@@ -132,12 +133,12 @@ static void on_event(void *arg, const struct store_event *event)
     uint64_t epoch = store_epoch(replica_store(core->replica));
     if (event->type == STORE_EVENT_INITIALIZED)
         ring_set_epoch(core->ring, epoch);
-    else if (event->type == STORE_EVENT_EPOCH_STARTED) /* nobody goes on from the one before */
+    else if (event->type == STORE_EVENT_EPOCH_STARTED) /* No watch may resume from the previous epoch. */
         ring_reset(core->ring, epoch, event->revision - 1, NULL);
     if (event->type == STORE_EVENT_INITIALIZED || event->type == STORE_EVENT_DOMAINS_CHANGED)
         publish_domains(core, replica_store(core->replica));
     if (event->type == STORE_EVENT_SCIM_CLIENT_CHANGED)
-        publish_senders(core);
+        publish_scim_clients(core);
     if (event->type == STORE_EVENT_NOT_DISABLED)
         warn_of_leaver(event);
     buf_clear(&core->told);
@@ -160,7 +161,7 @@ static void on_store_replaced(void *arg)
     const struct store *store = replica_store(core->replica);
     ring_reset(core->ring, store_epoch(store), store_revision(store), store_chain_head(store));
     publish_domains(core, store);
-    publish_senders(core);
+    publish_scim_clients(core);
     core->events_waiting = true;
     core_audit_replaced(core);
     core_lease_on_store_replaced(core);
@@ -182,7 +183,7 @@ static void on_leadership(void *arg, enum replica_state state, uint64_t leader, 
     log_info("leadership", LOG_STR("state", names[state]), LOG_U64("leader", leader), LOG_U64("term", term));
 }
 
-static void dial(struct core *core, const struct replica_member *members, uint32_t n)
+static void dial_members(struct core *core, const struct replica_member *members, uint32_t n)
 {
     struct lapse_error error;
     for (uint32_t i = 0; i < n; i++) {
@@ -195,7 +196,7 @@ static void dial(struct core *core, const struct replica_member *members, uint32
     }
 }
 
-static void hang_up_on_strangers(struct core *core)
+static void disconnect_nonmembers(struct core *core)
 {
     uint32_t kept = 0;
     for (uint32_t i = 0; i < core->n_dialled; i++)
@@ -206,15 +207,15 @@ static void hang_up_on_strangers(struct core *core)
     core->n_dialled = kept;
 }
 
-/* Dials who belongs and hangs up on who no longer does. */
+/* Connects to the current members and disconnects from former ones. */
 static void on_members(void *arg, const struct replica_member *members, uint32_t n)
 {
     struct core *core = arg;
     core_remember_members(core, members, n);
     core_lease_on_members(core, members, n);
     core_audit_members(core, members, n);
-    hang_up_on_strangers(core);
-    dial(core, members, n);
+    disconnect_nonmembers(core);
+    dial_members(core, members, n);
 }
 
 static void on_fatal(void *arg, const struct lapse_error *error)
@@ -255,7 +256,7 @@ static const struct replica_observer replica_observer = {
     .on_warning = on_warning,
 };
 
-/* --- what disk and peers bring --------------------------------------------------------------------------------- */
+/* --- Disk and peer callbacks -------------------------------------------------------------------------------------- */
 
 static void on_storage_done(void *arg, struct storage_job *job)
 {
@@ -312,25 +313,25 @@ static bool was_removed(void *arg, uint64_t id, uint64_t directory_id)
     return core_was_removed(arg, id, directory_id);
 }
 
-static struct slice members_to_tell(void *arg, uint64_t *index)
+static struct slice get_configuration(void *arg, uint64_t *index)
 {
     const struct core *core = arg;
     return replica_configuration(core->replica, index);
 }
 
-/* Others have joined while this node was away: it must hear them, and answer. Where a node is that we know already, only
- * itself can say: one liar could cut all others off from each other. */
-static void on_members_told(void *arg, uint64_t by, uint64_t index, struct slice configuration)
+/* Connects to members that joined while this node was down. The address of a known node is accepted only from that node
+ * itself, because otherwise one faulty node could disconnect all others from each other. */
+static void on_members_reported(void *arg, uint64_t by, uint64_t index, struct slice configuration)
 {
     struct core *core = arg;
     struct members members;
     if (!lapse_is_ok(members_decode(configuration, &members, NULL)) ||
         !replica_told_members(core->replica, by, index, &members))
         return;
-    hang_up_on_strangers(core);
+    disconnect_nonmembers(core);
     for (uint32_t i = 0; i < members.n; i++)
         if (members.list[i].id == by || !core_was_dialled(core, members.list[i].id))
-            dial(core, &members.list[i], 1);
+            dial_members(core, &members.list[i], 1);
 }
 
 static void on_turned_away(void *arg, uint64_t by, bool removed)
@@ -344,7 +345,7 @@ static void on_put_back(void *arg, uint64_t by)
 {
     const struct core *core = arg;
     struct lapse_error error;
-    /* Node `by` says that the directory was put back: the reason to end. */
+    /* Node `by` reports that this data directory was rolled back, which is a fatal error. */
     (void)lapse_fail(
         &error, LAPSE_FAILED_PRECONDITION,
         "node %" PRIu64 " knows a newer state of this data directory: it was put back to an older one, or its "
@@ -362,12 +363,12 @@ static const struct peers_handler peers_handler = {.on_frame = on_frame,
                                                    .on_progress = core_directory_follow,
                                                    .is_too_old = is_too_old,
                                                    .was_removed = was_removed,
-                                                   .members = members_to_tell,
-                                                   .on_members = on_members_told,
+                                                   .members = get_configuration,
+                                                   .on_members = on_members_reported,
                                                    .on_turned_away = on_turned_away,
                                                    .on_put_back = on_put_back};
 
-/* --- the loop --------------------------------------------------------------------------------------------------- */
+/* --- Loop --------------------------------------------------------------------------------------------------------- */
 
 static void on_due(uv_timer_t *timer)
 {
@@ -377,10 +378,10 @@ static void on_due(uv_timer_t *timer)
     core_run_queue_tick(core);
 }
 
-static void flush(struct core *core)
+static void flush_iteration(struct core *core)
 {
-    /* Leases act on what was applied, and what they give goes out at once; on the leader's own node a question and its
-     * answer are two rounds. What is left goes on in the next iteration, which comes at once. */
+    /* The leases process applied entries, and their output is sent at once. On the leader's own node, a request and its
+     * response take two rounds. Remaining work continues in the next iteration, which starts immediately. */
     uint64_t until_ns = uv_hrtime() + LIMIT_TURN_NS;
     core->leases_gave = true;
     for (int round = 0; core->leases_gave && (round == 0 || (round < FLUSH_ROUNDS && uv_hrtime() < until_ns));
@@ -404,14 +405,14 @@ static void flush(struct core *core)
 
 static void on_check(uv_check_t *check)
 {
-    flush(check->data);
+    flush_iteration(check->data);
 }
 
 static void on_prepare(uv_prepare_t *prepare)
 {
     struct core *core = prepare->data;
-    submit_jobs(core); /* TLS has written what the check left it */
-    flush(core);
+    submit_jobs(core); /* TLS has now written the frames from the check phase. */
+    flush_iteration(core);
     submit_jobs(core);
     const int64_t due_us[] = {replica_next_due_us(core->replica), core_lease_next_due_us(core),
                               core_barriers_next_due_us(core), core->endings.due_us, core_run_queue_next_due_us(core)};
@@ -419,14 +420,14 @@ static void on_prepare(uv_prepare_t *prepare)
     for (size_t i = 0; i < ARRAY_LEN(due_us); i++)
         first_us = due_us[i] < first_us ? due_us[i] : first_us;
     int64_t wait_us = first_us - clock_boot_us();
-    /* Rounded up: waking a millisecond early would only mean waking twice. */
+    /* Round up, because waking a millisecond early would cause a second wake-up. */
     uint64_t wait_ms = wait_us <= 0 ? 0 : (uint64_t)(wait_us + 999) / 1000;
     uv_update_time(core->loop);
     CHECK(uv_timer_start(&core->due, on_due, wait_ms, 0) == 0);
     loop_meter_turn(&core->meter, uv_hrtime(), uv_metrics_idle_time(core->loop));
 }
 
-/* --- opening ---------------------------------------------------------------------------------------------------- */
+/* --- Startup ------------------------------------------------------------------------------------------------------ */
 
 static lapse_result open_log(struct core *core, struct log_state *state, struct lapse_error *error)
 {
@@ -522,8 +523,9 @@ static lapse_result read_join(const struct core *core, struct members *joined, s
     return result;
 }
 
-/* A newcomer knows no member yet. Nor does who was away until all that it knew had been replaced; but whom the operator
- * named when a node joined may have been removed since then, and only the others know that. So they are given time. */
+/* A new node knows no member yet. Neither does a node that was down until all members that it knew were replaced. But
+ * the nodes in node.join may have been removed since the operator listed them, and only the other members know that. A
+ * node with known members therefore first gives them time to connect. */
 void core_join_housekeep(struct core *core)
 {
     struct members joined;
@@ -533,7 +535,7 @@ void core_join_housekeep(struct core *core)
         return;
     core->has_joined = true;
     replica_join(core->replica, &joined);
-    dial(core, joined.list, joined.n);
+    dial_members(core, joined.list, joined.n);
 }
 
 static void open_handles(struct core *core)
@@ -552,8 +554,8 @@ static void open_handles(struct core *core)
     mailbox_init(&core->mailbox, core->loop, CORE_MAILBOX_MAX, METRIC_CORE_MAIL);
 }
 
-/* Everything opened so far, in reverse; the loop has not run. Only core_open fails with handles open: the caller ends
- * the process. */
+/* Closes the replica, the log and the disk, in reverse order of opening. If core_open fails, the loop has not run and
+ * its handles stay open, so the caller exits the process. */
 static void close_files(struct core *core)
 {
     replica_free(core->replica);
@@ -616,7 +618,7 @@ lapse_result core_open(uv_loop_t *loop, const struct config *config, struct tls_
     return lapse_ok();
 }
 
-/* --- any thread ------------------------------------------------------------------------------------------------- */
+/* --- Thread-safe functions ---------------------------------------------------------------------------------------- */
 
 bool core_ask(struct core *core, struct core_call *call)
 {
@@ -658,7 +660,7 @@ void core_reload(struct core *core, const struct config *fresh)
     core_hooks_reload(core);
 }
 
-/* --- stopping --------------------------------------------------------------------------------------------------- */
+/* --- Shutdown ----------------------------------------------------------------------------------------------------- */
 
 static void on_step_down(uv_timer_t *timer)
 {
@@ -673,7 +675,7 @@ int64_t core_handover_until_ms(const struct core *core)
 {
     struct replica_status status;
     replica_get_status(core->replica, &status);
-    /* The word, the vote, and the new leader's first one take two round trips. */
+    /* The transfer request, the vote and the new leader's first message take two round trips. */
     return clock_boot_ms() + 2 * (int64_t)core->config.election_timeout_ms + 3 * status.round_trip_us / 1000;
 }
 
@@ -716,8 +718,8 @@ static void on_handle_closed(uv_handle_t *handle)
         core->closed(core->closed_arg);
 }
 
-/* The disk thread has returned every job. The replica and the audit answer by mail when they end, and a mail may look at
- * the store: so that goes last. */
+/* Runs when the disk thread has returned every job. The replica and the audit complete their calls by mail when they
+ * close, and a mail may read the store, so the store is freed last. */
 static void on_disk_closed(void *arg)
 {
     struct core *core = arg;

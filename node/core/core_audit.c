@@ -1,5 +1,5 @@
-/* Events go to the audit with the next flush; its frames for other nodes come back as mail, since only the core's loop
- * may speak to the replica. */
+/* Events are passed to the audit at the next flush. The audit's frames for other nodes return as mail, because only the
+ * core loop may call the replica. */
 #include "node/core/core_audit.h"
 
 #include <stdlib.h>
@@ -9,9 +9,9 @@
 #include "node/shared/metrics.h"
 
 struct core_audit {
-    struct audit *audit; /* NULL once closed */
+    struct audit *audit; /* NULL once closed. */
     struct audit_status seen;
-    uint32_t still_looks; /* in a row at which the writer had not gone on */
+    uint32_t still_looks; /* Consecutive checks at which the writer had made no progress. */
 };
 
 struct outgoing {
@@ -30,7 +30,7 @@ static void send_now(struct mail *mail)
     free(frame);
 }
 
-/* On the audit's threads. */
+/* Runs on the audit's threads. */
 static void io_send(void *arg, uint64_t to, struct slice bytes)
 {
     struct core *core = arg;
@@ -38,7 +38,7 @@ static void io_send(void *arg, uint64_t to, struct slice bytes)
     *frame = (struct outgoing){.mail.run = send_now, .core = core, .to = to, .len = (uint32_t)bytes.len};
     memcpy(frame->bytes, bytes.data, bytes.len);
     if (!mailbox_post(&core->mailbox, &frame->mail))
-        free(frame); /* asked, or told, again */
+        free(frame); /* The audit retransmits. */
 }
 
 static const struct audit_handler audit_handler = {.send = io_send};
@@ -49,11 +49,11 @@ static struct audit_place place_of(const struct store *store)
         .epoch = store_epoch(store), .revision = store_revision(store), .head = *store_chain_head(store)};
 }
 
-/* Ten a second. To close a segment takes the writer a few seconds at most. */
-#define STILL_LOOKS_MAX 200u
+/* There are ten checks per second. The writer needs at most a few seconds to close a segment. */
+#define STALLED_CHECKS_MAX 200u
 #define DAY_MS (INT64_C(24) * 3600 * 1000)
 
-/* --- life --------------------------------------------------------------------------------------------------------- */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 lapse_result core_audit_open(struct core *core, const struct store *store, struct lapse_error *error)
 {
@@ -100,7 +100,7 @@ struct audit *core_audit(struct core *core)
     return core->audit->audit;
 }
 
-/* --- what the replica tells --------------------------------------------------------------------------------------- */
+/* --- Replica observer --------------------------------------------------------------------------------------------- */
 
 void core_audit_event(struct core *core, const struct store_event *event, struct blob *watched)
 {
@@ -145,7 +145,7 @@ void core_audit_flush(struct core *core)
     (void)audit_flush(core->audit->audit);
 }
 
-/* --- figures ------------------------------------------------------------------------------------------------------ */
+/* --- Metrics ------------------------------------------------------------------------------------------------------ */
 
 bool core_audit_is_full(const struct core *core)
 {
@@ -154,15 +154,15 @@ bool core_audit_is_full(const struct core *core)
     return status.full;
 }
 
-/* Nothing waits for the audit's disk, so that nobody would notice. */
-static void look_at_writer(struct core *core, const struct audit_status *status)
+/* Logs a stalled writer. Nothing waits for the audit's disk, so a stall would otherwise go unnoticed. */
+static void check_writer(struct core *core, const struct audit_status *status)
 {
     struct core_audit *audit = core->audit;
-    bool goes_on = status->turns != audit->seen.turns;
-    if (goes_on && audit->still_looks >= STILL_LOOKS_MAX)
+    bool has_progressed = status->turns != audit->seen.turns;
+    if (has_progressed && audit->still_looks >= STALLED_CHECKS_MAX)
         log_info("the audit database is written again");
-    audit->still_looks = goes_on ? 0 : audit->still_looks + 1;
-    if (audit->still_looks != STILL_LOOKS_MAX)
+    audit->still_looks = has_progressed ? 0 : audit->still_looks + 1;
+    if (audit->still_looks != STALLED_CHECKS_MAX)
         return;
     audit_set_stuck(audit->audit);
     log_error(
@@ -182,11 +182,11 @@ void core_audit_set_gauges(struct core *core)
     metric_add(METRIC_AUDIT_CORRUPT, (int64_t)(status.corrupt - seen->corrupt));
     metric_set(METRIC_AUDIT_FULL, status.full);
     metric_set(METRIC_AUDIT_QUEUE, (int64_t)status.queued_bytes);
-    look_at_writer(core, &status);
+    check_writer(core, &status);
     *seen = status;
 }
 
-/* --- who reads it ---------------------------------------------------------------------------------------------- */
+/* --- Readers ------------------------------------------------------------------------------------------------------ */
 
 void core_audit_opened(struct core_call *call)
 {

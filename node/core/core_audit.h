@@ -1,31 +1,32 @@
-/* The core's side of the audit (node/audit/audit.h): the events and frames that the core passes on, and what depends on
- * the audit. On the core loop, except for core_audit() (core.h). */
+/* The core's interface to the audit (node/audit/audit.h): it forwards events and frames, and serves the parts of the
+ * core that depend on the audit. All functions run on the core loop, except for core_audit() in core.h. */
 #ifndef LAPSE_NODE_CORE_CORE_AUDIT_H
 #define LAPSE_NODE_CORE_CORE_AUDIT_H
 
 #include "node/core/core_internal.h"
 
 lapse_result core_audit_open(struct core *core, const struct store *store, struct lapse_error *error) LAPSE_MUST_USE;
-/* How long records are kept has changed in the configuration. */
+/* Applies the configured retention of records after a reload. */
 void core_audit_reload(struct core *core);
-/* Ends the audit's threads. Nothing is applied after this. */
+/* Stops the audit's threads. No entry may be applied afterwards. */
 void core_audit_close(struct core *core);
 void core_audit_free(struct core *core);
 
-/* `watched`: the event as watchers get it, which is held until it is written. */
+/* Passes an event to the audit. `watched` is the event as encoded for watchers, and is retained until it is written. */
 void core_audit_event(struct core *core, const struct store_event *event, struct blob *watched);
-/* A snapshot was installed. */
+/* Notifies the audit that a snapshot was installed. */
 void core_audit_replaced(struct core *core);
 void core_audit_members(struct core *core, const struct replica_member *members, uint32_t n);
-/* For the replica's observer, which knows no `struct core`; likewise elsewhere. */
+/* Callbacks of the replica's observer. They take `void *` because the observer does not use `struct core`. */
 void core_audit_frame(void *core, uint64_t from, struct slice frame);
 bool core_audit_may_drop(void *core, uint64_t revision);
-/* Once per iteration, after everything was applied. */
+/* Passes the queued events on. Call it once per iteration, after all entries were applied. */
 void core_audit_flush(struct core *core);
-/* Whether its disk is full. */
+/* Returns whether the audit's disk is full. */
 bool core_audit_is_full(const struct core *core);
 void core_audit_set_gauges(struct core *core);
-/* CORE_AUDIT_OPEN: which roles the caller has, and the newest revision. node/api/service_audit.c says what follows. */
+/* Handles CORE_AUDIT_OPEN: returns the caller's roles and the latest revision. node/api/service_audit.c continues from
+ * there. */
 void core_audit_opened(struct core_call *call);
 
 #endif

@@ -1,12 +1,12 @@
-/* Backups: `lapse cluster backup`, and when the last one was made.
+/* Serves `lapse cluster backup`, and tracks the time of the last backup.
  *
- *   BACKUP: a quorum answers --> the replica saves --> READ, READ, ... --silence--> the file goes
+ *   BACKUP: a quorum responds --> the replica saves --> READ, READ, ... --idle timeout--> the file is deleted
  *
- * Each piece is a call of its own: a client may take its time, or ask again for what was lost on the way. There is one
- * backup at a time. A silent client keeps its backup until another one is wanted, but not for ever.
+ * Each chunk is a separate call, so a client may be slow, or request a lost chunk again. Only one backup exists at a
+ * time. An idle client keeps its backup until another backup is requested or a longer timeout expires.
  *
- * The client reports when it has written and synced a backup; that is the time of the last backup. The file `backup` in
- * the data directory remembers that: "lapse backup 1 TIME-MS". */
+ * The client reports when it has written and synced a backup, which sets the time of the last backup. The file `backup`
+ * in the data directory stores that time as "lapse backup 1 TIME-MS". */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,9 +22,9 @@
 #include "proto/lapse/v1/cluster.pb.h"
 
 #define SECOND_US (1000ll * 1000)
-/* For so long a call waits for the replica to save: shorter than any client's patience. */
+/* Maximum time that a call waits for the replica to save. It is shorter than any client's timeout. */
 #define WAIT_US (1 * SECOND_US)
-/* A client that is silent for SILENT_US must give way to another; after FORGOTTEN_US it is forgotten. */
+/* After SILENT_US of inactivity, another client may replace a backup. After FORGOTTEN_US, the backup is discarded. */
 #define SILENT_US (3 * SECOND_US)
 #define FORGOTTEN_US (300 * SECOND_US)
 #define FILE_BYTES_MAX 64
@@ -32,27 +32,27 @@
 struct core_backup {
     struct core *core;
     struct replica_backup replica;
-    uint64_t id; /* of the one under way; 0: none */
+    uint64_t id; /* Id of the backup in progress, or 0. */
     bool saved, reading, was_read;
-    struct lapse_error fault; /* it could not be written; code LAPSE_OK: it could */
+    struct lapse_error fault; /* The I/O error, or LAPSE_OK. */
     uint64_t size;
     uint32_t checksum;
-    struct core_call *call; /* waits for a piece; NULL: none does */
+    struct core_call *call; /* The call that waits for a chunk, or NULL. */
     int64_t asked_us;
-    int64_t begun_ms; /* in cluster time */
+    int64_t begun_ms; /* In cluster time. */
     struct side_file file;
-    int64_t kept_ms, saved_ms; /* the newest backup that was kept, and what the file says */
+    int64_t kept_ms, saved_ms; /* Time of the newest confirmed backup, and the value in the file. */
 };
 
-static void end(struct core_backup *backup)
+static void end_backup(struct core_backup *backup)
 {
     replica_backup_end(backup->core->replica, &backup->replica);
     backup->id = 0;
 }
 
-/* --- answers ------------------------------------------------------------------------------------------------------ */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-static void answer(struct core_backup *backup, struct core_call *call, uint64_t offset, struct slice data)
+static void answer_chunk(struct core_backup *backup, struct core_call *call, uint64_t offset, struct slice data)
 {
     struct wire_writer writer = wire_writer(&call->response);
     wire_put_uint(&writer, lapse_v1_BackupChunk_offset_tag, offset);
@@ -75,13 +75,13 @@ static struct core_call *take_call(struct core_backup *backup)
     return call;
 }
 
-/* Answers the waiting call as soon as there is an answer. */
-static void go_on(struct core_backup *backup)
+/* Fails the waiting call if the backup has failed, or reads its chunk if the backup has been saved. */
+static void serve_waiting_call(struct core_backup *backup)
 {
     if (backup->call == NULL || backup->reading)
         return;
     if (backup->fault.code != LAPSE_OK) {
-        end(backup);
+        end_backup(backup);
         core_call_refuse(take_call(backup), backup->fault.code, backup->fault.message);
     } else if (backup->saved) {
         backup->reading = true;
@@ -89,18 +89,18 @@ static void go_on(struct core_backup *backup)
     }
 }
 
-static void on_piece(struct core_backup *backup, const struct storage_job *job)
+static void on_chunk(struct core_backup *backup, const struct storage_job *job)
 {
     backup->reading = false;
     if (backup->call == NULL || backup->call->backup.offset != job->offset) {
-        go_on(backup); /* its caller has asked for another one meanwhile */
+        serve_waiting_call(backup); /* The client has requested another chunk in the meantime. */
         return;
     }
     if (job->last && !backup->was_read)
         log_info("backup read", LOG_STR("by", backup->call->principal), LOG_U64("revision", backup->replica.revision),
                  LOG_U64("bytes", backup->size));
     backup->was_read = backup->was_read || job->last;
-    answer(backup, take_call(backup), job->offset, blob_slice(job->chunk));
+    answer_chunk(backup, take_call(backup), job->offset, blob_slice(job->chunk));
 }
 
 static void on_done(struct replica_backup *replica, const struct storage_job *job)
@@ -110,20 +110,20 @@ static void on_done(struct replica_backup *replica, const struct storage_job *jo
         log_warn("a backup failed", LOG_STR("error", job->error.message));
         backup->fault = job->error;
         backup->reading = false;
-        go_on(backup);
+        serve_waiting_call(backup);
     } else if (job->type == STORAGE_BACKUP_SAVE) {
         backup->saved = true;
         backup->size = job->size;
         backup->checksum = job->checksum;
-        go_on(backup);
+        serve_waiting_call(backup);
     } else {
-        on_piece(backup, job);
+        on_chunk(backup, job);
     }
 }
 
-/* --- calls -------------------------------------------------------------------------------------------------------- */
+/* --- Calls -------------------------------------------------------------------------------------------------------- */
 
-/* False: the call is refused, and may be freed already. */
+/* Returns whether the caller is an operator. Otherwise refuses the call, which may then already be freed. */
 static bool is_operator(struct core_call *call)
 {
     if ((call->roles & ROLE_OPERATOR) != 0)
@@ -143,7 +143,7 @@ void core_backup_begin(struct core_call *call)
     if (!is_operator(call))
         return;
     if (is_silent(backup, backup->was_read ? 0 : SILENT_US))
-        end(backup);
+        end_backup(backup);
     if (!lapse_is_ok(replica_backup_begin(call->core->replica, &backup->replica, &call->error))) {
         core_call_answer(call);
         return;
@@ -151,9 +151,9 @@ void core_backup_begin(struct core_call *call)
     backup->saved = backup->reading = backup->was_read = false;
     backup->fault.code = LAPSE_OK;
     backup->size = 0;
-    backup->begun_ms = call->time_ms; /* the last change may be of long ago */
+    backup->begun_ms = call->time_ms; /* Not the time of the last change, which may be old. */
     random_bytes(&backup->id, sizeof backup->id);
-    answer(backup, call, 0, slice_of(NULL, 0));
+    answer_chunk(backup, call, 0, slice_of(NULL, 0));
 }
 
 void core_backup_read(struct core_call *call)
@@ -169,7 +169,7 @@ void core_backup_read(struct core_call *call)
         core_call_refuse(take_call(backup), LAPSE_ABORTED, "the same was asked for again");
     backup->call = call;
     backup->asked_us = clock_boot_us();
-    go_on(backup);
+    serve_waiting_call(backup);
 }
 
 void core_backup_kept(struct core_call *call)
@@ -188,7 +188,7 @@ void core_backup_kept(struct core_call *call)
     core_call_finish(call, proto_encode(lapse_v1_ConfirmBackupResponse_fields, &message, &call->response));
 }
 
-/* --- life --------------------------------------------------------------------------------------------------------- */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 void core_backup_open(struct core *core)
 {
@@ -208,9 +208,9 @@ void core_backup_housekeep(struct core *core)
 {
     struct core_backup *backup = core->backup;
     if (is_silent(backup, backup->was_read ? SILENT_US : FORGOTTEN_US))
-        end(backup);
+        end_backup(backup);
     if (backup->call != NULL && !backup->saved && clock_boot_us() - backup->asked_us > WAIT_US)
-        answer(backup, take_call(backup), 0, slice_of(NULL, 0)); /* its caller asks again */
+        answer_chunk(backup, take_call(backup), 0, slice_of(NULL, 0)); /* The client retries. */
     if (backup->kept_ms == backup->saved_ms || !side_file_is_free(&backup->file))
         return;
     buf_clear(&backup->file.image);

@@ -12,25 +12,25 @@
 #include "proto/lapse/v1/grants.pb.h"
 
 #define BUCKETS 4096u
-/* A followed barrier's progress is kept for this long after the last question about it: the edge asks again when the
- * client has read. */
+/* Time for which a followed barrier's progress is kept after the last request. The edge sends the next request when the
+ * client has read the response. */
 #define LINGER_US (2 * 1000 * 1000ll)
-/* Messages of one follower are at least so far apart. */
+/* Minimum interval between two messages to one client. */
 #define FOLLOW_US (20 * 1000ll)
 
 struct core_barriers {
-    struct tracked *buckets[BUCKETS]; /* by barrier */
+    struct tracked *buckets[BUCKETS]; /* Hash table by barrier id. */
     struct tracked *all;
-    struct tracked *changed; /* to be looked at in the next flush */
+    struct tracked *changed; /* Barriers to check in the next flush. */
     uint32_t n_tracked, n_waits;
-    uint64_t versions; /* given so far, for all barriers together */
-    int64_t due_us;    /* nobody's time is over before */
+    uint64_t versions; /* Last progress version assigned, across all barriers. */
+    int64_t due_us;    /* No timeout expires before this time. */
     bool ended;
     struct mail abandoned;
     _Atomic(bool) abandoned_posted;
 };
 
-/* --- the barriers that are waited for ----------------------------------------------------------------------------- */
+/* --- Tracked barriers --------------------------------------------------------------------------------------------- */
 
 static struct tracked **bucket_of(struct core_barriers *barriers, uint64_t barrier)
 {
@@ -38,7 +38,7 @@ static struct tracked **bucket_of(struct core_barriers *barriers, uint64_t barri
 }
 _Static_assert(BUCKETS == 1u << (64 - 52), "bucket_of shifts by the table's size");
 
-static struct tracked *find(struct core_barriers *barriers, uint64_t barrier)
+static struct tracked *find_tracked(struct core_barriers *barriers, uint64_t barrier)
 {
     struct tracked *tracked = *bucket_of(barriers, barrier);
     while (tracked != NULL && tracked->barrier != barrier)
@@ -55,7 +55,7 @@ static void mark_changed(struct core_barriers *barriers, struct tracked *tracked
     barriers->changed = tracked;
 }
 
-static struct tracked *track(struct core *core, uint64_t barrier)
+static struct tracked *track_barrier(struct core *core, uint64_t barrier)
 {
     struct core_barriers *barriers = core->barriers;
     struct tracked **bucket = bucket_of(barriers, barrier);
@@ -72,8 +72,8 @@ static struct tracked *track(struct core *core, uint64_t barrier)
     return tracked;
 }
 
-/* Not one that is in the list of changed ones: flush takes it out of there first. */
-static void untrack(struct core *core, struct tracked *tracked)
+/* Frees a tracked barrier. It must not be in the list of changed barriers, from which the flush removes it first. */
+static void untrack_barrier(struct core *core, struct tracked *tracked)
 {
     struct core_barriers *barriers = core->barriers;
     struct tracked **link = bucket_of(barriers, tracked->barrier);
@@ -93,13 +93,13 @@ static void untrack(struct core *core, struct tracked *tracked)
     free(tracked);
 }
 
-static void expect(struct core_barriers *barriers, int64_t due_us)
+static void schedule_check(struct core_barriers *barriers, int64_t due_us)
 {
     if (due_us < barriers->due_us)
         barriers->due_us = due_us;
 }
 
-/* --- who waits ---------------------------------------------------------------------------------------------------- */
+/* --- Waiting calls ------------------------------------------------------------------------------------------------ */
 
 static void wait_for(struct tracked *tracked, struct core_call *call)
 {
@@ -113,7 +113,7 @@ static void wait_for(struct tracked *tracked, struct core_call *call)
     tracked->streamed = tracked->streamed || call->op == CORE_FOLLOW;
     barriers->n_waits++;
     metric_add(METRIC_BARRIER_WAITS, 1);
-    expect(barriers, call->wait_until_us);
+    schedule_check(barriers, call->wait_until_us);
 }
 
 static void stop_waiting(struct core_call *call)
@@ -133,7 +133,7 @@ static void stop_waiting(struct core_call *call)
     tracked->idle_us = clock_boot_us();
 }
 
-/* --- answers ------------------------------------------------------------------------------------------------------ */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
 static lapse_result encode_write(struct core_call *call, const struct barrier *barrier)
 {
@@ -150,8 +150,8 @@ static lapse_result encode_write(struct core_call *call, const struct barrier *b
                         .replayed = call->repeated, .barrier = barrier);
 }
 
-/* The end of the wait, with what call->error says by now. */
-static void conclude(struct core_call *call, const struct barrier *barrier, const struct tracked *tracked)
+/* Stops the wait and completes the call with the current value of call->error. */
+static void complete_call(struct core_call *call, const struct barrier *barrier, const struct tracked *tracked)
 {
     lapse_result encoded = lapse_ok();
     stop_waiting(call);
@@ -165,7 +165,7 @@ static void conclude(struct core_call *call, const struct barrier *barrier, cons
     core_call_finish(call, encoded);
 }
 
-static void tell_progress(struct core_call *call, const struct barrier *barrier, const struct tracked *tracked)
+static void send_progress(struct core_call *call, const struct barrier *barrier, const struct tracked *tracked)
 {
     int64_t now_us = clock_boot_us();
     stop_waiting(call);
@@ -175,22 +175,23 @@ static void tell_progress(struct core_call *call, const struct barrier *barrier,
     core_call_finish(call, answer_progress(call, barrier, tracked, now_us));
 }
 
-/* --- deciding ----------------------------------------------------------------------------------------------------- */
+/* --- Decisions ---------------------------------------------------------------------------------------------------- */
 
-/* A barrier that is done says of each point that it denies. So do its points' own words, which the leader has passed
- * on. FAILED is about sessions: it denies all the same. */
+/* Returns whether the call's wait level is reached. A completed barrier proves that every point denies access. So do
+ * the points' own acknowledgements, which the leader has forwarded. FAILED concerns only sessions: such a point denies
+ * too. */
 static bool is_reached(const struct core_call *call, const struct barrier *barrier, const struct tracked *tracked)
 {
     return barrier->done || (call->wait == lapse_v1_WaitLevel_RECEIVED && tracked != NULL && tracked->all_received);
 }
 
-static bool has_news(const struct core_call *call, const struct tracked *tracked)
+static bool has_new_progress(const struct core_call *call, const struct tracked *tracked)
 {
     return call->op == CORE_FOLLOW && tracked != NULL && tracked->version > call->version;
 }
 
-/* Answers a call if there is something to answer. */
-static bool decide(struct core_call *call, const struct tracked *tracked, int64_t now_us)
+/* Completes the call if a response is due, and returns whether it did. */
+static bool try_complete(struct core_call *call, const struct tracked *tracked, int64_t now_us)
 {
     struct barrier barrier;
     if (atomic_load_explicit(&call->abandoned, memory_order_relaxed)) {
@@ -199,13 +200,13 @@ static bool decide(struct core_call *call, const struct tracked *tracked, int64_
         return true;
     }
     if (!store_barrier_get(core_call_store(call), call->barrier, &barrier)) {
-        answer_forgotten(call); /* it may have been FAILED, or untracked: silence is no success */
-        conclude(call, NULL, tracked);
+        answer_forgotten(call); /* It may have been FAILED or untracked, so do not report success. */
+        complete_call(call, NULL, tracked);
         return true;
     }
-    if (has_news(call, tracked) && now_us >= call->not_before_us && !is_reached(call, &barrier, tracked) &&
+    if (has_new_progress(call, tracked) && now_us >= call->not_before_us && !is_reached(call, &barrier, tracked) &&
         now_us < call->wait_until_us) {
-        tell_progress(call, &barrier, tracked);
+        send_progress(call, &barrier, tracked);
         return true;
     }
     if (is_reached(call, &barrier, tracked)) {
@@ -218,32 +219,32 @@ static bool decide(struct core_call *call, const struct tracked *tracked, int64_
     } else {
         return false;
     }
-    conclude(call, &barrier, tracked);
+    complete_call(call, &barrier, tracked);
     return true;
 }
 
-static void look_at(struct core *core, struct tracked *tracked, int64_t now_us)
+static void check_tracked(struct core *core, struct tracked *tracked, int64_t now_us)
 {
     struct core_barriers *barriers = core->barriers;
     struct core_call *call = tracked->waits;
     while (call != NULL) {
         struct core_call *next = call->next_wait;
-        if (!decide(call, tracked, now_us)) {
-            expect(barriers, call->wait_until_us);
-            if (has_news(call, tracked))
-                expect(barriers, call->not_before_us);
+        if (!try_complete(call, tracked, now_us)) {
+            schedule_check(barriers, call->wait_until_us);
+            if (has_new_progress(call, tracked))
+                schedule_check(barriers, call->not_before_us);
         }
         call = next;
     }
     if (tracked->waits != NULL)
         return;
     if (tracked->streamed && now_us < tracked->idle_us + LINGER_US)
-        expect(barriers, tracked->idle_us + LINGER_US);
+        schedule_check(barriers, tracked->idle_us + LINGER_US);
     else
-        untrack(core, tracked);
+        untrack_barrier(core, tracked);
 }
 
-/* Clients go on to another node by themselves, where the same request_id finds the same barrier. */
+/* Fails the call with UNAVAILABLE. Clients retry at another node, where the same request_id finds the same barrier. */
 static void refuse_to_wait(struct core_call *call)
 {
     (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE,
@@ -252,15 +253,15 @@ static void refuse_to_wait(struct core_call *call)
     core_call_answer(call);
 }
 
-/* --- what comes in ------------------------------------------------------------------------------------------------ */
+/* --- Inputs ------------------------------------------------------------------------------------------------------- */
 
 static void begin_wait(struct core_call *call)
 {
     struct core_barriers *barriers = call->core->barriers;
-    struct tracked *tracked = find(barriers, call->barrier);
+    struct tracked *tracked = find_tracked(barriers, call->barrier);
     if (tracked != NULL)
         tracked->idle_us = clock_boot_us();
-    if (decide(call, tracked, clock_boot_us()))
+    if (try_complete(call, tracked, clock_boot_us()))
         return;
     if (barriers->ended || !core_has_quorum(call->core)) {
         refuse_to_wait(call);
@@ -268,14 +269,14 @@ static void begin_wait(struct core_call *call)
     }
     if (barriers->n_waits >= LIMIT_BARRIER_WAITS || (tracked == NULL && barriers->n_tracked >= LIMIT_BARRIER_WAITS)) {
         answer_too_many(call);
-        conclude(call, NULL, NULL);
+        complete_call(call, NULL, NULL);
         return;
     }
     if (tracked == NULL)
-        tracked = track(call->core, call->barrier);
+        tracked = track_barrier(call->core, call->barrier);
     wait_for(tracked, call);
-    if (has_news(call, tracked))
-        expect(barriers, call->not_before_us);
+    if (has_new_progress(call, tracked))
+        schedule_check(barriers, call->not_before_us);
 }
 
 void core_barrier_committed(struct core_call *call, const struct store_outcome *outcome)
@@ -302,11 +303,11 @@ void core_barrier_follow(struct core_call *call)
 void core_barriers_event(struct core *core, const struct store_event *event)
 {
     struct core_barriers *barriers = core->barriers;
-    /* A bulk revocation's barrier that no point is in scope of is done with the bulk revocation. */
+    /* If no point is in scope, the barrier of a bulk revocation completes together with the bulk revocation. */
     if (event->type == STORE_EVENT_BARRIER_COMPLETED)
-        mark_changed(barriers, find(barriers, event->barrier->id));
+        mark_changed(barriers, find_tracked(barriers, event->barrier->id));
     else if (event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED)
-        mark_changed(barriers, find(barriers, event->bulk_revocation->id));
+        mark_changed(barriers, find_tracked(barriers, event->bulk_revocation->id));
 }
 
 void core_barriers_replaced(struct core *core)
@@ -315,8 +316,8 @@ void core_barriers_replaced(struct core *core)
         mark_changed(core->barriers, tracked);
 }
 
-/* Points that wait come first, so the first one speaks for those that were omitted, too. None at all: the receipts are
- * about to be committed. */
+/* Waiting points are listed first, so the result also holds for omitted points. An empty list means that the receipts
+ * are about to be committed. */
 static bool all_received(const struct lease_progress *progress)
 {
     for (uint32_t i = 0; i < progress->n; i++)
@@ -328,7 +329,7 @@ static bool all_received(const struct lease_progress *progress)
 void core_barriers_progress(void *arg, const struct lease_progress *progress)
 {
     struct core *core = arg;
-    struct tracked *tracked = find(core->barriers, progress->barrier);
+    struct tracked *tracked = find_tracked(core->barriers, progress->barrier);
     if (tracked == NULL)
         return;
     uint32_t n_kept = progress->n > NAMED_MAX && !tracked->streamed ? NAMED_MAX : progress->n;
@@ -342,9 +343,9 @@ void core_barriers_progress(void *arg, const struct lease_progress *progress)
     mark_changed(core->barriers, tracked);
 }
 
-/* --- nobody waits any more ---------------------------------------------------------------------------------------- */
+/* --- Abandoned calls ---------------------------------------------------------------------------------------------- */
 
-/* One mail serves any number of calls: their marks show which are meant. */
+/* One mail serves any number of calls, which are identified by their `abandoned` flags. */
 static void run_abandoned(struct mail *mail)
 {
     struct core_barriers *barriers = CONTAINER_OF(mail, struct core_barriers, abandoned);
@@ -363,7 +364,7 @@ void core_call_abandon(struct core_call *call)
         mailbox_answer(core_mailbox(call->core), &barriers->abandoned);
 }
 
-/* --- the loop ----------------------------------------------------------------------------------------------------- */
+/* --- Loop --------------------------------------------------------------------------------------------------------- */
 
 void core_barriers_open(struct core *core)
 {
@@ -388,13 +389,13 @@ void core_barriers_flush(struct core *core)
     struct tracked *tracked;
     int64_t now_us = clock_boot_us();
     while ((tracked = take_changed(barriers)) != NULL)
-        look_at(core, tracked, now_us);
+        check_tracked(core, tracked, now_us);
     if (now_us < barriers->due_us)
         return;
     barriers->due_us = INT64_MAX;
     for (struct tracked *next = NULL, *each = barriers->all; each != NULL; each = next) {
-        next = each->next; /* looking may free it */
-        look_at(core, each, now_us);
+        next = each->next; /* check_tracked may free `each`. */
+        check_tracked(core, each, now_us);
     }
 }
 
@@ -415,7 +416,7 @@ void core_barriers_refuse(struct core *core)
             stop_waiting(call);
             refuse_to_wait(call);
         }
-        untrack(core, tracked);
+        untrack_barrier(core, tracked);
     }
 }
 

@@ -1,22 +1,25 @@
 /* Calls that wait for a barrier: Revoke and BulkRevoke with `wait`, and the progress of RevokeAndFollow.
  *
- *   revocation applied here --+--> nothing to wait for, or done already ----------------> answered
- *                             '--> WAITING --barrier done in the local store, or every
- *                                     |      point has received (RECEIVED), or progress
- *                                     |      to tell (FOLLOW)---------------------------> answered
- *                                     |--its time is over-------------------------------> answered PENDING
- *                                     '--it was abandoned-------------------------------> CANCELLED
+ *   revocation applied here --+--> nothing to wait for, or already complete ------------> response
+ *                             '--> WAITING --barrier complete in the local store, or all
+ *                                     |      points have received it (RECEIVED), or new
+ *                                     |      progress (FOLLOW)--------------------------> response
+ *                                     |--timeout----------------------------------------> PENDING
+ *                                     '--call abandoned---------------------------------> CANCELLED
  *
- * Results: OK; ABORTED "FAILED: ..." when a session could not be ended; ABORTED "NOT ENDED: ..." when points deny new
- * access but can't end what they had let in, or are gone without having ended it; DEADLINE_EXCEEDED "PENDING: ..." with
- * the names of the missing points, which the leader reports while a barrier is followed. A barrier that the store no
- * longer holds is answered PENDING, too: how it was enforced is not known any more.
+ * The results are:
+ * - OK.
+ * - ABORTED "FAILED: ..." if a session could not be terminated.
+ * - ABORTED "NOT ENDED: ..." if points deny new access but cannot terminate existing sessions, or have disappeared
+ *   without terminating them.
+ * - DEADLINE_EXCEEDED "PENDING: ..." with the names of the missing points, which the leader reports while a barrier is
+ *   followed. A barrier that is no longer in the store is also PENDING, because its outcome is unknown.
  *
- * A follower of progress asks again and again with the same call (CORE_FOLLOW): it is answered when there is something
- * newer than the version it saw, with the latest state. Between two questions only the barrier's progress is kept for
- * it, for a short while.
+ * A client that follows the progress resubmits the same call (CORE_FOLLOW). The call returns the latest state as soon
+ * as it is newer than the version that the client has seen. Between two submissions, only the barrier's progress is
+ * kept, for a short time.
  *
- * On the core loop. */
+ * All functions run on the core loop. */
 #ifndef LAPSE_NODE_CORE_CORE_BARRIER_H
 #define LAPSE_NODE_CORE_CORE_BARRIER_H
 
@@ -24,15 +27,15 @@
 #include "node/leases/lease_node.h"
 
 void core_barriers_open(struct core *core);
-/* No quorum answers this node: tells that to all waiting calls. */
+/* Fails all waiting calls because this node has lost its quorum. */
 void core_barriers_refuse(struct core *core);
-/* The node stops: answers all waiting calls, and all that would wait from now on, with UNAVAILABLE. */
+/* Fails all waiting calls with UNAVAILABLE because the node is stopping. Later calls that would wait fail likewise. */
 void core_barriers_end(struct core *core);
 void core_barriers_free(struct core *core);
 
-/* A revocation was applied here; its call is answered now or later. */
+/* Handles a revocation that was applied on this node. Its call completes now or later. */
 void core_barrier_committed(struct core_call *call, const struct store_outcome *outcome);
-/* CORE_FOLLOW. */
+/* Handles CORE_FOLLOW. */
 void core_barrier_follow(struct core_call *call);
 
 /* The inputs that change the state of barriers: events, a replaced store, and progress from the leader. */
@@ -40,7 +43,7 @@ void core_barriers_event(struct core *core, const struct store_event *event);
 void core_barriers_replaced(struct core *core);
 void core_barriers_progress(void *core, const struct lease_progress *progress);
 
-/* At the end of an iteration: answers the calls whose outcome is known. */
+/* Completes the calls whose outcome is known. Call it at the end of an iteration. */
 void core_barriers_flush(struct core *core);
 int64_t core_barriers_next_due_us(const struct core *core);
 

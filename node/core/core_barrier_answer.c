@@ -1,5 +1,5 @@
-/* What callers are told about a barrier: the error messages, and the messages of RevokeAndFollow. An error message
- * gives the names before the advice, since an operator reads them first. */
+/* Builds the responses about a barrier: the error messages, and the messages of RevokeAndFollow. An error message lists
+ * the names before the advice, because an operator reads them first. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -8,14 +8,14 @@
 #include "proto/lapse/v1/grant.pb.h"
 #include "store/exposures.h"
 
-/* What a list of names leaves of a message: for what stands before it, "and N more", and what to do. */
+/* Bytes of a message that are reserved for the text before the list of names, for "and N more", and for the advice. */
 #define EXPOSED_REST_BYTES 140u
-#define REASON_BYTES 120u /* of one that doesn't fit: `lapse barrier` has it whole */
+#define REASON_BYTES 120u /* Length of a truncated reason. `lapse barrier` shows all of it. */
 #define PENDING_REST_BYTES 165u
 
-/* --- names in a message ------------------------------------------------------------------------------------------- */
+/* --- Names in a message ------------------------------------------------------------------------------------------- */
 
-/* A list that grows as long as it fits; the rest is counted. */
+/* A list of names with a size limit. Names that do not fit are counted. */
 struct names {
     struct buf text;
     uint32_t left_out;
@@ -32,7 +32,8 @@ static const char *separator(const struct names *names, const char *between)
     return names->text.len == 0 ? "" : between;
 }
 
-/* " and 3 more", or "3 points" when there are no names, or nothing; ends the list's text with a NUL. */
+/* Terminates the list with a NUL and returns it. Sets `rest` to " and 3 more", to "3 points" if the list is empty, or
+ * to "". */
 static const char *end_names(struct names *names, uint32_t more, char rest[32])
 {
     rest[0] = '\0';
@@ -47,8 +48,8 @@ static const char *end_names(struct names *names, uint32_t more, char rest[32])
 
 /* --- FAILED and NOT ENDED ----------------------------------------------------------------------------------------- */
 
-/* The beginning of a reason that is too long for a message; whole characters. */
-static struct slice beginning(struct slice reason)
+/* Truncates a reason to REASON_BYTES at a character boundary. */
+static struct slice truncate_reason(struct slice reason)
 {
     size_t len = reason.len < REASON_BYTES ? reason.len : REASON_BYTES;
     while (len > 0 && len < reason.len && (reason.data[len] & 0xc0) == 0x80)
@@ -58,8 +59,8 @@ static struct slice beginning(struct slice reason)
 
 struct exposed_points {
     struct names names;
-    enum outcome outcome; /* only points with this outcome are named */
-    struct slice last;    /* a point is named once */
+    enum outcome outcome; /* Only points with this outcome are named. */
+    struct slice last;    /* The last point named, to avoid duplicates. */
 };
 
 static void name_point(struct exposed_points *points, struct slice point, struct slice reason)
@@ -69,7 +70,7 @@ static void name_point(struct exposed_points *points, struct slice point, struct
         return;
     points->last = point;
     const char *between = separator(names, "; ");
-    const struct slice reasons[] = {reason, beginning(reason)};
+    const struct slice reasons[] = {reason, truncate_reason(reason)};
     for (size_t i = 0; i < ARRAY_LEN(reasons) && reason.len > 0; i++)
         if (lapse_is_ok(buf_printf(&names->text, "%s%.*s: %.*s", between, (int)point.len, point.data,
                                    (int)reasons[i].len, reasons[i].data)))
@@ -86,7 +87,7 @@ static bool name_exposure(void *arg, const struct exposure *exposure, struct sli
     return true;
 }
 
-/* Only the receipt of a check-only point is marked without a reason. */
+/* Names check-only points. Only their receipts have `not_ended` set without a reason. */
 static void name_check_only(void *arg, const struct receipt *receipt, struct slice point)
 {
     if (receipt->not_ended && receipt->reason.len == 0 && receipt->level == RECEIPT_RECEIVED)
@@ -112,7 +113,7 @@ void answer_exposed(struct core_call *call, const struct barrier *barrier)
 
 /* --- PENDING ------------------------------------------------------------------------------------------------------ */
 
-/* How much is left of what was left when the leader told it. */
+/* Returns the remaining time that the leader reported, minus the time since the report. */
 static uint32_t left_ms(const struct tracked *tracked, const struct lease_progress_point *point, int64_t now_us)
 {
     int64_t left = point->left_ms - (now_us - tracked->told_us) / 1000;
@@ -134,7 +135,7 @@ static bool name_waited_for(struct names *names, const struct lease_progress_poi
     return lapse_is_ok(named);
 }
 
-/* Returns how many were named. */
+/* Names the points that have not confirmed yet, and returns how many were named. */
 static uint32_t name_open(struct names *names, const struct tracked *tracked, int64_t now_us)
 {
     uint32_t named = 0;
@@ -147,8 +148,8 @@ static uint32_t name_open(struct names *names, const struct tracked *tracked, in
     return named;
 }
 
-/* A lock revokes nothing. */
-static const char *done_word(const struct core_call *call)
+/* Returns the verb for a message. A change such as a lock revokes nothing, so it is "committed". */
+static const char *past_tense_verb(const struct core_call *call)
 {
     return call->op == CORE_CHANGE ? "committed" : "revoked";
 }
@@ -158,7 +159,7 @@ void answer_pending(struct core_call *call, const struct barrier *barrier, const
 {
     struct names names;
     char rest[32], name[GRANT_ID_TEXT_SIZE];
-    /* What `lapse barrier` takes: the grant, or the revision of a revocation of many. */
+    /* `lapse barrier` accepts the grant id, or the revision of a bulk revocation. */
     if (grant_id_is_zero(barrier->grant))
         (void)snprintf(name, GRANT_ID_TEXT_SIZE, "%" PRIu64, barrier->id);
     else
@@ -167,7 +168,7 @@ void answer_pending(struct core_call *call, const struct barrier *barrier, const
         (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
                          "PENDING: %s at revision %" PRIu64 "; its grants are still being ended: see `lapse "
                          "barrier %s`",
-                         done_word(call), barrier->id, name);
+                         past_tense_verb(call), barrier->id, name);
         return;
     }
     begin_names(&names, PENDING_REST_BYTES);
@@ -175,7 +176,7 @@ void answer_pending(struct core_call *call, const struct barrier *barrier, const
     const char *text = end_names(&names, open > named ? open - named : 0, rest);
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
                      "PENDING: %s at revision %" PRIu64 "; not confirmed by %s%s: see `lapse barrier %s`",
-                     done_word(call), barrier->id, text, rest, name);
+                     past_tense_verb(call), barrier->id, text, rest, name);
     buf_free(&names.text);
 }
 
@@ -184,7 +185,7 @@ void answer_untracked(struct core_call *call)
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
                      "PENDING: %s at revision %" PRIu64 "; it can't be followed, since too many revocations are "
                      "open: points that are connected get it all the same, and others deny when their lease is over",
-                     done_word(call), call->barrier);
+                     past_tense_verb(call), call->barrier);
 }
 
 void answer_forgotten(struct core_call *call)
@@ -192,7 +193,7 @@ void answer_forgotten(struct core_call *call)
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
                      "PENDING: %s at revision %" PRIu64 "; how it was enforced is not known any more, since its "
                      "record has left memory",
-                     done_word(call), call->barrier);
+                     past_tense_verb(call), call->barrier);
 }
 
 void answer_too_many(struct core_call *call)
@@ -200,10 +201,10 @@ void answer_too_many(struct core_call *call)
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
                      "PENDING: %s at revision %" PRIu64 "; too many calls wait on this node: see `lapse barrier "
                      "%" PRIu64 "`",
-                     done_word(call), call->barrier, call->barrier);
+                     past_tense_verb(call), call->barrier, call->barrier);
 }
 
-/* --- progress ----------------------------------------------------------------------------------------------------- */
+/* --- Progress ----------------------------------------------------------------------------------------------------- */
 
 struct listing {
     struct core_call *call;
@@ -226,7 +227,7 @@ static void list_receipt(void *arg, const struct receipt *receipt, struct slice 
     listing->n++;
 }
 
-static lapse_result list_told(struct core_call *call, const struct tracked *tracked, int64_t now_us)
+static lapse_result list_reported(struct core_call *call, const struct tracked *tracked, int64_t now_us)
 {
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; tracked != NULL && lapse_is_ok(result) && i < tracked->n_points; i++) {
@@ -241,7 +242,7 @@ static lapse_result list_told(struct core_call *call, const struct tracked *trac
     return result;
 }
 
-/* What is committed counts more than what was told; both say the same of a point. */
+/* Committed receipts take precedence over the leader's progress reports. The two never contradict each other. */
 lapse_result answer_progress(struct core_call *call, const struct barrier *barrier, const struct tracked *tracked,
                              int64_t now_us)
 {
@@ -252,7 +253,7 @@ lapse_result answer_progress(struct core_call *call, const struct barrier *barri
         (void)store_barrier_receipts(core_call_store(call), barrier->id, list_receipt, &listing);
         result = listing.result;
     } else if (lapse_is_ok(result)) {
-        result = list_told(call, tracked, now_us);
+        result = list_reported(call, tracked, now_us);
     }
     if (lapse_is_ok(result))
         result = PROTO_ENCODE(&call->response, revoke_progress, .committed = call->op == CORE_REVOKE_FOLLOW,

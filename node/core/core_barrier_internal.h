@@ -1,33 +1,34 @@
-/* What core_barrier.c (who waits, and until when) and core_barrier_answer.c (what they are told) share. Nobody
- * else includes this. */
+/* Private declarations shared by core_barrier.c (waiting calls and their timeouts) and core_barrier_answer.c (their
+ * responses). */
 #ifndef LAPSE_NODE_CORE_CORE_BARRIER_INTERNAL_H
 #define LAPSE_NODE_CORE_CORE_BARRIER_INTERNAL_H
 
 #include "node/core/core_barrier.h"
 
-/* How many points a message names. A follower of progress gets all that the leader reports. */
+/* Maximum number of points named in a message. A client that follows the progress receives all that the leader
+ * reports. */
 #define NAMED_MAX 8u
 
-/* A barrier that somebody here waits for. */
+/* A barrier that calls on this node wait for. */
 struct tracked {
-    struct tracked *next, *prev; /* all */
+    struct tracked *next, *prev; /* List of all tracked barriers. */
     struct tracked *next_in_bucket;
     struct tracked *next_changed;
-    bool changed; /* in that list */
+    bool changed; /* The barrier is in the `next_changed` list. */
     uint64_t barrier;
     struct core_call *waits;
-    int64_t idle_us; /* when the last waiting call left */
-    bool streamed;   /* somebody follows its progress */
+    int64_t idle_us; /* Time at which the last waiting call left. */
+    bool streamed;   /* A client follows the barrier's progress. */
 
     /* The leader's last report. */
-    uint64_t version; /* 0: nothing yet */
+    uint64_t version; /* 0 until the first report. */
     int64_t told_us;
     bool all_received;
-    uint32_t n_points; /* kept */
+    uint32_t n_points; /* Number of points retained from the report. */
     struct lease_progress_point *points;
 };
 
-/* Each sets call->error. `barrier` as the store has it; `tracked` may be NULL. */
+/* Each of these functions sets call->error. `barrier` comes from the store, and `tracked` may be NULL. */
 void answer_exposed(struct core_call *call, const struct barrier *barrier);
 void answer_pending(struct core_call *call, const struct barrier *barrier, const struct tracked *tracked,
                     int64_t now_us);
@@ -35,7 +36,7 @@ void answer_untracked(struct core_call *call);
 void answer_forgotten(struct core_call *call);
 void answer_too_many(struct core_call *call);
 
-/* Writes a RevokeProgress to call->response. `barrier` NULL: the store no longer has it. */
+/* Writes a RevokeProgress to call->response. `barrier` is NULL if it is no longer in the store. */
 lapse_result answer_progress(struct core_call *call, const struct barrier *barrier, const struct tracked *tracked,
                              int64_t now_us) LAPSE_MUST_USE;
 

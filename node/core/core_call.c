@@ -1,12 +1,13 @@
-/* How the core handles a question: it checks who may ask, waits for a quorum if one is needed, and writes the answer as
- * a lapse.v1 message.
+/* Handles a call on the core loop: authorizes the caller, waits for a quorum if one is needed, and encodes the response
+ * as a lapse.v1 message.
  *
  *   run --> [allowed?] --> write: replica_write --> on_written --+
  *                      \-> read:  replica_read  --> on_read    --+--> core_call_answer
  *                      \-> at once (STATUS, SCAN, TRANSFER)    --+
  *
- * Answers are written straight from the store with base/wire.h: no generated struct of many kilobytes is filled on the
- * core loop. Field numbers are those of proto/lapse/v1; the end-to-end tests read every answer with generated code. */
+ * Responses are encoded directly from the store with base/wire.h, so that the core loop fills no generated struct of
+ * many kilobytes. Field numbers are those of proto/lapse/v1. The end-to-end tests decode every response with generated
+ * code. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,9 +26,9 @@
 #include "proto/api/convert.h"
 #include "proto/api/encode.h"
 
-/* Grants looked at for one page or one slice of a snapshot; about a millisecond. */
+/* Maximum number of grants scanned for one page or one slice of a snapshot. This takes about a millisecond. */
 #define SCAN_MAX 4096u
-/* A slice of a snapshot is at most this long; the edge waits for its connection between slices. */
+/* Maximum size of a slice of a snapshot. The edge waits for its connection between slices. */
 #define SLICE_BYTES_MAX (64u * 1024)
 
 /* A page token is the store's cursor in hexadecimal. */
@@ -52,7 +53,7 @@ void core_call_refuse(struct core_call *call, enum lapse_code code, const char *
     core_call_answer(call);
 }
 
-/* --- answers ---------------------------------------------------------------------------------------------------- */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
 struct position core_call_position(const struct core_call *call)
 {
@@ -73,14 +74,14 @@ void core_call_finish(struct core_call *call, lapse_result encoded)
     core_call_answer(call);
 }
 
-/* --- reads ------------------------------------------------------------------------------------------------------- */
+/* --- Reads -------------------------------------------------------------------------------------------------------- */
 
 static void run_get(struct core_call *call)
 {
     char id[GRANT_ID_TEXT_SIZE];
     struct grant grant;
     struct position position = core_call_position(call);
-    /* The same answer for what is not there and for what is none of the caller's business. */
+    /* A grant that the caller may not see gets the same response as one that does not exist. */
     if (store_get(core_call_store(call), call->grant, &grant) && core_call_may_see(call, &grant)) {
         core_call_finish(call, PROTO_ENCODE(&call->response, get_response, PROTO_POINT(position), .grant = &grant,
                                             .extended_by = store_extension(core_call_store(call), call->grant)));
@@ -168,20 +169,20 @@ static void run_preview(struct core_call *call)
     core_call_finish(call, result);
 }
 
-static struct slice told_of_cluster(const struct store *store, const char *name)
+static struct slice get_cluster_object(const struct store *store, const char *name)
 {
     const struct object *object = store_object(store, OBJECT_CLUSTER, slice_str(name));
     return object == NULL ? slice_of(NULL, 0) : object->value;
 }
 
-/* By which the point judges the cluster's history: a part of lapse.v1.Registered. */
-static lapse_result tell_history(struct core_call *call)
+/* Writes the part of lapse.v1.Registered with which the point verifies the cluster's history. */
+static lapse_result write_history(struct core_call *call)
 {
     const struct store *store = core_call_store(call);
     struct wire_writer writer = wire_writer(&call->response);
     point_registered_write(&writer,
-                           &(struct point_registered){.epoch_start = told_of_cluster(store, CLUSTER_EPOCH),
-                                                      .recovery_key = told_of_cluster(store, CLUSTER_RECOVERY_KEY)});
+                           &(struct point_registered){.epoch_start = get_cluster_object(store, CLUSTER_EPOCH),
+                                                      .recovery_key = get_cluster_object(store, CLUSTER_RECOVERY_KEY)});
     return proto_written(&writer);
 }
 
@@ -197,17 +198,18 @@ static void run_guard_open(struct core_call *call)
     const struct store *store = core_call_store(call);
     struct point point;
     call->registered = store_point_get(store, call->scan.instance, &point);
-    /* A machine that slept while another took its place would otherwise register anew, and fence the one that works. */
+    /* Without this, a machine that was suspended while another replaced it would register again and fence the working
+     * one. */
     call->superseded = call->scan.point.len > 0 && !call->registered && lease_has_successor(store, call->scan.point, 0);
     if (store_may_guard(store, slice_str(call->principal), call->scan.scope))
-        core_call_finish(call, tell_history(call));
+        core_call_finish(call, write_history(call));
     else
         core_call_refuse(
             call, LAPSE_PERMISSION_DENIED,
             "not an enforcer of all of this scope: an operator gives the role with `lapse cluster roles set`");
 }
 
-/* --- at once ------------------------------------------------------------------------------------------------------ */
+/* --- Calls without a quorum read ---------------------------------------------------------------------------------- */
 
 struct snapshot_slice {
     struct core_call *call;
@@ -216,7 +218,7 @@ struct snapshot_slice {
     lapse_result result;
 };
 
-/* One WatchResponse with a snapshot_grant, as field 1 of a list that the edge takes apart again. */
+/* Adds a WatchResponse with a snapshot_grant, as field 1 of a list that the edge splits again. */
 static bool add_to_snapshot(void *arg, const struct grant *grant)
 {
     struct snapshot_slice *slice = arg;
@@ -244,7 +246,7 @@ static void run_scan(struct core_call *call)
 
 static void on_written(struct replica_write *write, const struct store_outcome *outcome);
 
-/* The first operator without an asterisk; nobody before INIT is applied. */
+/* Returns the first operator whose name has no asterisk, or an empty slice before INIT is applied. */
 static struct slice first_operator(const struct store *store)
 {
     struct role_binding binding;
@@ -289,15 +291,15 @@ static void begin_own_write(struct core_call *call)
     core_call_write_as(call, (struct slice){0});
 }
 
-/* --- the way through ---------------------------------------------------------------------------------------------- */
+/* --- Dispatch ----------------------------------------------------------------------------------------------------- */
 
 static const struct {
     void (*run)(struct core_call *call);
     bool writes;
-    bool quorum;  /* linearizable: a quorum answers first, */
-    bool stale;   /* unless the caller does without: what people read, nothing that lets anybody in */
-    bool unasked; /* by the node itself: nobody's role is looked at */
-    bool is_long; /* takes turns: run_queue.c */
+    bool quorum;  /* Linearizable: a quorum must respond first. */
+    bool stale;   /* The caller may waive the quorum. Only for reads that never decide about access. */
+    bool unasked; /* Issued by the node itself, so no role is checked. */
+    bool is_long; /* Scheduled by run_queue.c. */
 } ops[CORE_OPS] = {
     [CORE_WRITE] = {.writes = true},
     [CORE_SET_ROLES] = {.writes = true},
@@ -326,7 +328,7 @@ static const struct {
     [CORE_GUARD_OPEN] = {run_guard_open, .quorum = true},
     [CORE_BULK_REVOKE] = {.writes = true},
     [CORE_REVOKE_FOLLOW] = {.writes = true},
-    [CORE_FOLLOW] = {core_barrier_follow, .unasked = true}, /* its revocation was allowed */
+    [CORE_FOLLOW] = {core_barrier_follow, .unasked = true}, /* The revocation was already authorized. */
     [CORE_POINTS] = {core_points_list, .quorum = true, .stale = true, .is_long = true},
     [CORE_EXPOSURES] = {core_exposures_list, .quorum = true, .is_long = true},
     [CORE_FIND_POINTS] = {core_points_find, .quorum = true, .is_long = true},
@@ -349,8 +351,8 @@ static const struct {
     [CORE_SCAN_LOCKS] = {core_locks_scan, .is_long = true},
 };
 
-/* A locked caller may still end what is its own. The log takes nothing else from it, and nothing from a caller without
- * a role. */
+/* Returns whether the call may append to the log. A locked caller may still cancel, complete and revoke its own grants,
+ * but nothing else. A caller without a role may write nothing. */
 static bool may_write(const struct core_call *call)
 {
     const struct store *store = core_call_store(call);
@@ -381,7 +383,8 @@ static void refuse_caller(struct core_call *call)
     core_call_answer(call);
 }
 
-/* Its caller, too, may be called otherwise now: nothing can be said of their roles. */
+/* Returns whether the local domains have changed since the call's names were canonicalized. The caller's own name may
+ * then be outdated too, so its roles cannot be determined. */
 static bool has_old_names(const struct core_call *call)
 {
     return call->names != store_own_domains(core_call_store(call))->revision && !ops[call->op].unasked;
@@ -418,7 +421,8 @@ void core_call_run_now(struct core_call *call)
     ops[call->op].run(call);
 }
 
-/* A long answer shows the store as it is when its turn comes: later than the quorum's word, and so not less. */
+/* Runs or queues an operation. A queued read sees the store as it is when it runs. That is later than the quorum's
+ * confirmation, so the read is still linearizable. */
 static void run_op(struct core_call *call, int64_t time_ms)
 {
     call->time_ms = time_ms;
@@ -456,7 +460,7 @@ static void on_written(struct replica_write *write, const struct store_outcome *
     else if (call->op == CORE_SET_ROLES || call->op == CORE_SEED_ROLES || call->op == CORE_PREFER)
         core_call_finish(call, proto_encode(lapse_v1_CommitResponse_fields, &message, &call->response));
     else
-        core_barrier_committed(call, outcome); /* a write that is no revocation has no barrier, and waits for none */
+        core_barrier_committed(call, outcome); /* Other writes than revocations have no barrier and do not wait. */
 }
 
 static void begin_write(struct core_call *call)
@@ -523,24 +527,25 @@ void core_call_run(struct mail *mail)
         core_call_refuse(call, LAPSE_UNAVAILABLE, "this node is stopping: ask another one");
         return;
     }
-    /* Someone without any role here may have been given one that this node hasn't applied yet, as all roles after a
-     * restart: look again after a quorum answered, rather than let strangers write to the log, or refuse who is none.
-     * The store checks the roles of every command once more. */
-    bool stranger = !ops[call->op].unasked && core_call_roles(call) == 0;
-    if (call->stale && ops[call->op].stale && !stranger) {
-        /* A node that was started without the others doesn't know what time it is, but what it was. */
+    /* A caller without a role may have been given one that this node has not applied yet, which is true of all roles
+     * after a restart. Check again after a quorum read, so that unauthorized callers cannot write to the log and
+     * authorized ones are not refused. The store checks the roles of every command again. */
+    bool has_no_role = !ops[call->op].unasked && core_call_roles(call) == 0;
+    if (call->stale && ops[call->op].stale && !has_no_role) {
+        /* A node that started without its peers has no current cluster time, so use the time of the last applied
+         * command. */
         int64_t now_ms = core_time_ms(call->core), applied_ms = store_time_ms(core_call_store(call));
         run_op(call, now_ms > applied_ms ? now_ms : applied_ms);
         return;
     }
-    bool asks_others = ops[call->op].writes || ops[call->op].quorum || stranger;
-    if (asks_others && !core_has_quorum(call->core))
+    bool needs_quorum = ops[call->op].writes || ops[call->op].quorum || has_no_role;
+    if (needs_quorum && !core_has_quorum(call->core))
         refuse_without_quorum(call);
     else if (ops[call->op].writes && may_write(call))
         begin_write(call);
     else if (ops[call->op].writes || ops[call->op].quorum)
         begin_read(call);
-    else if (!stranger)
+    else if (!has_no_role)
         run_op(call, core_time_ms(call->core));
     else if (has_leader(call))
         begin_read(call);

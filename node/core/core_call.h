@@ -1,8 +1,8 @@
-/* A question from an edge to the core, and its answer: the only messages between the two.
+/* A call is a request from an edge to the core, together with its response.
  *
  *   edge: fill, core_ask() --mail--> core: run, perhaps wait for a commit or a quorum --mail--> edge: answered()
  *
- * An edge owns the struct before core_ask and again from `answered` on. */
+ * The edge owns the struct before core_ask, and again from the `answered` callback on. */
 #ifndef LAPSE_NODE_CORE_CORE_CALL_H
 #define LAPSE_NODE_CORE_CORE_CALL_H
 
@@ -14,8 +14,8 @@
 
 enum core_op {
     CORE_WRITE,      /* `command` -> MutationResponse */
-    CORE_SET_ROLES,  /* `command` of the cluster itself -> CommitResponse */
-    CORE_SEED_ROLES, /* the same without a caller: in the name of the cluster's first operator (`lapsed --dev`) */
+    CORE_SET_ROLES,  /* `command` for the cluster itself -> CommitResponse */
+    CORE_SEED_ROLES, /* Like CORE_SET_ROLES, but runs as the cluster's first operator (`lapsed --dev`). */
     CORE_GET,        /* `grant` -> GetResponse */
     CORE_LIST,       /* `scan` -> ListResponse */
     CORE_CHECK,      /* `check` -> CheckResponse */
@@ -23,66 +23,70 @@ enum core_op {
     CORE_OFFERS,     /* `scan.cursor` -> ListOffersResponse */
     CORE_FIND_OFFER, /* `offer` -> FindOfferResponse */
     CORE_EXPLAIN,    /* `explain` -> ExplainResponse */
-    CORE_CALLER,     /* -> `roles`; without a quorum, unless there are none */
-    CORE_MEMBERS,    /* -> Membership; answered without a quorum */
+    CORE_CALLER,     /* -> `roles`; needs a quorum only if the caller has no role */
+    CORE_MEMBERS,    /* -> Membership; needs no quorum */
     CORE_MEMBERS_LINEARIZABLE,
     /* Returns an array of `struct random_id`, sorted: instances that open barriers wait for. */
     CORE_AWAITED_POINTS,
-    CORE_STATUS,       /* -> StatusResponse; answered without a quorum */
+    CORE_STATUS,       /* -> StatusResponse; needs no quorum */
     CORE_ROLES,        /* -> ListRolesResponse */
     CORE_FIND,         /* `find` -> FindResponse */
-    CORE_FIND_LEAVERS, /* `find.name`: names, a NUL behind each -> FindLeaversResponse */
+    CORE_FIND_LEAVERS, /* `find.name` (NUL-terminated names) -> FindLeaversResponse */
     CORE_TRANSFER,     /* `node` -> TransferLeadershipResponse */
-    CORE_PREFER,       /* `command` -> CommitResponse; likewise on the leader only */
-    CORE_ADD_NODE,     /* `node` -> AddNodeResponse; likewise */
+    CORE_PREFER,       /* `command` -> CommitResponse; leader only */
+    CORE_ADD_NODE,     /* `node` -> AddNodeResponse; leader only */
     CORE_REMOVE_NODE,  /* `node` -> RemoveNodeResponse */
-    CORE_UPGRADE,      /* `upgrade`, and `command` if there is anything to raise -> UpgradeResponse; likewise */
+    CORE_UPGRADE,      /* `upgrade`, and `command` if the level must be raised -> UpgradeResponse; leader only */
     CORE_WATCH_OPEN,   /* -> `revision`, `epoch`, `time_ms`, and what the caller may see; linearizable */
-    CORE_GUARD_OPEN,  /* the same for an enforcement point; PERMISSION_DENIED unless the caller may guard all of `scope`
-                       */
-    CORE_BULK_REVOKE, /* `command` -> BulkRevokeResponse */
+    /* Like CORE_WATCH_OPEN, for an enforcement point. PERMISSION_DENIED unless the caller may guard all of `scope`. */
+    CORE_GUARD_OPEN,
+    CORE_BULK_REVOKE,   /* `command` -> BulkRevokeResponse */
     CORE_REVOKE_FOLLOW, /* `command` of a revocation -> its first RevokeProgress, `barrier` and `version` */
-    CORE_FOLLOW, /* `barrier`, `version` -> a newer RevokeProgress when there is one, or the `last`: core_barrier.h */
-    CORE_POINTS, /* `scan` -> ListPointsResponse */
-    CORE_EXPOSURES,   /* `grant`, `scan` -> ListExposuresResponse */
-    CORE_FIND_POINTS, /* `grant`, `scan.filter.resource` -> FindPointsResponse */
-    CORE_SESSIONS,    /* `scan`; `scan.point`: only at that one -> ListSessionsResponse */
-    CORE_END_SESSION, /* `command`, `ending.session` -> EndSessionResponse, when it is over */
-    CORE_BARRIER,     /* `grant`, or if that is zero `barrier` -> GetBarrierResponse */
-    CORE_CHANGE,      /* `command` about what governs -> ChangeResponse; may wait as a revocation does */
-    CORE_OBJECTS,     /* `scan` -> ListPoliciesResponse, ListLocksResponse, ... */
-    CORE_ISSUERS,     /* `scan` -> ListIssuersResponse, for the login port: who asks is nobody yet */
-    CORE_LOGIN,       /* `scan.prefix` -> the lapse.v1.Login of that name, while it lives; likewise */
-    CORE_LOG_IN,      /* `command` of an issuer's word -> the lapse.v1.Login that came of it; likewise */
-    CORE_TRY_ISSUER,  /* `issuer` -> TryIssuerResponse, when its provider has been asked from here */
-    CORE_LOOK,        /* calls `look` with the store; linearizable. For the SCIM port, whose senders have no role */
-    CORE_OWN_WRITE,   /* `command`, in the cluster's own name -> `revision`; likewise */
-    CORE_AUDIT_OPEN,  /* -> `revision`, `epoch`, `time_ms`; linearizable; `roles` say what may be read */
-    CORE_BACKUP,      /* -> BackupChunk: a backup has begun; linearizable */
-    CORE_BACKUP_READ, /* `backup` -> BackupChunk with data, or without any yet */
-    CORE_BACKUP_KEPT, /* `kept_ms` -> ConfirmBackupResponse */
-    CORE_SCAN,        /* `scan` -> snapshot_grant messages, one WatchResponse each, length-prefixed */
-    CORE_SCAN_LOCKS,  /* `scan` -> snapshot_lock messages, each a SubscribeResponse and a WatchResponse, likewise */
+    CORE_FOLLOW,        /* `barrier`, `version` -> the next newer RevokeProgress, or the `last` (core_barrier.h) */
+    CORE_POINTS,        /* `scan` -> ListPointsResponse */
+    CORE_EXPOSURES,     /* `grant`, `scan` -> ListExposuresResponse */
+    CORE_FIND_POINTS,   /* `grant`, `scan.filter.resource` -> FindPointsResponse */
+    CORE_SESSIONS,      /* `scan`, optionally limited to `scan.point` -> ListSessionsResponse */
+    CORE_END_SESSION,   /* `command`, `ending.session` -> EndSessionResponse, after termination */
+    CORE_BARRIER,       /* `grant`, or if that is zero `barrier` -> GetBarrierResponse */
+    CORE_CHANGE,        /* governance `command` -> ChangeResponse; may wait like a revocation */
+    CORE_OBJECTS,       /* `scan` -> ListPoliciesResponse, ListLocksResponse, ... */
+    CORE_ISSUERS,       /* `scan` -> ListIssuersResponse; for the login port, so unauthenticated */
+    CORE_LOGIN,         /* `scan.prefix` -> the valid lapse.v1.Login of that name; unauthenticated */
+    CORE_LOG_IN,        /* `command` with an issuer's assertion -> the new lapse.v1.Login; unauthenticated */
+    CORE_TRY_ISSUER,    /* `issuer` -> TryIssuerResponse, after this node has contacted the provider */
+    CORE_LOOK,          /* Calls `look` with the store; linearizable. For the SCIM port, whose clients have no role. */
+    CORE_OWN_WRITE,     /* `command`, run as the cluster itself -> `revision`; for the SCIM port */
+    CORE_AUDIT_OPEN,    /* -> `revision`, `epoch`, `time_ms`, and `roles` to authorize reads; linearizable */
+    CORE_BACKUP,        /* Starts a backup -> BackupChunk; linearizable */
+    CORE_BACKUP_READ,   /* `backup` -> BackupChunk, without data if none is ready yet */
+    CORE_BACKUP_KEPT,   /* `kept_ms` -> ConfirmBackupResponse */
+    CORE_SCAN,          /* `scan` -> snapshot_grant messages, one WatchResponse each, length-prefixed */
+    /* `scan` -> length-prefixed snapshot_lock messages, each valid as a SubscribeResponse and as a WatchResponse */
+    CORE_SCAN_LOCKS,
     CORE_OPS
 };
 
 struct tracked;
 struct core_text;
 
-/* What is looked through, and how far the caller is. A subscription keeps it from its beginning on. */
+/* The filter and the current position of a scan. A subscription keeps it for its whole lifetime. */
 struct core_scan {
     struct store_filter filter;
-    struct slice scope; /* GUARD_OPEN; SCAN: only grants that overlap it; empty: all */
-    struct slice point; /* GUARD_OPEN: its id, when `instance` was connected before; empty: it is new. SESSIONS */
-    struct random_id instance; /* SESSIONS: behind this session, at the point that registered at `cursor` */
+    struct slice scope; /* GUARD_OPEN, SCAN: selects the grants that overlap it. Empty selects all. */
+    /* GUARD_OPEN: the point's id if `instance` was connected before, otherwise empty. SESSIONS: the point to list. */
+    struct slice point;
+    /* SESSIONS: resume after this session of the point that registered at revision `cursor`. */
+    struct random_id instance;
     uint64_t cursor;
     uint32_t page;
-    struct slice after;    /* POINTS: begin behind this id and the revision `cursor`; empty: at the first. OBJECTS and
-                              SCAN_LOCKS: behind this name */
-    uint8_t *place;        /* SCAN_LOCKS: the room for `after` */
+    /* POINTS: resume after this id and the revision `cursor`. OBJECTS, SCAN_LOCKS: resume after this name. Empty starts
+     * at the first item. */
+    struct slice after;
+    uint8_t *place;        /* SCAN_LOCKS: the buffer that holds `after`. */
     enum object_kind kind; /* OBJECTS */
-    struct slice prefix;   /* OBJECTS: only names that begin with it */
-    bool mine;             /* OBJECTS: only what is about the caller */
+    struct slice prefix;   /* OBJECTS: selects names with this prefix. */
+    bool mine;             /* OBJECTS: selects objects that concern the caller. */
     /* ISSUERS: the core sets it to the members' login ports, separated by commas. */
     struct slice login_addresses;
 };
@@ -96,12 +100,12 @@ struct core_node {
 struct core_upgrade {
     uint32_t level;
     bool dry_run;
-    struct slice skip_points; /* points' ids, a space between each */
+    struct slice skip_points; /* Point ids, separated by spaces. */
 };
 
 struct core_ending {
     struct random_id session;
-    struct random_id instance; /* the point that has it; the core's */
+    struct random_id instance; /* The point that holds the session. Set by the core. */
     bool returns_outcome;      /* See EndSessionRequest. */
 };
 
@@ -115,109 +119,110 @@ struct core_backup_place {
 };
 
 struct core_explain {
-    struct grant_query query; /* without a resource: about everything that was refused to the subject */
-    int64_t at_ms;            /* as in ExplainRequest */
+    struct grant_query query; /* Without a resource, it covers all refusals of the subject. */
+    int64_t at_ms;            /* See ExplainRequest. */
 };
 
 struct core_preview {
-    struct grant_query presenter; /* as in struct store_previewer */
-    struct slice items;           /* resource and action of each, a space behind every one */
+    struct grant_query presenter; /* See struct store_previewer. */
+    struct slice items;           /* Pairs of resource and action. A space follows each string. */
 };
 
-/* What the login port knows beside the command. */
+/* Facts that the login port supplies in addition to the command. */
 struct core_word {
-    uint32_t given; /* as in struct issuer_identity */
+    uint32_t given; /* See struct issuer_identity. */
 };
 
 struct core_call {
     struct mail mail;
     struct core *core;
     struct mailbox *reply_to;
-    void (*answered)(struct core_call *call); /* on the core loop; mails the call to reply_to */
-    void *owner;                              /* the edge's */
+    void (*answered)(struct core_call *call); /* Runs on the core loop and mails the call to reply_to. */
+    void *owner;                              /* For use by the edge. */
 
     enum core_op op;
-    const char *method;                    /* of gRPC, its path; NULL: none. Static */
-    char request_id[LIMIT_REQUEST_ID + 1]; /* by which its caller and the log know it */
-    int64_t asked_us;                      /* boot time */
-    char principal[LIMIT_PRINCIPAL + 1];   /* in its one form (proto/grant/principal.h) */
-    uint8_t login[LOGIN_KEY_BYTES];        /* the key by which they have logged in, if `by_login` */
+    const char *method;                    /* Static string with the gRPC method's path, or NULL. */
+    char request_id[LIMIT_REQUEST_ID + 1]; /* Identifies the call to its caller and in the log. */
+    int64_t asked_us;                      /* Boot time at which the call was submitted. */
+    char principal[LIMIT_PRINCIPAL + 1];   /* In canonical form (proto/grant/principal.h). */
+    uint8_t login[LOGIN_KEY_BYTES];        /* The key of the caller's login, if `by_login` is set. */
     bool by_login;
-    int64_t certificate_expires_ms; /* of the one that the call came with */
-    uint64_t names;                 /* the revision of the list by which it, and all names in here, were made */
-    const struct own_domains *own;  /* that list; valid until core_ask */
+    int64_t certificate_expires_ms; /* Expiry of the caller's certificate. */
+    uint64_t names; /* Revision of the list of local domains with which all names in this call were canonicalized. */
+    const struct own_domains *own; /* That list. Valid until core_ask. */
     int64_t timeout_ms;
-    bool stale;    /* an answer from this node's own store will do, if it only reads */
+    bool stale;    /* A read may be served from this node's store without a quorum. */
     bool is_watch; /* The call belongs to a Grants.Watch stream. */
 
-    /* The question, by `op`. */
+    /* The request. `op` selects the member. */
     union {
         struct core_scan
             scan; /* LIST, POINTS, FIND_POINTS, SESSIONS, OBJECTS, SCAN, SCAN_LOCKS, WATCH_OPEN, GUARD_OPEN, AUDIT_OPEN */
-        struct grant_query check; /* CHECK, EVALUATE */
+        struct grant_query check; /* CHECK */
         struct core_explain explain;
         struct core_preview preview;
         struct offer_question offer;
         struct core_node node; /* TRANSFER, ADD_NODE, REMOVE_NODE */
         struct core_find find;
         struct core_upgrade upgrade;
-        struct core_ending ending;       /* TERMINATE_SESSION */
+        struct core_ending ending;       /* END_SESSION */
         struct core_backup_place backup; /* BACKUP_READ */
-        int64_t kept_ms;                 /* BACKUP_KEPT: the cluster's time in it */
+        int64_t kept_ms;                 /* BACKUP_KEPT: the cluster time of the backup. */
         struct core_word word;           /* LOG_IN */
-        struct slice issuer;             /* TRY_ISSUER: encoded */
-        /* LOOK: runs on the core loop, for a millisecond at most, and may set `error`. */
+        struct slice issuer;             /* TRY_ISSUER: the encoded issuer. */
+        /* LOOK: runs on the core loop, must take at most a millisecond, and may set `error`. */
         void (*look)(struct core_call *call, const struct store *store);
     };
-    struct slice groups; /* LOG_IN: more than a login has room for, with a space between each; else empty */
-    struct buf command;  /* encoded; the request key is always set */
+    struct slice groups; /* LOG_IN: the space-separated groups if they exceed the limit of a login, otherwise empty. */
+    struct buf command;  /* The encoded command. Its request key is always set. */
     struct grant_id grant;
-    uint64_t barrier;        /* the answer of a revocation; the question of FOLLOW and BARRIER */
-    uint64_t version;        /* CORE_FOLLOW: of the progress that was seen last; 0: none */
+    uint64_t barrier;        /* Output of a revocation, and input of FOLLOW and BARRIER. */
+    uint64_t version;        /* CORE_FOLLOW: version of the last progress seen, or 0. */
     uint32_t wait;           /* lapse.v1.WaitLevel; revocations only */
-    int64_t wait_until_us;   /* boot time at which the wait is over; TERMINATE_SESSION, too */
-    bool open_ended;         /* its caller has set no deadline */
-    uint8_t *place;          /* SCAN_LOCKS: the room for `after` */
-    struct core_text *texts; /* the caller's, owned: the filter, the query and others point into them */
+    int64_t wait_until_us;   /* Boot time at which the wait times out. Also used by END_SESSION. */
+    bool open_ended;         /* The caller has set no deadline. */
+    uint8_t *place;          /* SCAN_LOCKS: the buffer that holds `after`. */
+    struct core_text *texts; /* Strings owned by the call. The filter, the query and other members point into them. */
 
-    /* The answer: `error.code` LAPSE_OK, or why not. */
+    /* The response. `error.code` is LAPSE_OK on success. */
     struct lapse_error error;
-    uint64_t written;    /* the revision that it wrote, whatever became of it afterwards; 0: it has changed nothing */
-    struct buf response; /* GUARD_OPEN: lapse.v1.Registered, with what the cluster's history is judged by */
+    uint64_t written;    /* The revision that the call wrote, even if it failed later. 0 if it changed nothing. */
+    struct buf response; /* GUARD_OPEN: a lapse.v1.Registered with the data for verifying the cluster's history. */
     uint64_t epoch, revision;
     int64_t time_ms;
-    int64_t roles_until_us; /* clock_boot_us() at which the first of the caller's role grants ends; 0: there is none */
-    uint32_t roles;         /* of the caller; an enforcer's with the resources that it may guard: */
+    /* clock_boot_us() at which the first of the caller's role grants expires, or 0 if it has none. */
+    int64_t roles_until_us;
+    uint32_t roles; /* The caller's roles. The next two members give the resources that an enforcer may guard. */
     bool guards_all;
-    struct buf guards; /* patterns, one space between each; empty unless its role is limited to them */
-    bool superseded;   /* GUARD_OPEN: `instance` is over, and another process has its id */
-    bool registered;   /* GUARD_OPEN: `instance` is */
-    bool more;         /* SCAN, SCAN_LOCKS: `cursor` or `after` was advanced and there is more */
-    bool last; /* FOLLOW: `response` is the last message, and `error` the status behind it, which may not be OK */
+    struct buf guards; /* Space-separated patterns. Empty unless the role is limited to them. */
+    bool superseded;   /* GUARD_OPEN: `instance` is no longer registered, and another process has its id. */
+    bool registered;   /* GUARD_OPEN: `instance` is registered. */
+    bool more;         /* SCAN, SCAN_LOCKS: `cursor` or `after` was advanced, and more items follow. */
+    bool last; /* FOLLOW: `response` is the last message, and `error` is the final status, which may not be OK. */
 
-    /* The core's. */
+    /* Private to the core. */
     struct replica_write write;
     int64_t write_begun_us;
     struct replica_read read;
     struct paced_entry queued;
-    bool repeated;           /* the outcome of an earlier call */
-    struct tracked *tracked; /* the barrier that it waits for; NULL: it doesn't */
+    bool repeated;           /* The outcome was replayed from an earlier call. */
+    struct tracked *tracked; /* The barrier that the call waits for, or NULL. */
     struct core_call *next_wait, *prev_wait;
-    int64_t not_before_us; /* FOLLOW: no answer before */
+    int64_t not_before_us; /* FOLLOW: earliest time of the next response. */
     _Atomic(bool) abandoned;
 };
 
-/* Room of the call's own, as long as it lives. A watch is a call that lives for weeks: it keeps no more than it has
- * to. */
+/* Allocates `len` bytes that are freed with the call. A watch is a call that lives for weeks, so allocate only what is
+ * needed. */
 uint8_t *core_call_room(struct core_call *call, size_t len);
-/* Copies a text into such room; an empty slice when it is empty. */
+/* Copies a string into memory owned by the call. Returns an empty slice for an empty string. */
 struct slice core_call_keep(struct core_call *call, const char *text, size_t len);
 
-/* Any thread, for a call that was asked and is not answered yet: nobody waits for it any more. If it waits for a
- * barrier it is answered at once (CANCELLED); any other goes on. */
+/* Marks a submitted, incomplete call as no longer awaited. A call that waits for a barrier completes at once with
+ * CANCELLED, and any other call continues. Any thread. */
 void core_call_abandon(struct core_call *call);
 
-/* As a command and the store want it: empty for a certificate that is of no login. */
+/* Returns the login key as commands and the store expect it. It is empty if the certificate belongs to no login. */
 static inline struct slice core_call_login(const struct core_call *call)
 {
     return call->by_login ? slice_of(call->login, sizeof call->login) : (struct slice){0};
@@ -226,9 +231,10 @@ static inline struct slice core_call_login(const struct core_call *call)
 struct core_call *core_call_new(enum core_op op, const char *principal, int64_t timeout_ms);
 void core_call_free(struct core_call *call);
 
-/* Who sees what, for answers, snapshots and events alike: operators, auditors, approvers and enforcers without a scope
- * everything, others what they are subject, requester or responsible person of, and what overlaps their scope. By what an answer says about
- * its caller. */
+/* The visibility rules for responses, snapshots and events, evaluated with the caller's roles as stored in the call.
+ *
+ * Operators, auditors, approvers and enforcers without a scope see everything. Other callers see the grants of which
+ * they are the subject, requester or responsible person, and the grants that overlap their scope. */
 bool core_call_sees_all(const struct core_call *call);
 bool core_call_may_see(const struct core_call *call, const struct grant *grant);
 /* Returns whether a watch receives a lock. `resource` is the target of a resource lock, and empty for a lock on a subject

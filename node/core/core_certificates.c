@@ -24,7 +24,8 @@ void core_set_scim_certificate(struct core *core, struct validity shown)
     core->scim_shown = shown;
 }
 
-/* Of this node's certificate and those of its login and SCIM ports, if it has them, that which ends first. */
+/* Returns the shortest remaining validity among the certificates of this node and, if enabled, its login and SCIM
+ * ports. */
 static int64_t soonest_left_s(const struct core *core, struct validity own)
 {
     const struct validity more[] = {core->login_signer, core->login_shown};
@@ -35,7 +36,7 @@ static int64_t soonest_left_s(const struct core *core, struct validity own)
                                                                                      : soonest_s;
 }
 
-static void look_at_logins(const struct core *core)
+static void check_login_certificates(const struct core *core)
 {
     const struct config *config = &core->config;
     if (config->login.host[0] == '\0')
@@ -45,7 +46,7 @@ static void look_at_logins(const struct core *core)
         expiry_look(EXPIRY_OWN, config->login_certificate, core->login_shown);
 }
 
-static void look_at_nodes(const struct core *core)
+static void check_peer_certificates(const struct core *core)
 {
     const struct replica_member *members = NULL;
     uint32_t n = replica_members(core->replica, &members);
@@ -73,10 +74,10 @@ void core_certificates_look(struct core *core)
     metric_set(METRIC_CERTIFICATE_LEFT_S, soonest_left_s(core, own));
     metric_set(METRIC_AUTHORITY_LEFT_S, left_s(authority));
     expiry_look(EXPIRY_OWN, core->config.certificate, own);
-    look_at_logins(core);
+    check_login_certificates(core);
     if (core->config.scim.host[0] != '\0' && core->config.scim_certificate[0] != '\0')
         expiry_look(EXPIRY_OWN, core->config.scim_certificate, core->scim_shown);
     expiry_look(EXPIRY_AUTHORITY, core->config.authorities, authority);
-    look_at_nodes(core);
+    check_peer_certificates(core);
     metric_set(METRIC_CLIENTS_LEFT_S, expiry_clients_left_s());
 }

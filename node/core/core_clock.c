@@ -1,5 +1,5 @@
-/* Keeps cluster time, relative to this machine's boot clock, in the file `clock`. A node that restarts within the same
- * boot continues from there, even if all nodes were down, and asks no wall clock. After a reboot only REACHED is
+/* Saves cluster time, relative to this machine's boot clock, in the file `clock`. A node that restarts within the same
+ * boot resumes from there without using a wall clock, even if all nodes were down. After a reboot only REACHED is
  * meaningful: cluster time had reached that value, even if nothing was written to the log then.
  *
  *   lapse clock 3 BOOT-ID ERA LOWER UPPER CEILING REACHED
@@ -17,21 +17,21 @@
 #include "node/shared/side_file.h"
 
 #define FILE_BYTES_MAX 256
-/* Bounds move a little with each frame. */
+/* Smaller changes are ignored, because the bounds move slightly with each frame. */
 #define MOVED_US 1000
-/* Of two writings, when they moved, and when they didn't. */
+/* Interval between two writes if the bounds have moved, and if they have not. */
 #define MOVED_EVERY_US 1000000
 #define SAVE_EVERY_US 30000000
 
 struct core_clock {
     struct side_file file;
-    char boot_id[CLOCK_BOOT_ID_SIZE]; /* empty: not known */
+    char boot_id[CLOCK_BOOT_ID_SIZE]; /* Empty if unknown. */
     struct clock_memory saved;
     int64_t saved_us;
 };
 
-/* False: there is none, or it is of another boot. */
-static bool parse(const struct core_clock *clock, struct clock_memory *memory, int64_t *reached_ms)
+/* Returns false if the file is invalid or belongs to another boot. */
+static bool parse_clock_file(const struct core_clock *clock, struct clock_memory *memory, int64_t *reached_ms)
 {
     char text[FILE_BYTES_MAX + 1], boot_id[CLOCK_BOOT_ID_SIZE];
     return slice_to_cstr(buf_slice(&clock->file.image), text, sizeof text) &&
@@ -40,7 +40,8 @@ static bool parse(const struct core_clock *clock, struct clock_memory *memory, i
            clock->boot_id[0] != '\0' && strcmp(boot_id, clock->boot_id) == 0;
 }
 
-/* Many virtual machines never say so, though their hosts keep their clocks right. */
+/* Returns whether the kernel reports a synchronized clock. Many virtual machines never do, although their hosts keep
+ * their clocks correct. */
 static bool wall_is_set(void)
 {
     struct timex state = {0};
@@ -55,10 +56,10 @@ bool core_clock_open(struct core *core, struct clock_memory *memory, int64_t *re
     clock_boot_id(clock->boot_id);
     core->clock = clock;
     core->wall_is_set = wall_is_set();
-    return lapse_is_ok(side_file_read(&clock->file, &error)) && parse(clock, memory, reached_ms);
+    return lapse_is_ok(side_file_read(&clock->file, &error)) && parse_clock_file(clock, memory, reached_ms);
 }
 
-/* An offset may not be known yet, or no longer. */
+/* Either offset may be unknown (CLOCK_NONE). */
 static bool has_moved(int64_t now, int64_t saved)
 {
     if (now == CLOCK_NONE || saved == CLOCK_NONE)
@@ -73,7 +74,8 @@ static bool is_due(const struct core_clock *clock, const struct clock_memory *no
     return now->era != saved->era || now_us - clock->saved_us >= (moved ? MOVED_EVERY_US : SAVE_EVERY_US);
 }
 
-/* What the boot clock missed while the machine was paused is this process's knowledge: it goes into the offsets. */
+/* Saves the clock if that is due. Only this process knows how much time the boot clock missed while the machine was
+ * paused, so that time is added to the offsets. */
 void core_clock_housekeep(struct core *core)
 {
     struct core_clock *clock = core->clock;
@@ -97,8 +99,8 @@ void core_clock_housekeep(struct core *core)
     clock->saved_us = now_us;
 }
 
-/* A new leader has no time until its first entry is committed, and a follower none until that leader has heard it. What
- * this node knew before still holds. */
+/* A new leader has no time until its first entry is committed, and a follower has none until that leader has received a
+ * message from it. The previous offset remains valid meanwhile. */
 void core_time_note(struct core *core, int64_t time_ms)
 {
     if (time_ms != 0)

@@ -1,4 +1,4 @@
-/* The core's answers about the cluster itself: state, roles, and changes of leadership and membership. */
+/* Calls about the cluster itself: its status, roles, and changes of leadership and membership. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,7 +13,7 @@
 #include "proto/api/convert.h"
 #include "proto/model.h"
 
-/* --- status and roles --------------------------------------------------------------------------------------------- */
+/* --- Status and roles --------------------------------------------------------------------------------------------- */
 
 static const char *link_of(const struct core *core, uint64_t id)
 {
@@ -80,7 +80,7 @@ static void fill_store(const struct store *store, lapse_v1_StatusResponse *messa
                    digest.words[1]);
 }
 
-/* `field`: a member of bytes in a generated struct, each of its own type. */
+/* `field` points to a bytes member of a generated struct. It is a macro because each such member has its own type. */
 #define FILL_BYTES(field, from) fill_bytes((field)->bytes, sizeof(field)->bytes, &(field)->size, (from))
 static void fill_bytes(uint8_t *bytes, size_t room, pb_size_t *size, struct slice from)
 {
@@ -177,10 +177,10 @@ void core_cluster_roles(struct core_call *call)
     core_call_finish(call, result);
 }
 
-/* --- changes ------------------------------------------------------------------------------------------------------ */
+/* --- Changes ------------------------------------------------------------------------------------------------------ */
 
-/* Changes of who leads and who belongs are for operators, and for the leader to make. UNAVAILABLE, so that a client
- * goes on to another node. */
+/* Only operators may change leadership and membership, and only on the leader. Other nodes return UNAVAILABLE, so that
+ * the client retries at another node. */
 bool core_may_change_cluster(struct core_call *call)
 {
     struct replica_status status;
@@ -194,7 +194,8 @@ bool core_may_change_cluster(struct core_call *call)
     return call->error.code == LAPSE_OK;
 }
 
-/* A node has all state and may lead, also when the role of who added it has ended. */
+/* Requires a standing operator. A node holds all state and may become the leader, even after the role of the operator
+ * who added it has expired. */
 static bool may_change_members(struct core_call *call)
 {
     const struct store *store = core_call_store(call);
@@ -208,7 +209,7 @@ static bool may_change_members(struct core_call *call)
     return false;
 }
 
-/* `begun`: what the replica said; its message is in call->error. */
+/* `begun` is the replica's result. Its error message is already in call->error. */
 static void answer_change(struct core_call *call, lapse_result begun, const pb_msgdesc_t *type, const void *message)
 {
     if (lapse_is_ok(begun))
@@ -217,7 +218,7 @@ static void answer_change(struct core_call *call, lapse_result begun, const pb_m
         core_call_answer(call);
 }
 
-/* Handing over takes a round trip and an election; libraft gives up after an election timeout. */
+/* A transfer takes a round trip and an election. libraft aborts it after an election timeout. */
 void core_cluster_transfer(struct core_call *call)
 {
     struct core *core = call->core;
@@ -252,7 +253,7 @@ void core_cluster_transferred(struct core *core, uint64_t leader, int64_t now_ms
                          "leadership was not handed over in time: is that node up and caught up? try again");
 }
 
-/* The store doesn't know the members, so the leader looks for a mistyped id. */
+/* The store does not contain the membership, so the leader checks for mistyped ids here. */
 void core_cluster_prefer(struct core_call *call)
 {
     const struct replica_member *members = NULL;
@@ -300,7 +301,7 @@ void core_cluster_add_node(struct core_call *call)
     CHECK(slice_to_cstr(call->node.address, address, sizeof address));
     lapse_result begun = lapse_ok();
     if (is_member_at(call->core, call->node.id, address))
-        begun = lapse_ok(); /* a repeated call */
+        begun = lapse_ok(); /* The call is a retry. */
     else if (call->node.update_address)
         begun = replica_move(call->core->replica, call->node.id, address, &call->error);
     else
@@ -308,7 +309,8 @@ void core_cluster_add_node(struct core_call *call)
     answer_change(call, begun, lapse_v1_AddNodeResponse_fields, &message);
 }
 
-/* Without it, most of the voters that are left must answer: the cluster would stand still, and nobody could add one. */
+/* Returns whether a majority of the voters that remain without node `id` is connected, and otherwise refuses the call.
+ * Without a majority the cluster would be unavailable, and no node could be added. */
 static bool leaves_majority(struct core_call *call, uint64_t id)
 {
     const struct core *core = call->core;

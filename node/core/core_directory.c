@@ -6,8 +6,9 @@
 #include "base/clock.h"
 #include "node/core/core_internal.h"
 
-#define TELL_MS 1000
-/* What others have said is in `homes` when this node stops, and in this file when it had no time for that. */
+#define SEND_INTERVAL_MS 1000
+/* The positions that other nodes have reported are saved in `homes` at shutdown. This file preserves them across a
+ * crash. */
 #define LATEST "homes.latest"
 #define SAVE_MS 10000
 
@@ -33,10 +34,10 @@ lapse_result core_directory_begin(struct core *core, const struct log_state *sta
     side_file_open(&core->directory.latest, core->disk, LATEST, DIRECTORY_IDS_BYTES_MAX);
     if (lapse_is_ok(side_file_read(&core->directory.latest, error)))
         directory_ids_take_positions(&core->directory_ids, buf_slice(&core->directory.latest.image));
-    core->directory.heard = true; /* it may be damaged, or older than what is known */
+    core->directory.heard = true; /* Rewrite the file, which may be damaged or outdated. */
     bool has_files = core->directory_ids.own != 0;
     lapse_result result = directory_ids_save(&core->directory_ids, error);
-    /* On a full disk a node must start, so that revocations go on: the files of its last start will do. */
+    /* A node must start on a full disk, so that revocations continue. The files from its last start are sufficient. */
     return has_files && result.code == LAPSE_RESOURCE_EXHAUSTED ? lapse_ok() : result;
 }
 
@@ -52,7 +53,7 @@ static bool is_due(bool wanted, int64_t *last_ms, int64_t every_ms)
 void core_directory_housekeep(struct core *core)
 {
     struct side_file *latest = &core->directory.latest;
-    if (is_due(core->directory.untold, &core->directory.told_ms, TELL_MS)) {
+    if (is_due(core->directory.untold, &core->directory.told_ms, SEND_INTERVAL_MS)) {
         core->directory.untold = false;
         peers_tell_position(core->peers);
     }
@@ -71,7 +72,7 @@ void core_directory_follow(void *arg, uint64_t id, const struct directory_claim 
     directory_ids_follow(&core->directory_ids, id, claim, clock_boot_ms());
 }
 
-/* The leader knows exactly, the others as of a second ago. */
+/* The leader knows a node's exact position. The other nodes' information is up to a second old. */
 lapse_result core_directory_check(void *arg, uint64_t id, const struct directory_claim *claim,
                                   struct lapse_error *error)
 {

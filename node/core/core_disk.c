@@ -1,6 +1,6 @@
-/* The log can't report a hanging disk as a fault, since nothing comes back. The replica notices and acts
- * (raft/replica/replica_disk.c); this file tells the operators. It does the same for full disks
- * (raft/replica/replica_space.c). */
+/* Reports stalled and full disks to operators. The log cannot report a stalled disk as an error, because the write
+ * never returns. The replica detects and handles both conditions (raft/replica/replica_disk.c and
+ * raft/replica/replica_space.c). */
 #include "base/clock.h"
 #include "node/core/core_internal.h"
 #include "node/shared/metrics.h"
@@ -24,28 +24,28 @@ void core_disk_look(struct core *core)
         core_set_ready(core, false);
 }
 
-/* Most disks that hang fail in the end, with which the node has to end, too, and can. */
+/* Most stalled disks eventually fail. The node must then exit, and the disk no longer blocks that. */
 bool core_disk_hangs(const struct core *core)
 {
     return core->disk_hangs && core->fatal.code == LAPSE_OK;
 }
 
-/* At the limit it comes and goes: the log is told when it is really over. */
-#define ROOM_MS 30000
+/* The condition flaps near the limit, so recovery is logged only after it has lasted this long. */
+#define RECOVERY_DELAY_MS 30000
 
-/* `last_ms`: when it last was so, and that was said; 0: it isn't. */
-static bool begins(int64_t *last_ms, bool is_so, int64_t now_ms)
+/* Returns whether the condition has just started. `last_ms` is when it last held, or 0 if it has cleared. */
+static bool has_started(int64_t *last_ms, bool is_so, int64_t now_ms)
 {
-    bool news = is_so && *last_ms == 0;
+    bool has_changed = is_so && *last_ms == 0;
     *last_ms = is_so ? now_ms : *last_ms;
-    return news;
+    return has_changed;
 }
 
-static bool ends(int64_t *last_ms, int64_t now_ms)
+static bool has_cleared(int64_t *last_ms, int64_t now_ms)
 {
-    bool news = *last_ms != 0 && now_ms - *last_ms >= ROOM_MS;
-    *last_ms = news ? 0 : *last_ms;
-    return news;
+    bool has_changed = *last_ms != 0 && now_ms - *last_ms >= RECOVERY_DELAY_MS;
+    *last_ms = has_changed ? 0 : *last_ms;
+    return has_changed;
 }
 
 void core_space_look(struct core *core, bool low)
@@ -56,14 +56,14 @@ void core_space_look(struct core *core, bool low)
     bool no_room = replica_short_of_space(core->replica, who, sizeof who);
     metric_set(METRIC_LOW_ON_SPACE, low);
     metric_set(METRIC_DISKS_FULL, no_room);
-    if (begins(&core->low_ms, low, now_ms))
+    if (has_started(&core->low_ms, low, now_ms))
         log_warn("this node is low on disk space: make room before others are, too",
                  LOG_STR("directory", core->config.data_dir), LOG_U64("free_bytes", log_free_bytes(core->log)));
-    if (begins(&core->no_room_ms, no_room, now_ms))
+    if (has_started(&core->no_room_ms, no_room, now_ms))
         log_error("new access is refused until most nodes have room on their disks; revocations go on",
                   LOG_STR("why", who));
-    if (ends(&core->no_room_ms, now_ms))
+    if (has_cleared(&core->no_room_ms, now_ms))
         log_info("there is room for new access again");
-    if (ends(&core->low_ms, now_ms))
+    if (has_cleared(&core->low_ms, now_ms))
         log_info("this node has room on its disk again");
 }

@@ -1,5 +1,5 @@
-/* Finds out whether a name matches anybody, and which names are similar: for commands that would otherwise succeed
- * without an effect. */
+/* Checks whether a name matches anything known, and suggests similar names. This serves commands that would otherwise
+ * succeed without an effect. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -24,12 +24,12 @@ struct search {
     struct slice name;
     char typed[LIMIT_PRINCIPAL + 1];
     bool known;
-    struct near near[NEAR_MAX]; /* the nearest first */
+    struct near near[NEAR_MAX]; /* Sorted by distance, nearest first. */
     uint32_t n_near;
 };
 
-/* `shown` may be a pattern: it means whoever it takes in, but doesn't make each of them known. */
-static bool is_meant(const struct search *search, struct slice shown)
+/* `shown` may be a pattern. It does not make each of the names that it covers known. */
+static bool is_match(const struct search *search, struct slice shown)
 {
     if (search->kind == LOCK_RESOURCE)
         return resource_overlaps(search->name, shown);
@@ -49,15 +49,16 @@ static void keep_near(struct search *search, const char *name, size_t distance)
     search->n_near += search->n_near < NEAR_MAX;
     memmove(&search->near[at + 1], &search->near[at], (search->n_near - at - 1) * sizeof search->near[0]);
     search->near[at].distance = distance;
-    CHECK(slice_to_cstr(slice_str(name), search->near[at].name, sizeof search->near[at].name)); /* suggest_name did */
+    /* It fitted in suggest_name. */
+    CHECK(slice_to_cstr(slice_str(name), search->near[at].name, sizeof search->near[at].name));
 }
 
-static void look(void *arg, struct slice shown)
+static void visit_name(void *arg, struct slice shown)
 {
     struct search *search = arg;
     struct suggestion suggestion = {.typed = search->typed};
     char name[LIMIT_PRINCIPAL + 1];
-    search->known = search->known || is_meant(search, shown);
+    search->known = search->known || is_match(search, shown);
     if (search->known || !slice_to_cstr(shown, name, sizeof name) || shown.data[shown.len - 1] == '*')
         return;
     suggest_offer(&suggestion, name);
@@ -65,7 +66,7 @@ static void look(void *arg, struct slice shown)
         keep_near(search, name, suggestion.distance);
 }
 
-static void answer(struct core_call *call, const struct search *search)
+static void answer_search(struct core_call *call, const struct search *search)
 {
     lapse_v1_FindResponse *message = mem_calloc(1, sizeof *message);
     uint32_t roles = search->kind == LOCK_SUBJECT ? store_roles_of(core_call_store(call), search->name) : 0;
@@ -95,19 +96,20 @@ void core_find(struct core_call *call)
     }
     CHECK(slice_to_cstr(search.name, search.typed, sizeof search.typed));
     search.known = search.kind == LOCK_RESOURCE && slice_equal(search.name, slice_str("*"));
-    store_each_name(core_call_store(call), search.kind, look, &search);
+    store_each_name(core_call_store(call), search.kind, visit_name, &search);
     if (search.kind == LOCK_RESOURCE) {
-        /* What points guard is mostly wide, and makes nothing below it known: it is meant by a name that takes in all of it. */
+        /* A point's scope is usually wide, so it does not make the resources below it known. It matches only a name
+         * that covers a whole pattern. */
         struct point point;
         struct slice pattern;
         for (uint32_t i = 0; store_point_at(core_call_store(call), i, &point); i++)
             while (scope_next(&point.scope, &pattern))
                 search.known = search.known || resource_covers(search.name, pattern);
     }
-    answer(call, &search);
+    answer_search(call, &search);
 }
 
-/* Enforcement points are told of all locks anyway. */
+/* Enforcers may call this, because enforcement points receive all locks anyway. */
 void core_find_leavers(struct core_call *call)
 {
     lapse_v1_FindLeaversResponse message = {.states_count = 0};

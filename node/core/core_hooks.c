@@ -17,66 +17,67 @@
 #include "proto/model.h"
 #include "proto/lapse/v1/audit.pb.h"
 
-/* Records asked for at once; after them the progress is committed. */
+/* Number of records per query. The cursor is committed after each batch. */
 #define BATCH 32u
-/* Progress without anything to tell is committed this seldom: a restart looks through what came since. */
+/* If there is nothing to deliver, the cursor is committed only after this many revisions. A restart rescans the
+ * revisions since the last commit. */
 #define IDLE_REVISIONS 10000u
 #define COMMIT_TIMEOUT_MS 5000
-#define ASK_TIMEOUT_US (60 * 1000 * 1000ll)
+#define QUERY_TIMEOUT_US (60 * 1000 * 1000ll)
 #define BACKOFF_MS_MIN 500
 #define BACKOFF_MS_MAX 60000
-/* The longest that a receiver may ask to be left alone. */
+/* Upper limit on the delay that a receiver may request with Retry-After. */
 #define RETRY_AFTER_MS_MAX (3600 * 1000)
-/* Between two messages to a chat: Slack takes one a second. While so much happens that a message only counts, people
- * want fewer. */
+/* Pause between two messages to a chat. Slack accepts one message per second. The pause is longer while there are so
+ * many events that a message only counts them. */
 #define CHAT_PAUSE_MS 1000
 #define CHAT_PAUSE_BUSY_MS 10000
-/* What fails is logged when it begins, and then every so many attempts. */
+/* A failing delivery is logged on the first attempt, and then once per this many attempts. */
 #define LOG_EVERY 16u
-#define STALLS_A_LINE 120u /* a minute of BACKOFF_MS_MIN */
+#define STALLS_PER_LOG_LINE 120u /* One minute at BACKOFF_MS_MIN. */
 
-enum hook_stage { HOOK_RESTS, HOOK_ASKS, HOOK_DELIVERS, HOOK_COMMITS };
+enum hook_stage { HOOK_IDLE, HOOK_QUERYING, HOOK_DELIVERING, HOOK_COMMITTING };
 
 struct hook {
     struct core *core;
     const struct hook_options *options;
-    struct hook_thread *thread; /* NULL until this node leads for the first time */
+    struct hook_thread *thread; /* NULL until the first delivery. */
     enum hook_stage stage;
-    uint64_t start;   /* where a webhook that nobody knows yet begins; 0: not looked yet */
-    uint64_t head;    /* the database's newest head, which is none of our business */
-    uint64_t taken;   /* everything up to it is delivered or passed over, in this leader's eyes */
-    uint64_t asked;   /* what the batch reaches up to */
-    struct buf batch; /* TailResponse messages, each as field 1 */
-    size_t at;        /* in it */
-    bool told;        /* something was delivered or given up since the last commit */
+    uint64_t start;   /* Start revision for a webhook without a committed cursor, or 0 if not set yet. */
+    uint64_t head;    /* The database's newest head. Heads are not delivered. */
+    uint64_t taken;   /* This leader has delivered or skipped all revisions up to this one. */
+    uint64_t asked;   /* Last revision that the batch covers. */
+    struct buf batch; /* TailResponse messages, each as field 1. */
+    size_t at;        /* Read offset in `batch`. */
+    bool told;        /* An event was delivered or dropped since the last commit. */
     uint32_t failures;
-    uint32_t stalls; /* questions and commits that failed, one after the other */
+    uint32_t stalls; /* Consecutive failed queries and commits. */
     int64_t not_before_ms;
-    uint64_t current; /* the revision under way, and when it happened; of a digest the last one's */
+    uint64_t current; /* Revision in flight, with its time in `current_ms`. For a digest, its last event. */
     int64_t current_ms;
-    struct hook_digest digest; /* for a chat: what is being gathered, or under way; */
-    uint64_t gather_upto;      /*   up to which revision; 0: not fixed yet */
-    int64_t quiet_until_ms;    /*   and when it may be told something again */
+    struct hook_digest digest; /* Chat only: the events being collected or delivered. */
+    uint64_t gather_upto;      /* Chat only: last revision to collect, or 0 if not fixed yet. */
+    int64_t quiet_until_ms;    /* Chat only: earliest time of the next message. */
     struct audit_job job;
     struct hook_delivery delivery;
     struct replica_write write;
-    struct mail again; /* after a commit, on a stack of its own */
+    struct mail again; /* Resumes the webhook after a commit, on a new stack. */
     bool comes_again;
 };
 
 struct core_hooks {
     struct hooks_config config;
     struct hook *hooks;
-    struct hooks_config next; /* takes their place when nothing is under way by them; */
-    bool replaced;            /*   there is one */
+    struct hooks_config next; /* Replaces `config` when all webhooks are idle. */
+    bool replaced;            /* `next` is set. */
     bool closing;
 };
 
-static void step(struct hook *hook);
+static void step_hook(struct hook *hook);
 
-/* --- how far it is ------------------------------------------------------------------------------------------------ */
+/* --- Cursor ------------------------------------------------------------------------------------------------------- */
 
-static uint64_t committed(const struct hook *hook, bool *known)
+static uint64_t get_committed_cursor(const struct hook *hook, bool *known)
 {
     const struct object *object =
         store_object(replica_store(hook->core->replica), OBJECT_HOOK, slice_str(hook->options->name));
@@ -84,12 +85,13 @@ static uint64_t committed(const struct hook *hook, bool *known)
     return *known ? object_hook_revision(object) : 0;
 }
 
-/* What keeps a webhook from going on that isn't its receiver: said when it begins, and then every so often. */
-static void stalled(struct hook *hook, const char *what, const struct lapse_error *error)
+/* Backs off after a failure that the receiver did not cause. Logs the first failure, and then one in
+ * STALLS_PER_LOG_LINE. */
+static void report_stall(struct hook *hook, const char *what, const struct lapse_error *error)
 {
     int64_t again_ms = clock_boot_ms() + BACKOFF_MS_MIN;
     hook->not_before_ms = again_ms > hook->not_before_ms ? again_ms : hook->not_before_ms;
-    if (hook->stalls++ % STALLS_A_LINE == 0)
+    if (hook->stalls++ % STALLS_PER_LOG_LINE == 0)
         log_warn(what, LOG_STR("webhook", hook->options->name), LOG_U64("revision", hook->taken),
                  LOG_STR("error", error->message));
 }
@@ -98,16 +100,16 @@ static void on_again(struct mail *mail)
 {
     struct hook *hook = CONTAINER_OF(mail, struct hook, again);
     hook->comes_again = false;
-    step(hook);
+    step_hook(hook);
 }
 
 static void on_committed(struct replica_write *write, const struct store_outcome *outcome)
 {
     struct hook *hook = write->owner;
-    hook->stage = HOOK_RESTS;
+    hook->stage = HOOK_IDLE;
     if (outcome->error.code == LAPSE_OK) {
         hook->stalls = 0;
-        /* A write that ends on this very stack must not start another one. */
+        /* The write may have completed synchronously, so the next one must not start on this stack. */
         if (!hook->comes_again && !hook->core->closing) {
             hook->comes_again = true;
             hook->again.run = on_again;
@@ -117,21 +119,21 @@ static void on_committed(struct replica_write *write, const struct store_outcome
     }
     hook->told = true;
     if (core_is_leader(hook->core))
-        stalled(hook, "webhook: how far it is can't be committed", &outcome->error);
+        report_stall(hook, "webhook: how far it is can't be committed", &outcome->error);
 }
 
-static void commit(struct hook *hook, uint64_t revision)
+static void commit_cursor(struct hook *hook, uint64_t revision)
 {
     const struct command command = {
         .type = COMMAND_SET_WEBHOOK_CURSOR,
         .set_webhook_cursor = {.name = slice_str(hook->options->name), .revision = revision}};
-    hook->stage = HOOK_COMMITS;
+    hook->stage = HOOK_COMMITTING;
     hook->told = false;
     hook->write = (struct replica_write){.done = on_committed, .owner = hook, .leader_only = true};
     replica_write(hook->core->replica, &hook->write, &command, COMMIT_TIMEOUT_MS);
 }
 
-/* --- one record --------------------------------------------------------------------------------------------------- */
+/* --- Records ------------------------------------------------------------------------------------------------------ */
 
 struct record {
     uint64_t epoch, revision;
@@ -152,7 +154,7 @@ static void read_record(struct slice message, struct record *record)
     }
 }
 
-/* The record at `at`, which moves behind it; heads are passed over. */
+/* Reads the record at `at` and advances `at`. Skips heads. */
 static bool next_record(struct hook *hook, struct record *record)
 {
     struct wire_field message, kind;
@@ -178,7 +180,7 @@ static int64_t time_of(struct slice event)
     return 0;
 }
 
-static void passed(struct hook *hook)
+static void advance_cursor(struct hook *hook)
 {
     hook->told = true;
     hook->taken = hook->taken > hook->current ? hook->taken : hook->current;
@@ -192,37 +194,37 @@ static void passed(struct hook *hook)
     }
 }
 
-/* Events under way. */
-static uint32_t count(const struct hook *hook)
+/* Returns the number of events in the current delivery. */
+static uint32_t count_in_flight(const struct hook *hook)
 {
     return hook_is_chat(hook->options) ? hook->digest.n : 1;
 }
 
-static void tell_given_up(const struct hook *hook, uint32_t n)
+static void report_dropped(const struct hook *hook, uint32_t n)
 {
     metric_add(METRIC_WEBHOOK_DROPPED, n);
     log_error("webhook: gave an event up; look for it in the audit log", LOG_STR("webhook", hook->options->name),
               LOG_U64("revision", hook->current), LOG_STR("error", hook->delivery.message));
 }
 
-static void give_up(struct hook *hook)
+static void drop_delivery(struct hook *hook)
 {
-    tell_given_up(hook, count(hook));
-    passed(hook);
+    report_dropped(hook, count_in_flight(hook));
+    advance_cursor(hook);
 }
 
-static void try_later(struct hook *hook)
+static void schedule_retry(struct hook *hook)
 {
     int64_t wait_ms = BACKOFF_MS_MIN;
     for (uint32_t i = 0; i < hook->failures && wait_ms < BACKOFF_MS_MAX; i++)
         wait_ms *= 2;
     wait_ms = wait_ms > BACKOFF_MS_MAX ? BACKOFF_MS_MAX : wait_ms;
-    /* Webhooks of one receiver that came back must not all meet it at once. */
+    /* Add jitter, so that the webhooks of a recovered receiver do not all retry at once. */
     wait_ms -= (int64_t)(hook->current * 7919 % (uint64_t)(wait_ms / 4));
     int64_t asked_ms = hook->delivery.retry_after_ms;
     asked_ms = asked_ms > RETRY_AFTER_MS_MAX ? RETRY_AFTER_MS_MAX : asked_ms;
     hook->not_before_ms = clock_boot_ms() + (asked_ms > wait_ms ? asked_ms : wait_ms);
-    hook->gather_upto = 0; /* what comes meanwhile joins the message */
+    hook->gather_upto = 0; /* Events that arrive meanwhile are added to the message. */
     metric_add(METRIC_WEBHOOK_FAILED, 1);
     if (hook->failures++ % LOG_EVERY == 0)
         log_warn("webhook: not delivered, will be tried again", LOG_STR("webhook", hook->options->name),
@@ -232,31 +234,31 @@ static void try_later(struct hook *hook)
 static void on_delivered(struct mail *mail)
 {
     struct hook *hook = CONTAINER_OF(mail, struct hook, delivery.mail);
-    hook->stage = HOOK_RESTS;
+    hook->stage = HOOK_IDLE;
     if (hook->delivery.taken) {
-        metric_add(METRIC_WEBHOOK_DELIVERED, count(hook));
-        passed(hook);
+        metric_add(METRIC_WEBHOOK_DELIVERED, count_in_flight(hook));
+        advance_cursor(hook);
     } else if (core_time_ms(hook->core) - hook->current_ms > hook->options->give_up_ms) {
-        give_up(hook);
+        drop_delivery(hook);
     } else {
-        try_later(hook);
+        schedule_retry(hook);
     }
-    step(hook);
+    step_hook(hook);
 }
 
-static void send_off(struct hook *hook)
+static void start_delivery(struct hook *hook)
 {
     if (hook->thread == NULL)
         hook->thread = hook_thread_start(hook->options, &hook->core->mailbox);
     hook->delivery.mail.run = on_delivered;
-    hook->stage = HOOK_DELIVERS;
+    hook->stage = HOOK_DELIVERING;
     hook_deliver(hook->thread, &hook->delivery);
 }
 
 static const char unreadable[] = "the record can't be put into words: it is of another version, or damaged";
 
-/* False: it is passed over. */
-static bool deliver(struct hook *hook, const struct record *record)
+/* Starts the delivery of a record. Returns false if the record is skipped. */
+static bool deliver_record(struct hook *hook, const struct record *record)
 {
     const struct hook_record told = {
         .cluster = hook->core->cluster, .epoch = record->epoch, .revision = record->revision, .event = record->event};
@@ -265,7 +267,7 @@ static bool deliver(struct hook *hook, const struct record *record)
     switch (
         hook_body_make(hook->options, &told, clock_wall_ms() / 1000, &hook->delivery.headers, &hook->delivery.body)) {
     case HOOK_BODY_MADE:
-        send_off(hook);
+        start_delivery(hook);
         return true;
     case HOOK_BODY_NOTHING:
         return false;
@@ -273,18 +275,18 @@ static bool deliver(struct hook *hook, const struct record *record)
         break;
     }
     (void)snprintf(hook->delivery.message, sizeof hook->delivery.message, "%s", unreadable);
-    give_up(hook);
+    drop_delivery(hook);
     return false;
 }
 
-/* From where the batch stands; true when one is under way. What failed is made anew, with the time of its new attempt.
- */
+/* Starts the next delivery of the batch, and returns whether there was one. A retry builds the message again, with the
+ * time of the new attempt. */
 static bool deliver_next(struct hook *hook)
 {
     struct record record;
     size_t before = hook->at;
     while (next_record(hook, &record)) {
-        if (record.revision > hook->taken && deliver(hook, &record)) {
+        if (record.revision > hook->taken && deliver_record(hook, &record)) {
             hook->at = before;
             return true;
         }
@@ -294,23 +296,23 @@ static bool deliver_next(struct hook *hook)
     return false;
 }
 
-static void gather(struct hook *hook, const struct record *record)
+static void add_to_digest(struct hook *hook, const struct record *record)
 {
     hook->current = record->revision;
     hook->current_ms = time_of(record->event);
     if (hook_digest_add(&hook->digest, hook->options, record->event))
         return;
     (void)snprintf(hook->delivery.message, sizeof hook->delivery.message, "%s", unreadable);
-    tell_given_up(hook, 1);
+    report_dropped(hook, 1);
 }
 
-/* To people, all that has happened by now; true when it is under way. */
+/* Delivers all events up to now in one chat message. Returns whether a delivery was started. */
 static bool deliver_digest(struct hook *hook)
 {
     struct record record;
     while (next_record(hook, &record))
         if (record.revision > hook->taken)
-            gather(hook, &record);
+            add_to_digest(hook, &record);
     if (hook->digest.n == 0)
         return false;
     if (hook->gather_upto == 0)
@@ -318,16 +320,16 @@ static bool deliver_digest(struct hook *hook)
     if (hook->asked < hook->gather_upto)
         return false;
     hook_digest_write(&hook->digest, hook->options, &hook->delivery.headers, &hook->delivery.body);
-    send_off(hook);
+    start_delivery(hook);
     return true;
 }
 
-/* --- the database ------------------------------------------------------------------------------------------------- */
+/* --- Database ----------------------------------------------------------------------------------------------------- */
 
 static void on_answered(struct mail *mail)
 {
     struct hook *hook = CONTAINER_OF(mail, struct hook, job.mail);
-    hook->stage = HOOK_RESTS;
+    hook->stage = HOOK_IDLE;
     hook->head = hook->job.head_seen;
     buf_clear(&hook->batch);
     hook->at = 0;
@@ -341,17 +343,17 @@ static void on_answered(struct mail *mail)
                   LOG_U64("last", hook->job.revision));
         hook->asked = hook->job.revision;
     } else {
-        /* Nothing new in all that time is no fault; a database that is behind, or lacks records, is. */
+        /* A timeout without new events is normal. A database that lags or lacks records is reported. */
         bool lacks = store_revision(replica_store(hook->core->replica)) >= hook->job.cursor;
         hook->not_before_ms = clock_boot_ms() + BACKOFF_MS_MIN;
         if (lacks && core_is_leader(hook->core) && hook->job.error.code != LAPSE_CANCELLED && !hook->core->closing)
-            stalled(hook, "webhook: waits for the audit database", &hook->job.error);
+            report_stall(hook, "webhook: waits for the audit database", &hook->job.error);
     }
     audit_job_clear(&hook->job);
-    step(hook);
+    step_hook(hook);
 }
 
-static void ask(struct hook *hook)
+static void query_database(struct hook *hook)
 {
     struct lapse_error error;
     audit_job_init(&hook->job, AUDIT_TAIL);
@@ -361,22 +363,22 @@ static void ask(struct hook *hook)
     hook->job.cursor = hook->taken + 1;
     hook->job.head_seen = hook->head;
     hook->job.page = BATCH;
-    hook->job.deadline_us = clock_boot_us() + ASK_TIMEOUT_US;
+    hook->job.deadline_us = clock_boot_us() + QUERY_TIMEOUT_US;
     hook->asked = hook->taken;
     if (audit_ask(core_audit(hook->core), &hook->job)) {
-        hook->stage = HOOK_ASKS;
+        hook->stage = HOOK_QUERYING;
         return;
     }
     audit_job_clear(&hook->job);
     (void)lapse_fail(&error, LAPSE_RESOURCE_EXHAUSTED, "too many questions wait for it");
-    stalled(hook, "webhook: waits for the audit database", &error);
+    report_stall(hook, "webhook: waits for the audit database", &error);
 }
 
-/* --- the way through ---------------------------------------------------------------------------------------------- */
+/* --- State machine ------------------------------------------------------------------------------------------------ */
 
-static void rest(struct hook *hook)
+static void reset_hook(struct hook *hook)
 {
-    if (hook->stage == HOOK_ASKS)
+    if (hook->stage == HOOK_QUERYING)
         audit_abandon(core_audit(hook->core), &hook->job);
     buf_clear(&hook->batch);
     hook->at = 0;
@@ -387,65 +389,66 @@ static void rest(struct hook *hook)
     hook->failures = 0;
 }
 
-/* The batch is done: commits it if it matters, or asks for more. What is gathered is neither told nor passed over. */
-static void go_on(struct hook *hook)
+/* Commits the cursor if necessary, or queries the next batch. Events in a digest count as neither delivered nor
+ * skipped. */
+static void finish_batch(struct hook *hook)
 {
     bool known = false;
-    uint64_t done = committed(hook, &known);
+    uint64_t done = get_committed_cursor(hook, &known);
     hook->taken = hook->taken > hook->asked ? hook->taken : hook->asked;
     if (!known) {
-        commit(hook, hook->start);
+        commit_cursor(hook, hook->start);
     } else if (hook->digest.n == 0 && hook->taken > done && (hook->told || hook->taken - done > IDLE_REVISIONS)) {
-        commit(hook, hook->taken);
+        commit_cursor(hook, hook->taken);
     } else if (clock_boot_ms() >= hook->quiet_until_ms) {
         hook->taken = hook->taken > done ? hook->taken : done;
-        ask(hook);
+        query_database(hook);
     }
 }
 
-/* So that a successor need not repeat what the receiver took. */
-static void commit_what_was_told(struct hook *hook)
+/* Commits the cursor, so that the next leader does not resend events that the receiver has accepted. */
+static void commit_delivered(struct hook *hook)
 {
     bool known = false;
-    uint64_t done = committed(hook, &known);
+    uint64_t done = get_committed_cursor(hook, &known);
     if (known && hook->told && hook->taken > done)
-        commit(hook, hook->taken);
+        commit_cursor(hook, hook->taken);
 }
 
-static void step(struct hook *hook)
+static void step_hook(struct hook *hook)
 {
     if (hook->core->closing || hook->core->hooks->closing)
         return;
     if (hook->core->hooks->replaced) {
-        /* Another configuration waits for it to rest. What is being delivered is let through. */
-        if (hook->stage == HOOK_ASKS)
+        /* A new configuration is waiting for this webhook to become idle. A delivery in progress may complete. */
+        if (hook->stage == HOOK_QUERYING)
             audit_abandon(core_audit(hook->core), &hook->job);
-        else if (hook->stage == HOOK_RESTS && core_is_leader(hook->core))
-            commit_what_was_told(hook);
+        else if (hook->stage == HOOK_IDLE && core_is_leader(hook->core))
+            commit_delivered(hook);
         return;
     }
-    /* A restore that is only practised tells nobody anything. */
+    /* A cluster that is still closed after a restore, as in a rehearsal, must send no events. */
     if (!core_is_leader(hook->core) || store_is_closed(replica_store(hook->core->replica))) {
-        rest(hook);
+        reset_hook(hook);
         return;
     }
     if (hook->start == 0)
         hook->start = store_revision(replica_store(hook->core->replica));
-    if (hook->stage != HOOK_RESTS)
+    if (hook->stage != HOOK_IDLE)
         return;
     if (clock_boot_ms() < hook->not_before_ms) {
-        if (hook->failures > 0) /* the receiver is away */
-            commit_what_was_told(hook);
+        if (hook->failures > 0) /* The receiver is unavailable. */
+            commit_delivered(hook);
         return;
     }
     if (!(hook_is_chat(hook->options) ? deliver_digest(hook) : deliver_next(hook)))
-        go_on(hook);
+        finish_batch(hook);
 }
 
-/* --- life --------------------------------------------------------------------------------------------------------- */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
-/* Takes the configuration over. */
-static void make_hooks(struct core *core, const struct hooks_config *config)
+/* Takes ownership of the configuration. */
+static void create_hooks(struct core *core, const struct hooks_config *config)
 {
     struct core_hooks *hooks = core->hooks;
     hooks->config = *config;
@@ -494,10 +497,10 @@ lapse_result core_hooks_open(struct core *core, struct lapse_error *error)
     lapse_result result = read_config(core, &config, error);
     if (!lapse_is_ok(result))
         return result;
-    /* Once, and before there are threads. */
+    /* This must run once, before any delivery thread exists. */
     CHECK(curl_global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK);
     core->hooks = mem_calloc(1, sizeof *core->hooks);
-    make_hooks(core, &config);
+    create_hooks(core, &config);
     return lapse_ok();
 }
 
@@ -514,16 +517,16 @@ void core_hooks_reload(struct core *core)
     core->hooks->replaced = true;
 }
 
-static void replace_when_at_rest(struct core *core)
+static void replace_when_idle(struct core *core)
 {
     struct core_hooks *hooks = core->hooks;
     for (uint32_t i = 0; i < hooks->config.n; i++)
-        if (hooks->hooks[i].stage != HOOK_RESTS || hooks->hooks[i].comes_again)
+        if (hooks->hooks[i].stage != HOOK_IDLE || hooks->hooks[i].comes_again)
             return;
     const struct hooks_config next = hooks->next;
     free_hooks(hooks);
     *hooks = (struct core_hooks){0};
-    make_hooks(core, &next);
+    create_hooks(core, &next);
 }
 
 void core_hooks_housekeep(struct core *core)
@@ -531,13 +534,13 @@ void core_hooks_housekeep(struct core *core)
     int64_t in_place = 0;
     for (uint32_t i = 0; i < core->hooks->config.n; i++) {
         bool known = false;
-        step(&core->hooks->hooks[i]);
-        (void)committed(&core->hooks->hooks[i], &known);
+        step_hook(&core->hooks->hooks[i]);
+        (void)get_committed_cursor(&core->hooks->hooks[i], &known);
         in_place += known;
     }
     metric_set(METRIC_WEBHOOKS, in_place);
     if (core->hooks->replaced && !core->closing)
-        replace_when_at_rest(core);
+        replace_when_idle(core);
 }
 
 void core_hooks_close(struct core *core)

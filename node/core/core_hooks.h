@@ -1,30 +1,32 @@
-/* Webhooks: events sent to chat, ticket and identity systems, from the leader's audit database, each at least once and
- * in order, even when leaders die.
+/* Webhooks send events from the leader's audit database to chat, ticket and identity systems. Each event is delivered
+ * at least once and in order, even if leaders fail.
  *
- *            leads                        records                     taken
- *   RESTS ----------> ASKS the database ----------> DELIVERS one ----------+
- *     ^                     ^                          |      ^            |
- *     |                     |  the batch is done       |      '-- waits, doubling, and tries again
- *     '-- leads no more     COMMITS how far it is <----'------- next of the batch
+ *           elected                       records                    accepted
+ *   IDLE -----------> QUERYING the database ----------> DELIVERING one ------+
+ *     ^                     ^                            |      ^            |
+ *     |                     |  batch complete            |      '-- retry with exponential backoff
+ *     '-- leadership lost   COMMITTING the cursor <------'------- next record of the batch
  *
- * A chat gets all waiting events in one message, and then nothing for a moment (hook_chat.h): the records that exist
- * when it begins are gathered, batch by batch, before anything is delivered.
+ * A chat receives all waiting events in one message, followed by a pause (hook_chat.h). The records that exist when a
+ * message is started are collected, batch by batch, before it is delivered.
  *
- * The queue is the database; its length is bounded by nothing but what the log keeps, and a webhook that hangs holds
- * one thread and one batch. Each webhook's progress is cluster state (COMMAND_SET_WEBHOOK_CURSOR), so a new leader continues
- * from there: what was delivered and not committed is delivered again, under the same id. On the core loop. */
+ * The database is the queue, so only the retention of the log bounds its length. A webhook that hangs holds one thread
+ * and one batch. Each webhook's cursor is cluster state (COMMAND_SET_WEBHOOK_CURSOR), from which a new leader resumes.
+ * An event that was delivered but not committed is delivered again with the same id.
+ *
+ * All functions run on the core loop. */
 #ifndef LAPSE_NODE_CORE_CORE_HOOKS_H
 #define LAPSE_NODE_CORE_CORE_HOOKS_H
 
 #include "node/core/core_internal.h"
 
-/* Reads webhooks.file, if one is set. FAILED_PRECONDITION. */
+/* Reads webhooks.file, if it is set. Returns FAILED_PRECONDITION on failure. */
 lapse_result core_hooks_open(struct core *core, struct lapse_error *error) LAPSE_MUST_USE;
-/* Reads the webhooks again. They replace the current ones as soon as those have nothing under way. */
+/* Reloads the webhooks. The new ones replace the current ones as soon as these have no work in progress. */
 void core_hooks_reload(struct core *core);
-/* Every now and then, and when leadership has changed. */
+/* Advances all webhooks. Call it periodically, and when leadership has changed. */
 void core_hooks_housekeep(struct core *core);
-/* Ends the threads; before the database and the mailbox are closed. */
+/* Stops the threads. Call it before the database and the mailbox are closed. */
 void core_hooks_close(struct core *core);
 void core_hooks_free(struct core *core);
 

@@ -10,22 +10,22 @@
 #include "node/shared/metrics.h"
 #include "store/exposures.h"
 
-/* A proposal that is not applied by then counts as lost: the leader decides again. */
+/* A proposal that is not applied within this time counts as lost, and the leader decides again. */
 #define PROPOSAL_TIMEOUT_MS 5000
 
 struct core_lease {
-    struct lease_node *node; /* NULL once closed */
+    struct lease_node *node; /* NULL once closed. */
     struct lease_leader *leader;
-    uint64_t led_term;   /* that lease_leader has begun; 0: not leading */
-    bool ready;          /* as last told to lease_leader */
-    bool applied;        /* the store has changed since lease_node was last told */
-    bool applied_leader; /* likewise lease_leader */
-    bool gave;           /* the replica has got something since its last flush */
-    int64_t held_us;     /* when this node last might make promises */
-    bool told;           /* that it mayn't */
+    uint64_t led_term;   /* The term that lease_leader has started, or 0 if this node is not the leader. */
+    bool ready;          /* The value last passed to lease_leader. */
+    bool applied;        /* The store has changed since lease_node was last notified. */
+    bool applied_leader; /* The store has changed since lease_leader was last notified. */
+    bool gave;           /* The replica has received input since its last flush. */
+    int64_t held_us;     /* When this node last held a lease. */
+    bool told;           /* The loss of the lease has been logged. */
 };
 
-/* --- what the leases ask for -------------------------------------------------------------------------------------- */
+/* --- Lease I/O ---------------------------------------------------------------------------------------------------- */
 
 static void io_send(void *arg, uint64_t to, struct slice frame)
 {
@@ -85,7 +85,7 @@ static int64_t read_clock(void *arg)
 static void io_admitted(void *arg, void *owner, uint64_t revision, bool again)
 {
     (void)arg;
-    (void)again; /* core_point.c knows what it has told */
+    (void)again; /* core_point.c tracks this itself. */
     core_point_on_admitted(owner, revision);
 }
 
@@ -103,7 +103,7 @@ static const struct lease_node_io node_io = {.send = io_send,
 static const struct lease_leader_io leader_io = {
     .send = io_send, .propose = io_propose, .evidence_us = io_evidence_us, .time_ms = io_time_ms};
 
-/* --- life --------------------------------------------------------------------------------------------------------- */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 void core_lease_open(struct core *core)
 {
@@ -134,7 +134,7 @@ void core_lease_free(struct core *core)
     core->lease = NULL;
 }
 
-/* --- what the replica tells --------------------------------------------------------------------------------------- */
+/* --- Replica observer --------------------------------------------------------------------------------------------- */
 
 void core_lease_on_leadership(struct core *core, enum replica_state state, uint64_t leader, uint64_t term)
 {
@@ -186,9 +186,9 @@ void core_lease_on_store_replaced(struct core *core)
     core->lease->applied = core->lease->applied_leader = true;
 }
 
-/* --- the loop ----------------------------------------------------------------------------------------------------- */
+/* --- Loop --------------------------------------------------------------------------------------------------------- */
 
-static void tell_node_applied(struct core *core)
+static void notify_node_applied(struct core *core)
 {
     if (!core->lease->applied)
         return;
@@ -201,8 +201,8 @@ bool core_lease_flush(struct core *core)
 {
     struct core_lease *lease = core->lease;
     lease->gave = false;
-    tell_node_applied(core);
-    /* Being ready changes without a command: the first entry of a term holds none. */
+    notify_node_applied(core);
+    /* Readiness can change without a command, because the first entry of a term contains none. */
     bool ready = lease->led_term != 0 && replica_is_ready(core->replica);
     if (lease->applied_leader || ready != lease->ready) {
         lease->applied_leader = false;
@@ -227,11 +227,11 @@ int64_t core_lease_next_due_us(const struct core *core)
     return node_us < leader_us ? node_us : leader_us;
 }
 
-/* A promise must not overlook what the store holds already and lease_node was not told yet. */
+/* A lease renewal must account for everything in the store, so lease_node is notified of applied entries first. */
 struct lease_node *core_lease_node(struct core *core)
 {
     if (core->lease->node != NULL)
-        tell_node_applied(core);
+        notify_node_applied(core);
     return core->lease->node;
 }
 
@@ -242,7 +242,7 @@ int64_t core_lease_time_us(const struct core *core)
     return status.time_ms * 1000;
 }
 
-/* --- figures ------------------------------------------------------------------------------------------------------ */
+/* --- Metrics ------------------------------------------------------------------------------------------------------ */
 
 static int64_t oldest_barrier_ms(const struct core *core)
 {
@@ -253,7 +253,8 @@ static int64_t oldest_barrier_ms(const struct core *core)
     return now_ms - oldest.time_ms;
 }
 
-/* Enforcement points live on for their own leases, and an election takes no longer. */
+/* Delay before a missing lease is reported. Enforcement points keep working until their own leases expire, and an
+ * election takes no longer. */
 #define LACK_US (5 * 1000 * 1000ll)
 
 static const char *const lacks[] = {
@@ -282,7 +283,7 @@ const char *core_lease_lack(const struct core *core)
     return node.holds_lease || now_us - core->lease->held_us < LACK_US ? NULL : lacks[node.lack];
 }
 
-static void tell_of_lack(struct core *core, const struct lease_node_status *node, int64_t now_us)
+static void log_missing_lease(struct core *core, const struct lease_node_status *node, int64_t now_us)
 {
     struct core_lease *lease = core->lease;
     lease->held_us = node->holds_lease ? now_us : lease->held_us;
@@ -304,14 +305,14 @@ void core_lease_set_gauges(struct core *core)
     int64_t now_us = clock_boot_us();
     lease_node_get_status(core->lease->node, now_us, &node);
     lease_leader_get_status(core->lease->leader, now_us, &leader);
-    tell_of_lack(core, &node, now_us);
+    log_missing_lease(core, &node, now_us);
     metric_set(METRIC_NODE_LEASE, node.holds_lease);
     metric_set(METRIC_POINTS, store_points(store));
     metric_set(METRIC_EXPOSURES, store_exposures_open(store));
     metric_set(METRIC_LEASE_RENEWALS, (int64_t)node.promises);
     metric_set(METRIC_LEASE_RENEWALS_REFUSED, (int64_t)node.refused_promises);
     metric_set(METRIC_BARRIERS_OPEN, store_barriers_open(store));
-    /* Their names are text, so all come before this one. */
+    /* Object names are text, so all of them sort before "\xff" and the position equals their count. */
     metric_set(METRIC_HOLDS, store_object_from(store, OBJECT_HOLD, slice_str("\xff")));
     metric_set(METRIC_TASKS, store_object_from(store, OBJECT_TASK, slice_str("\xff")));
     metric_set(METRIC_BARRIER_OLDEST_MS, oldest_barrier_ms(core));

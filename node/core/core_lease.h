@@ -12,14 +12,15 @@
 #include "node/core/core_internal.h"
 #include "node/core/core_point.h"
 
-/* Between replica_new and replica_start: the replica tells its members and its leadership on its start. It has its
- * store only then: core_lease_on_store_replaced gives it to the leases. */
+/* Creates the leases. Call it between replica_new and replica_start, because the replica reports its members and its
+ * leadership when it starts. The store exists only after that, and core_lease_on_store_replaced passes it to the
+ * leases. */
 void core_lease_open(struct core *core);
-/* Ends all streams and forgets all promises; the replica is still there. Pending proposals come back later. */
+/* Closes all streams and discards all lease state. The replica must still exist. Pending proposals complete later. */
 void core_lease_close(struct core *core);
 void core_lease_free(struct core *core);
 
-/* From the replica's observer. */
+/* Callbacks from the replica's observer. */
 void core_lease_on_leadership(struct core *core, enum replica_state state, uint64_t leader, uint64_t term);
 void core_lease_on_members(struct core *core, const struct replica_member *members, uint32_t n);
 void core_lease_on_frame(void *core, uint64_t from, uint64_t life, uint64_t term, struct slice frame);
@@ -27,24 +28,26 @@ void core_lease_on_applied(void *core, uint64_t index, const struct command *com
                            const struct store_outcome *outcome);
 void core_lease_on_store_replaced(struct core *core);
 
-/* After replica_flush: acts on what was applied and sends what is new. True when it gave the replica something that
- * another replica_flush should take along. */
+/* Processes applied entries and sends new frames. Call it after replica_flush. Returns true if it gave the replica
+ * input that needs another replica_flush. */
 bool core_lease_flush(struct core *core);
 void core_lease_tick(struct core *core);
 int64_t core_lease_next_due_us(const struct core *core);
-/* Every 100 ms or so; also tells the log when this node has had no lease for a while. */
+/* Updates the gauges, and logs a warning if this node has had no lease for some time. Called about every 100 ms. */
 void core_lease_set_gauges(struct core *core);
 /* Returns whether this node holds a lease of the current leader. */
 bool core_lease_is_held(const struct core *core);
-/* Why enforcement points at this node deny everybody; NULL: they don't, or have only just begun to. */
+/* Returns the reason why the enforcement points at this node deny all access. Returns NULL if the node holds a lease or
+ * has lost it only recently. */
 const char *core_lease_lack(const struct core *core);
 
-/* For the streams: the promises as of what the store holds now. NULL once closed. */
+/* Returns the lease_node for use by streams, after updating it to the store's current state. Returns NULL once
+ * closed. */
 struct lease_node *core_lease_node(struct core *core);
-/* An upper bound of cluster time now, microseconds; 0: not known. */
+/* Returns an upper bound of the current cluster time in microseconds, or 0 if it is unknown. */
 int64_t core_lease_time_us(const struct core *core);
 
-/* core_point.c: lease_node's callbacks about a stream; admissions that had to wait for the store; ending all
+/* core_point.c: lease_node's callbacks for a stream, admissions that waited for the store, and the closing of all
  * streams. */
 void core_point_on_admitted(struct core_point *point, uint64_t revision);
 void core_point_on_ended(struct core_point *point, enum lease_end why);

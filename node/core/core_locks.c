@@ -1,4 +1,4 @@
-/* The core's answer about the locks that enforcement points and watchers keep: a snapshot of them, slice by slice. */
+/* Returns the snapshot of the locks that enforcement points and watchers cache, one slice at a time. */
 #include "base/check.h"
 #include "base/wire.h"
 #include "node/core/core_internal.h"
@@ -6,7 +6,7 @@
 #include "proto/lapse/v1/enforcement.pb.h"
 #include "proto/lapse/v1/grants.pb.h"
 
-/* As of a slice of grants; one lock more always fits. */
+/* The same limit as for a slice of grants. One more lock always fits into the response. */
 #define SLICE_BYTES_MAX (64u * 1024)
 /* Maximum number of locks that one slice visits, whether or not the caller receives them. */
 #define SLICE_LOCKS_MAX 2048u
@@ -24,7 +24,7 @@ static bool is_in_snapshot(const struct core_call *call, const struct object *ob
            core_call_watches_lock(call, lock.kind == LOCK_RESOURCE ? lock.target : slice_of(NULL, 0));
 }
 
-/* A SubscribeResponse, as field 1 of a list that the edge takes apart again. */
+/* Adds a SubscribeResponse, as field 1 of a list that the edge splits again. */
 static lapse_result add_lock(struct core_call *call, const struct object *object)
 {
     struct wire_writer writer = wire_writer(&call->response);
@@ -35,8 +35,8 @@ static lapse_result add_lock(struct core_call *call, const struct object *object
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
 }
 
-/* Locks come and go between two slices, so a place is a name, not a number. */
-static uint32_t first_behind(const struct store *store, struct slice name)
+/* Locks may be added and removed between two slices, so the cursor is a name rather than an index. */
+static uint32_t find_first_after(const struct store *store, struct slice name)
 {
     uint32_t i = name.len == 0 ? 0 : store_object_from(store, OBJECT_LOCK, name);
     const struct object *object = store_object_at(store, OBJECT_LOCK, i);
@@ -48,12 +48,12 @@ void core_locks_scan(struct core_call *call)
     const struct store *store = core_call_store(call);
     const struct object *object;
     lapse_result result = lapse_ok();
-    uint32_t i = first_behind(store, call->scan.after), n_visited = 0;
+    uint32_t i = find_first_after(store, call->scan.after), n_visited = 0;
     while ((object = store_object_at(store, OBJECT_LOCK, i)) != NULL && call->response.len < SLICE_BYTES_MAX &&
            n_visited++ < SLICE_LOCKS_MAX && lapse_is_ok(result)) {
         if (is_in_snapshot(call, object))
             result = add_lock(call, object);
-        /* In room of the call's own, where the one before stood. */
+        /* Store the cursor in the call's own buffer, overwriting the previous one. */
         uint8_t *at = call->scan.place != NULL ? call->scan.place : core_call_room(call, LIMIT_OBJECT_NAME);
         CHECK(object->name.len <= LIMIT_OBJECT_NAME);
         memcpy(at, object->name.data, object->name.len);

@@ -1,4 +1,4 @@
-/* The login port's questions. Their callers are not logged in yet, and so have no role. */
+/* Calls from the login port. Their callers are not logged in yet, and therefore have no role. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -36,9 +36,10 @@ void core_login_find(struct core_call *call)
     answer_with(call, store_object(core_call_store(call), OBJECT_LOGIN, call->scan.prefix));
 }
 
-/* --- a name that has roles already -------------------------------------------------------------------------------- */
+/* --- Names that already have roles -------------------------------------------------------------------------------- */
 
-/* Whoever may name a repository or a service account chooses a part of the workload's name: roles by that part aren't for them. */
+/* Returns the roles that a workload would obtain through a part of its name that the token chose. Anyone who may name a
+ * repository or a service account controls that part, and must not get such roles. */
 static uint32_t roles_in_question(const struct core_call *call, struct slice subject)
 {
     if (principal_is_person(subject))
@@ -53,7 +54,8 @@ static void refuse_name(struct core_call *call, const struct login *login, uint3
         if ((roles & role) != 0)
             (void)snprintf(names + strlen(names), sizeof names - strlen(names), "%s%s", names[0] == '\0' ? "" : ", ",
                            role_name(role));
-    CHECK(slice_to_cstr(login->subject, call->principal, sizeof call->principal)); /* `lapse why` finds it by this */
+    /* `lapse why` finds the refusal by this name. */
+    CHECK(slice_to_cstr(login->subject, call->principal, sizeof call->principal));
     (void)lapse_fail(&call->error, LAPSE_PERMISSION_DENIED,
                      "%.100s has roles here (%s), and the token chose a part of it: an operator gives this workload a "
                      "rule with its whole name (`lapse issuer apply`)",
@@ -64,10 +66,10 @@ static void refuse_name(struct core_call *call, const struct login *login, uint3
     core_call_answer(call);
 }
 
-/* --- a workload's token ------------------------------------------------------------------------------------------- */
+/* --- Workload tokens ---------------------------------------------------------------------------------------------- */
 
-/* The login that this token and key have already; NULL: none. So a container that starts again goes on with it. */
-static const struct object *find_living(const struct core_call *call, const struct login *login)
+/* Returns the existing login of this token and key, or NULL. A restarted container thus resumes its login. */
+static const struct object *find_existing_login(const struct core_call *call, const struct login *login)
 {
     const struct store *store = core_call_store(call);
     char name[LOGIN_NAME_SIZE];
@@ -77,9 +79,9 @@ static const struct object *find_living(const struct core_call *call, const stru
     return lives ? store_object(store, OBJECT_LOGIN, login_name(login->subject, login->key, name)) : NULL;
 }
 
-static void begin(struct core_call *call, const struct login *login)
+static void begin_login(struct core_call *call, const struct login *login)
 {
-    const struct object *living = find_living(call, login);
+    const struct object *living = find_existing_login(call, login);
     uint32_t roles = roles_in_question(call, login->subject);
     if (roles != 0) {
         refuse_name(call, login, roles);
@@ -90,14 +92,14 @@ static void begin(struct core_call *call, const struct login *login)
     }
 }
 
-/* --- more groups than a login has room for ------------------------------------------------------------------------ */
+/* --- Groups beyond the limit of a login --------------------------------------------------------------------------- */
 
 static int by_name(const void *a, const void *b)
 {
     return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
 }
 
-/* Sorted, each once. The caller frees them. */
+/* Splits `joined` into a sorted array without duplicates. The caller frees it. */
 static struct slice *groups_of(struct slice joined, uint32_t *n)
 {
     struct slice *groups = NULL, group;
@@ -112,9 +114,9 @@ static struct slice *groups_of(struct slice joined, uint32_t *n)
     return groups;
 }
 
-/* First those that a role, a rule or an eligibility names, then others while there is room. That is this node's choice: all
- * nodes read it in the command. False when there is no room for all that are named: without them a rule that denies something
- * to one would be passed by. */
+/* Selects all groups that a role, a rule or an eligibility refers to, and others up to the limit. This node makes the
+ * selection, and all nodes read it from the command. Returns false if the referenced groups do not fit, because
+ * omitting one could bypass a deny rule. */
 static bool choose_groups(const struct core_call *call, struct login *login)
 {
     uint32_t n, n_named = 0;
@@ -135,14 +137,14 @@ static bool choose_groups(const struct core_call *call, struct login *login)
     return n_named <= LIMIT_LOGIN_GROUPS;
 }
 
-/* Returns the login's subject in this cluster: a person's account decides, whatever the issuer calls them. */
+/* Returns the login's subject in this cluster. A person's account takes precedence over the name from the issuer. */
 static struct slice subject_of(const struct store *store, const struct login *login)
 {
     struct account account;
     return login->token.len == 0 && store_account_by(store, login, &account) ? account.person : login->subject;
 }
 
-/* A login that is renewed goes on with those that it has, but for the ones that the person has left. */
+/* Selects the groups for a renewal: the login keeps its current groups, except for those that the person has left. */
 static bool keep_groups(const struct core_call *call, struct login *login)
 {
     struct login living;
@@ -160,7 +162,7 @@ static bool keep_groups(const struct core_call *call, struct login *login)
     return true;
 }
 
-/* Puts them into the command, which is encoded already. */
+/* Selects the groups and encodes the command again with them. */
 static lapse_result replace_groups(struct core_call *call, struct command *command, struct login *login)
 {
     struct buf value, encoded;
@@ -196,12 +198,13 @@ void core_login_begin(struct core_call *call)
         return;
     }
     if (command.type == COMMAND_LOG_IN)
-        begin(call, &login);
+        begin_login(call, &login);
     else
         core_call_write_as(call, (struct slice){0});
 }
 
-/* The store has refused it. `lapse why` finds it by the name that they claim, and the log says by which account. */
+/* Handles a login that the store has refused. `lapse why` finds the refusal by the claimed name, and the log shows the
+ * account. */
 void core_login_refused(struct core_call *call)
 {
     struct command command;
@@ -216,7 +219,7 @@ void core_login_refused(struct core_call *call)
     core_call_answer(call);
 }
 
-/* Committed: the login as the store has it, with its end. */
+/* Responds to a committed command with the login as stored, which includes its expiry. */
 void core_login_answer(struct core_call *call)
 {
     char name[LOGIN_NAME_SIZE];
@@ -232,7 +235,7 @@ void core_login_answer(struct core_call *call)
     answer_with(call, store_object(core_call_store(call), OBJECT_LOGIN, login_name(subject, login.key, name)));
 }
 
-/* --- before an issuer is put in place ----------------------------------------------------------------------------- */
+/* --- Testing an issuer -------------------------------------------------------------------------------------------- */
 
 void core_on_try_issuer(struct core *core, core_issuer_trial trial, void *arg)
 {
@@ -252,7 +255,8 @@ void core_issuer_tried(struct core_call *call, const char *fault)
     answer_trial(call, true, fault);
 }
 
-/* By its name a node finds the client's secret, which another address could get so without a trace. */
+/* Returns whether an issuer of this name exists with a different URL. A node finds the client secret by the issuer's
+ * name, so a test could otherwise send the secret to another address without a trace. */
 static bool has_another_url(const struct store *store, const struct issuer *issuer)
 {
     struct issuer *in_place;
@@ -265,7 +269,7 @@ static bool has_another_url(const struct store *store, const struct issuer *issu
     return another;
 }
 
-/* Only for operators: others must not send nodes to addresses of their choice. */
+/* Requires an operator, because other callers must not make nodes connect to addresses of their choice. */
 void core_issuer_try(struct core_call *call)
 {
     struct core *core = call->core;

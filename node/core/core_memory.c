@@ -6,12 +6,13 @@
 #include "node/shared/metrics.h"
 
 #define MIB (1024ull * 1024)
-/* R, and the greatest part that the log's tail, the events for subscribers or the audit's caches may take. */
+/* The reserve R, the log's tail, the events for subscribers and the audit's caches may each take 1/PART of the
+ * limit. */
 #define PART 8u
 #define RESERVE_MAX (128 * MIB)
-/* Some milliseconds for each 100 MiB. */
+/* Trimming takes a few milliseconds per 100 MiB. */
 #define TRIM_EVERY_MS 5000
-/* At the limit it comes and goes: the log is told when it is really over. */
+/* The condition flaps near the limit, so recovery is logged only after it has lasted this long. */
 #define ENOUGH_MS 30000
 
 static uint64_t at_most(uint64_t value, uint64_t max)
@@ -40,20 +41,20 @@ static uint64_t reserve_of(const struct core *core)
     return at_most(core_memory_part(core), RESERVE_MAX);
 }
 
-static enum replica_memory judge(const struct core *core, uint64_t store_bytes)
+static enum replica_memory classify_memory(const struct core *core, uint64_t store_bytes)
 {
     const struct core_memory *memory = &core->memory;
     uint64_t reserve = reserve_of(core);
     uint64_t process = memory_of_process(&memory->memory), used = heap_used(), left = memory_left(&memory->use);
     left -= process > memory->process ? at_most(process - memory->process, left) : 0;
-    left += process > used ? process - used : 0; /* freed, and kept for what comes */
+    left += process > used ? process - used : 0; /* Freed memory that malloc can reuse. */
     return left < store_bytes + reserve       ? REPLICA_MEMORY_SHORT
            : left < store_bytes + 2 * reserve ? REPLICA_MEMORY_TIGHT
                                               : REPLICA_MEMORY_ENOUGH;
 }
 
 /* Returns freed memory that malloc still holds to the system. */
-static void trim(struct core_memory *memory)
+static void trim_heap(struct core_memory *memory)
 {
     int64_t now_ms = clock_boot_ms();
     if (now_ms - memory->trimmed_ms < TRIM_EVERY_MS)
@@ -62,7 +63,7 @@ static void trim(struct core_memory *memory)
     heap_trim();
 }
 
-static void report(struct core *core)
+static void log_shortage(struct core *core)
 {
     struct core_memory *memory = &core->memory;
     uint64_t node = replica_short_of_memory(core->replica);
@@ -90,17 +91,18 @@ void core_memory_look(struct core *core, uint64_t store_bytes, bool closely)
     struct core_memory *memory = &core->memory;
     if (closely) {
         memory_look(&memory->memory, &memory->use);
-        /* Also when what is kept would do for all new grants: something large may not fit into its pieces. */
+        /* Trim even if malloc's free memory would suffice for new grants, because a large allocation may not fit into
+         * its fragments. */
         if (memory->state != REPLICA_MEMORY_ENOUGH || memory_left(&memory->use) < reserve_of(core)) {
-            trim(memory);
+            trim_heap(memory);
             memory_look(&memory->memory, &memory->use);
         }
         memory->process = memory_of_process(&memory->memory);
         metric_set(METRIC_MEMORY_MAX, (int64_t)memory->use.max);
         metric_set(METRIC_MEMORY_USED, (int64_t)memory->use.used);
     }
-    memory->state = judge(core, store_bytes);
+    memory->state = classify_memory(core, store_bytes);
     metric_set(METRIC_MEMORY_PRESSURE, memory->state);
     replica_set_memory(core->replica, memory->state, memory->use.max);
-    report(core);
+    log_shortage(core);
 }

@@ -1,11 +1,12 @@
-/* Detects a shortage of memory before it kills the node: the replica is told, and the leader refuses new access.
+/* Detects memory pressure before it kills the node. The replica is notified, and the leader refuses new access.
  *
  *   |<------------------------- what this node may use ------------------------->|
  *   [ in use: the store, the log's tail, events, ... ][ as much as the store ][ R ]
  *                                              tight: less than another R is left
  *
- * Another store must fit: one that comes from the leader is built beside the present one, and while a snapshot is
- * written, changed data exists twice. R is for what may still grow by itself: queues, connections, revocations. */
+ * A second store must fit into memory. A store received from the leader is built next to the current one, and changed
+ * data exists twice while a snapshot is written. The reserve R covers memory that may still grow without new access:
+ * queues, connections and revocations. */
 #ifndef LAPSE_NODE_CORE_CORE_MEMORY_H
 #define LAPSE_NODE_CORE_CORE_MEMORY_H
 
@@ -16,19 +17,19 @@ struct core;
 
 struct core_memory {
     struct memory memory;
-    struct memory_use use; /* at the last check */
-    uint64_t process;      /* memory_of_process at the last check */
+    struct memory_use use; /* Result of the last check. */
+    uint64_t process;      /* memory_of_process at the last check. */
     enum replica_memory state;
-    uint64_t short_node; /* the node whose shortage was logged; 0: none */
-    int64_t short_ms;    /* when a node was last short */
+    uint64_t short_node; /* The node whose shortage was logged, or 0. */
+    int64_t short_ms;    /* When a node was last short of memory. */
     int64_t trimmed_ms;
 };
 
 /* Shrinks the queues that would take too much of a small node's memory. core_open calls it first. */
 void core_memory_open(struct core *core);
-/* Returns how much one of these queues may take: an eighth of what the node may use. */
+/* Returns the maximum size of one such queue, which is an eighth of the node's memory limit. */
 uint64_t core_memory_part(const struct core *core);
-/* Every 100 ms; `closely` every second. */
+/* Updates the memory state. Called every 100 ms, with `closely` set once a second. */
 void core_memory_look(struct core *core, uint64_t store_bytes, bool closely);
 
 #endif

@@ -1,5 +1,5 @@
-/* The core's answers about governance objects: policies, locks, eligibility, campaigns, reviews, page by page in the
- * order of their names. They are kept as the bytes of the messages that a list consists of. */
+/* Lists governance objects, such as policies, locks, eligibilities, campaigns and reviews, in pages sorted by name. The
+ * objects are stored as the encoded messages that a list consists of. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -32,7 +32,7 @@ static bool in_list(const struct core_call *call, const struct object *object)
     return object != NULL && slice_starts_with(object->name, call->scan.prefix);
 }
 
-/* A policy as it is for who may not see all: without others' rules; nothing when none is theirs. */
+/* Adds a policy with only the rules that apply to the caller. Adds nothing if no rule applies. */
 static lapse_result add_own_rules(struct core_call *call, struct slice value)
 {
     struct policy *policy;
@@ -62,7 +62,8 @@ static bool sees_all(const struct core_call *call)
     return !call->scan.mine && (call->roles & readers_of(call->scan.kind)) != 0;
 }
 
-/* As this caller may see it, if at all. A login that was ended stays in the store until its time is over. */
+/* Adds the part of an object that the caller may see, if any. Skips terminated logins, which stay in the store until
+ * they expire. */
 static lapse_result add_object(struct core_call *call, const struct object *object)
 {
     struct login login;
@@ -79,7 +80,7 @@ static lapse_result add_object(struct core_call *call, const struct object *obje
     return proto_encode_object(object->value, &call->response);
 }
 
-/* Adds a page. `last` is the name of its last object if there is more behind it, empty otherwise. */
+/* Adds a page. Sets `last` to the name of its last object if more follow, and to empty otherwise. */
 static lapse_result add_objects(struct core_call *call, struct slice *last)
 {
     const struct store *store = core_call_store(call);
@@ -98,7 +99,8 @@ static lapse_result add_objects(struct core_call *call, struct slice *last)
     return result;
 }
 
-/* Names of logins and of standing access begin with whose they are: everybody sees their own. */
+/* Restricts the list to the caller's own logins or standing-access reports, whose names start with their owner. Returns
+ * false for other kinds. */
 static bool list_own(struct core_call *call)
 {
     char own[LIMIT_PRINCIPAL + 2];
@@ -114,7 +116,7 @@ static bool list_own(struct core_call *call)
     return true;
 }
 
-/* The settings stand where a list has its first object. */
+/* Writes the settings in the field that holds the objects of a list. */
 static lapse_result add_lifecycle(struct core_call *call)
 {
     const struct lifecycle_settings settings = store_lifecycle(core_call_store(call));

@@ -1,4 +1,4 @@
-/* The core's answers about what the caller can ask for. The store decides what they may know of it. */
+/* Calls about the access that the caller can request. The store decides which offers the caller may see. */
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -1,15 +1,15 @@
-/* The mails of a point's stream.
+/* The mails of an enforcement point's stream.
  *
  *   edge                                   core
  *   open  --open_mail-------------------->  lease_node_open, linked
- *   tell  --told (allocated)------------->  ack, goodbye: freed; ping: goes back as the pong
- *         <--admitted (allocated)---------  held back until the store has applied its revision
+ *   send  --told (allocated)------------->  ack, deregister: freed; ping: returned as the pong
+ *         <--admitted (allocated)---------  delayed until the store has applied its revision
  *         <--ended_mail-------------------  unlinked, once
  *   close --close_mail------------------->  lease_node_close, unlinked
- *         <--the same, as the last mail---  freed by the edge: no mail of this point is under way any more
+ *         <--close_mail, as the last mail-  freed by the edge, as no mail of this point is in flight
  *
- * What an edge sends is bounded by the core's mailbox (except close, of which there is one per point); what the core
- * sends is bounded by the pings that the edge let through, and by changes of the leader. */
+ * The core's mailbox bounds the mail from an edge, except for close_mail, of which there is one per point. The mail
+ * from the core is bounded by the pings that the edge has forwarded, and by leader changes. */
 #include "node/core/core_point.h"
 
 #include <stdatomic.h>
@@ -23,26 +23,26 @@ struct core_point {
     struct core *core;
     struct random_id instance;
     struct promise_gate gate;
-    atomic_uint under_way; /* told, and not done yet; a ping until its pong is back */
+    atomic_uint under_way; /* Messages sent and not yet processed. A ping counts until its pong returns. */
 
-    /* The edge's. */
+    /* Owned by the edge. */
     struct mailbox *reply_to;
     struct core_point_handler handler;
     void *owner;
-    bool closed; /* no callback any more */
+    bool closed; /* No further callbacks are made. */
     struct mail open_mail, ended_mail, close_mail;
     enum lease_end why;
 
-    /* The core's. */
-    struct lease_stream *stream; /* NULL: not open, or over */
+    /* Owned by the core. */
+    struct lease_stream *stream; /* NULL before the stream is opened and after it is closed. */
     struct core_point *next, *prev;
-    bool waits; /* admitted at `admitted`, which the store has not applied yet; in the list of those */
+    bool waits; /* The point is in the waiting list, because the store has not applied revision `admitted` yet. */
     struct core_point *next_waiting, **link_waiting;
     uint64_t admitted;
-    bool told; /* of an admission: the next one is "again" */
+    bool told; /* An admission was sent, so the next one has `again` set. */
 };
 
-/* --- the core's side: the lists ----------------------------------------------------------------------------------- */
+/* --- Lists on the core loop --------------------------------------------------------------------------------------- */
 
 static void stop_waiting(struct core_point *point)
 {
@@ -54,7 +54,7 @@ static void stop_waiting(struct core_point *point)
     point->waits = false;
 }
 
-/* The stream is over, whoever ended it. */
+/* Unlinks a point whose stream was closed by either side. */
 static void unlink_point(struct core_point *point)
 {
     stop_waiting(point);
@@ -68,7 +68,7 @@ static void unlink_point(struct core_point *point)
     point->stream = NULL;
 }
 
-/* --- from the core to the edge ------------------------------------------------------------------------------------ */
+/* --- From the core to the edge ------------------------------------------------------------------------------------ */
 
 struct admitted {
     struct mail mail;
@@ -86,7 +86,7 @@ static void run_admitted(struct mail *mail)
     free(admitted);
 }
 
-static void tell_admitted(struct core_point *point)
+static void send_admitted(struct core_point *point)
 {
     struct admitted *admitted = mem_alloc(sizeof *admitted);
     *admitted = (struct admitted){{.run = run_admitted}, point, point->admitted, point->told};
@@ -105,7 +105,7 @@ void core_point_on_admitted(struct core_point *point, uint64_t revision)
     stop_waiting(point);
     point->admitted = revision;
     if (is_applied(point)) {
-        tell_admitted(point);
+        send_admitted(point);
     } else {
         struct core_point **link = &point->core->points.waiting;
         point->waits = true;
@@ -117,7 +117,7 @@ void core_point_on_admitted(struct core_point *point, uint64_t revision)
     }
 }
 
-/* The list is short: those who were admitted while this node lags behind the leader. */
+/* The list is short. It holds only the points that were admitted while this node lagged behind the leader. */
 void core_points_applied(struct core *core)
 {
     struct core_point *point = core->points.waiting;
@@ -125,7 +125,7 @@ void core_points_applied(struct core *core)
         struct core_point *next = point->next_waiting;
         if (is_applied(point)) {
             stop_waiting(point);
-            tell_admitted(point);
+            send_admitted(point);
         }
         point = next;
     }
@@ -146,14 +146,14 @@ void core_point_on_ended(struct core_point *point, enum lease_end why)
     mailbox_answer(point->reply_to, &point->ended_mail);
 }
 
-/* The node stops: the edges have closed theirs, or never will. Nobody is told. */
+/* Unlinks all points at shutdown, without notification. The edges have either closed their streams or never will. */
 void core_points_end(struct core *core)
 {
     while (core->points.first != NULL)
         unlink_point(core->points.first);
 }
 
-/* --- open and close ----------------------------------------------------------------------------------------------- */
+/* --- Opening and closing ------------------------------------------------------------------------------------------ */
 
 static void run_open(struct mail *mail)
 {
@@ -187,7 +187,7 @@ struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, 
     return NULL;
 }
 
-/* The last mail of this point: all that were sent to the edge before have been run. */
+/* Frees the point. This is its last mail, so all earlier mails to the edge have run. */
 static void run_closed(struct mail *mail)
 {
     free(CONTAINER_OF(mail, struct core_point, close_mail));
@@ -214,7 +214,7 @@ void core_point_close(struct core_point *point)
     mailbox_answer(core_mailbox(point->core), &point->close_mail);
 }
 
-/* --- what a point says -------------------------------------------------------------------------------------------- */
+/* --- Messages from a point ---------------------------------------------------------------------------------------- */
 
 struct told {
     struct mail mail;
@@ -233,15 +233,15 @@ static void run_pong(struct mail *mail)
     free(told);
 }
 
-static void run_told(struct mail *mail)
+static void run_point_message(struct mail *mail)
 {
     struct told *told = CONTAINER_OF(mail, struct told, mail);
     const struct core_point_tell *tell = &told->tell;
-    struct lease_node *node = core_lease_node(told->point->core); /* which may end the stream */
+    struct lease_node *node = core_lease_node(told->point->core); /* This may close the stream. */
     struct lease_stream *stream = told->point->stream;
     if (stream != NULL && tell->word == POINT_PING) {
-        /* The bound of cluster time is taken after the ping was sent, which is all that the point relies on. A stream that
-         * waits for the revision at which it was admitted is promised nothing. */
+        /* The bound of cluster time is read after the ping was sent, which is all that the point relies on. A stream
+         * gets no renewal while it waits for the revision at which it was admitted. */
         struct core_point *point = told->point;
         told->pong.ttl_ms = point->waits ? 0 : lease_node_promise(node, point->stream, clock_boot_us());
         told->pong.time_us = core_lease_time_us(point->core);
@@ -265,7 +265,7 @@ struct promise core_point_promise(struct core_point *point)
 bool core_point_tell(struct core_point *point, const struct core_point_tell *tell)
 {
     struct told *told = mem_calloc(1, sizeof *told);
-    told->mail.run = run_told;
+    told->mail.run = run_point_message;
     told->point = point;
     told->tell = *tell;
     atomic_fetch_add(&point->under_way, 1);

@@ -1,17 +1,18 @@
-/* A stream of an enforcement point, between its edge and the core: what the two tell each other.
+/* The messages that an edge and the core exchange for the stream of an enforcement point.
  *
  *   edge (service_enforcement.c)                       core (core_lease.c)
- *     register: CORE_WRITE of COMMAND_REGISTER_POINT ------>   (as any write)
+ *     register: CORE_WRITE of COMMAND_REGISTER_POINT ->  (as any write)
  *     core_point_open(instance) --------------------->   lease_node_open
  *                       <-------- admitted(revision)     lease_node's on_admitted
  *     snapshot or events from the ring, after `revision`
- *     core_point_promise: most pings end here            lease_node opens and closes the stream's gate
- *     core_point_tell(ping | ack | goodbye) ----------->  lease_node_promise, _ack, ...
+ *     core_point_promise: handles most pings             lease_node opens and closes the stream's gate
+ *     core_point_tell(ping | ack | deregister) ------>   lease_node_promise, _ack, ...
  *                       <-------- pong(sequence, ttl, cluster time)
- *                       <-------- ended(why)             then only core_point_close is left to do
- *     core_point_close ------------------------------>   freed by the core after it; no callback any more
+ *                       <-------- ended(why)             only core_point_close may follow
+ *     core_point_close ------------------------------>   releases the point; no further callbacks
  *
- * All functions here are the edge's; callbacks run on the edge's loop. Mail keeps its order both ways. */
+ * The edge calls all functions in this file, and callbacks run on the edge's loop. Mail is ordered in both
+ * directions. */
 #ifndef LAPSE_NODE_CORE_CORE_POINT_H
 #define LAPSE_NODE_CORE_CORE_POINT_H
 
@@ -27,12 +28,13 @@ struct core_point_handler {
     void (*on_ended)(void *owner, enum lease_end why);
 };
 
-/* NULL when the core has too much waiting. */
+/* Opens a stream. Returns NULL if the core's mailbox is full. */
 struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, struct random_id instance,
                                    const struct core_point_handler *handler, void *owner);
 
-/* Answers a ping on the edge (promise_gate.h). No promise: tell the core of the ping. That is also so while anything
- * that was told is still on its way, since a pong shows the point that all before its ping has been taken. */
+/* Renews the point's lease on the edge, in response to a ping (promise_gate.h). If it returns no renewal, forward the
+ * ping to the core. It returns none while an earlier message is in flight, because a pong confirms to the point that
+ * everything before its ping has been processed. */
 struct promise core_point_promise(struct core_point *point);
 
 enum core_point_word { POINT_PING, POINT_ACK, POINT_DEREGISTER };
@@ -42,7 +44,8 @@ struct core_point_tell {
     uint64_t received, enforced; /* ACK */
     bool not_ended;              /* DEREGISTER */
 };
-/* False when the core has too much waiting: end the stream. The core may sleep on until core_points_wake. */
+/* Queues a message for the core, which may not run it until core_points_wake. Returns false if the core's mailbox is
+ * full, in which case the caller must close the stream. */
 bool core_point_tell(struct core_point *point, const struct core_point_tell *tell);
 void core_points_wake(struct core *core);
 void core_point_close(struct core_point *point);

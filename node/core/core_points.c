@@ -1,5 +1,4 @@
-/* The core's answers about enforcement points: who is registered, where they are reached, and what became of a
- * revocation. */
+/* Calls about enforcement points: which are registered, their addresses, and the outcome of a revocation. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -11,12 +10,13 @@
 #include "proto/model.h"
 #include "store/exposures.h"
 
-/* --- who is registered -------------------------------------------------------------------------------------------- */
+/* --- Registered points -------------------------------------------------------------------------------------------- */
 
-/* A page token is the last point of the page before: the revision of its registration, in hexadecimal, and its id. */
+/* A page token identifies the last point of the previous page: its registration revision in hexadecimal, then its
+ * id. */
 #define TOKEN_SIZE (16 + LIMIT_POINT_ID + 1)
 
-/* Adds a page. Returns the token of what is behind it; empty: nothing. */
+/* Adds a page. Sets `token` to the token of the next page, or to "" if there is none. */
 static lapse_result add_points(struct core_call *call, char token[TOKEN_SIZE])
 {
     const struct store *store = core_call_store(call);
@@ -77,7 +77,7 @@ void core_points_list(struct core_call *call)
     core_call_finish(call, result);
 }
 
-/* --- exposures ---------------------------------------------------------------------------------------------------- */
+/* --- Exposures ---------------------------------------------------------------------------------------------------- */
 
 /* Returns true if the response can hold another summary. */
 static bool add_summary_to(struct core_page *page, uint32_t field, const struct exposure *exposure)
@@ -91,9 +91,9 @@ static bool add_summary_to(struct core_page *page, uint32_t field, const struct 
 
 struct exposure_page {
     struct core_page page;
-    struct slice cursor;    /* of the last exposure, if the page is full */
-    struct slice principal; /* lists only the exposures of this principal; empty: all */
-    bool is_restricted;     /* the caller may see only the grant in the selector */
+    struct slice cursor;    /* Cursor of the last exposure, if the page is full. */
+    struct slice principal; /* If not empty, only this principal's exposures are listed. */
+    bool is_restricted;     /* The caller may see only the grant in the selector. */
 };
 
 static bool add_exposure(void *arg, const struct exposure *exposure, struct slice cursor)
@@ -136,9 +136,9 @@ void core_exposures_list(struct core_call *call)
     core_call_finish(call, list.page.result);
 }
 
-/* --- where they are reached --------------------------------------------------------------------------------------- */
+/* --- Addresses ---------------------------------------------------------------------------------------------------- */
 
-/* What of the grant's resource is asked about; an empty slice after a refusal. */
+/* Returns the requested part of the grant's resource. On a refusal, sets call->error and returns an empty slice. */
 static struct slice find_resource(struct core_call *call)
 {
     struct slice asked = call->scan.filter.resource;
@@ -189,12 +189,12 @@ void core_points_find(struct core_call *call)
     core_call_finish(call, found.result);
 }
 
-/* --- one barrier -------------------------------------------------------------------------------------------------- */
+/* --- Barriers ----------------------------------------------------------------------------------------------------- */
 
-/* What goes into the answer: a page's worth of receipts; the others are counted. */
+/* Collects at most one page of receipts for the response. The others are only counted. */
 struct receipts {
     struct core_call *call;
-    bool enforced; /* takes those, or all others */
+    bool enforced; /* Selects the ENFORCED receipts if true, and all others if false. */
     uint32_t n;
     lapse_result result;
 };
@@ -219,8 +219,9 @@ static void add_receipt(void *arg, const struct receipt *receipt, struct slice p
         add_message(receipts, &message);
 }
 
-/* How long until the point's last promise is over; 0: it should be, or a new leader has to wait longer. What only the
- * leader knows of it (lease_table.c) is never more while it leads. */
+/* Returns the time until the point's last lease renewal expires. Returns 0 if it should have expired, although a new
+ * leader may have to wait longer. The exact value, which only the leader has (lease_table.c), is never greater while
+ * that leader stays in office. */
 static uint32_t left_ms_of(const struct core_call *call, const struct barrier *barrier, const struct point *point)
 {
     int64_t wait_us = drift_most_us(lease_total_us(store_has_far_nodes(core_call_store(call))) + lease_hold_us(point));
@@ -228,7 +229,7 @@ static uint32_t left_ms_of(const struct core_call *call, const struct barrier *b
     return left_ms > 0 ? (uint32_t)left_ms : 0;
 }
 
-/* Those that have given none yet, as far as the store knows. */
+/* Adds the points for which the store has no receipt yet. */
 static void add_waiting(struct receipts *receipts, const struct barrier *barrier)
 {
     const struct store *store = core_call_store(receipts->call);
@@ -281,8 +282,8 @@ static bool find_barrier(const struct core_call *call, struct barrier *barrier)
                                          : store_barrier_of(store, call->grant, barrier);
 }
 
-/* A caller that sees the grant sees what became of its revocation. A bulk revocation is visible only to callers that
- * see everything. */
+/* A caller that may see a grant may see the outcome of its revocation. A bulk revocation is visible only to callers
+ * that see everything. */
 static bool may_see_barrier(const struct core_call *call, const struct barrier *barrier)
 {
     struct grant grant;
@@ -293,7 +294,7 @@ static bool may_see_barrier(const struct core_call *call, const struct barrier *
            core_call_may_see(call, &grant);
 }
 
-/* A task's id names the barrier of its end, for all whom the task concerns. */
+/* Finds the barrier of a task's termination by the task's id. It is visible to every caller that the task concerns. */
 static bool find_task_barrier(const struct core_call *call, struct barrier *barrier)
 {
     const struct store *store = core_call_store(call);

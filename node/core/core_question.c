@@ -1,4 +1,4 @@
-/* A question's own memory: its texts, its command, its answer. */
+/* Manages the memory that a call owns: its strings, its command and its response. */
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -17,17 +17,17 @@
 
 struct core_refusals {
     struct refusals *table;
-    bool changed; /* since it was last written */
+    bool changed; /* The table has changed since it was last saved. */
     int64_t save_ms;
     struct side_file file;
 };
 
-/* --- the file ----------------------------------------------------------------------------------------------------- */
+/* --- File --------------------------------------------------------------------------------------------------------- */
 
-static void save(struct core_refusals *refusals)
+static void save_refusals(struct core_refusals *refusals)
 {
     buf_clear(&refusals->file.image);
-    CHECK(lapse_is_ok(refusals_save(refusals->table, &refusals->file.image))); /* FILE_BYTES_MAX is the sum of all */
+    CHECK(lapse_is_ok(refusals_save(refusals->table, &refusals->file.image))); /* FILE_BYTES_MAX fits a full table. */
     refusals->changed = false;
     side_file_write(&refusals->file);
 }
@@ -52,7 +52,7 @@ void core_refusals_close(struct core *core)
         return;
     side_file_wait(&refusals->file);
     if (refusals->changed)
-        save(refusals);
+        save_refusals(refusals);
     side_file_close(&refusals->file);
     refusals_free(refusals->table);
     free(refusals);
@@ -70,18 +70,18 @@ void core_refusals_housekeep(struct core *core)
     if (time_ms > 0)
         refusals_forget(refusals->table, time_ms - (int64_t)core->config.refusals_keep_days * DAY_MS);
     if (refusals->changed && !log_is_low_on_space(core->log))
-        save(refusals);
+        save_refusals(refusals);
 }
 
-/* --- what is refused ---------------------------------------------------------------------------------------------- */
+/* --- Counting ----------------------------------------------------------------------------------------------------- */
 
-static void count(struct core *core, const struct refusal *refusal)
+static void count_refusal(struct core *core, const struct refusal *refusal)
 {
     refusals_count(core->refusals->table, refusal);
     core->refusals->changed = true;
 }
 
-/* "Request" of "/lapse.v1.Grants/Request". */
+/* Returns the method's short name, such as "Request" for "/lapse.v1.Grants/Request". */
 static struct slice name_of(const struct core_call *call)
 {
     const char *last = call->method == NULL ? NULL : strrchr(call->method, '/');
@@ -95,7 +95,8 @@ static struct refusal refusal_to(const struct core_call *call)
         .caller = slice_str(call->principal), .call = name_of(call), .first_ms = now_ms, .last_ms = now_ms, .count = 1};
 }
 
-/* A request is refused by more than a missing right: a lock, a limit, what its policy asks for. */
+/* Returns whether the code is a refusal of an access request. Besides a missing permission, the cause may be a lock, a
+ * limit or a requirement of the policy. */
 static bool refuses_requests(enum lapse_code code)
 {
     return code == LAPSE_PERMISSION_DENIED || code == LAPSE_FAILED_PRECONDITION || code == LAPSE_RESOURCE_EXHAUSTED ||
@@ -109,17 +110,17 @@ static void count_request(struct core *core, struct refusal *refusal, const stru
     refusal->resource = terms->resource;
     for (uint32_t i = 0; i < terms->n_actions; i++) {
         refusal->action = terms->actions[i];
-        count(core, refusal);
+        count_refusal(core, refusal);
     }
-    if (terms->n_actions == 0) /* more time for a grant, which has them */
-        count(core, refusal);
+    if (terms->n_actions == 0) /* An extension uses the actions of its grant. */
+        count_refusal(core, refusal);
 }
 
 void core_refusals_call(struct core_call *call)
 {
     struct command command = {0};
     enum lapse_code code = call->error.code;
-    /* CALLER is asked for each connection, and says no more than the call that follows. */
+    /* CORE_CALLER runs for each connection, and its refusal adds nothing to that of the call that follows. */
     if (call->core->refusals == NULL || !refuses_requests(code) || call->op == CORE_CALLER)
         return;
     if (call->op == CORE_WRITE)
@@ -134,7 +135,7 @@ void core_refusals_call(struct core_call *call)
         count_request(call->core, &refusal, &command.request.terms);
     } else {
         metric_add(METRIC_REFUSED_CALLS, 1);
-        count(call->core, &refusal);
+        count_refusal(call->core, &refusal);
     }
 }
 
@@ -149,13 +150,13 @@ void core_refusals_check(struct core_call *call, enum grant_verdict verdict, con
     refusal.resource = call->check.resource;
     refusal.action = call->check.action;
     refusal.reason = slice_str(grant_verdict_name(verdict));
-    if (nearest != NULL && refusal.subject.len == 0) /* a token knows its subject */
+    if (nearest != NULL && refusal.subject.len == 0) /* A check by token takes the subject from the grant. */
         refusal.subject = nearest->subject;
     if (nearest != NULL && slice_equal(nearest->subject, refusal.subject)) {
         grant_id_format(nearest->id, id);
         refusal.grant_id = slice_str(id);
     }
-    count(call->core, &refusal);
+    count_refusal(call->core, &refusal);
 }
 
 struct told {
@@ -165,8 +166,8 @@ struct told {
     uint8_t bytes[];
 };
 
-/* A point's clock may be ahead of the cluster's. */
-static void run_told(struct mail *mail)
+/* Counts a reported refusal. Its times are clamped, because a point's clock may be ahead of cluster time. */
+static void run_reported_refusal(struct mail *mail)
 {
     struct told *told = CONTAINER_OF(mail, struct told, mail);
     struct refusal refusal = {0};
@@ -178,7 +179,7 @@ static void run_told(struct mail *mail)
         refusal.first_ms = refusal.last_ms;
     if (told->core->refusals != NULL) {
         metric_add(refusal.point.len > 0 ? METRIC_REFUSED_AT_POINTS : METRIC_REFUSED_CALLS, (int64_t)refusal.count);
-        count(told->core, &refusal);
+        count_refusal(told->core, &refusal);
     }
     free(told);
 }
@@ -191,7 +192,7 @@ void core_refusals_tell(struct core *core, const struct refusal *refusal)
     refusal_write(&writer, refusal);
     CHECK(!writer.failed);
     struct told *told = mem_alloc(sizeof *told + bytes.len);
-    *told = (struct told){.mail.run = run_told, .core = core, .len = (uint32_t)bytes.len};
+    *told = (struct told){.mail.run = run_reported_refusal, .core = core, .len = (uint32_t)bytes.len};
     memcpy(told->bytes, bytes.data, bytes.len);
     buf_free(&bytes);
     if (!mailbox_post(core_mailbox(core), &told->mail))
@@ -206,13 +207,13 @@ void core_refusals_at_edge(const struct core_call *asked, const char *message)
     core_refusals_tell(asked->core, &refusal);
 }
 
-/* --- why ---------------------------------------------------------------------------------------------------------- */
+/* --- Explain ------------------------------------------------------------------------------------------------------ */
 
-static void answer(struct core_call *call)
+static void answer_explain(struct core_call *call)
 {
     const struct grant_query *asked = &call->explain.query;
     int64_t at_ms = call->explain.at_ms, now_ms = call->time_ms;
-    if (at_ms <= 0) /* the caller has left it to us: now, or so long ago */
+    if (at_ms <= 0) /* The time is relative to now. */
         at_ms = at_ms < -now_ms ? 0 : now_ms + at_ms;
     const struct refusals_question question = {asked->subject, asked->resource, asked->action, at_ms};
     struct explain_response head = {.epoch = call->epoch,
@@ -242,7 +243,7 @@ void core_explain(struct core_call *call)
 {
     bool own = slice_equal(call->explain.query.subject, slice_str(call->principal));
     if (own || (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0)
-        answer(call);
+        answer_explain(call);
     else
         core_call_refuse(
             call, LAPSE_PERMISSION_DENIED,

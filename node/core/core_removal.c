@@ -1,8 +1,9 @@
-/* Which nodes were removed from the cluster, and whether this node was removed or is too old for it.
+/* Tracks which nodes were removed from the cluster, and whether this node was removed or is too old for it.
  *
- * Nothing in its own log tells a node that it was removed: the others hang up at once. But it dials them again, and is
- * told so, since they remember the data directories of former members. It believes a majority of the other voters
- * that it knows, as many as commit its removal: one of them may lag behind, lie, or be down. */
+ * A node cannot learn of its removal from its own log, because the others disconnect at once. When it reconnects, they
+ * report the removal, since they remember the data directories of former members. The node acts only on reports from a
+ * majority of the other voters that it knows, as many as are needed to commit its removal. A single voter may lag, lie
+ * or be down. */
 #include <inttypes.h>
 
 #include "base/check.h"
@@ -28,13 +29,13 @@ bool core_was_dialled(const struct core *core, uint64_t id)
 void core_remember_members(struct core *core, const struct replica_member *members, uint32_t n)
 {
     struct directory_ids *ids = &core->directory_ids;
-    /* A node that is added again may come with another directory. At the start all members are new to this process, but
-     * none of them was just added. */
+    /* A node that is added again may have a different directory. Skip this at startup, when all members are new to this
+     * process but none was just added. */
     for (uint32_t i = 0; i < n && core->knows_members; i++)
         if (!core_was_dialled(core, members[i].id))
             directory_ids_forget(&core->directory_ids, members[i].id);
     core->knows_members = true;
-    /* Former members are remembered as long as there is room for all that belong. */
+    /* Remember former members only as long as all current members still fit. */
     for (uint32_t i = 0; i < ids->n && ids->n + n > LIMIT_PEERS;) {
         if (core_is_among(members, n, ids->known[i].node))
             i++;
@@ -63,25 +64,25 @@ void core_welcomed(struct core *core, uint64_t by)
     core->n_turned_away_by = kept;
 }
 
-static bool majority_says_so(const struct core *core)
+static bool is_rejected_by_majority(const struct core *core)
 {
     const struct replica_member *members = NULL;
-    uint32_t n = replica_members(core->replica, &members), others = 0, say_so = 0;
+    uint32_t n = replica_members(core->replica, &members), others = 0, rejections = 0;
     for (uint32_t i = 0; i < n; i++) {
         bool votes = members[i].role == REPLICA_VOTER, is_other = members[i].id != core->config.node_id;
         others += votes && is_other;
         for (uint32_t k = 0; k < core->n_turned_away_by && votes; k++)
-            say_so += core->turned_away_by[k] == members[i].id;
+            rejections += core->turned_away_by[k] == members[i].id;
     }
-    return say_so > others / 2;
+    return rejections > others / 2;
 }
 
 bool core_turned_away(struct core *core, uint64_t by, bool removed, struct lapse_error *error)
 {
-    core_welcomed(core, by); /* each counts once */
+    core_welcomed(core, by); /* Count each node only once. */
     if (core->n_turned_away_by < LIMIT_PEERS)
         core->turned_away_by[core->n_turned_away_by++] = by;
-    if (!majority_says_so(core))
+    if (!is_rejected_by_majority(core))
         return false;
     if (removed)
         (void)lapse_fail(error, LAPSE_FAILED_PRECONDITION,

@@ -1,10 +1,10 @@
-/* The core's answers about sessions: who is connected now, where, and under which grant; and the end of one.
+/* Calls about sessions: listing the open sessions with their points and grants, and terminating a session.
  *
- *   TERMINATE_SESSION applied here --> WAITING --its SESSION_ENDED----------------------------> answered
- *                                   |-----its termination is not verified---------------> ABORTED "FAILED" or "NOT ENDED"
- *                                   |-----its point is over, and ends all that it has---> answered
- *                                   |-----its point is over, and may have left it open--> ABORTED "NOT ENDED: ..."
- *                                   '-----its time is over------------------------------> DEADLINE_EXCEEDED
+ *   TERMINATE_SESSION applied --> WAITING --SESSION_ENDED event-------------------> OK
+ *                                    |--termination not verified-----------------> ABORTED "FAILED" or "NOT ENDED"
+ *                                    |--point gone, terminates all its sessions--> OK
+ *                                    |--point gone, session may still be open----> ABORTED "NOT ENDED: ..."
+ *                                    '--timeout----------------------------------> DEADLINE_EXCEEDED
  *
  * With `returns_outcome`, FAILED and NOT ENDED are returned in the response instead. */
 #include <inttypes.h>
@@ -16,13 +16,15 @@
 #include "proto/model.h"
 #include "store/exposures.h"
 
-/* Looked at for one page. For each few hundred the store goes through all sessions of their point. */
+/* Maximum number of sessions scanned for one page. For every few hundred, the store scans all sessions of their
+ * point. */
 #define SCAN_MAX 512u
-/* A page token is the place of the last session that was looked at: the revision of its point in hexadecimal, and its id,
- * which is written as a grant's. */
+/* A page token identifies the last session scanned: the revision of its point in hexadecimal, then its id, formatted
+ * like a grant id. */
 #define PAGE_TOKEN_SIZE (16 + GRANT_ID_TEXT_SIZE)
 
-/* When the store has forgotten the grant nobody knows whose it was: then it is for those who see all. */
+/* If the grant is no longer in the store, the session's owner is unknown, and only callers that see everything see
+ * it. */
 static bool add_to_page(void *arg, const struct session *open)
 {
     struct core_page *page = arg;
@@ -58,7 +60,7 @@ void core_sessions_list(struct core_call *call)
     core_call_finish(call, page.result);
 }
 
-/* --- the end of one ----------------------------------------------------------------------------------------------- */
+/* --- Termination -------------------------------------------------------------------------------------------------- */
 
 static void stop_waiting(struct core_call *call)
 {
@@ -83,7 +85,7 @@ static void answer_outcome(struct core_call *call, enum outcome outcome, const c
     core_call_answer(call);
 }
 
-static void answer_over(struct core_call *call)
+static void answer_terminated(struct core_call *call)
 {
     answer_outcome(call, OUTCOME_ENFORCED, "");
 }
@@ -95,7 +97,8 @@ static void refuse_to_wait(struct core_call *call)
         "its point is told, but this node can't wait for the end: `lapse sessions` shows whether it is over");
 }
 
-/* A repeated call may come when the session is gone; or this node has got a snapshot in which it is. */
+/* Responds for a session that is not in the store. The call may be a retry, or this node may have installed a snapshot
+ * without the session. */
 static void answer_unknown(struct core_call *call)
 {
     char id[GRANT_ID_TEXT_SIZE];
@@ -139,11 +142,11 @@ void core_session_wait(struct core_call *call, struct grant_id grant)
         core->endings.due_us = call->wait_until_us;
 }
 
-static void point_is_over(struct core_call *call, const struct point *point)
+static void handle_point_ended(struct core_call *call, const struct point *point)
 {
     stop_waiting(call);
     if (!point_leaves_open(point->termination, point->ended)) {
-        answer_over(call);
+        answer_terminated(call);
         return;
     }
     char detail[LAPSE_ERROR_MESSAGE_SIZE];
@@ -152,7 +155,7 @@ static void point_is_over(struct core_call *call, const struct point *point)
     answer_outcome(call, OUTCOME_NOT_ENDED, detail);
 }
 
-/* One that goes on under another grant is open still. */
+/* A session that continues under another grant is still open. */
 void core_sessions_event(struct core *core, const struct store_event *event)
 {
     bool ended = event->type == STORE_EVENT_SESSION_ENDED && grant_id_is_zero(event->session->other_grant);
@@ -173,15 +176,15 @@ void core_sessions_event(struct core *core, const struct store_event *event)
                                                                                                   : OUTCOME_FAILED,
                                   event->session->point, event->session->failure);
             else
-                answer_over(call);
+                answer_terminated(call);
         } else if (event->type == STORE_EVENT_POINT_ENDED &&
                    random_id_equal(&event->point->instance, &call->ending.instance)) {
-            point_is_over(call, event->point);
+            handle_point_ended(call, event->point);
         }
     }
 }
 
-static void answer_late(struct core_call *call)
+static void answer_timeout(struct core_call *call)
 {
     struct session session;
     stop_waiting(call);
@@ -206,7 +209,7 @@ void core_sessions_flush(struct core *core)
     for (struct core_call *next, *call = core->endings.first; call != NULL; call = next) {
         next = call->next_wait;
         if (now_us >= call->wait_until_us)
-            answer_late(call);
+            answer_timeout(call);
         else if (call->wait_until_us < core->endings.due_us)
             core->endings.due_us = call->wait_until_us;
     }

@@ -1,10 +1,10 @@
-/* Raising the feature level (proto/command/levels.h): checks that all nodes and points support it, and issues the
+/* Raises the feature level (proto/command/levels.h): checks that all nodes and points support it, and issues the
  * command.
  *
- *   nodes    said what they know when they met this one, the leader (raft/peers/peer_frame.h)
- *   points   said it when they registered; the store looks again when it applies the command
+ * - Nodes report their level when they connect to the leader (raft/peers/peer_frame.h).
+ * - Points report their level when they register. The store checks them again when it applies the command.
  *
- * A node that has not been heard from since this one started also blocks the upgrade: it may be an old one that is
+ * A node that has not connected since this node started also blocks the upgrade, because it may be an old node that is
  * down. */
 #include "base/check.h"
 #include "node/core/core_internal.h"
@@ -33,7 +33,7 @@ void core_upgrade_look(struct core *core)
     replica_set_upgrading(core->replica, upgrading);
 }
 
-/* Adds those that don't know the level that is wanted, and counts them. */
+/* Adds the nodes that do not support the requested level to the response, and counts them. */
 static lapse_result add_old_nodes(struct core_call *call, uint32_t *n_old)
 {
     const struct replica_member *members = NULL;
@@ -53,7 +53,7 @@ static lapse_result add_old_nodes(struct core_call *call, uint32_t *n_old)
     return result;
 }
 
-static bool is_left_behind(const struct core_call *call, struct slice id)
+static bool is_point_skipped(const struct core_call *call, struct slice id)
 {
     struct slice rest = call->upgrade.skip_points, one;
     while (scope_next(&rest, &one))
@@ -69,7 +69,7 @@ static lapse_result add_old_points(struct core_call *call, uint32_t *n_old)
     uint32_t n = 0;
     for (uint32_t i = 0; lapse_is_ok(result) && store_point_at(core_call_store(call), i, &point); i++) {
         uint32_t known = point.level > 0 ? point.level : LEVEL_FIRST;
-        if (known >= call->upgrade.level || point.fenced || is_left_behind(call, point.id))
+        if (known >= call->upgrade.level || point.fenced || is_point_skipped(call, point.id))
             continue;
         if (n++ < LIMIT_PAGE)
             result = PROTO_ENCODE_ITEM(&call->response, point, ANSWER_UPGRADE_RESPONSE_POINTS, &point);
@@ -78,7 +78,8 @@ static lapse_result add_old_points(struct core_call *call, uint32_t *n_old)
     return result;
 }
 
-/* Who can't follow comes behind it; after the command there is nobody. */
+/* Starts the response. The nodes and points that block the upgrade are appended to it. After the command there are
+ * none. */
 static lapse_result begin_answer(struct core_call *call)
 {
     return PROTO_ENCODE(&call->response, upgrade_response, .level = store_level(core_call_store(call)),
@@ -116,7 +117,7 @@ void core_upgrade(struct core_call *call)
     } else {
         call->core->raising++;
         core_upgrade_look(call->core);
-        /* Only this node knows that the others can follow. */
+        /* Only this node has verified that the others support the level, so the write must not be forwarded. */
         call->write = (struct replica_write){.done = on_raised, .owner = call, .leader_only = true};
         replica_write_encoded(call->core->replica, &call->write, buf_slice(&call->command), call->timeout_ms);
     }

@@ -16,13 +16,13 @@
 
 struct core_uses {
     struct use_ledger *ledger;
-    /* The batch that is not recorded yet; empty: none. It is sent again under the same key, and so counted once. */
+    /* The batch that is not recorded yet, or empty. Retries use the same key, so that it is counted once. */
     struct buf batch;
     struct request_key key;
     int64_t again_ms;
     struct replica_write write;
     bool is_writing, was_full, is_hurried;
-    int64_t stop_by_ms; /* 0: it still takes uses */
+    int64_t stop_by_ms; /* 0 while uses are still accepted. */
 };
 
 static struct core_uses *uses_of(struct core *core)
@@ -35,8 +35,9 @@ static struct core_uses *uses_of(struct core *core)
     return core->uses;
 }
 
-/* Whoever asks about themselves, or about what they don't guard, wants to know, and lets nobody in. */
-static bool is_at_a_door(const struct core_call *call)
+/* Returns whether the check decides about real access. A check about the caller itself, or about a resource that the
+ * caller does not guard, is only informational. */
+static bool is_enforcement_check(const struct core_call *call)
 {
     const struct slice caller = slice_str(call->principal);
     return (call->roles & ROLE_ENFORCER) != 0 && !slice_equal(caller, call->check.subject) &&
@@ -46,7 +47,7 @@ static bool is_at_a_door(const struct core_call *call)
 bool core_uses_count(struct core_call *call, const struct grant *grant)
 {
     struct core *core = call->core;
-    if (!is_at_a_door(call))
+    if (!is_enforcement_check(call))
         return true;
     if (core->closing || uses_of(core)->stop_by_ms != 0)
         return false;
@@ -74,7 +75,7 @@ static void on_written(struct replica_write *write, const struct store_outcome *
         core->uses->again_ms = clock_boot_ms() + AGAIN_MS;
 }
 
-static void make_batch(struct core_uses *uses, int64_t now_ms)
+static void build_batch(struct core_uses *uses, int64_t now_ms)
 {
     struct buf taken;
     buf_init(&taken, LIMIT_OBJECT_BYTES);
@@ -86,7 +87,7 @@ static void make_batch(struct core_uses *uses, int64_t now_ms)
     buf_free(&taken);
 }
 
-/* One batch in each round of housekeeping at most: that bounds what a node writes. */
+/* Writes at most one batch per housekeeping round, which bounds a node's write rate. */
 void core_uses_housekeep(struct core *core)
 {
     struct core_uses *uses = core->uses;
@@ -95,7 +96,7 @@ void core_uses_housekeep(struct core *core)
     if (uses == NULL || uses->is_writing || now_ms < uses->again_ms)
         return;
     if (uses->batch.len == 0)
-        make_batch(uses, now_ms);
+        build_batch(uses, now_ms);
     if (uses->batch.len == 0 || !core_has_quorum(core))
         return;
     (void)snprintf(name, sizeof name, "node %" PRIu64, core->config.node_id);

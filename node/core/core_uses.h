@@ -1,20 +1,22 @@
-/* The use of grants at this node: the checks that it allows for an enforcer.
- * They are counted in memory, and go into the log in batches (docs/design/audit.md#use-records). On the core loop. */
+/* Records the use of grants at this node, that is, the checks that it allows for an enforcer. Uses are counted in
+ * memory and written to the log in batches (docs/design/audit.md#use-records). All functions run on the core loop. */
 #ifndef LAPSE_NODE_CORE_CORE_USES_H
 #define LAPSE_NODE_CORE_CORE_USES_H
 
 #include "node/core/core_call.h"
 
-/* The check has been allowed by this grant. Counts it, unless its caller only asks. False: the node has begun to
- * record its last uses, so it must let nobody in. */
+/* Counts a check that `grant` has allowed, unless the check is only informational. Returns false if the node has
+ * started to record its last uses, in which case it must not allow the access. */
 bool core_uses_count(struct core_call *call, const struct grant *grant) LAPSE_MUST_USE;
 void core_uses_event(struct core *core, const struct store_event *event);
 void core_uses_housekeep(struct core *core);
-/* The node begins to stop: all is due at once from now on, while the others may still make a majority. */
+/* Makes all current and future uses due at once. Call it when the shutdown starts, while there may still be a
+ * quorum. */
 void core_uses_hurry(struct core *core);
-/* After that; no use is taken any more. Returns whether it is worth waiting for more to be recorded. */
+/* Stops accepting uses. Returns whether unrecorded uses remain that are worth waiting for. Call it after
+ * core_uses_hurry. */
 bool core_uses_are_left(struct core *core);
-/* Before the replica is closed. What is not recorded yet is lost. */
+/* Discards unrecorded uses. Call it before the replica is closed. */
 void core_uses_close(struct core *core);
 
 #endif

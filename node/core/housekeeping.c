@@ -1,4 +1,4 @@
-/* What the core looks at every now and then: gauges, readiness, disk space, memory, the watchdog, newcomers. */
+/* The core's periodic work: gauges, readiness, disk space, memory, the watchdog, and the promotion of new nodes. */
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/notify.h"
@@ -12,17 +12,17 @@
 #include "proto/api/health.h"
 
 #define HOUSEKEEPING_MS 100
-/* Free space and memory are looked at closely once in so many rounds of housekeeping. */
+/* Number of housekeeping rounds between two full checks of free space and memory. */
 #define SPACE_ROUNDS 10
-/* A readiness probe that no quorum answers within this says "not ready"; and within so many round trips: one to the leader,
- * one of its own to a majority, one that was under way already, and one for what was lost. */
+/* A readiness probe fails if no quorum responds within PROBE_TIMEOUT_MS plus PROBE_TRIPS round trips. These are one to
+ * the leader, one from the leader to a majority, one that was already in progress, and one for a retransmission. */
 #define PROBE_TIMEOUT_MS 1000
 #define PROBE_TRIPS 4
 /* The next probe starts when all pending probes are this old. Between distant nodes, two consecutive reads can take
  * longer than LIMIT_WATCH_LAG_MS. */
 #define PROBE_OVERLAP_MS 200
-/* Calls wait while another leader is elected. Two candidates that come to nothing take four timeouts at most; and each
- * vote is written before it is cast, which can take a second on a busy disk. */
+/* Time for which calls wait for an election. Two unsuccessful candidates take at most four election timeouts. In
+ * addition, each vote is written before it is cast, which can take a second on a busy disk. */
 #define ELECTIONS_MS(config) (4 * (config)->election_timeout_ms)
 #define SILENCE_MS_MIN 2000
 
@@ -51,12 +51,12 @@ static void on_probe(struct replica_read *read, lapse_result result, int64_t tim
 
 bool core_has_quorum(const struct core *core)
 {
-    /* Counted, not measured: a process that was stopped has not waited for anybody. */
+    /* Count rounds instead of measuring time, so that time in which the process was stopped does not count. */
     uint32_t ms = ELECTIONS_MS(&core->config);
     return core->silent_rounds < (ms > SILENCE_MS_MIN ? ms : SILENCE_MS_MIN) / HOUSEKEEPING_MS;
 }
 
-static void look_for_quorum(struct core *core)
+static void check_quorum(struct core *core)
 {
     if (!core_has_quorum(core))
         return;
@@ -104,7 +104,7 @@ static int64_t peers_up(const struct core *core)
     return up;
 }
 
-/* Numbers that nobody asks for more often than a scrape does. */
+/* Updates the gauges that are read only by scrapes. */
 static void set_gauges(struct core *core)
 {
     metric_set(METRIC_PEERS_UP, peers_up(core));
@@ -150,7 +150,7 @@ bool core_is_leader(const struct core *core)
     return status.state == REPLICA_LEADER;
 }
 
-/* A newcomer that has caught up becomes a voter: the leader tries until it has happened. */
+/* On the leader, promotes a new node to voter once it has caught up. Retries in every round until that succeeds. */
 static void promote_newcomers(struct core *core)
 {
     const struct replica_member *members = NULL;
@@ -160,7 +160,7 @@ static void promote_newcomers(struct core *core)
         /* No other node can be added or removed while one catches up, so a spare that isn't connected has to wait. */
         if (members[i].role != REPLICA_SPARE || !peers_is_up(core->peers, members[i].id, true))
             continue;
-        /* Refused while it is under way. */
+        /* The replica refuses this while a promotion is in progress. */
         if (lapse_is_ok(replica_promote(core->replica, members[i].id, &error)))
             log_info("a new node is catching up", LOG_U64("node", members[i].id));
         return;
@@ -175,11 +175,11 @@ static void on_housekeeping(uv_timer_t *timer)
         core->watchdog_fed_us = now_us;
         notify_watchdog();
     }
-    /* Leases and leadership have run out meanwhile, as if this process alone had been stopped. */
-    int64_t news_ms = clock_paused_news_ms();
+    /* Leases and leadership have expired during a pause of the machine, as if only this process had been stopped. */
+    int64_t new_pause_ms = clock_paused_news_ms();
     metric_set(METRIC_PAUSED_MS, clock_paused_us() / 1000);
-    if (news_ms > 0)
-        log_warn("this machine was paused, and its clock with it", LOG_I64("ms", news_ms));
+    if (new_pause_ms > 0)
+        log_warn("this machine was paused, and its clock with it", LOG_I64("ms", new_pause_ms));
     bool closely = core->housekeeping_rounds++ % SPACE_ROUNDS == 0;
     if (closely) {
         log_look_at_space(core->log);
@@ -200,7 +200,7 @@ static void on_housekeeping(uv_timer_t *timer)
     core_backup_housekeep(core);
     core_directory_housekeep(core);
     core_join_housekeep(core);
-    look_for_quorum(core);
+    check_quorum(core);
     start_probe(core);
 }
 

@@ -1,5 +1,5 @@
-/* A row holds a refusal's bytes without times and count, which identify equal refusals, and beside them the times and
- * the count. Rows are only ever removed many at a time; the index over them is then rebuilt, and never updated in
+/* A row holds a refusal's encoding without its times and count, which identifies equal refusals. The times and the
+ * count are stored next to it. Rows are removed only in bulk, and the index is then rebuilt rather than updated in
  * place. */
 #include "node/core/refusals.h"
 
@@ -9,15 +9,15 @@
 #include "node/limits.h"
 #include "proto/grant/hash.h"
 
-/* What goes at once when there is no more room: the sorting for it takes 2 ms, which 512 new refusals share. One that is
- * known takes 50 ns. */
+/* When the table is full, 1/PART_TO_DROP of it is evicted. The sorting takes 2 ms, amortized over 512 new refusals.
+ * Counting a known refusal takes 50 ns. */
 #define PART_TO_DROP 8u
 
 struct row {
-    uint8_t *bytes; /* NULL: to be dropped */
+    uint8_t *bytes; /* NULL if the row is marked for removal. */
     uint32_t len;
     bool caller_has_no_role;
-    uint64_t hash, caller, subject; /* of the bytes and the names */
+    uint64_t hash, caller, subject; /* Hashes of the bytes and of the two names. */
     int64_t first_ms, last_ms;
     uint64_t count;
 };
@@ -25,7 +25,7 @@ struct row {
 struct refusals {
     struct row *rows;
     uint32_t n, max;
-    uint32_t *index; /* by hash, open addressing: a row's number + 1; 0: none */
+    uint32_t *index; /* Open-addressing hash table. An entry is a row's index + 1, or 0 if empty. */
     uint32_t index_size;
     struct buf scratch;
 };
@@ -59,10 +59,10 @@ uint32_t refusals_rows(const struct refusals *refusals)
     return refusals->n;
 }
 
-/* --- rows by their bytes ------------------------------------------------------------------------------------------ */
+/* --- Index -------------------------------------------------------------------------------------------------------- */
 
-/* Where the row with these bytes stands in the index, or would. */
-static uint32_t *place_of(const struct refusals *refusals, uint64_t hash, struct slice bytes)
+/* Returns the index slot of the row with these bytes, or the empty slot for inserting it. */
+static uint32_t *find_slot(const struct refusals *refusals, uint64_t hash, struct slice bytes)
 {
     uint32_t at = (uint32_t)(hash % refusals->index_size);
     while (refusals->index[at] != 0) {
@@ -82,13 +82,13 @@ static void drop_marked(struct refusals *refusals)
         const struct row row = refusals->rows[i];
         if (row.bytes == NULL)
             continue;
-        *place_of(refusals, row.hash, slice_of(row.bytes, row.len)) = kept + 1;
+        *find_slot(refusals, row.hash, slice_of(row.bytes, row.len)) = kept + 1;
         refusals->rows[kept++] = row;
     }
     refusals->n = kept;
 }
 
-static void mark(struct row *row)
+static void mark_row(struct row *row)
 {
     free(row->bytes);
     row->bytes = NULL;
@@ -99,23 +99,23 @@ void refusals_forget(struct refusals *refusals, int64_t before_ms)
     bool any = false;
     for (uint32_t i = 0; i < refusals->n; i++)
         if (refusals->rows[i].last_ms < before_ms) {
-            mark(&refusals->rows[i]);
+            mark_row(&refusals->rows[i]);
             any = true;
         }
     if (any)
         drop_marked(refusals);
 }
 
-/* --- who gives way ------------------------------------------------------------------------------------------------ */
+/* --- Eviction ----------------------------------------------------------------------------------------------------- */
 
-/* A row among those of its caller. Its rank: how many of these stay longer. */
+/* A row's sort key for eviction. `rank` is the number of rows of the same caller that are evicted later. */
 struct seat {
     uint64_t caller, subject;
     int64_t last_ms;
     uint32_t rank, row;
 };
 
-static int compare(uint64_t a, uint64_t b)
+static int compare_u64(uint64_t a, uint64_t b)
 {
     return a < b ? -1 : a > b;
 }
@@ -123,24 +123,24 @@ static int compare(uint64_t a, uint64_t b)
 static int by_subject(const void *a, const void *b)
 {
     const struct seat *one = a, *other = b;
-    int order = compare(one->caller, other->caller);
-    order = order != 0 ? order : compare(one->subject, other->subject);
-    return order != 0 ? order : compare((uint64_t)other->last_ms, (uint64_t)one->last_ms);
+    int order = compare_u64(one->caller, other->caller);
+    order = order != 0 ? order : compare_u64(one->subject, other->subject);
+    return order != 0 ? order : compare_u64((uint64_t)other->last_ms, (uint64_t)one->last_ms);
 }
 
 static int by_caller(const void *a, const void *b)
 {
     const struct seat *one = a, *other = b;
-    int order = compare(one->caller, other->caller);
-    order = order != 0 ? order : compare(one->rank, other->rank);
-    return order != 0 ? order : compare((uint64_t)other->last_ms, (uint64_t)one->last_ms);
+    int order = compare_u64(one->caller, other->caller);
+    order = order != 0 ? order : compare_u64(one->rank, other->rank);
+    return order != 0 ? order : compare_u64((uint64_t)other->last_ms, (uint64_t)one->last_ms);
 }
 
 static int by_rank(const void *a, const void *b)
 {
     const struct seat *one = a, *other = b;
-    int order = compare(other->rank, one->rank);
-    return order != 0 ? order : compare((uint64_t)one->last_ms, (uint64_t)other->last_ms);
+    int order = compare_u64(other->rank, one->rank);
+    return order != 0 ? order : compare_u64((uint64_t)one->last_ms, (uint64_t)other->last_ms);
 }
 
 static void set_ranks(struct seat *seats, uint32_t n, bool of_subjects)
@@ -154,7 +154,7 @@ static void set_ranks(struct seat *seats, uint32_t n, bool of_subjects)
     }
 }
 
-static void make_room(struct refusals *refusals)
+static void evict_rows(struct refusals *refusals)
 {
     struct seat *seats = mem_alloc(refusals->n * sizeof *seats);
     for (uint32_t i = 0; i < refusals->n; i++) {
@@ -168,18 +168,18 @@ static void make_room(struct refusals *refusals)
     set_ranks(seats, refusals->n, false);
     qsort(seats, refusals->n, sizeof *seats, by_rank);
     for (uint32_t i = 0; i < refusals->max / PART_TO_DROP; i++)
-        mark(&refusals->rows[seats[i].row]);
+        mark_row(&refusals->rows[seats[i].row]);
     free(seats);
     drop_marked(refusals);
 }
 
-/* --- counting ----------------------------------------------------------------------------------------------------- */
+/* --- Counting ----------------------------------------------------------------------------------------------------- */
 
-static struct slice cut(struct slice text, size_t max)
+static struct slice truncate_string(struct slice text, size_t max)
 {
     if (text.len <= max)
         return text;
-    while (max > 0 && (text.data[max] & 0xC0) == 0x80) /* not in the midst of a character */
+    while (max > 0 && (text.data[max] & 0xC0) == 0x80) /* Do not split a UTF-8 character. */
         max--;
     return slice_of(text.data, max);
 }
@@ -187,14 +187,14 @@ static struct slice cut(struct slice text, size_t max)
 static struct slice identity_of(struct refusals *refusals, const struct refusal *refusal)
 {
     struct refusal same = *refusal;
-    same.resource = cut(refusal->resource, LIMIT_RESOURCE);
-    same.message = cut(refusal->message, LIMIT_REFUSAL_MESSAGE);
+    same.resource = truncate_string(refusal->resource, LIMIT_RESOURCE);
+    same.message = truncate_string(refusal->message, LIMIT_REFUSAL_MESSAGE);
     same.first_ms = same.last_ms = 0;
     same.count = 0;
     buf_clear(&refusals->scratch);
     struct wire_writer writer = wire_writer(&refusals->scratch);
     refusal_write(&writer, &same);
-    CHECK(!writer.failed); /* LIMIT_REFUSAL_BYTES is the sum of all */
+    CHECK(!writer.failed); /* LIMIT_REFUSAL_BYTES fits the largest refusal. */
     return buf_slice(&refusals->scratch);
 }
 
@@ -219,37 +219,37 @@ void refusals_count(struct refusals *refusals, const struct refusal *refusal)
     if (bytes.len == 0)
         return;
     uint64_t hash = hash_chain(0, bytes.data, bytes.len);
-    uint32_t *place = place_of(refusals, hash, bytes);
-    if (*place == 0) {
+    uint32_t *slot = find_slot(refusals, hash, bytes);
+    if (*slot == 0) {
         if (refusals->n == refusals->max) {
-            make_room(refusals);
-            place = place_of(refusals, hash, bytes);
+            evict_rows(refusals);
+            slot = find_slot(refusals, hash, bytes);
         }
         add_row(refusals, refusal, bytes, hash);
-        *place = refusals->n;
+        *slot = refusals->n;
         return;
     }
-    struct row *row = &refusals->rows[*place - 1];
+    struct row *row = &refusals->rows[*slot - 1];
     row->first_ms = refusal->first_ms < row->first_ms ? refusal->first_ms : row->first_ms;
     row->last_ms = refusal->last_ms > row->last_ms ? refusal->last_ms : row->last_ms;
     if (__builtin_add_overflow(row->count, refusal->count, &row->count))
         row->count = UINT64_MAX;
 }
 
-/* --- finding ------------------------------------------------------------------------------------------------------ */
+/* --- Queries ------------------------------------------------------------------------------------------------------ */
 
 static struct refusal refusal_of(const struct row *row)
 {
     struct refusal refusal = {0};
     bool good = refusal_read(slice_of(row->bytes, row->len), &refusal);
-    CHECK(good); /* as it was written */
+    CHECK(good); /* This file encoded the bytes. */
     refusal.first_ms = row->first_ms;
     refusal.last_ms = row->last_ms;
     refusal.count = row->count;
     return refusal;
 }
 
-static bool answers(const struct row *row, const struct refusals_question *question, uint64_t subject)
+static bool matches_query(const struct row *row, const struct refusals_question *question, uint64_t subject)
 {
     if (row->caller != subject && row->subject != subject)
         return false;
@@ -259,7 +259,7 @@ static bool answers(const struct row *row, const struct refusals_question *quest
     if (question->resource.len == 0 || (refusal.caller_has_no_role && refusal.resource.len == 0))
         return true;
     return refusal.resource.len > 0 && slice_equal(refusal.action, question->action) &&
-           resource_overlaps(refusal.resource, cut(question->resource, LIMIT_RESOURCE));
+           resource_overlaps(refusal.resource, truncate_string(question->resource, LIMIT_RESOURCE));
 }
 
 struct match {
@@ -270,8 +270,8 @@ struct match {
 static int by_distance(const void *a, const void *b)
 {
     const struct match *one = a, *other = b;
-    int order = compare((uint64_t)one->distance_ms, (uint64_t)other->distance_ms);
-    return order != 0 ? order : compare((uint64_t)other->last_ms, (uint64_t)one->last_ms);
+    int order = compare_u64((uint64_t)one->distance_ms, (uint64_t)other->distance_ms);
+    return order != 0 ? order : compare_u64((uint64_t)other->last_ms, (uint64_t)one->last_ms);
 }
 
 static int64_t distance_ms(const struct row *row, int64_t at_ms)
@@ -286,7 +286,7 @@ uint32_t refusals_find(const struct refusals *refusals, const struct refusals_qu
     struct match *matches = mem_alloc((refusals->n + 1) * sizeof *matches);
     uint32_t n = 0;
     for (uint32_t i = 0; i < refusals->n; i++)
-        if (answers(&refusals->rows[i], question, subject))
+        if (matches_query(&refusals->rows[i], question, subject))
             matches[n++] =
                 (struct match){distance_ms(&refusals->rows[i], question->at_ms), refusals->rows[i].last_ms, i};
     qsort(matches, n, sizeof *matches, by_distance);
@@ -297,13 +297,13 @@ uint32_t refusals_find(const struct refusals *refusals, const struct refusals_qu
     return n;
 }
 
-/* --- as bytes ----------------------------------------------------------------------------------------------------- */
+/* --- Serialization ------------------------------------------------------------------------------------------------ */
 
 lapse_result refusals_save(const struct refusals *refusals, struct buf *out)
 {
     struct wire_writer writer = wire_writer(out);
     for (uint32_t i = 0; i < refusals->n; i++) {
-        /* Times and count are a refusal's last fields, so its row's bytes go out as they are. */
+        /* The times and the count are a refusal's last fields, so the row's bytes can be copied unchanged. */
         const struct refusal rest = {.first_ms = refusals->rows[i].first_ms,
                                      .last_ms = refusals->rows[i].last_ms,
                                      .count = refusals->rows[i].count};

@@ -1,27 +1,27 @@
-/* Who sees what: one answer for Get, List, Check, snapshots and events.
+/* The visibility rules, which are the same for Get, List, Check, snapshots and events.
  *
- * The caller's rights are looked up in the store when a question runs, and kept in the question, where its edge can
- * read them later. A watch decides about each event by its last answer, and asks again when roles have changed. */
+ * The caller's permissions are looked up in the store when a call runs, and are saved in the call, where its edge can
+ * read them later. A watch filters each event with its last result, and repeats the call when roles have changed. */
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/drift.h"
 #include "base/minmax.h"
 #include "node/core/core_internal.h"
 
-static bool is_about(struct slice member, struct slice principal)
+static bool matches_member(struct slice member, struct slice principal)
 {
     if (member.len == 0 || member.data[member.len - 1] != '*')
         return slice_equal(member, principal);
     return principal.len >= member.len - 1 && memcmp(principal.data, member.data, member.len - 1) == 0;
 }
 
-/* What an enforcer may guard, for those whom no other role shows everything. */
+/* Collects the resources that an enforcer may guard. Needed only if no other role lets the caller see everything. */
 static void collect_guards(struct core_call *call)
 {
     struct slice me = slice_str(call->principal);
     struct role_binding binding;
     for (uint32_t i = 0; store_role_at(core_call_store(call), i, &binding); i++) {
-        if ((binding.roles & ROLE_ENFORCER) == 0 || !is_about(binding.member, me))
+        if ((binding.roles & ROLE_ENFORCER) == 0 || !matches_member(binding.member, me))
             continue;
         call->guards_all = call->guards_all || binding.scope.len == 0;
         lapse_result added = buf_append(&call->guards, " ", call->guards.len > 0 ? 1 : 0);
@@ -31,8 +31,8 @@ static void collect_guards(struct core_call *call)
     }
 }
 
-/* The store's time is that of its last command, and the core's is counted on from its last turn: where a deadline matters,
- * the replica is asked (G3). */
+/* Returns the caller's current roles. The store's time is that of its last command, and the core's time is extrapolated
+ * from its last iteration. If a role has a deadline, the time is therefore read from the replica (G3). */
 static uint32_t roles_now(const struct core_call *call, int64_t *until_us)
 {
     const struct store *store = core_call_store(call);
@@ -45,7 +45,7 @@ static uint32_t roles_now(const struct core_call *call, int64_t *until_us)
     struct replica_status status;
     const int64_t now_us = clock_boot_us();
     replica_get_status(call->core->replica, &status);
-    if (status.time_ms == 0) /* this node doesn't know what time it is */
+    if (status.time_ms == 0) /* This node has no cluster time. */
         return store_standing_roles(store, me, login, now_ms);
     now_ms = max_i64(now_ms, status.time_ms);
     roles = store_roles_at(store, me, login, now_ms, &until_ms);
