@@ -1,10 +1,11 @@
-/* Handles the leader's frames on a node. They may come late, twice and in any order: a lease counts from the ping that
- * it answers, an admission only for the request that it names, an older session's answer not at all. */
+/* Handles the leader's frames on a node. They may be delayed, duplicated and reordered. Therefore a node lease counts
+ * from the ping that it answers, an admission applies only to the request that it names, and answers of an older
+ * session are ignored. */
 #include "node/leases/lease_node_internal.h"
 
 #include <stdlib.h>
 
-static void take_admissions(struct lease_node *node, const struct lease_frame_answer *frame, int64_t now_us)
+static void handle_admissions(struct lease_node *node, const struct lease_frame_answer *frame, int64_t now_us)
 {
     struct slice list = frame->admissions;
     struct lease_admission admission;
@@ -20,7 +21,7 @@ static void take_admissions(struct lease_node *node, const struct lease_frame_an
     }
 }
 
-static void take_answer(struct lease_node *node, const struct lease_frame_answer *frame, int64_t now_us)
+static void handle_answer(struct lease_node *node, const struct lease_frame_answer *frame, int64_t now_us)
 {
     if (frame->life != node->life || frame->session < node->session)
         return;
@@ -31,13 +32,14 @@ static void take_answer(struct lease_node *node, const struct lease_frame_answer
     int64_t sent_us = (int64_t)frame->sent_us;
     node->answered_us = now_us;
     node->lack = frame->lease ? LEASE_LACK_DISTANCE : (enum lease_lack)frame->lack;
-    /* A longer lease is said as one for a later ping than ours (lease_leader.c). */
+    /* A longer lease is encoded as a lease for a later ping (lease_leader.c). */
     bool is_possible = sent_us <= now_us + LEASE_NODE_FAR_US - LEASE_NODE_US;
     if (frame->lease && is_possible && sent_us + LEASE_NODE_US > node->lease_until_us)
         node->lease_until_us = sent_us + LEASE_NODE_US;
-    /* Far from the leader, or it from the others: the next lease must arrive before this one ends. */
+    /* If the leader is far from this node or from the others, ping more often, so that the next lease arrives before
+     * this one expires. */
     node->ping_pause_us = node->lease_until_us < now_us + 2 * LEASE_PING_US ? LEASE_PING_FAR_US : LEASE_PING_US;
-    take_admissions(node, frame, now_us);
+    handle_admissions(node, frame, now_us);
     struct slice list = frame->ends;
     struct lease_ending end;
     while (lease_ending_next(&list, &end)) {
@@ -47,7 +49,7 @@ static void take_answer(struct lease_node *node, const struct lease_frame_answer
     }
 }
 
-static void take_progress(struct lease_node *node, const struct lease_frame_progress *frame)
+static void handle_progress(struct lease_node *node, const struct lease_frame_progress *frame)
 {
     struct lease_progress progress = {.barrier = frame->barrier, .omitted = frame->omitted};
     struct slice list = frame->waiting;
@@ -81,8 +83,8 @@ void lease_node_receive(struct lease_node *node, uint64_t from, uint64_t term, s
     if (term != node->term || from != node->leader || !lease_frame_decode(bytes, &frame))
         return;
     if (frame.kind == LEASE_ANSWER)
-        take_answer(node, &frame.answer, now_us);
+        handle_answer(node, &frame.answer, now_us);
     else if (frame.kind == LEASE_PROGRESS && is_followed(node, frame.progress.barrier))
-        take_progress(node, &frame.progress);
+        handle_progress(node, &frame.progress);
     lease_node_applied(node, now_us);
 }

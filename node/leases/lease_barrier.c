@@ -1,21 +1,20 @@
-/* Open barriers, and receipts on their way into the log.
+/* Open barriers, and receipts that are not applied yet.
  *
  *   ack --> settle: a receipt for each barrier that waits for the point
  *           --> [ready] --proposed--> [in the log] --applied--> dropped here
  *
- * In the good case every point acknowledges within milliseconds: each acknowledgement costs a look at the barriers it
- * covers and nothing else. Only a barrier that is still open after BARRIER_LOOK_US makes us ask the store
- * who is missing (lease_decide.c waits for those). The store decides what a receipt means; a superfluous one is
- * ignored there. */
+ * Normally every point acknowledges within milliseconds, and an acknowledgement costs only a check of the barriers that
+ * it covers. The store is searched for missing points only if a barrier is still open after BARRIER_LOOK_US.
+ * lease_decide.c then waits for those points. The store interprets each receipt and ignores redundant ones. */
 #include "node/leases/lease_leader_internal.h"
 
 #include <stdlib.h>
 
 #include "base/check.h"
 
-/* Receipts in one command; the rest of it is small. */
+/* Maximum size of the receipts in one command. The rest of the command is small. */
 #define RECEIPTS_BYTES_MAX (LIMIT_COMMAND_BYTES - 2048u)
-/* The most that one of them takes, without its other instances. */
+/* Maximum size of one receipt, without its list of other instances. */
 #define RECEIPT_BYTES_MAX 128u
 #define INSTANCES_MAX (RECEIPTS_BYTES_MAX / sizeof(struct random_id))
 
@@ -54,7 +53,7 @@ static int by_revision(const void *a, const void *b)
     return x->revision < y->revision ? -1 : x->revision > y->revision;
 }
 
-/* Bulk revocations that have come to their end got their revision only now. */
+/* Opens the barriers of completed bulk revocations, which get their revision only on completion. */
 static void open_bulk_revocations(struct lease_leader *leader, int64_t now_us)
 {
     struct barrier barrier;
@@ -71,7 +70,7 @@ static void open_bulk_revocations(struct lease_leader *leader, int64_t now_us)
     leader->n_bulk_revocations = kept;
 }
 
-static void open_new(struct lease_leader *leader, int64_t now_us)
+static void open_new_barriers(struct lease_leader *leader, int64_t now_us)
 {
     struct barrier barrier;
     uint32_t before = leader->n_barriers;
@@ -110,13 +109,13 @@ void lease_barriers_look(struct lease_leader *leader, int64_t now_us)
 {
     if (leader->seen_revision != store_revision(leader->store)) {
         leader->seen_revision = store_revision(leader->store);
-        open_new(leader, now_us);
+        open_new_barriers(leader, now_us);
     }
-    /* A receipt that leaves its barrier open makes no event: the revision stays. */
+    /* A receipt that leaves its barrier open emits no event, so the revision does not change. */
     drop_applied_receipts(leader);
 }
 
-/* The first barrier with a revision above this one. */
+/* Returns the index of the first barrier with a higher revision. */
 static uint32_t first_above(const struct lease_leader *leader, uint64_t revision)
 {
     uint32_t low = 0, high = leader->n_barriers;
@@ -130,14 +129,14 @@ static uint32_t first_above(const struct lease_leader *leader, uint64_t revision
     return low;
 }
 
-static bool waits(const struct lease_leader *leader, const struct lease_barrier *barrier,
-                  const struct lease_point *point)
+static bool is_waiting_for(const struct lease_leader *leader, const struct lease_barrier *barrier,
+                           const struct lease_point *point)
 {
     return store_barrier_waits_for(leader->store, barrier->id, point->link.id);
 }
 
-/* Barriers to look at: those that are old enough, up to the first one that isn't. */
-static uint32_t old_enough(const struct lease_leader *leader, int64_t now_us)
+/* Returns the number of barriers at the start of the list that are old enough to be scanned. */
+static uint32_t count_old_barriers(const struct lease_leader *leader, int64_t now_us)
 {
     int64_t age_us = leader->points.n <= FEW_POINTS ? 0 : BARRIER_LOOK_US;
     uint32_t end = leader->n_barriers;
@@ -146,13 +145,13 @@ static uint32_t old_enough(const struct lease_leader *leader, int64_t now_us)
     return end;
 }
 
-/* Has the points checked that barriers wait for. The newest barrier comes first: a point that is waited out for it is
- * waited out for all. False: some are left for the next step. */
+/* Schedules a check of each point that a barrier waits for. The newest barrier is scanned first, because a lease that
+ * expires for it expires for all. Returns false if work remains for the next step. */
 static bool find_missing(struct lease_leader *leader, int64_t now_us)
 {
     struct random_id instance;
     uint32_t n = 0;
-    for (uint32_t i = old_enough(leader, now_us); i-- > 0;) {
+    for (uint32_t i = count_old_barriers(leader, now_us); i-- > 0;) {
         struct lease_barrier *barrier = &leader->barriers[i];
         while (!barrier->scanned &&
                store_barrier_next_waiting(leader->store, barrier->id, &barrier->place, &instance)) {
@@ -183,14 +182,14 @@ void lease_barriers_tick(struct lease_leader *leader, int64_t now_us)
     }
     leader->n_barriers = kept;
     int64_t pause_us = find_missing(leader, now_us) ? BARRIER_LOOK_US : WATCH_US;
-    /* Not oftener than what a walk over all of them is worth. */
+    /* Lengthen the interval in proportion to the cost of the scan. */
     leader->look_due_us = leader->n_barriers > 0 ? now_us + pause_us + leader->n_barriers : INT64_MAX;
 }
 
 bool lease_point_blocks_barrier(const struct lease_leader *leader, const struct lease_point *point)
 {
     for (uint32_t i = first_above(leader, point->received); i < leader->n_barriers; i++) {
-        if (waits(leader, &leader->barriers[i], point))
+        if (is_waiting_for(leader, &leader->barriers[i], point))
             return true;
     }
     return false;
@@ -214,7 +213,7 @@ static void add_receipt(struct lease_leader *leader, struct lease_barrier *barri
 {
     leader->receipts =
         lease_grow(leader->receipts, leader->n_receipts, &leader->receipts_capacity, sizeof *leader->receipts);
-    if (leader->time_read_us != now_us) /* so the receipts of one report are alike */
+    if (leader->time_read_us != now_us) /* The receipts of one report get the same time, so that they can be merged. */
         leader->time_ms = leader->io.time_ms(leader->arg);
     leader->time_read_us = now_us;
     leader->receipts[leader->n_receipts++] = (struct lease_receipt){.barrier = barrier->id,
@@ -229,7 +228,7 @@ static void add_receipt(struct lease_leader *leader, struct lease_barrier *barri
 void lease_settle(struct lease_leader *leader, struct lease_point *point, uint64_t upto, enum receipt_level level,
                   int64_t now_us)
 {
-    /* Of what we have not applied yet we don't know the barriers. */
+    /* The barriers of revisions that are not applied yet are unknown. */
     if (upto > leader->seen_revision)
         upto = leader->seen_revision;
     if (upto <= point->settled)
@@ -238,7 +237,7 @@ void lease_settle(struct lease_leader *leader, struct lease_point *point, uint64
         struct lease_barrier *barrier = &leader->barriers[i];
         if (barrier->revision > upto)
             break;
-        if (waits(leader, barrier, point))
+        if (is_waiting_for(leader, barrier, point))
             add_receipt(leader, barrier, point, level, now_us);
     }
     point->settled = upto;
@@ -268,8 +267,8 @@ static int by_barrier(const void *a, const void *b)
     return random_id_compare(&x->instance, &y->instance);
 }
 
-/* A point confirms several barriers at once. This brings receipts that are alike together; none passes one of another
- * level, since a point's first receipt counts. */
+/* Sorts mergeable receipts next to each other, because a point confirms several barriers at once. No receipt moves past
+ * one of another level, because a point's first receipt takes effect. */
 static void sort_enforced(struct lease_receipt *receipts, uint32_t n)
 {
     for (uint32_t first = 0, end; first < n; first = end + 1) {
@@ -279,7 +278,8 @@ static void sort_enforced(struct lease_receipt *receipts, uint32_t n)
     }
 }
 
-/* One command with as many of the receipts from `i` up to `end` as fit; returns the index behind them. */
+/* Proposes one command with as many of the receipts in [i, end) as fit. Returns the index of the first remaining
+ * one. */
 static uint32_t propose_some(struct lease_leader *leader, uint32_t i, uint32_t end)
 {
     struct random_id others[INSTANCES_MAX];
@@ -303,7 +303,8 @@ static uint32_t propose_some(struct lease_leader *leader, uint32_t i, uint32_t e
     return i;
 }
 
-/* When the receipts that wait are proposed; INT64_MAX: none waits, or the store has to take others first. */
+/* Returns when the queued receipts are proposed. Returns INT64_MAX if there are none, or if the store must first apply
+ * earlier ones. */
 static int64_t proposal_due_us(const struct lease_leader *leader)
 {
     uint32_t n = leader->n_receipts - leader->n_proposed;

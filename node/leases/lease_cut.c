@@ -1,36 +1,36 @@
-/* Points that get no promise although they are admitted: points that have not received a barrier which this node has
- * applied (P5), and instances that the store no longer has or has fenced (P1).
+/* Suspends the renewals of admitted points. A point is "cut" while it has not received a barrier that this node has
+ * applied (P5). Instances that the store has removed or fenced get no renewals either (P1).
  *
- *   barrier applied --> cut --received in time (report_us)--> promised to again, the leader never hears of it
- *                        '--else--> CUT: reported, with the end of the last promise; it needs another admission then
+ *   barrier applied --> cut --received in time (report_us)--> renewals resume, and the leader is not notified
+ *                        '--otherwise--> CUT: reported with the expiry of the last renewal; needs a new admission
  *
- * The second way is what lets a leader wait the point out: the node's report holds whatever happens next, not only
- * until the point has received this barrier. */
+ * The second path allows the leader to wait for the point's lease to expire. The node's report stays valid whatever
+ * happens next, even if the point later receives this barrier. */
 #include "node/leases/lease_node_internal.h"
 
 #include "base/minmax.h"
 
-#define LIFTS_AT_ONCE 2048 /* the others have their turn the next time */
+#define LIFTS_AT_ONCE 2048 /* The remaining entries are handled in the next call. */
 
 static bool is_cut(const struct lease_entry *entry)
 {
     return entry->received < entry->cut;
 }
 
-static void due_by(struct lease_node *node, int64_t due_us)
+static void schedule_report(struct lease_node *node, int64_t due_us)
 {
     if (due_us < node->cut_due_us)
         node->cut_due_us = due_us;
 }
 
-/* When the leader hears that the entry is cut. */
+/* Returns when the entry is reported to the leader as cut. */
 static int64_t report_us(const struct lease_node *node, const struct lease_entry *entry)
 {
     return entry->cut_us +
            min_i64(CUT_REPORT_US + (int64_t)node->n_streams * CUT_REPORT_US_A_STREAM, entry->lease_ms * 1000ll / 4);
 }
 
-/* An older barrier than the one that it is cut for adds nothing. */
+/* Cuts the entry for a barrier, unless it is already cut for a newer one. */
 static void cut(struct lease_node *node, struct lease_entry *entry, uint64_t barrier, uint64_t revision, int64_t now_us)
 {
     if (revision < entry->cut && store_barrier_waits_for(node->store, entry->cut_barrier, entry->link.id))
@@ -39,10 +39,10 @@ static void cut(struct lease_node *node, struct lease_entry *entry, uint64_t bar
         entry->cut_us = now_us;
     lease_entry_cut(node, entry, entry->received, revision);
     entry->cut_barrier = barrier;
-    due_by(node, report_us(node, entry));
+    schedule_report(node, report_us(node, entry));
 }
 
-static void cut_all(struct lease_node *node, const struct barrier *barrier, int64_t now_us)
+static void cut_waiting_points(struct lease_node *node, const struct barrier *barrier, int64_t now_us)
 {
     struct random_id instance;
     for (uint32_t place = 0;
@@ -53,7 +53,7 @@ static void cut_all(struct lease_node *node, const struct barrier *barrier, int6
     }
 }
 
-/* Those whose bulk revocations have come to their end since. */
+/* Cuts the points in scope of the bulk revocations that have completed since the last call. */
 static void cut_for_bulk_revocations(struct lease_node *node, int64_t now_us)
 {
     struct barrier barrier;
@@ -64,13 +64,13 @@ static void cut_for_bulk_revocations(struct lease_node *node, int64_t now_us)
         if (barrier.revision == 0)
             node->bulk_revocations[kept++] = node->bulk_revocations[i];
         else
-            cut_all(node, &barrier, now_us);
+            cut_waiting_points(node, &barrier, now_us);
     }
     node->n_bulk_revocations = kept;
 }
 
-/* Ends the streams of those that the store has fenced or ended since. */
-static void look_at_registrations(struct lease_node *node)
+/* Closes the streams of the instances that the store has fenced or deregistered since the last call. */
+static void check_registrations(struct lease_node *node)
 {
     struct lease_entry *entry;
     struct random_id instance;
@@ -91,12 +91,12 @@ void lease_cut_look(struct lease_node *node, int64_t now_us)
     if (store_revision(node->store) == node->seen_revision)
         return;
     node->seen_revision = store_revision(node->store);
-    look_at_registrations(node);
+    check_registrations(node);
     cut_for_bulk_revocations(node, now_us);
     while (store_barrier_next_open(node->store, node->seen_barrier, &barrier)) {
         node->seen_barrier = barrier.id;
         if (barrier.revision > 0)
-            cut_all(node, &barrier, now_us);
+            cut_waiting_points(node, &barrier, now_us);
         else if (node->n_bulk_revocations < LIMIT_BULK_REVOCATIONS)
             node->bulk_revocations[node->n_bulk_revocations++] = barrier.id;
     }
@@ -123,7 +123,7 @@ void lease_cut_admitted(struct lease_node *node, struct lease_entry *entry, int6
     if (!is_cut(entry))
         return;
     entry->cut_us = now_us;
-    due_by(node, report_us(node, entry));
+    schedule_report(node, report_us(node, entry));
 }
 
 void lease_cut_lift(struct lease_node *node, int64_t now_us)
@@ -150,7 +150,7 @@ static void report_or_lift(struct lease_node *node, struct lease_entry *entry, i
         return;
     entry->cut_us = since_us;
     if (now_us < report_us(node, entry)) {
-        due_by(node, report_us(node, entry));
+        schedule_report(node, report_us(node, entry));
         return;
     }
     lease_entry_set(node, entry, LEASE_CUT);

@@ -1,44 +1,45 @@
-/* Decides which points are waited out, and when.
+/* Decides the outcome for points that do not confirm, and when it takes effect.
  *
- *   a barrier waits for it, and it has not received     LEASE_EXPIRED   once its bound has passed
- *   ... has received, and does not confirm              FAILED   a lease later (the store opens an exposure)
- *   a newer instance of its id is registered            FENCED   once its bound has passed
- *   it has no stream anywhere for a minute              LEASE_EXPIRED   once its bound has passed
- *   it said goodbye                                     LEFT     at once
+ *   a barrier waits for it, and it has not received it  LEASE_EXPIRED   once its bound has passed
+ *   it has received the barrier, but does not confirm   FAILED          a lease later (the store opens an exposure)
+ *   a newer instance of its id is registered            FENCED          once its bound has passed
+ *   it has had no stream at any node for a minute       LEASE_EXPIRED   once its bound has passed
+ *   it has deregistered                                 LEFT            at once
  *
- * LEASE_EXPIRED, FENCED and LEFT end the instance. From that decision on it is never admitted again in this term, also when
- * the proposal got lost: whether it did is not known for sure. */
+ * LEASE_EXPIRED, FENCED and LEFT deregister the instance. After that decision it is never admitted again in this term,
+ * even if the proposal appears to be lost, because it may still commit. */
 #include "node/leases/lease_leader_internal.h"
 #include "node/limits.h"
 
 #include "base/check.h"
 
-/* Ends that are decided and not applied yet; a node may apply them all in one step, and further ones wait. An end takes
- * some microseconds, and 130 ns for each open barrier: 13 ms of the core loop at most. */
+/* Limits on the deregistrations that are decided but not applied. A node may apply them all in one step, so further
+ * ones wait. Each takes a few microseconds plus 130 ns per open barrier, which is at most 13 ms of the core loop in
+ * total. */
 #define ENDS_MAX 1024u
 #define ENDS_TIMES_BARRIERS_MAX 100000u
 
-/* --- The checks that are due --- */
+/* --- Scheduled checks --------------------------------------------------------------------------------------------- */
 
-static void put_check(struct lease_leader *leader, uint32_t place, struct lease_check check)
+static void put_check(struct lease_leader *leader, uint32_t index, struct lease_check check)
 {
-    leader->watch[place] = check;
-    check.point->watched = place;
+    leader->watch[index] = check;
+    check.point->watched = index;
 }
 
-/* Fills the empty `place` of the heap, or the one above or below it where the check belongs. */
-static void sift(struct lease_leader *leader, uint32_t place, struct lease_check check)
+/* Inserts a check at the empty heap position `index`, and sifts it up or down. */
+static void sift_check(struct lease_leader *leader, uint32_t index, struct lease_check check)
 {
     const struct lease_check *heap = leader->watch;
-    for (; place > 1 && check.due_us < heap[place / 2].due_us; place /= 2)
-        put_check(leader, place, heap[place / 2]);
-    for (uint32_t child; (child = 2 * place) <= leader->n_watched; place = child) {
+    for (; index > 1 && check.due_us < heap[index / 2].due_us; index /= 2)
+        put_check(leader, index, heap[index / 2]);
+    for (uint32_t child; (child = 2 * index) <= leader->n_watched; index = child) {
         child += child < leader->n_watched && heap[child + 1].due_us < heap[child].due_us;
         if (heap[child].due_us >= check.due_us)
             break;
-        put_check(leader, place, heap[child]);
+        put_check(leader, index, heap[child]);
     }
-    put_check(leader, place, check);
+    put_check(leader, index, check);
 }
 
 void lease_watch(struct lease_leader *leader, struct lease_point *point, int64_t due_us)
@@ -47,7 +48,7 @@ void lease_watch(struct lease_leader *leader, struct lease_point *point, int64_t
         point->watched = ++leader->n_watched;
         leader->watch = lease_grow(leader->watch, leader->n_watched, &leader->watch_capacity, sizeof *leader->watch);
     }
-    sift(leader, point->watched, (struct lease_check){due_us, point});
+    sift_check(leader, point->watched, (struct lease_check){due_us, point});
 }
 
 void lease_unwatch(struct lease_leader *leader, struct lease_point *point)
@@ -56,13 +57,13 @@ void lease_unwatch(struct lease_leader *leader, struct lease_point *point)
         return;
     const struct lease_check last = leader->watch[leader->n_watched--];
     if (last.point != point)
-        sift(leader, point->watched, last);
+        sift_check(leader, point->watched, last);
     point->watched = 0;
 }
 
-/* --- Ends --- */
+/* --- Deregistration ----------------------------------------------------------------------------------------------- */
 
-/* The end of an instance is its receipt for every barrier that still waits for it. */
+/* Proposes the deregistration, which serves as the instance's receipt for every barrier that still waits for it. */
 static void propose_end(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
     struct command command = {.type = COMMAND_DEREGISTER_POINT,
@@ -73,11 +74,11 @@ static void propose_end(struct lease_leader *leader, struct lease_point *point, 
     leader->io.propose(leader->arg, &command);
 }
 
-static void decide(struct lease_leader *leader, struct lease_point *point, enum point_end end, int64_t now_us)
+static void record_decision(struct lease_leader *leader, struct lease_point *point, enum point_end end, int64_t now_us)
 {
     point->decided = end;
     leader->n_ending++;
-    /* No admission of the point that a node may still hold counts after this. */
+    /* Invalidate every admission of the point that a node may still hold. */
     for (uint32_t i = 0; i < LIMIT_PEERS && leader->broken != LEASE_BROKEN_ADMISSION; i++)
         if (point->admitted & 1u << i)
             lease_slot_new_session(leader, &leader->slots[i]);
@@ -95,7 +96,7 @@ static void decide(struct lease_leader *leader, struct lease_point *point, enum 
 
 static void decide_end(struct lease_leader *leader, struct lease_point *point, enum point_end end, int64_t now_us)
 {
-    decide(leader, point, end, now_us);
+    record_decision(leader, point, end, now_us);
     leader->decided_levels[point->goodbye ? RECEIPT_LEFT : RECEIPT_LEASE_EXPIRED]++;
     propose_end(leader, point, now_us);
 }
@@ -112,8 +113,8 @@ static bool is_behind(const struct lease_point *point)
     return point->behind > point->settled;
 }
 
-/* It is ended as soon as what was proposed is applied. */
-static void see_it_ended(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
+/* Waits until the proposed deregistration is applied, and proposes it again if necessary. */
+static void retry_deregistration(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
     bool was_refused = leader->refused_us >= point->proposed_us && now_us - leader->refused_us >= REFUSED_US;
     if (was_refused || now_us - point->proposed_us >= PROPOSE_AGAIN_US)
@@ -121,7 +122,7 @@ static void see_it_ended(struct lease_leader *leader, struct lease_point *point,
     lease_watch(leader, point, now_us + WATCH_US);
 }
 
-/* False: too many ends are under way, and the point is checked again soon. */
+/* Returns false, and schedules a recheck of the point, if too many deregistrations are in progress. */
 static bool may_end(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
     if (leader->n_ending < ENDS_MAX && leader->n_ending * leader->n_barriers < ENDS_TIMES_BARRIERS_MAX)
@@ -130,20 +131,20 @@ static bool may_end(struct lease_leader *leader, struct lease_point *point, int6
     return false;
 }
 
-/* Its bound has passed: whether that ends it. */
-static bool decide_waited_out(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
+/* Handles a point whose bound has passed. Returns whether that deregisters it. */
+static bool decide_lease_expired(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
     if (point->fenced) {
         decide_end(leader, point, POINT_END_FENCED, now_us);
     } else if (lease_point_blocks_barrier(leader, point) || is_absent(point, now_us)) {
         decide_end(leader, point, POINT_END_LEASE_EXPIRED, now_us);
     } else if (point->blocks > point->received) {
-        point->blocks = point->received; /* none of them waits for it; those that it has received may */
+        point->blocks = point->received; /* Only barriers that it has received may still wait for it. */
     }
     return point->decided != 0;
 }
 
-static void evaluate(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
+static void evaluate_point(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
     int64_t due_us = INT64_MAX;
     if (lease_table_point(leader, &point->link.id, now_us) == NULL) {
@@ -151,7 +152,7 @@ static void evaluate(struct lease_leader *leader, struct lease_point *point, int
         return;
     }
     if (point->decided != 0) {
-        see_it_ended(leader, point, now_us);
+        retry_deregistration(leader, point, now_us);
         return;
     }
     if (point->goodbye) {
@@ -164,7 +165,7 @@ static void evaluate(struct lease_leader *leader, struct lease_point *point, int
         return;
     }
     if (point->enforced > point->settled)
-        due_us = now_us + WATCH_US; /* of a revision that we have not applied yet */
+        due_us = now_us + WATCH_US; /* The confirmed revision is not applied here yet. */
     if (is_behind(point) && now_us >= point->behind_us + point->lease_us) {
         lease_settle(leader, point, point->behind, RECEIPT_FAILED, now_us);
         point->behind_us = now_us;
@@ -175,11 +176,12 @@ static void evaluate(struct lease_leader *leader, struct lease_point *point, int
         due_us = point->behind_us + point->lease_us;
     if (point->fenced || is_absent(point, now_us) || point->blocks > point->received) {
         int64_t bound_us = lease_table_bound(leader, point);
-        if (now_us >= bound_us && (!may_end(leader, point, now_us) || decide_waited_out(leader, point, now_us)))
+        if (now_us >= bound_us && (!may_end(leader, point, now_us) || decide_lease_expired(leader, point, now_us)))
             return;
         due_us = bound_us > now_us && bound_us < due_us ? bound_us : due_us;
     }
-    /* Before a restored cluster is open there is nothing to wait until; but news of the point counts. */
+    /* Before a restored cluster is opened, there is no deadline to wait for. The point stays watched, so that its
+     * reports are handled. */
     bool is_idle = (due_us == INT64_MAX && point->blocks <= point->received) ||
                    (point->blocks <= point->settled && !point->fenced && !is_absent(point, now_us) &&
                     point->enforced <= point->settled);
@@ -204,7 +206,7 @@ int64_t lease_decide_due_us(const struct lease_leader *leader)
 void lease_decide_tick(struct lease_leader *leader, int64_t now_us)
 {
     for (uint32_t n = 1; lease_decide_due_us(leader) <= now_us; n++) {
-        evaluate(leader, leader->watch[1].point, now_us);
+        evaluate_point(leader, leader->watch[1].point, now_us);
         if (n == POINTS_AT_ONCE)
             leader->watch_pause_until_us = now_us + WATCH_US;
     }

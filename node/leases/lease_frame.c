@@ -1,4 +1,4 @@
-/* The checks of lease frames that the codecs don't make: values that contradict each other. */
+/* Writes and reads lease frames, and adds a check that the codecs lack: fields must not contradict each other. */
 #include "node/leases/lease_frame.h"
 
 #include "base/check.h"

@@ -1,11 +1,11 @@
-/* The frames between a node's lease_node and the leader's lease_leader. Schema: proto/lapse/peer/v1/lease.proto.
+/* The frames between a node's lease_node and the leader's lease_leader. The schema is proto/lapse/peer/v1/lease.proto.
  *
- *   REPORT     node --> leader   ping, and what its points said and how their streams stand
- *   ANSWER     leader --> node   the node lease (or none), admissions, ends
- *   PROGRESS   leader --> node   how a barrier stands
+ *   REPORT     node --> leader   ping, the points' acknowledgements, and the states of their streams
+ *   ANSWER     leader --> node   the node lease (or none), admissions, streams to close
+ *   PROGRESS   leader --> node   the progress of a barrier
  *
- * Frames come from authenticated nodes but are untrusted in form: lease_frame_decode takes what is written here and
- * nothing else, and the iterators over what it took can't fail. A frame has LEASE_FRAME_MAX bytes at most; a writer
+ * Frames come from authenticated nodes, but their format is not trusted. lease_frame_decode accepts only what this
+ * module writes, so the iterators over a decoded frame cannot fail. A frame has at most LEASE_FRAME_MAX bytes. A writer
  * checks lease_frame_is_full and continues in a new frame. */
 #ifndef LAPSE_NODE_LEASES_LEASE_FRAME_H
 #define LAPSE_NODE_LEASES_LEASE_FRAME_H
@@ -15,7 +15,7 @@
 #include "node/leases/lease_node.h"
 
 #define LEASE_FRAME_MAX (256u * 1024)
-/* Durations and times beyond it (35 years) are nonsense: sums of a few can't overflow. */
+/* Maximum valid duration or time (35 years). The sum of a few such values cannot overflow. */
 #define LEASE_TIME_MAX ((uint64_t)1 << 50)
 
 enum lease_kind { LEASE_REPORT = 1, LEASE_ANSWER = 2, LEASE_PROGRESS = 3 };
@@ -32,8 +32,8 @@ struct lease_frame {
     };
 };
 
-/* Writing: begin, then the lists in the order of these functions. The buffer was made with buf_init(..,
- * LEASE_FRAME_MAX) and nothing fails while lease_frame_is_full was false before each item. */
+/* To write a frame, call lease_frame_begin and then add the lists in the order of these functions. The buffer must come
+ * from buf_init(.., LEASE_FRAME_MAX). No call fails if lease_frame_is_full was false before each item. */
 void lease_frame_begin(struct buf *out, const struct lease_frame *frame);
 bool lease_frame_is_full(const struct buf *out);
 void lease_frame_put_item(struct buf *out, const struct lease_item *item);
@@ -44,12 +44,13 @@ void lease_frame_put_admission(struct buf *out, const struct lease_admission *ad
 void lease_frame_put_end(struct buf *out, const struct lease_ending *end);
 void lease_frame_put_waiting(struct buf *out, const struct lease_waiting *waiting);
 
-/* Whether the frame is for lease_leader_receive rather than lease_node_receive. Looks at the beginning only. */
+/* Returns whether the frame is for lease_leader_receive rather than lease_node_receive. Reads only its first field. */
 bool lease_frame_for_leader(struct slice frame);
-/* False, and nothing changed, unless `bytes` are well-formed. */
+/* Decodes a frame. Returns false and leaves `frame` unchanged if `bytes` is malformed. */
 bool lease_frame_decode(struct slice bytes, struct lease_frame *frame) LAPSE_MUST_USE;
 
-/* Reading a frame's lists: lease_item_next, _admission_next, _ending_next, _waiting_next, and for barriers: */
+/* Reads the next barrier of a list. The other lists are read with lease_item_next, lease_admission_next,
+ * lease_ending_next and lease_waiting_next. */
 bool lease_barrier_next(struct slice *list, uint64_t *barrier);
 
 #endif

@@ -29,14 +29,14 @@ void *lease_index_find(const struct lease_index *index, const struct random_id *
     return link;
 }
 
-static void insert(struct lease_index *index, struct lease_link *link)
+static void insert_link(struct lease_index *index, struct lease_link *link)
 {
     struct lease_link **bucket = bucket_of(index, &link->id);
     link->chain = *bucket;
     *bucket = link;
 }
 
-static void grow(struct lease_index *index)
+static void grow_index(struct lease_index *index)
 {
     struct lease_index old = *index;
     index->n_buckets = old.n_buckets == 0 ? BUCKETS_MIN : 2 * old.n_buckets;
@@ -45,7 +45,7 @@ static void grow(struct lease_index *index)
         struct lease_link *next;
         for (struct lease_link *link = old.buckets[i]; link != NULL; link = next) {
             next = link->chain;
-            insert(index, link);
+            insert_link(index, link);
         }
     }
     free(old.buckets);
@@ -54,8 +54,8 @@ static void grow(struct lease_index *index)
 void lease_index_add(struct lease_index *index, struct lease_link *link)
 {
     if (index->n == index->n_buckets)
-        grow(index);
-    insert(index, link);
+        grow_index(index);
+    insert_link(index, link);
     index->n++;
 }
 

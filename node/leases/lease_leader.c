@@ -1,8 +1,8 @@
-/* The leader's side: reports come in, answers go out. What follows from the reports is in the other lease_*.c of
- * lease_leader_internal.h.
+/* The leader's side of the leases: it receives reports and sends answers. The other files listed in
+ * lease_leader_internal.h act on the reports.
  *
- * Everything belongs to one term: begin() starts with empty tables, and each node tells all it knows under a session
- * number that it gets from here. */
+ * All state belongs to one term. lease_leader_begin starts with empty tables, and each node reports its complete state
+ * under a session number that is assigned here. */
 #include "node/leases/lease_leader_internal.h"
 
 #include <stdlib.h>
@@ -10,7 +10,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 
-/* After it all promises have run out that rest on evidence from before. */
+/* After this time, all renewals based on earlier evidence have expired. */
 #define LONGEST_US drift_most_us(lease_total_us(true) + LEASE_POINT_US_MAX)
 
 struct lease_leader *lease_leader_new(const struct store *store, int64_t now_us, enum lease_broken broken,
@@ -30,7 +30,7 @@ struct lease_leader *lease_leader_new(const struct store *store, int64_t now_us,
     return leader;
 }
 
-static void clear(struct lease_leader *leader)
+static void clear_term_state(struct lease_leader *leader)
 {
     lease_progress_clear(leader);
     lease_barriers_clear(leader);
@@ -53,7 +53,7 @@ void lease_leader_free(struct lease_leader *leader)
 {
     if (leader == NULL)
         return;
-    clear(leader);
+    clear_term_state(leader);
     free(leader);
 }
 
@@ -78,7 +78,8 @@ void lease_leader_set_members(struct lease_leader *leader, const uint64_t *ids, 
         if (leader->slots[i].id != 0 && !contains(ids, n, leader->slots[i].id)) {
             leader->removed_us = now_us;
             if (leader->leading) {
-                /* Whoever is registered now may have a promise of the node that goes: it must be in the table. */
+                /* Any registered point may hold a renewal from the removed node, so all of them must be in the
+                 * table. */
                 lease_table_sync(leader, UINT32_MAX, now_us);
                 lease_table_retire(leader, i);
             }
@@ -98,7 +99,7 @@ void lease_leader_set_members(struct lease_leader *leader, const uint64_t *ids, 
 
 void lease_leader_begin(struct lease_leader *leader, uint64_t term, int64_t since_us)
 {
-    clear(leader);
+    clear_term_state(leader);
     leader->leading = true;
     leader->term = term;
     leader->since_us = since_us;
@@ -112,19 +113,20 @@ void lease_leader_begin(struct lease_leader *leader, uint64_t term, int64_t sinc
 
 void lease_leader_end(struct lease_leader *leader)
 {
-    clear(leader);
+    clear_term_state(leader);
     leader->leading = false;
 }
 
 void lease_leader_set_store(struct lease_leader *leader, const struct store *store)
 {
-    /* A process begins without one, and may lead before it has it; leaders don't install snapshots. */
+    /* A process starts without a store, and may become the leader before it has one. Leaders do not install
+     * snapshots. */
     CHECK(!leader->leading || leader->store == NULL);
     leader->store_replaced = leader->store != NULL;
     leader->store = store;
 }
 
-static void look_whether_open(struct lease_leader *leader, int64_t now_us)
+static void check_cluster_opened(struct lease_leader *leader, int64_t now_us)
 {
     struct lease_point *point;
     bool was_closed = leader->closed;
@@ -138,7 +140,7 @@ static void look_whether_open(struct lease_leader *leader, int64_t now_us)
 
 void lease_leader_applied(struct lease_leader *leader, bool ready, int64_t now_us)
 {
-    look_whether_open(leader, now_us);
+    check_cluster_opened(leader, now_us);
     leader->ready = leader->leading && ready;
     leader->has_far_nodes = leader->ready && store_has_far_nodes(leader->store);
     if (leader->ready)
@@ -147,14 +149,14 @@ void lease_leader_applied(struct lease_leader *leader, bool ready, int64_t now_u
 
 /* --- Reports --- */
 
-static void take_acks(struct lease_leader *leader, struct lease_point *point, const struct lease_item *item,
-                      int64_t now_us)
+static void handle_acks(struct lease_leader *leader, struct lease_point *point, const struct lease_item *item,
+                        int64_t now_us)
 {
     if (item->received <= point->received && item->enforced <= point->enforced)
         return;
     point->received = item->received > point->received ? item->received : point->received;
     point->enforced = item->enforced > point->enforced ? item->enforced : point->enforced;
-    (void)lease_settle_confirmed(leader, point, now_us); /* or its next check does */
+    (void)lease_settle_confirmed(leader, point, now_us); /* On failure, the point's next check retries. */
     if (point->enforced >= point->behind || point->settled >= point->behind) {
         point->behind = point->received > point->enforced ? point->received : 0;
         point->behind_us = now_us;
@@ -170,19 +172,19 @@ static void add_end(struct lease_slot *slot, const struct random_id *instance, e
     slot->answer_due = true;
 }
 
-static void take_item(struct lease_leader *leader, struct lease_slot *slot, const struct lease_item *item,
-                      uint64_t applied, int64_t now_us)
+static void handle_item(struct lease_leader *leader, struct lease_slot *slot, const struct lease_item *item,
+                        uint64_t applied, int64_t now_us)
 {
     uint32_t i = lease_slot_index(leader, slot);
     struct lease_point *point = lease_table_find(leader, &item->instance, now_us);
     if (point == NULL) {
-        /* The node may be ahead of us: then it asks again. */
+        /* If the node is ahead of the leader's store, it retries instead. */
         if (leader->ready && item->state != LEASE_GONE && store_revision(leader->store) >= applied)
             add_end(slot, &item->instance, LEASE_END_UNKNOWN);
         return;
     }
     lease_table_report(leader, point, i, item, now_us);
-    take_acks(leader, point, item, now_us);
+    handle_acks(leader, point, item, now_us);
     if (item->goodbye && !point->goodbye) {
         point->goodbye = true;
         point->not_ended = item->not_ended;
@@ -196,8 +198,8 @@ static void take_item(struct lease_leader *leader, struct lease_slot *slot, cons
     }
 }
 
-static void take_report(struct lease_leader *leader, struct lease_slot *slot, const struct lease_frame_report *frame,
-                        int64_t now_us)
+static void handle_report(struct lease_leader *leader, struct lease_slot *slot, const struct lease_frame_report *frame,
+                          int64_t now_us)
 {
     uint32_t i = lease_slot_index(leader, slot);
     int64_t born_us = now_us - drift_least_us((int64_t)frame->age_us);
@@ -212,7 +214,7 @@ static void take_report(struct lease_leader *leader, struct lease_slot *slot, co
     struct lease_item item;
     uint64_t barrier;
     while (lease_item_next(&items, &item))
-        take_item(leader, slot, &item, frame->applied, now_us);
+        handle_item(leader, slot, &item, frame->applied, now_us);
     while (lease_barrier_next(&follows, &barrier))
         lease_progress_follow(leader, slot->id, barrier);
     while (lease_barrier_next(&unfollows, &barrier))
@@ -225,8 +227,8 @@ static void take_report(struct lease_leader *leader, struct lease_slot *slot, co
     slot->answer_due = true;
 }
 
-/* The newest ping gets the answer. */
-static void take_ping(struct lease_slot *slot, const struct lease_frame_report *frame, int64_t now_us)
+/* Records a ping. Only the newest one is answered. */
+static void handle_ping(struct lease_slot *slot, const struct lease_frame_report *frame, int64_t now_us)
 {
     bool counts = frame->session == slot->session;
     if (counts == slot->echo_counts && frame->sent_us < slot->echo_us)
@@ -252,9 +254,9 @@ void lease_leader_receive(struct lease_leader *leader, uint64_t from, uint64_t l
         lease_slot_new_session(leader, slot);
     } else if (frame.report.session == slot->session && frame.report.sequence > slot->expected)
         lease_slot_new_session(leader, slot);
-    take_ping(slot, &frame.report, now_us);
+    handle_ping(slot, &frame.report, now_us);
     if (frame.report.session == slot->session && frame.report.sequence == slot->expected)
-        take_report(leader, slot, &frame.report, now_us);
+        handle_report(leader, slot, &frame.report, now_us);
 }
 
 void lease_leader_refused(struct lease_leader *leader, int64_t now_us)
@@ -272,7 +274,7 @@ static bool is_broken(const struct lease_leader *leader)
     return leader->broken == LEASE_BROKEN_ADMISSION;
 }
 
-static void admit(struct lease_leader *leader, struct lease_slot *slot, struct lease_point *point)
+static void admit_point(struct lease_leader *leader, struct lease_slot *slot, struct lease_point *point)
 {
     uint32_t i = lease_slot_index(leader, slot);
     if (!is_broken(leader))
@@ -293,7 +295,7 @@ static void answer_request(struct lease_leader *leader, const struct admission_r
         point->asked &= (uint16_t) ~(1u << request->slot);
     if (point == NULL || point->request[request->slot] == 0 || slot->id == 0)
         return;
-    /* Fenced or ended since. */
+    /* The point may have been fenced or deregistered since the request. */
     if (lease_table_point(leader, &request->instance, now_us) == NULL)
         add_end(slot, &request->instance, LEASE_END_UNKNOWN);
     else if (point->fenced || point->decided == POINT_END_FENCED)
@@ -301,10 +303,10 @@ static void answer_request(struct lease_leader *leader, const struct admission_r
     else if (point->decided != 0 && !is_broken(leader))
         add_end(slot, &request->instance, LEASE_END_EXPIRED);
     else
-        admit(leader, slot, point);
+        admit_point(leader, slot, point);
 }
 
-/* In the order in which they came. Those of a node wait until its report is complete. */
+/* Answers the admission requests in order of arrival. A node's requests wait until its report is complete. */
 static void answer_requests(struct lease_leader *leader, int64_t now_us)
 {
     uint32_t kept = 0, answered = 0;
@@ -321,9 +323,9 @@ static void answer_requests(struct lease_leader *leader, int64_t now_us)
 
 /* --- Answers --- */
 
-/* Evidence can't be younger than a round trip. Where that takes too long for X, older evidence has to be enough; but all
- * who may lead later must know that first. */
-static void look_at_distance(struct lease_leader *leader, int64_t evidence_us, int64_t now_us)
+/* Detects distant nodes. Evidence is at least one round trip old, so older evidence must be accepted if a round trip is
+ * too long for X. That change is committed first, because every later leader must know about it. */
+static void check_distance(struct lease_leader *leader, int64_t evidence_us, int64_t now_us)
 {
     bool is_new = evidence_us != leader->evidence_us;
     leader->evidence_us = evidence_us;
@@ -334,12 +336,12 @@ static void look_at_distance(struct lease_leader *leader, int64_t evidence_us, i
     else if (leader->far_since_us == NEVER)
         leader->far_since_us = now_us;
     else if (now_us - leader->far_since_us >= LEASE_FAR_AFTER_US) {
-        leader->far_since_us = NEVER; /* if it gets lost, again after as long */
+        leader->far_since_us = NEVER; /* A lost proposal is retried after the same time. */
         leader->io.propose(leader->arg, &(struct command){.type = COMMAND_ALLOW_DISTANT_NODES});
     }
 }
 
-/* P4: how long it may promise from its ping on; 0: not at all, for that reason. */
+/* P4: returns how long the node may renew leases, counted from its ping. If that is 0, `lack` gives the reason. */
 static int64_t lease_of(struct lease_leader *leader, const struct lease_slot *slot, int64_t now_us,
                         enum lease_lack *lack)
 {
@@ -356,13 +358,13 @@ static int64_t lease_of(struct lease_leader *leader, const struct lease_slot *sl
     int64_t evidence_us = leader->io.evidence_us(leader->arg);
     if (evidence_us == INT64_MIN)
         return 0;
-    look_at_distance(leader, evidence_us, now_us);
+    check_distance(leader, evidence_us, now_us);
     return lease_node_us(now_us - evidence_us, leader->has_far_nodes);
 }
 
-static void answer(struct lease_leader *leader, struct lease_slot *slot, int64_t now_us)
+static void send_answer(struct lease_leader *leader, struct lease_slot *slot, int64_t now_us)
 {
-    /* The node counts 500 ms from `sent`, so another lease is one for an earlier or later ping. */
+    /* The node counts 500 ms from `sent`, so a different duration is encoded as an earlier or later ping. */
     enum lease_lack lack;
     int64_t lease_us = lease_of(leader, slot, now_us, &lack);
     int64_t counts_us = (int64_t)slot->echo_us + lease_us - LEASE_NODE_US;
@@ -382,7 +384,7 @@ static void answer(struct lease_leader *leader, struct lease_slot *slot, int64_t
     do {
         buf_clear(&out);
         lease_frame_begin(&out, &head);
-        /* From the back: nobody depends on their order. */
+        /* The order is irrelevant, so take the items from the back. */
         while (slot->n_admissions > 0 && !lease_frame_is_full(&out))
             lease_frame_put_admission(&out, &slot->admissions[--slot->n_admissions]);
         while (slot->n_admissions == 0 && slot->n_ends > 0 && !lease_frame_is_full(&out))
@@ -412,8 +414,8 @@ void lease_leader_tick(struct lease_leader *leader, int64_t now_us)
     lease_progress_tick(leader, now_us);
 }
 
-/* Nothing is answered before we are ready: a node reports under the number that the answer gives it, and what it says
- * of a point whose registration we have not applied yet would be lost, with the promise that it may hold. */
+/* Sends no answer before the leader is ready. A node reports under the session number from the answer. Its report about
+ * a point whose registration is not applied here yet would be lost, along with any renewal that the point holds. */
 void lease_leader_flush(struct lease_leader *leader, int64_t now_us)
 {
     if (!leader->leading || !leader->ready)
@@ -423,7 +425,7 @@ void lease_leader_flush(struct lease_leader *leader, int64_t now_us)
     lease_receipts_propose(leader, now_us);
     for (uint32_t i = 0; i < LIMIT_PEERS; i++) {
         if (owes_answer(&leader->slots[i]))
-            answer(leader, &leader->slots[i], now_us);
+            send_answer(leader, &leader->slots[i], now_us);
     }
 }
 

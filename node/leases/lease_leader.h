@@ -1,11 +1,13 @@
-/* The leader's side of the enforcement leases: who may promise, until when promises run at the latest, and which
- * barriers are done (P2, P4, P7, P8). Exists on every node; works on the leader.
+/* The leader's side of the enforcement leases. It decides which nodes may renew leases, when each point's lease expires
+ * at the latest, and which barriers are complete (P2, P4, P7, P8). It exists on every node, but is active only on the
+ * leader.
  *
- *   points (store)  x  nodes  -->  bound of the last promise         acks, goodbyes (reports)
+ *   points (store)  x  nodes  -->  latest expiry of each lease       acks, deregistrations (reports)
  *                                        \                           /
- *   open barriers (store) -----------------> each point's receipt --> RECEIPTS, DEREGISTER_POINT (leader-only writes)
+ *   open barriers (store) -----------------> each point's receipt --> RECORD_RECEIPTS, DEREGISTER_POINT (leader only)
  *
- * One thread; pure except for the io. Callbacks run from _receive, _applied, _tick and _flush. */
+ * It runs on one thread and does no I/O except through lease_leader_io. Callbacks run from lease_leader_receive,
+ * _applied, _tick and _flush. */
 #ifndef LAPSE_NODE_LEASES_LEASE_LEADER_H
 #define LAPSE_NODE_LEASES_LEASE_LEADER_H
 
@@ -17,18 +19,21 @@ struct lease_leader;
 
 struct lease_leader_io {
     void (*send)(void *arg, uint64_t to, struct slice frame);
-    /* Proposes a command of the cluster's own in this term or not at all (replica_write with `leader_only`); borrowed
-     * for the call. Its outcome shows in the store (lease_leader_applied), or comes by lease_leader_refused. */
+    /* Proposes a command as the cluster itself, in this term only (replica_write with `leader_only`). `command` is
+     * borrowed for the call. The outcome appears in the store (lease_leader_applied) or is reported with
+     * lease_leader_refused. */
     void (*propose)(void *arg, const struct command *command);
-    /* The boot time since which a majority is known to have been in our term; INT64_MIN when not known. */
+    /* Returns the boot time since which a majority is known to have been in this term, or INT64_MIN if it is
+     * unknown. */
     int64_t (*evidence_us)(void *arg);
-    /* Cluster time now, for receipts. */
+    /* Returns the current cluster time, for receipts. */
     int64_t (*time_ms)(void *arg);
 };
 
-/* For tests, to show that their oracle would notice a bug. Each value leaves out one kind of waiting, by the rows of
- * the table in docs/design/leases.md (a point's last promise; the node lease; earlier terms, at all or where nodes are
- * far; earlier lives), or the remembering and refusing of admissions. lapsed uses LEASE_BROKEN_NOTHING. */
+/* Deliberate bugs, with which tests show that their oracle detects a violation. Each value omits one wait from the
+ * table in docs/design/leases.md: a point's last renewal, the node lease, earlier terms (entirely, or the addition for
+ * distant nodes), or earlier processes. The last value omits the recording and refusal of admissions. lapsed uses
+ * LEASE_BROKEN_NOTHING. */
 enum lease_broken {
     LEASE_BROKEN_NOTHING,
     LEASE_BROKEN_POINT,
@@ -43,19 +48,20 @@ struct lease_leader *lease_leader_new(const struct store *store, int64_t now_us,
                                       const struct lease_leader_io *io, void *arg);
 void lease_leader_free(struct lease_leader *leader);
 
-/* From the replica, on every node and from its start: the members in force (removed ones are remembered). */
+/* Sets the effective membership, and remembers removed members. Call it on every node, from the replica's start on. */
 void lease_leader_set_members(struct lease_leader *leader, const uint64_t *ids, uint32_t n, int64_t now_us);
-/* This node leads `term` since `since_us`; `end` when it no longer does. */
+/* Starts leading `term`, which this node has led since `since_us`. Call lease_leader_end when it loses leadership. */
 void lease_leader_begin(struct lease_leader *leader, uint64_t term, int64_t since_us);
 void lease_leader_end(struct lease_leader *leader);
-/* The store was changed; `ready`: it holds the first entry of our own term, and so everything committed before it. */
+/* Handles a change of the store. `ready` means that the store contains the first entry of this term, and therefore
+ * everything committed before it. */
 void lease_leader_applied(struct lease_leader *leader, bool ready, int64_t now_us);
 void lease_leader_set_store(struct lease_leader *leader, const struct store *store);
-/* A frame from a node's lease_node, of process life `life`, in our term. `now_us` was read after the frame had been
- * taken: a lease rests on evidence that is not older than X then. */
+/* Handles a frame from the lease_node of process `life`. Frames of other terms are ignored. Read `now_us` after
+ * receiving the frame, because the age of the evidence for a node lease (X) is measured at that time. */
 void lease_leader_receive(struct lease_leader *leader, uint64_t from, uint64_t life, uint64_t term, struct slice frame,
                           int64_t now_us);
-/* A proposal did not get into the log, or its outcome is not known. */
+/* Reports that a proposal was not appended to the log, or that its outcome is unknown. */
 void lease_leader_refused(struct lease_leader *leader, int64_t now_us);
 
 void lease_leader_flush(struct lease_leader *leader, int64_t now_us);
@@ -64,9 +70,9 @@ int64_t lease_leader_next_due_us(const struct lease_leader *leader);
 
 struct lease_leader_status {
     uint32_t barriers_open;
-    int64_t oldest_barrier_ms; /* age of the oldest open barrier */
+    int64_t oldest_barrier_ms; /* Age of the oldest open barrier. */
     uint32_t points;
-    uint64_t receipts_enforced, receipts_failed, receipts_lapsed, receipts_left; /* proposed by this process */
+    uint64_t receipts_enforced, receipts_failed, receipts_lapsed, receipts_left; /* Proposed by this process. */
 };
 void lease_leader_get_status(const struct lease_leader *leader, int64_t now_us, struct lease_leader_status *status);
 

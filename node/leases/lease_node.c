@@ -1,16 +1,16 @@
-/* Streams, entries and promises. An entry is what this node knows of an instance; a stream is one connection of it.
+/* Streams, entries and lease renewals. An entry is this node's state for an instance, and a stream is one of its
+ * connections.
  *
- *   entry: REQUESTED --admission of this request--> ADMITTED --cut for a while--> CUT --received--> REQUESTED
- *            |                                   |                           |
- *            '---------------- stream closed or ended -----------------------'--> GONE --promise over, told--> freed
- *   another session or term: all but GONE are REQUESTED again
+ *   entry: REQUESTED --request admitted--> ADMITTED --cut for a while--> CUT --received--> REQUESTED
+ *            |                                |                           |
+ *            '---------------- stream closed by either side --------------'--> GONE --expired, reported--> freed
+ *   new session or term: all entries except GONE ones become REQUESTED again
  *
- * Every state but ADMITTED is a commitment of this node to its leader: "no promise from me, until you admit the request
- * that I have told you since". A promise needs ADMITTED, the lease of this term, and everything received
- * (lease_cut.c).
+ * In every state except ADMITTED, this node guarantees to its leader that it issues no renewal until the leader admits
+ * a later request. A renewal requires ADMITTED, this term's node lease, and that the point is not cut (lease_cut.c).
  *
- * A stream's gate is opened where all that has just been checked, and closed wherever one of these may stop to hold.
- * An entry that is not ADMITTED has a closed gate, so its `promise_until_us` is the whole truth. */
+ * A stream's gate is opened where these conditions have just been checked, and closed wherever one of them may cease to
+ * hold. An entry that is not ADMITTED has a closed gate, so its `promise_until_us` covers all renewals. */
 #include "node/leases/lease_node_internal.h"
 
 #include <stdlib.h>
@@ -77,7 +77,7 @@ void lease_node_free(struct lease_node *node)
     free(node);
 }
 
-/* --- Seats --- */
+/* --- Entries ------------------------------------------------------------------------------------------------------ */
 
 void lease_entry_set(struct lease_node *node, struct lease_entry *entry, enum lease_state state)
 {
@@ -160,8 +160,8 @@ void lease_note_admitted(struct lease_node *node, struct lease_stream *stream, b
     stream->admitted_note = true;
 }
 
-/* Takes the stream off its entry, which stays as a record of the promises. */
-static void unseat(struct lease_node *node, struct lease_stream *stream)
+/* Detaches the stream from its entry, which remains as a record of the renewals. */
+static void detach_stream(struct lease_node *node, struct lease_stream *stream)
 {
     struct lease_entry *entry = stream->entry;
     lease_entry_set(node, entry, LEASE_GONE);
@@ -181,7 +181,7 @@ void lease_entry_end(struct lease_node *node, struct lease_entry *entry, enum le
     stream->admitted_note = false;
     const bool is_locked = why == LEASE_END_FENCED && store_point_is_locked(node->store, slice_str(entry->point));
     stream->ended = is_locked ? LEASE_END_LOCKED : why;
-    unseat(node, stream);
+    detach_stream(node, stream);
 }
 
 static void read_registration(struct lease_node *node, struct lease_entry *entry)
@@ -190,7 +190,7 @@ static void read_registration(struct lease_node *node, struct lease_entry *entry
     entry->lease_ms = LIMIT_LEASE_MS_MAX;
     entry->hold_us = LEASE_POINT_US_MAX;
     if (!store_point_get(node->store, entry->link.id, &point))
-        return; /* ended in the meantime: lease_cut_registration sees to it */
+        return; /* It was deregistered meanwhile, which lease_cut_registration handles. */
     entry->lease_ms = point.lease_ms;
     entry->hold_us = lease_hold_us(&point);
     entry->registered = point.revision;
@@ -222,13 +222,13 @@ void lease_node_close(struct lease_node *node, struct lease_stream *stream, int6
     if (is_noted(stream))
         TAILQ_REMOVE(&node->noted, stream, noted);
     if (stream->entry != NULL)
-        unseat(node, stream);
+        detach_stream(node, stream);
     free(stream);
 }
 
-/* --- Promises --- */
+/* --- Renewals ----------------------------------------------------------------------------------------------------- */
 
-static void publish(struct lease_node *node, int64_t now_us)
+static void publish_node_lease(struct lease_node *node, int64_t now_us)
 {
     if (node->source != NULL)
         promise_source_set(node->source, node->lease_until_us, node->io.time_us(node->arg), now_us);
@@ -244,8 +244,8 @@ void lease_node_delegate(struct lease_stream *stream, struct promise_gate *gate)
     stream->gate = gate;
 }
 
-/* Whether the entry may have promises while the node has a lease. If so its gate is open from now on. */
-static bool let_pass(struct lease_node *node, struct lease_entry *entry)
+/* Returns whether the entry may get renewals while the node holds a node lease. If so, opens its gate. */
+static bool allow_renewals(struct lease_node *node, struct lease_entry *entry)
 {
     struct point point;
     if (entry->state != LEASE_ADMITTED || entry->goodbye || entry->received < entry->cut ||
@@ -263,11 +263,11 @@ uint32_t lease_node_promise(struct lease_node *node, struct lease_stream *stream
 {
     lease_cut_look(node, now_us);
     struct lease_entry *entry = stream->entry;
-    if (entry == NULL || !let_pass(node, entry) || now_us >= node->lease_until_us) {
+    if (entry == NULL || !allow_renewals(node, entry) || now_us >= node->lease_until_us) {
         node->refused_promises++;
         return 0;
     }
-    /* Reported as a duration on this clock, and run out on the point's: so it covers both. */
+    /* The duration is reported on this clock but elapses on the point's, so allow for the drift between them. */
     int64_t until_us = now_us + drift_most_us(entry->hold_us);
     if (until_us > entry->promise_until_us)
         entry->promise_until_us = until_us;
@@ -275,7 +275,7 @@ uint32_t lease_node_promise(struct lease_node *node, struct lease_stream *stream
     return entry->lease_ms;
 }
 
-/* --- What points say --- */
+/* --- Messages from points ----------------------------------------------------------------------------------------- */
 
 void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64_t received, uint64_t enforced)
 {
@@ -283,7 +283,7 @@ void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64
     if (entry == NULL || (received <= entry->received && enforced <= entry->enforced))
         return;
     entry->enforced = enforced > entry->enforced ? enforced : entry->enforced;
-    /* To enforce is to have received. */
+    /* An enforced revision has also been received. */
     received = received > entry->enforced ? received : entry->enforced;
     lease_entry_cut(node, entry, received > entry->received ? received : entry->received, entry->cut);
     bool is_awaited = store_barriers_open(node->store) > 0;
@@ -292,7 +292,7 @@ void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64
     if (entry->state == LEASE_CUT && entry->received >= entry->cut)
         lease_entry_request(node, entry);
     else if (!stream->is_open)
-        (void)let_pass(node, entry);
+        (void)allow_renewals(node, entry);
 }
 
 void lease_node_deregister(struct lease_node *node, struct lease_stream *stream, bool not_ended)
@@ -368,8 +368,8 @@ void lease_node_set_store(struct lease_node *node, const struct store *store, in
 
 /* --- Time --- */
 
-/* Callbacks may open and close streams: the list is looked at anew after each. */
-static void deliver(struct lease_node *node)
+/* Runs the pending callbacks. They may open and close streams, so the list is read again after each one. */
+static void run_callbacks(struct lease_node *node)
 {
     struct lease_stream *stream;
     while ((stream = TAILQ_FIRST(&node->noted)) != NULL) {
@@ -386,7 +386,7 @@ static void deliver(struct lease_node *node)
     }
 }
 
-/* How a done barrier stands, from the store: nobody has to be asked. */
+/* Adds a receipt of a completed barrier to its progress. This comes from the local store, without the leader. */
 static void add_receipt(void *arg, const struct receipt *receipt, struct slice point)
 {
     struct lease_progress *progress = arg;
@@ -402,8 +402,9 @@ static void add_receipt(void *arg, const struct receipt *receipt, struct slice p
     (void)slice_to_cstr(receipt->reason, at->reason, sizeof at->reason);
 }
 
-/* A callback may unfollow anything: one at a time. */
-static bool tell_one_done(struct lease_node *node)
+/* Reports one completed barrier, and returns whether there was one. It stops after one because the callback may
+ * unfollow any barrier. */
+static bool report_one_completed(struct lease_node *node)
 {
     struct follow *follow;
     struct barrier barrier;
@@ -432,12 +433,12 @@ static void forget_gone(struct lease_node *node, int64_t now_us)
     }
 }
 
-static void ask_again(struct lease_node *node, int64_t now_us)
+static void retry_requests(struct lease_node *node, int64_t now_us)
 {
     struct lease_entry *entry;
     if (node->leader == 0)
         return;
-    /* Under a new number: an answer that is still on its way belongs to the earlier one. */
+    /* Retry with a new request number, so that an answer still in flight applies only to the old one. */
     TAILQ_FOREACH (entry, &node->in_state[LEASE_REQUESTED], in_state) {
         if (!entry->dirty && now_us - entry->asked_us >= REQUEST_AGAIN_US)
             lease_entry_request(node, entry);
@@ -447,26 +448,26 @@ static void ask_again(struct lease_node *node, int64_t now_us)
 void lease_node_applied(struct lease_node *node, int64_t now_us)
 {
     lease_cut_look(node, now_us);
-    deliver(node);
+    run_callbacks(node);
 }
 
 void lease_node_tick(struct lease_node *node, int64_t now_us)
 {
     lease_cut_look(node, now_us);
     lease_cut_report(node, now_us);
-    /* What needs a walk over many streams: at most every CHECK_US. */
+    /* This work iterates over many streams, so it runs at most every CHECK_US. */
     if (now_us >= node->check_due_us) {
         node->check_due_us = now_us + CHECK_US;
         lease_cut_lift(node, now_us);
         forget_gone(node, now_us);
-        ask_again(node, now_us);
+        retry_requests(node, now_us);
     }
     if (now_us >= node->look_due_us && !TAILQ_EMPTY(&node->follows)) {
         node->look_due_us = now_us + LOOK_US;
-        while (tell_one_done(node))
+        while (report_one_completed(node))
             ;
     }
-    deliver(node);
+    run_callbacks(node);
 }
 
 static int64_t report_due_us(const struct lease_node *node)
@@ -481,7 +482,7 @@ static int64_t report_due_us(const struct lease_node *node)
 void lease_node_flush(struct lease_node *node, int64_t now_us)
 {
     lease_node_tick(node, now_us);
-    publish(node, now_us);
+    publish_node_lease(node, now_us);
     if (now_us >= report_due_us(node))
         lease_report_send(node, now_us);
 }

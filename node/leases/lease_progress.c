@@ -1,31 +1,31 @@
-/* Tells the nodes that follow a barrier which points are still missing, and for how long at most. Waiting points come
- * first, so a list without any of them, or an empty one, means that all have received. Nodes see in their own stores
- * that the barrier is done; but that is a round trip later, which is long between regions. */
+/* Reports to the nodes that follow a barrier which points are still missing, and the maximum remaining wait for each.
+ * Waiting points come first, so a list without any, or an empty list, means that all points have received the barrier.
+ * Nodes also see its completion in their own stores, but one round trip later, which is long between regions. */
 #include "node/leases/lease_leader_internal.h"
 
 #include <stdlib.h>
 
 #include "base/check.h"
 
-/* No list's digest but by chance; an empty one has 0. */
-#define TOLD_NOTHING UINT64_MAX
-/* Each point that was looked at makes the pause longer, so that this takes a small share of the leader's time. Reading
- * so many places of a barrier counts as one look. */
-#define LOOK_US 2
-#define PLACES_A_LOOK 8u
+/* Initial digest, which matches a list only by chance. The digest of an empty list is 0. */
+#define NO_DIGEST UINT64_MAX
+/* Each examined point lengthens the pause, so that progress reports take only a small share of the leader's time.
+ * Reading POSITIONS_PER_POINT positions of a barrier counts as one point. */
+#define PAUSE_PER_POINT_US 2
+#define POSITIONS_PER_POINT 8u
 
 void lease_progress_follow(struct lease_leader *leader, uint64_t node, uint64_t barrier)
 {
     if (leader->n_followers >= FOLLOWS_MAX * LIMIT_PEERS)
         return;
     struct lease_follower *follower = mem_calloc(1, sizeof *follower);
-    *follower = (struct lease_follower){.node = node, .barrier = barrier, .told = TOLD_NOTHING};
+    *follower = (struct lease_follower){.node = node, .barrier = barrier, .told = NO_DIGEST};
     TAILQ_INSERT_TAIL(&leader->followers, follower, all);
     leader->n_followers++;
     leader->progress_due_us = NEVER;
 }
 
-static void drop(struct lease_leader *leader, struct lease_follower *follower)
+static void drop_follower(struct lease_leader *leader, struct lease_follower *follower)
 {
     TAILQ_REMOVE(&leader->followers, follower, all);
     leader->n_followers--;
@@ -38,14 +38,14 @@ void lease_progress_unfollow(struct lease_leader *leader, uint64_t node, uint64_
     for (struct lease_follower *follower = TAILQ_FIRST(&leader->followers); follower != NULL; follower = next) {
         next = TAILQ_NEXT(follower, all);
         if (follower->node == node && (barrier == 0 || follower->barrier == barrier))
-            drop(leader, follower);
+            drop_follower(leader, follower);
     }
 }
 
 void lease_progress_clear(struct lease_leader *leader)
 {
     while (!TAILQ_EMPTY(&leader->followers))
-        drop(leader, TAILQ_FIRST(&leader->followers));
+        drop_follower(leader, TAILQ_FIRST(&leader->followers));
 }
 
 /* --- One frame --- */
@@ -55,12 +55,12 @@ struct listing {
     struct barrier barrier;
     struct buf *out;
     uint32_t n;
-    uint32_t looked; /* at how many points */
+    uint32_t looked; /* Number of points examined. */
     uint64_t digest;
     int64_t now_us;
 };
 
-static void put(struct listing *listing, const struct lease_waiting *waiting)
+static void put_waiting(struct listing *listing, const struct lease_waiting *waiting)
 {
     uint64_t word;
     memcpy(&word, waiting->instance.bytes, sizeof word);
@@ -69,7 +69,7 @@ static void put(struct listing *listing, const struct lease_waiting *waiting)
     lease_frame_put_waiting(listing->out, waiting);
 }
 
-/* How a point stands that has no receipt yet; 0: it has confirmed, and its receipt is on its way. */
+/* Returns the level of a point without a receipt, or 0 if it has confirmed and its receipt is not applied yet. */
 static uint8_t level_of(const struct listing *listing, const struct lease_point *point)
 {
     if (point->enforced >= listing->barrier.revision)
@@ -77,7 +77,7 @@ static uint8_t level_of(const struct listing *listing, const struct lease_point 
     return point->received >= listing->barrier.revision ? LEASE_RECEIVED : LEASE_WAITING;
 }
 
-/* 0: it is over, or nobody knows. */
+/* Returns the time until the point's lease expires, or 0 if it has expired or the time is unknown. */
 static uint32_t left_ms_of(const struct listing *listing, const struct lease_point *point)
 {
     int64_t bound_us = lease_table_bound(listing->leader, point);
@@ -87,13 +87,13 @@ static uint32_t left_ms_of(const struct listing *listing, const struct lease_poi
 
 static void put_point(struct listing *listing, const struct lease_point *point)
 {
-    put(listing, &(struct lease_waiting){.instance = point->link.id,
-                                         .point = slice_str(point->id),
-                                         .level = level_of(listing, point),
-                                         .left_ms = left_ms_of(listing, point)});
+    put_waiting(listing, &(struct lease_waiting){.instance = point->link.id,
+                                                 .point = slice_str(point->id),
+                                                 .level = level_of(listing, point),
+                                                 .left_ms = left_ms_of(listing, point)});
 }
 
-/* The store says who has no receipt, so none is overlooked. */
+/* Lists the points without a receipt. They are taken from the store, so that none is missed. */
 static void list_missing(struct listing *listing)
 {
     struct lease_leader *leader = listing->leader;
@@ -103,7 +103,7 @@ static void list_missing(struct listing *listing)
     while (listing->n < LEASE_PROGRESS_MAX &&
            store_barrier_next_waiting(leader->store, listing->barrier.id, &place, &instance)) {
         const struct lease_point *point = lease_index_find(&leader->points, &instance);
-        CHECK(point != NULL); /* since the barrier was looked through */
+        CHECK(point != NULL); /* The barrier's scan has added it. */
         listing->looked++;
         if (level_of(listing, point) == LEASE_WAITING)
             put_point(listing, point);
@@ -118,10 +118,10 @@ static void list_receipt(void *arg, const struct receipt *receipt, struct slice 
 {
     struct listing *listing = arg;
     if (receipt->level != RECEIPT_ENFORCED && listing->n < LEASE_PROGRESS_MAX)
-        put(listing, &(struct lease_waiting){.instance = receipt->instance,
-                                             .point = point,
-                                             .level = (uint8_t)receipt->level,
-                                             .reason = receipt->reason});
+        put_waiting(listing, &(struct lease_waiting){.instance = receipt->instance,
+                                                     .point = point,
+                                                     .level = (uint8_t)receipt->level,
+                                                     .reason = receipt->reason});
 }
 
 static void list_all(struct listing *listing)
@@ -130,13 +130,13 @@ static void list_all(struct listing *listing)
     if (barrier->revision == 0)
         return;
     list_missing(listing);
-    listing->looked += barrier->points / PLACES_A_LOOK;
+    listing->looked += barrier->points / POSITIONS_PER_POINT;
     if (listing->n < LEASE_PROGRESS_MAX && barrier_receipts(barrier) > barrier->enforced)
         (void)store_barrier_receipts(listing->leader->store, barrier->id, list_receipt, listing);
 }
 
-/* Until then a point that it waits for may be missing in the table. */
-static bool is_looked_through(const struct lease_leader *leader, uint64_t id)
+/* Returns whether the barrier was scanned. Until then, a point that it waits for may be missing from the table. */
+static bool is_scanned(const struct lease_leader *leader, uint64_t id)
 {
     for (uint32_t i = 0; i < leader->n_barriers; i++)
         if (leader->barriers[i].id == id)
@@ -144,16 +144,18 @@ static bool is_looked_through(const struct lease_leader *leader, uint64_t id)
     return false;
 }
 
-/* Progress is sent again only when it has changed; a change in the time left doesn't count. */
-static bool tell(struct lease_leader *leader, struct lease_follower *follower, uint32_t *looked, int64_t now_us)
+/* Sends the progress if it has changed, ignoring changes of the remaining time. Returns false if the follower can be
+ * dropped. */
+static bool send_progress(struct lease_leader *leader, struct lease_follower *follower, uint32_t *looked,
+                          int64_t now_us)
 {
     struct buf list, out;
     struct listing listing = {.leader = leader, .out = &list, .now_us = now_us};
     if (!store_barrier_get(leader->store, follower->barrier, &listing.barrier))
-        return follower->barrier > store_revision(leader->store); /* the node is ahead of us */
+        return follower->barrier > store_revision(leader->store); /* The node is ahead of the leader. */
     if (listing.barrier.done)
         return false;
-    if (!is_looked_through(leader, follower->barrier))
+    if (!is_scanned(leader, follower->barrier))
         return true;
     buf_init(&list, LEASE_FRAME_MAX);
     buf_init(&out, LEASE_FRAME_MAX);
@@ -181,12 +183,12 @@ void lease_progress_tick(struct lease_leader *leader, int64_t now_us)
     uint32_t looked = 0;
     for (; n > 0 && looked < POINTS_AT_ONCE; n--) {
         struct lease_follower *follower = TAILQ_FIRST(&leader->followers);
-        if (!tell(leader, follower, &looked, now_us)) {
-            drop(leader, follower);
+        if (!send_progress(leader, follower, &looked, now_us)) {
+            drop_follower(leader, follower);
             continue;
         }
         TAILQ_REMOVE(&leader->followers, follower, all);
         TAILQ_INSERT_TAIL(&leader->followers, follower, all);
     }
-    leader->progress_due_us = now_us + PROGRESS_US + (int64_t)looked * LOOK_US;
+    leader->progress_due_us = now_us + PROGRESS_US + (int64_t)looked * PAUSE_PER_POINT_US;
 }

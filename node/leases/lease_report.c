@@ -1,12 +1,12 @@
-/* What the leader is told: pings, and reports that are an ordered sequence (P6).
+/* A node's frames to the leader: pings, and reports in an ordered sequence (P6).
  *
- *   no session --answer gives a number--> complete report --> news, news, ...
- *      ^                                    ^                      |  |
- *      |                                    '--another number------'  |   the leader saw a gap
+ *   no session --answer assigns a number--> complete report --> changes, changes, ...
+ *      ^                                      ^                    |  |
+ *      |                                      '--new number--------'  |   (the leader saw a gap)
  *      '--another term------------------------------------------------'
  *
- * The number is the leader's, so that no report of an earlier life or term can ever be taken for one of the present.
- * With a new session everything that was admitted asks anew. */
+ * The leader assigns the session number, so a report from an earlier process or term can never be mistaken for a
+ * current one. In a new session, every stream requests admission again. */
 #include "node/leases/lease_node_internal.h"
 
 #include <stdlib.h>
@@ -68,7 +68,8 @@ static void put_entry(struct buf *out, struct lease_entry *entry, int64_t now_us
     lease_frame_put_item(out, &item);
 }
 
-/* A frame's lists come one behind the other: a change of mind in the queue waits for the next frame. */
+/* A frame lists all follows before all unfollows, so a follow that is queued after an unfollow waits for the next
+ * frame. */
 static void put_follows(struct lease_node *node, struct buf *out)
 {
     struct follow_news *news;

@@ -1,5 +1,6 @@
-/* What the leader knows of promises: for each registered point and each member, until when the last one runs at most.
- * bound_at implements the table in docs/design/leases.md; lease_table_bound takes the latest over all nodes. */
+/* The leader's table of renewals: for each registered point and each member, the latest time at which the last renewal
+ * expires. bound_at implements the table in docs/design/leases.md, and lease_table_bound takes the maximum over all
+ * nodes. */
 #include "node/leases/lease_leader_internal.h"
 #include "node/limits.h"
 
@@ -50,14 +51,15 @@ void lease_slot_new_session(struct lease_leader *leader, struct lease_slot *slot
 
 /* --- Bounds --- */
 
-/* Or so it has to be assumed. */
+/* Returns whether the nodes are distant. That must be assumed until the leader is ready. */
 static bool has_far_nodes(const struct lease_leader *leader)
 {
     return leader->has_far_nodes || !leader->ready;
 }
 
-/* Promises of earlier terms, made by nodes that have not told about them. Our store has an earlier leader's commits
- * once we are ready; but a previous cluster's commits may not be in the backup. */
+/* Returns the bound for renewals of earlier terms by nodes that have not reported them. Once the leader is ready, its
+ * store contains all commits of earlier leaders. The commits of a previous cluster, however, may be missing from the
+ * backup. */
 static int64_t bound_of_earlier_terms(const struct lease_leader *leader, const struct lease_point *point)
 {
     bool is_far = has_far_nodes(leader) || point->of_earlier_epochs;
@@ -97,8 +99,8 @@ static int64_t bound_at(const struct lease_leader *leader, const struct lease_po
     return point->admitted & 1u << i ? max_i64(bound, bound_of_node_lease(leader, slot, point)) : bound;
 }
 
-/* Promises of nodes that aren't members of this cluster: their last is not over before an operator says that they are
- * off. */
+/* Returns the bound for renewals by the nodes of a previous cluster. These may continue until an operator confirms that
+ * those nodes are stopped. */
 static int64_t bound_of_earlier_epochs(const struct lease_leader *leader, const struct lease_point *point)
 {
     if (leader->closed)
@@ -109,7 +111,7 @@ static int64_t bound_of_earlier_epochs(const struct lease_leader *leader, const 
 
 int64_t lease_table_bound(const struct lease_leader *leader, const struct lease_point *point)
 {
-    /* Without having seen the opening: it was before this term. */
+    /* If this node did not see the cluster open, that happened before this term. */
     if (point->of_earlier_epochs && (leader->closed || leader->opened_us != NEVER))
         return bound_of_earlier_epochs(leader, point);
     if (point->of_earlier_epochs)
@@ -126,13 +128,13 @@ void lease_table_retire(struct lease_leader *leader, uint32_t slot)
 {
     struct lease_point *point;
     uint16_t others = (uint16_t) ~(1u << slot);
-    /* Also to points that we will see registered only when we have applied what was committed before our term. */
+    /* The node may also have renewed points that appear only once the commits of earlier terms are applied. */
     if (!leader->slots[slot].complete)
         leader->unknown_nodes = true;
     TAILQ_FOREACH (point, &leader->all, all) {
         point->floor_us = max_i64(point->floor_us, bound_at(leader, point, slot));
         if (point->present == 1u << slot)
-            lease_watch(leader, point, leader->removed_us); /* it is absent now */
+            lease_watch(leader, point, leader->removed_us); /* The point is now absent. */
         point->present &= others;
         point->admitted &= others;
         point->unmentioned &= others;
@@ -171,8 +173,8 @@ static struct lease_point *point_new(struct lease_leader *leader, const struct p
     return point;
 }
 
-/* The table's copy of what the store says. */
-static struct lease_point *take(struct lease_leader *leader, const struct point *from, int64_t now_us)
+/* Creates or updates the table's copy of a point in the store. */
+static struct lease_point *copy_from_store(struct lease_leader *leader, const struct point *from, int64_t now_us)
 {
     struct lease_point *point = lease_index_find(&leader->points, &from->instance);
     if (point == NULL)
@@ -189,7 +191,7 @@ struct lease_point *lease_table_point(struct lease_leader *leader, const struct 
     struct point registered;
     if (!store_point_get(leader->store, *instance, &registered))
         return NULL;
-    return take(leader, &registered, now_us);
+    return copy_from_store(leader, &registered, now_us);
 }
 
 struct lease_point *lease_table_find(struct lease_leader *leader, const struct random_id *instance, int64_t now_us)
@@ -209,7 +211,8 @@ void lease_table_sync(struct lease_leader *leader, uint32_t max, int64_t now_us)
         if (lease_table_point(leader, &instance, now_us) == NULL && point != NULL)
             lease_table_remove(leader, point);
     }
-    /* Changes are forgotten: any point may be fenced. Those that have ended leave at their next check. */
+    /* If the journal has lost changes, any point may be fenced, so reload all. Deregistered points are removed at their
+     * next check. */
     if (leader->synced_change != store_point_changes(store))
         leader->synced_point = 0;
     leader->synced_change = store_point_changes(store);
@@ -217,7 +220,7 @@ void lease_table_sync(struct lease_leader *leader, uint32_t max, int64_t now_us)
         if (max == 0)
             return;
         leader->synced_point = point.revision;
-        (void)take(leader, &point, now_us);
+        (void)copy_from_store(leader, &point, now_us);
     }
     leader->synced_revision = store_revision(store);
 }
@@ -251,7 +254,7 @@ void lease_table_report(struct lease_leader *leader, struct lease_point *point, 
 {
     point->unmentioned &= (uint16_t) ~(1u << slot);
     set_present(leader, point, slot, item->state != LEASE_GONE, now_us);
-    /* Said before our admission of that very request arrived: it may be promising by now. */
+    /* The node sent this before it received the admission of the same request, and may be renewing by now. */
     if (item->state == LEASE_REQUESTED && item->request == point->granted[slot])
         return;
     if (item->state != LEASE_ADMITTED)
@@ -264,7 +267,7 @@ void lease_table_begin_report(struct lease_leader *leader, uint32_t slot)
     struct lease_point *point;
     TAILQ_FOREACH (point, &leader->all, all) {
         point->unmentioned |= (uint16_t)(1u << slot);
-        /* A node numbers its requests anew in each session, and from 1 on in each life. */
+        /* A node renumbers its requests in each session, and starts from 1 in each process. */
         point->granted[slot] = 0;
     }
 }
@@ -272,7 +275,7 @@ void lease_table_begin_report(struct lease_leader *leader, uint32_t slot)
 void lease_table_end_report(struct lease_leader *leader, uint32_t slot, int64_t now_us)
 {
     struct lease_point *point;
-    /* It has neither a stream nor a promise there. */
+    /* A point that the report omits has neither a stream nor a valid renewal at that node. */
     TAILQ_FOREACH (point, &leader->all, all) {
         if (!(point->unmentioned & 1u << slot))
             continue;
