@@ -9,16 +9,16 @@
 #include "base/check.h"
 #include "proto/command/command.h"
 
-/* --- places --- */
+/* --- Connection slots --------------------------------------------------------------------------------------------- */
 
-/* A node's places for client connections, and how those with a role share them.
+/* A node's slots for client connections, and how they are shared among principals with a role.
  *
- *   |  operators  |  other roles  |      enforcers      |        whoever comes first        |
- *    an eighth each: theirs alone     a quarter: theirs                the rest
+ *   |  operators  |  other roles  |      enforcers      |    first come, first served    |
+ *     an eighth reserved for each   a quarter reserved               the rest
  *
- * So a client that fills the free places leaves some to the others: revocations get through and enforcement points can
- * reconnect. One principal also leaves a part of what its kind may still take: the more is taken, the fewer it may
- * hold. A caller without a role has no place here (net/tls/tls_pending.c). */
+ * A client that takes all free slots therefore leaves some for the others, so that revocations get through and
+ * enforcement points can reconnect. One principal also cannot take all slots that remain for its kind: the fewer are
+ * free, the fewer it may hold. A caller without a role gets no slot (net/tls/tls_pending.c). */
 struct places {
     uint32_t max;
     uint32_t taken[PLACES];
@@ -31,10 +31,10 @@ enum place place_of_roles(uint32_t roles)
     return (roles & ROLE_OPERATOR) != 0 ? PLACE_OPERATOR : (roles & ROLE_ENFORCER) != 0 ? PLACE_ENFORCER : PLACE_OTHER;
 }
 
-/* How many more of this kind there may be. */
+/* Returns the number of slots that are still available to this kind. */
 static uint32_t places_free(const struct places *places, enum place place)
 {
-    uint32_t used = 0; /* or kept for others */
+    uint32_t used = 0; /* Includes the slots reserved for other kinds. */
     for (enum place other = PLACE_OPERATOR; other < PLACES; other++) {
         uint32_t taken = places->taken[other], reserved = places->max / (other == PLACE_ENFORCER ? 4 : 8);
         used += other == place || taken > reserved ? taken : reserved;
@@ -42,44 +42,45 @@ static uint32_t places_free(const struct places *places, enum place place)
     return used < places->max ? places->max - used : 0;
 }
 
-/* --- principals --- */
+/* --- Principals --------------------------------------------------------------------------------------------------- */
 
-/* `tokens` thousandths of a request were left at `filled_ms`; less than none: so many wait for their turn. */
+/* A token bucket that held `tokens` thousandths of a request at `filled_ms`. A negative value represents waiting
+ * requests. */
 struct bucket {
     int64_t tokens;
     int64_t filled_ms;
 };
 
 struct admission_entry {
-    char *principal; /* first: what the tree compares */
+    char *principal; /* The key of the tree. */
     uint32_t connections;
-    uint32_t places; /* of these, so many have one */
+    uint32_t places; /* Number of these connections that hold a slot. */
     uint32_t calls;
     uint64_t held;
     struct bucket requests, writes;
 };
 
 struct admission {
-    pthread_mutex_t lock; /* guards all below */
+    pthread_mutex_t lock; /* Protects all following members. */
     struct admission_limits limits;
-    void *entries; /* a tsearch tree of struct admission_entry */
+    void *entries; /* A tsearch tree of struct admission_entry. */
     struct places places;
     uint64_t held;
 };
 
 #define THOUSANDTHS 1000
 
-static int compare(const void *a, const void *b)
+static int compare_principals(const void *a, const void *b)
 {
     return strcmp(((const struct admission_entry *)a)->principal, ((const struct admission_entry *)b)->principal);
 }
 
-static void lock(struct admission *admission)
+static void lock_admission(struct admission *admission)
 {
     CHECK(pthread_mutex_lock(&admission->lock) == 0);
 }
 
-static void unlock(struct admission *admission)
+static void unlock_admission(struct admission *admission)
 {
     CHECK(pthread_mutex_unlock(&admission->lock) == 0);
 }
@@ -95,10 +96,10 @@ struct admission *admission_new(const struct admission_limits *limits)
 
 void admission_set_limits(struct admission *admission, const struct admission_limits *limits)
 {
-    lock(admission);
+    lock_admission(admission);
     admission->limits = *limits;
     admission->places.max = limits->connections_max;
-    unlock(admission);
+    unlock_admission(admission);
 }
 
 static void free_entry(void *pointer)
@@ -126,7 +127,7 @@ static struct admission_entry *find_or_add(struct admission *admission, const ch
 {
     struct admission_entry *fresh = mem_calloc(1, sizeof *fresh);
     fresh->principal = mem_strdup(principal);
-    struct admission_entry **node = tsearch(fresh, &admission->entries, compare);
+    struct admission_entry **node = tsearch(fresh, &admission->entries, compare_principals);
     CHECK(node != NULL);
     fresh->requests = full_bucket(admission->limits.requests_per_second);
     fresh->writes = full_bucket(admission->limits.writes_per_second);
@@ -137,10 +138,10 @@ static struct admission_entry *find_or_add(struct admission *admission, const ch
 
 struct admission_entry *admission_enter(struct admission *admission, const char *principal)
 {
-    lock(admission);
+    lock_admission(admission);
     struct admission_entry *entry = find_or_add(admission, principal);
     entry->connections++;
-    unlock(admission);
+    unlock_admission(admission);
     return entry;
 }
 
@@ -170,25 +171,25 @@ static void count_place(struct admission *admission, struct admission_entry *ent
 lapse_result admission_take_place(struct admission *admission, struct admission_entry *entry, enum place *place,
                                   enum place wanted, struct lapse_error *error)
 {
-    lock(admission);
+    lock_admission(admission);
     count_place(admission, entry, *place, (uint32_t)-1);
     lapse_result result = check_place(admission, entry, wanted, error);
     if (lapse_is_ok(result))
         *place = wanted;
     count_place(admission, entry, *place, 1);
-    unlock(admission);
+    unlock_admission(admission);
     return result;
 }
 
 bool admission_has_spare_connections(struct admission *admission, const struct admission_entry *entry)
 {
     uint32_t taken = 0;
-    lock(admission);
+    lock_admission(admission);
     for (enum place place = PLACE_OPERATOR; place < PLACES; place++)
         taken += admission->places.taken[place];
     const bool has_spare =
         taken <= admission->places.max / 2 && entry->connections <= admission->limits.connections_per_principal / 2;
-    unlock(admission);
+    unlock_admission(admission);
     return has_spare;
 }
 
@@ -197,21 +198,21 @@ static void free_if_unused(struct admission *admission, struct admission_entry *
     if (entry->connections > 0 || entry->held > 0)
         return;
     CHECK(entry->calls == 0 && entry->places == 0);
-    (void)tdelete(entry, &admission->entries, compare);
+    (void)tdelete(entry, &admission->entries, compare_principals);
     free_entry(entry);
 }
 
 void admission_leave(struct admission *admission, struct admission_entry *entry)
 {
-    lock(admission);
+    lock_admission(admission);
     CHECK(entry->connections > 0);
     entry->connections--;
     free_if_unused(admission, entry);
-    unlock(admission);
+    unlock_admission(admission);
 }
 
-/* Per millisecond: per_second / 1000 requests, which is `per_second` thousandths. A second's worth fits in. */
-static void refill(struct bucket *bucket, uint32_t per_second, int64_t now_ms)
+/* Adds `per_second` thousandths of a request per elapsed millisecond. The bucket holds one second's worth. */
+static void refill_bucket(struct bucket *bucket, uint32_t per_second, int64_t now_ms)
 {
     int64_t full = (int64_t)per_second * THOUSANDTHS, passed_ms = now_ms - bucket->filled_ms;
     bucket->filled_ms = now_ms;
@@ -225,55 +226,55 @@ lapse_result admission_request(struct admission *admission, struct admission_ent
                                struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
-    lock(admission);
-    refill(&entry->requests, admission->limits.requests_per_second, now_ms);
+    lock_admission(admission);
+    refill_bucket(&entry->requests, admission->limits.requests_per_second, now_ms);
     if (entry->requests.tokens >= THOUSANDTHS)
         entry->requests.tokens -= THOUSANDTHS;
     else
         result =
             lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "more than %u requests in a second: slow down and try again",
                        admission->limits.requests_per_second);
-    unlock(admission);
+    unlock_admission(admission);
     return result;
 }
 
 int64_t admission_turn_ms(struct admission *admission, struct admission_entry *entry, int64_t now_ms)
 {
     uint32_t per_second = admission->limits.writes_per_second;
-    lock(admission);
-    refill(&entry->writes, per_second, now_ms);
+    lock_admission(admission);
+    refill_bucket(&entry->writes, per_second, now_ms);
     entry->writes.tokens -= THOUSANDTHS;
     int64_t missing = -entry->writes.tokens;
-    unlock(admission);
+    unlock_admission(admission);
     return missing > 0 ? (missing + per_second - 1) / per_second : 0;
 }
 
 lapse_result admission_begin(struct admission *admission, struct admission_entry *entry, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
-    lock(admission);
+    lock_admission(admission);
     if (entry->calls < admission->limits.calls_per_principal)
         entry->calls++;
     else
         result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%u calls are in flight already: wait for some of them",
                             entry->calls);
-    unlock(admission);
+    unlock_admission(admission);
     return result;
 }
 
 void admission_end(struct admission *admission, struct admission_entry *entry)
 {
-    lock(admission);
+    lock_admission(admission);
     CHECK(entry->calls > 0);
     entry->calls--;
-    unlock(admission);
+    unlock_admission(admission);
 }
 
 lapse_result admission_hold(struct admission *admission, struct admission_entry *entry, uint64_t bytes,
                             struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
-    lock(admission);
+    lock_admission(admission);
     if (entry->held + bytes > admission->limits.held_per_principal)
         result =
             lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
@@ -285,16 +286,16 @@ lapse_result admission_hold(struct admission *admission, struct admission_entry 
         entry->held += bytes;
         admission->held += bytes;
     }
-    unlock(admission);
+    unlock_admission(admission);
     return result;
 }
 
 void admission_unhold(struct admission *admission, struct admission_entry *entry, uint64_t bytes)
 {
-    lock(admission);
+    lock_admission(admission);
     CHECK(bytes <= entry->held && bytes <= admission->held);
     entry->held -= bytes;
     admission->held -= bytes;
     free_if_unused(admission, entry);
-    unlock(admission);
+    unlock_admission(admission);
 }

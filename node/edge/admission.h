@@ -1,6 +1,7 @@
-/* Limits per principal: connections, calls in flight and requests per second (guarantee G8).
+/* Enforces the limits per principal on connections, calls in flight and requests per second (guarantee G8).
  *
- * One table for all edges; any thread. A principal's entry lives while it has connections or holds memory. */
+ * All edges share one table, which is thread-safe. A principal's entry exists while it has connections or holds
+ * memory. */
 #ifndef LAPSE_NODE_EDGE_ADMISSION_H
 #define LAPSE_NODE_EDGE_ADMISSION_H
 
@@ -16,46 +17,46 @@ struct admission;
 struct admission_entry;
 
 struct admission_limits {
-    uint32_t connections_max; /* of all principals that have a role */
+    uint32_t connections_max; /* For all principals with a role together. */
     uint32_t connections_per_principal;
-    uint32_t calls_per_principal; /* in flight, watches included */
-    uint64_t held_max;            /* bytes of long answers and of reports, for all principals together */
+    uint32_t calls_per_principal; /* Calls in flight, including watches. */
+    uint64_t held_max;            /* Bytes of large responses and of reports, for all principals together. */
     uint64_t held_per_principal;
-    uint32_t requests_per_second; /* per principal; a burst of one second's worth is let through */
-    uint32_t writes_per_second;   /* likewise; writes beyond it wait */
+    uint32_t requests_per_second; /* Per principal. A burst of one second's worth is allowed. */
+    uint32_t writes_per_second;   /* Per principal, with the same burst. Excess writes are delayed. */
 };
 
 struct admission *admission_new(const struct admission_limits *limits);
 void admission_free(struct admission *admission);
-/* Sets new limits. A principal that is over them keeps what it has until it gives it back. Any thread. */
+/* Sets new limits. A principal that exceeds them keeps its resources until it releases them. Any thread. */
 void admission_set_limits(struct admission *admission, const struct admission_limits *limits);
 
-/* After a connection's handshake; given back by admission_leave. */
+/* Counts a connection after its handshake. Release it with admission_leave. */
 struct admission_entry *admission_enter(struct admission *admission, const char *principal);
 void admission_leave(struct admission *admission, struct admission_entry *entry);
-/* Changes a connection's place: `*place` becomes `wanted`. RESOURCE_EXHAUSTED, with a message that names the limit, if
- * no such place is free; the connection then keeps the one it had. PLACE_NONE is always free, and every connection must
- * end with it. */
+/* Changes a connection's slot `*place` to `wanted`. If no such slot is free, returns RESOURCE_EXHAUSTED with a message
+ * that names the limit, and the connection keeps its slot. PLACE_NONE always succeeds, and must be set before a
+ * connection leaves. */
 lapse_result admission_take_place(struct admission *admission, struct admission_entry *entry, enum place *place,
                                   enum place wanted, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Returns whether the node and this principal each use at most half of the connections that they may have. */
 bool admission_has_spare_connections(struct admission *admission, const struct admission_entry *entry);
 
-/* Counts one request at `now_ms` (any monotonic clock). RESOURCE_EXHAUSTED: too many in this second. */
+/* Counts one request at `now_ms`, on any monotonic clock. Returns RESOURCE_EXHAUSTED if the rate limit is exceeded. */
 lapse_result admission_request(struct admission *admission, struct admission_entry *entry, int64_t now_ms,
                                struct lapse_error *error) LAPSE_MUST_USE;
-/* Counts one write that does not end access, at `now_ms`. Returns how many milliseconds it has to wait for its turn.
- * admission_begin bounds how many can wait. */
+/* Counts one write that does not revoke access, at `now_ms`. Returns the number of milliseconds by which it must be
+ * delayed. admission_begin bounds the number of delayed writes. */
 int64_t admission_turn_ms(struct admission *admission, struct admission_entry *entry, int64_t now_ms);
-/* Counts one more call in flight; given back by admission_end. */
+/* Counts a call in flight. Release it with admission_end. */
 lapse_result admission_begin(struct admission *admission, struct admission_entry *entry,
                              struct lapse_error *error) LAPSE_MUST_USE;
 void admission_end(struct admission *admission, struct admission_entry *entry);
 
-/* Reserves memory for an answer that may be long, before it is computed. RESOURCE_EXHAUSTED: the principal, or all
- * together, have not read enough of what they asked for. Given back, in parts if need be, by admission_unhold, which
- * may come after the principal's last connection is gone. */
+/* Reserves memory for a potentially large response before it is computed. Returns RESOURCE_EXHAUSTED if this principal,
+ * or all principals together, have too many unread responses. Release the memory with admission_unhold, in parts if
+ * necessary. That is allowed even after the principal's last connection has closed. */
 lapse_result admission_hold(struct admission *admission, struct admission_entry *entry, uint64_t bytes,
                             struct lapse_error *error) LAPSE_MUST_USE;
 void admission_unhold(struct admission *admission, struct admission_entry *entry, uint64_t bytes);

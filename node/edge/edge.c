@@ -18,7 +18,8 @@
 #include "proto/api/reflection.h"
 
 #define EDGE_MAILBOX_MAX 65536u
-/* Of each tick: a certificate takes 0.2 ms, and points would lose their leases while ten thousand are verified. */
+/* Time per tick for verifying certificates. Each takes 0.2 ms, so points would lose their leases if ten thousand were
+ * verified at once. */
 #define VERIFY_NS (SUBSCRIPTION_TICK_MS * 1000000ull / 4)
 
 /* Time for the open calls of a connection whose certificate was signed by a removed node. */
@@ -34,7 +35,7 @@ struct core_call *edge_ask(enum core_op op, struct edge_connection *connection, 
     struct edge *edge = connection->edge;
     core_own_domains(edge->core, &edge->own);
     if (connection->principal[0] == '\0' || connection->names != edge->own.revision) {
-        /* It has a form since on_open. */
+        /* on_open has checked that the name has a canonical form. */
         struct slice certified = slice_str(grpc_connection_peer(connection->grpc)->principal);
         CHECK(slice_to_cstr(certified, connection->principal, sizeof connection->principal) &&
               lapse_is_ok(principal_make(connection->principal, &connection->edge->own, "principal", NULL)));
@@ -76,10 +77,11 @@ struct grant_id edge_new_grant_id(const struct edge *edge)
     return grant_id_make(now_ms != 0 ? now_ms : clock_wall_ms(), random);
 }
 
-/* --- connections -------------------------------------------------------------------------------------------------- */
+/* --- Connections -------------------------------------------------------------------------------------------------- */
 
-/* A SPIFFE ID always has its form, or is it already. A login's escaped name may be nobody's, if a stolen signer made it. */
-static bool has_form(struct edge_connection *connection, const struct stream_peer *peer)
+/* Returns whether the certificate's name has a canonical form. A SPIFFE ID always does. The escaped name of a login may
+ * be invalid if a stolen signer issued it. */
+static bool has_valid_name(struct edge_connection *connection, const struct stream_peer *peer)
 {
     static const struct own_domains none;
     struct lapse_error error;
@@ -91,8 +93,9 @@ static bool has_form(struct edge_connection *connection, const struct stream_pee
     return false;
 }
 
-/* Whether its certificate is good by the newest authorities and deny list. If not, the connection ends. */
-static bool verify(struct edge_connection *connection)
+/* Verifies the connection's certificate against the current CAs and deny list. Closes the connection and returns false
+ * if it is invalid. */
+static bool verify_connection(struct edge_connection *connection)
 {
     const struct edge *edge = connection->edge;
     if (connection->verified == edge->identities)
@@ -106,9 +109,9 @@ static bool verify(struct edge_connection *connection)
     return is_valid;
 }
 
-/* Those in their handshake are verified when they open. A pass goes to its end before the next begins: otherwise
- * frequent reloads would never reach the oldest connections. */
-static void verify_some(struct edge *edge)
+/* Verifies open connections for at most VERIFY_NS. Connections in their handshake are verified when they open. A pass
+ * completes before the next one starts, because otherwise frequent reloads would never reach the oldest connections. */
+static void verify_next_connections(struct edge *edge)
 {
     if (edge->unverified == NULL && edge->pass != edge->identities) {
         edge->pass = edge->identities;
@@ -118,14 +121,14 @@ static void verify_some(struct edge *edge)
         struct edge_connection *connection = edge->unverified;
         edge->unverified = connection->next;
         if (connection->entry != NULL)
-            (void)verify(connection);
+            (void)verify_connection(connection);
     }
 }
 
 static bool on_open(struct grpc_connection *grpc, const struct stream_peer *peer)
 {
     struct edge_connection *connection = grpc_connection_owner(grpc);
-    if (!has_form(connection, peer) || !verify(connection))
+    if (!has_valid_name(connection, peer) || !verify_connection(connection))
         return false;
     connection->entry = admission_enter(connection->edge->admission, peer->principal);
     metric_add(METRIC_CONNECTIONS, 1);
@@ -157,13 +160,14 @@ static void close_logins_of_removed_signers(struct edge *edge)
     }
 }
 
-/* Groups are as old as the certificate: whoever never renews it must not keep them. What is open on the connection lives on
- * until the login ends. Clients are told to connect again, and those with a renewed certificate don't notice. */
+/* Rejects new calls once a login's certificate has expired. Groups are only as fresh as the certificate, so a user who
+ * never renews it must not keep them. Open calls continue until the login expires. The client is asked to reconnect,
+ * which is transparent if it has a renewed certificate. */
 static lapse_result check_certificate(struct grpc_connection *grpc, const struct grpc_method *method,
                                       struct lapse_error *error)
 {
     const struct stream_peer *peer = grpc_connection_peer(grpc);
-    if (!peer->login) /* most calls: they need no clock */
+    if (!peer->login) /* Most calls return here, without reading a clock. */
         return lapse_ok();
     struct edge_connection *connection = grpc_connection_owner(grpc);
     /* The membership shows the client that it has to renew its certificate. */
@@ -203,15 +207,17 @@ static lapse_result count_watch(struct edge_connection *connection, struct lapse
                       LIMIT_WATCHES_PER_CONNECTION);
 }
 
-static lapse_result admit(struct grpc_connection *grpc, const struct grpc_method *method, struct lapse_error *error)
+static lapse_result admit_call(struct grpc_connection *grpc, const struct grpc_method *method,
+                               struct lapse_error *error)
 {
     struct edge_connection *connection = grpc_connection_owner(grpc);
     lapse_result result = is_watch(method) ? count_watch(connection, error) : lapse_ok();
     if (lapse_is_ok(result))
-        result = verify(connection) ? check_certificate(grpc, method, error)
-                                    : lapse_fail(error, LAPSE_UNAVAILABLE,
-                                                 "the certificate that this connection began with is no longer "
-                                                 "accepted: connect again with a new one");
+        result = verify_connection(connection)
+                     ? check_certificate(grpc, method, error)
+                     : lapse_fail(error, LAPSE_UNAVAILABLE,
+                                  "the certificate that this connection began with is no longer "
+                                  "accepted: connect again with a new one");
     if (lapse_is_ok(result))
         result = admission_request(connection->edge->admission, connection->entry, clock_boot_ms(), error);
     call_metrics_begun((size_t)(method - connection->edge->methods));
@@ -244,7 +250,7 @@ static void on_close(struct grpc_connection *grpc, const struct lapse_error *why
         edge_place_close(connection);
         admission_leave(edge->admission, connection->entry);
         metric_add(METRIC_CONNECTIONS, -1);
-    } else if (why == NULL || why->code != LAPSE_CANCELLED) { /* clients do that to measure the distance */
+    } else if (why == NULL || why->code != LAPSE_CANCELLED) { /* Clients cancel handshakes to measure latency. */
         metric_add(METRIC_CONNECTIONS_REFUSED, 1);
         log_debug("connection failed", LOG_STR("error", why != NULL ? why->message : ""));
     }
@@ -261,7 +267,7 @@ static void on_close(struct grpc_connection *grpc, const struct lapse_error *why
 }
 
 static const struct grpc_server_handler server_handler = {
-    .on_open = on_open, .admit = admit, .on_end = on_end, .on_close = on_close, .transcoder = &json_transcoder};
+    .on_open = on_open, .admit = admit_call, .on_end = on_end, .on_close = on_close, .transcoder = &json_transcoder};
 
 static bool on_accept(void *arg, struct stream *stream, const char *address)
 {
@@ -283,7 +289,7 @@ static bool on_accept(void *arg, struct stream *stream, const char *address)
     return true;
 }
 
-/* --- the loop ----------------------------------------------------------------------------------------------------- */
+/* --- Loop --------------------------------------------------------------------------------------------------------- */
 
 static void on_ring_wake(struct async_notify *notify)
 {
@@ -299,7 +305,7 @@ static void on_tick(uv_timer_t *timer)
     edge_places_look(edge);
     standby_tick(edge);
     close_logins_of_removed_signers(edge);
-    verify_some(edge);
+    verify_next_connections(edge);
 }
 
 static void add_methods(struct edge *edge, const struct grpc_method *methods, size_t n)
@@ -338,7 +344,8 @@ lapse_result edge_open(uv_loop_t *loop, const struct edge_options *options, stru
     edge->identity = tls_identity_ref(options->identity);
     TAILQ_INIT(&edge->placed);
     fair_queue_init(&edge->reports.line);
-    h2_budget_init(&edge->refusals, LIMIT_REFUSALS, LIMIT_REFUSALS, clock_boot_ms()); /* more would not be kept */
+    /* The node would not store more. */
+    h2_budget_init(&edge->refusals, LIMIT_REFUSALS, LIMIT_REFUSALS, clock_boot_ms());
     lapse_result result = tls_listen(loop, options->config->client.host, options->port, options->use, edge->identity,
                                      &tls, on_accept, edge, &edge->listener, error);
     if (!lapse_is_ok(result)) {
@@ -378,10 +385,10 @@ void edge_set_identity(struct edge *edge, struct tls_identity *identity)
     edge->identity = tls_identity_ref(identity);
     tls_listener_set_identity(edge->listener, identity);
     edge->identities++;
-    verify_some(edge);
+    verify_next_connections(edge);
 }
 
-/* --- the end ------------------------------------------------------------------------------------------------------ */
+/* --- Shutdown ----------------------------------------------------------------------------------------------------- */
 
 static void on_listener_closed(void *arg)
 {
@@ -421,15 +428,16 @@ void edge_free(struct edge *edge)
     free(edge);
 }
 
-/* --- what the log says of calls ----------------------------------------------------------------------------------- */
+/* --- Call log ----------------------------------------------------------------------------------------------------- */
 
-/* A line for each: what it changed, or why it was refused, or at level debug that it was
- * answered. By its request_id a line is found from the client's side, by its revision from the enforcement points'. */
+/* Each call is logged in one line, with its change or the reason for its refusal. Other successful calls are logged at
+ * debug level. The request_id links a line to the client's side, and the revision links it to the enforcement points'
+ * side. */
 
 #define MINUTE_MS 60000
 
-/* Whether one more line about this principal's refusals is written in this minute. What was left out before is said in
- * the next line. */
+/* Returns whether another refusal of this principal may be logged in this minute. If so, sets `left_out` to the number
+ * of lines suppressed since the previous one. */
 static bool may_log_refusal(struct edge *edge, const char *principal, uint32_t *left_out)
 {
     uint32_t row = fair_queue_owner(slice_str(principal)) % ARRAY_LEN(edge->refusals_logged);
@@ -449,14 +457,14 @@ static bool may_log_refusal(struct edge *edge, const char *principal, uint32_t *
     return true;
 }
 
-/* "Grants/Revoke" of "/lapse.v1.Grants/Revoke". */
+/* Returns the short name, such as "Grants/Revoke" for "/lapse.v1.Grants/Revoke". */
 static const char *method_of(const struct core_call *call)
 {
     const char *last = strrchr(call->method, '.');
     return last == NULL ? call->method : last + 1;
 }
 
-/* Whether it is in the log's records now, by this call and by no earlier one. */
+/* Returns whether this call wrote a change, as opposed to replaying the outcome of an earlier call. */
 static bool has_changed(const struct core_call *call)
 {
     return call->written != 0 && !call->repeated;
@@ -488,11 +496,11 @@ static void write_line(enum log_level level, const struct core_call *call, const
 void edge_log_call(const struct core_call *call, const struct lapse_error *error)
 {
     struct edge *edge = CONTAINER_OF(call->reply_to, struct edge, mailbox);
-    bool is_news = error->code != LAPSE_OK || call->written != 0;
-    enum log_level level = is_news ? LOG_INFO : LOG_DEBUG;
+    bool is_notable = error->code != LAPSE_OK || call->written != 0;
+    enum log_level level = is_notable ? LOG_INFO : LOG_DEBUG;
     uint32_t left_out = 0;
     if (!log_enabled(level))
         return;
-    if (!is_news || has_changed(call) || may_log_refusal(edge, call->principal, &left_out))
+    if (!is_notable || has_changed(call) || may_log_refusal(edge, call->principal, &left_out))
         write_line(level, call, error, left_out);
 }

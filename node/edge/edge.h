@@ -1,11 +1,11 @@
-/* An edge: one loop with client connections, TLS, HTTP/2 and gRPC. It knows nothing of the replica: it asks the core by
- * mail and reads the event ring.
+/* An edge is one loop that serves client connections with TLS, HTTP/2 and gRPC. It has no access to the replica. It
+ * sends calls to the core by mail, and reads the event ring.
  *
  *   connection --> call --> service: decode, validate --> core_ask ... answered --> reply
  *                       \-> watch:   cursor over the ring, pulled whenever the connection is writable
  *
- * There are `edge_threads` of them, each with a thread and a listener of its own on the shared port; with 0 there is
- * one on the core loop. */
+ * There are `edge_threads` edges, each with its own thread and its own listener on the shared port. If that setting is
+ * 0, one edge runs on the core loop. */
 #ifndef LAPSE_NODE_EDGE_EDGE_H
 #define LAPSE_NODE_EDGE_EDGE_H
 
@@ -15,37 +15,39 @@
 
 struct edge;
 
-/* The methods of a service: a table of `*n`. */
+/* Returns a service's table of methods, and sets `*n` to its length. */
 typedef const struct grpc_method *(*edge_service)(size_t *n);
 
 struct edge_options {
     const struct config *config;
     struct core *core;
-    struct tls_identity *identity; /* a reference is taken */
+    struct tls_identity *identity; /* The edge takes a reference. */
     struct admission *admission;
-    uint16_t port; /* 0: any */
+    uint16_t port; /* 0 selects any free port. */
     enum tls_port use;
-    const edge_service *services; /* besides health, standby and reflection */
+    const edge_service *services; /* In addition to health, standby and reflection. */
     size_t n_services;
 };
 
-/* Binds the port. The loop is not running yet. */
+/* Creates an edge and binds its port. Call it before the loop runs. */
 lapse_result edge_open(uv_loop_t *loop, const struct edge_options *options, struct edge **edge,
                        struct lapse_error *error) LAPSE_MUST_USE;
 uint16_t edge_port(const struct edge *edge);
 
-/* Any thread: there are new events in the ring, or the silent nodes have changed. */
+/* Notifies the edge of new events in the ring, or of a change of the silent nodes. Any thread. */
 void edge_wake(struct edge *edge);
-/* Any thread: mail to the edge's loop. */
+/* Returns the mailbox of the edge's loop. Any thread. */
 struct mailbox *edge_mailbox(struct edge *edge);
 
-/* On the edge's loop. Drain: no new connections, GOAWAY, watches end with UNAVAILABLE; `drained` when the last
- * connection is gone. */
+/* Stops accepting connections, sends GOAWAY, and closes watches with UNAVAILABLE. Calls `drained` when the last
+ * connection has closed. Call it on the edge's loop. */
 void edge_drain(struct edge *edge, uint32_t grace_ms, void (*drained)(void *arg), void *arg);
-/* On the edge's loop. Open connections that the new identity refuses end: each before its next call, and all within
- * about a second for each thousand, however often this is called. */
+/* Replaces the TLS identity, and closes the open connections that the new one rejects. Each is closed before its next
+ * call, and all within about one second per thousand connections, however often this is called. Call it on the edge's
+ * loop. */
 void edge_set_identity(struct edge *edge, struct tls_identity *identity);
-/* After draining, and after the core has answered everything: closes the last handles; then edge_free. */
+/* Closes the remaining handles. Call it after draining, when the core has completed all calls, and then call
+ * edge_free. */
 void edge_close(struct edge *edge);
 void edge_free(struct edge *edge);
 

@@ -8,7 +8,7 @@
 #include "base/wire.h"
 #include "node/limits.h"
 
-/* Events read from the ring at a time. */
+/* Number of events read from the ring at a time. */
 #define PUMP_BATCH 64
 #define SNAPSHOT_PAGE 256
 #define LOOK_MS 1000
@@ -18,7 +18,7 @@
     "after the last revision that you received"
 _Static_assert(LIMIT_WATCH_LAG_MS == 2000, "the message names the limit");
 
-/* --- sending ------------------------------------------------------------------------------------------------------ */
+/* --- Sending ------------------------------------------------------------------------------------------------------ */
 
 static void send_blob(struct subscription *subscription, struct blob *message)
 {
@@ -70,7 +70,7 @@ void subscription_end(struct subscription *subscription, enum lapse_code code, c
     grpc_call_finish(subscription->grpc, code, message);
 }
 
-/* --- asking the core ---------------------------------------------------------------------------------------------- */
+/* --- Calls to the core -------------------------------------------------------------------------------------------- */
 
 static void on_answer_mail(struct mail *mail);
 
@@ -80,7 +80,7 @@ static void on_answered(struct core_call *call)
     mailbox_answer(call->reply_to, &call->mail);
 }
 
-static void ask(struct subscription *subscription, enum core_op op)
+static void submit_call(struct subscription *subscription, enum core_op op)
 {
     struct core_call *call = subscription->asked;
     CHECK(!subscription->waits);
@@ -97,14 +97,14 @@ static void ask(struct subscription *subscription, enum core_op op)
 
 void subscription_open(struct subscription *subscription)
 {
-    ask(subscription, subscription->opening_op);
+    submit_call(subscription, subscription->opening_op);
 }
 
-/* --- the snapshot ------------------------------------------------------------------------------------------------- */
+/* --- Snapshot ----------------------------------------------------------------------------------------------------- */
 
-static void ask_slice(struct subscription *subscription)
+static void request_slice(struct subscription *subscription)
 {
-    ask(subscription, subscription->scans_locks ? CORE_SCAN_LOCKS : CORE_SCAN);
+    submit_call(subscription, subscription->scans_locks ? CORE_SCAN_LOCKS : CORE_SCAN);
 }
 
 void subscription_snapshot(struct subscription *subscription, const char *reason)
@@ -118,14 +118,14 @@ void subscription_snapshot(struct subscription *subscription, const char *reason
     uint64_t epoch = 0, oldest = 0;
     ring_bounds(core_ring(subscription->edge->core), &epoch, &oldest, &subscription->snapshot_revision);
     if (epoch != subscription->epoch)
-        subscription->told = 0; /* another history */
+        subscription->told = 0; /* The history is a different one. */
     subscription->epoch = epoch;
     subscription->stage = SUBSCRIPTION_SNAPSHOT;
     subscription->asked->scan.cursor = 0;
     subscription->asked->scan.page = SNAPSHOT_PAGE;
     subscription->asked->scan.after = slice_of(NULL, 0);
     subscription->scans_locks = false;
-    ask_slice(subscription);
+    request_slice(subscription);
 }
 
 static void on_slice(struct subscription *subscription)
@@ -138,10 +138,10 @@ static void on_slice(struct subscription *subscription)
         blob_unref(message);
     }
     CHECK(!reader.failed);
-    /* Most subscriptions never need it again. */
+    /* Most subscriptions never need this buffer again. */
     buf_free(&subscription->asked->response);
     if (subscription->asked->more)
-        return; /* the pump asks for the next one when the connection is writable */
+        return; /* subscription_pump requests the next slice when the connection is writable. */
     if (subscription->handler->locks && !subscription->scans_locks) {
         subscription->scans_locks = true;
         return;
@@ -152,11 +152,13 @@ static void on_slice(struct subscription *subscription)
     subscription->since_us = clock_boot_us();
 }
 
-/* --- streaming ---------------------------------------------------------------------------------------------------- */
+/* --- Streaming ---------------------------------------------------------------------------------------------------- */
 
-/* A lock takes all roles that its subject has; behind another list of own domains everybody has to come again; a login's
- * groups may be others. A role grant counts as ended from the beginning of a bulk revocation, and while the time is in
- * doubt. */
+/* Returns whether the event may change the subscriber's roles:
+ * - A lock suspends all roles of its subject.
+ * - After a change of the local domains, every subscriber must reconnect.
+ * - A login's groups may have changed.
+ * - A role grant counts as revoked from the start of a bulk revocation, and while cluster time is unverified. */
 static bool changes_roles(const struct subscription *subscription, const struct ring_event *event)
 {
     const enum store_event_type type = event->type;
@@ -172,8 +174,8 @@ static bool changes_roles(const struct subscription *subscription, const struct 
            type == STORE_EVENT_UNLOCKED || type == STORE_EVENT_DISABLED;
 }
 
-/* Sends what is wanted of a batch; stops where the connection is full, or where roles change (who sees what is behind
- * that is asked anew), and leaves the cursor there. */
+/* Sends the wanted events of a batch. Stops, and leaves the cursor there, when the connection is full or when roles
+ * change. The visibility of later events then requires a new lookup. */
 static void send_batch(struct subscription *subscription, struct ring_event **events, uint32_t n, uint64_t before)
 {
     uint32_t sent = 0;
@@ -219,7 +221,7 @@ static void stream(struct subscription *subscription)
     if (subscription->handler->pumped != NULL)
         subscription->handler->pumped(subscription);
     if (subscription->recheck && subscription->stage == SUBSCRIPTION_STREAMING)
-        ask(subscription, subscription->opening_op);
+        submit_call(subscription, subscription->opening_op);
 }
 
 void subscription_pump(struct subscription *subscription)
@@ -229,7 +231,7 @@ void subscription_pump(struct subscription *subscription)
     if (subscription->stage == SUBSCRIPTION_OPENING && subscription->handler->opening != NULL)
         subscription->handler->opening(subscription);
     else if (subscription->stage == SUBSCRIPTION_SNAPSHOT)
-        ask_slice(subscription);
+        request_slice(subscription);
     else if (subscription->stage == SUBSCRIPTION_STREAMING)
         stream(subscription);
 }
@@ -242,7 +244,7 @@ const char *subscription_resume(struct subscription *subscription)
     subscription->epoch = epoch;
     if (!same_epoch)
         return "the cluster has another epoch: it was restored or begun anew";
-    /* No cursor may be ahead of what a quorum knows of. */
+    /* A cursor must not be ahead of the revision that a quorum has confirmed. */
     return subscription->revision >= oldest && subscription->revision <= subscription->asked->revision ? NULL
                                                                                                        : FELL_OFF;
 }
@@ -268,7 +270,7 @@ static void on_answer(struct subscription *subscription)
     } else if (subscription->stage == SUBSCRIPTION_SNAPSHOT) {
         on_slice(subscription);
     } else {
-        /* `asked` has the new roles. */
+        /* `asked` now contains the new roles. */
         subscription->recheck = false;
         buf_free(&subscription->asked->response);
     }
@@ -284,7 +286,7 @@ static void on_answer_mail(struct mail *mail)
     subscription_release(subscription);
 }
 
-/* --- its life ----------------------------------------------------------------------------------------------------- */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 lapse_result subscription_init(struct subscription *subscription, struct grpc_call *grpc, enum core_op opening_op,
                                const struct subscription_handler *handler, struct lapse_error *error)
@@ -337,7 +339,7 @@ void subscription_closed(struct subscription *subscription)
     subscription_release(subscription);
 }
 
-/* --- for the edge ------------------------------------------------------------------------------------------------- */
+/* --- Scheduling --------------------------------------------------------------------------------------------------- */
 
 /* Returns the boot time from which the ring is too stale for this subscription, or INT64_MAX if it has no such time. */
 static int64_t stale_from_ms(const struct subscription *subscription, const struct subscription_progress *progress)
@@ -359,7 +361,7 @@ void subscription_turn(struct subscription *subscription, const struct subscript
         subscription_mark(subscription, subscription->revision, proto_encode_watch_progress);
     if (subscription->stage != SUBSCRIPTION_ENDED && subscription->handler->tick != NULL)
         subscription->handler->tick(subscription, progress->now_ms);
-    /* The next mark, or whatever its handler looks for. */
+    /* Schedule the next progress mark, or the handler's next tick. */
     int64_t mark_ms = subscription->sent_ms + subscription->progress_ms;
     subscription->due_ms = subscription->stage == SUBSCRIPTION_STREAMING && mark_ms < progress->now_ms + LOOK_MS
                                ? mark_ms
@@ -367,7 +369,7 @@ void subscription_turn(struct subscription *subscription, const struct subscript
     subscription->due_ms = min_i64(subscription->due_ms, stale_from_ms(subscription, progress));
 }
 
-static void end_line(const struct subscription_line *line)
+static void end_queue(const struct subscription_line *line)
 {
     struct subscription *subscription = NULL;
     TAILQ_FOREACH (subscription, &line->subscriptions, in_line)
@@ -376,6 +378,6 @@ static void end_line(const struct subscription_line *line)
 
 void subscription_end_all(struct edge *edge)
 {
-    end_line(&edge->scheduler.points);
-    end_line(&edge->scheduler.watches);
+    end_queue(&edge->scheduler.points);
+    end_queue(&edge->scheduler.watches);
 }

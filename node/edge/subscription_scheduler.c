@@ -6,14 +6,14 @@
 #include "node/core/core_point.h"
 #include "node/edge/subscription.h"
 
-/* What a slice may cost, in bytes' worth: 0.1 to 0.2 ms. To look at a subscription, or to queue a message, costs some
- * accesses to memory; to send what was queued, one message or a hundred, costs a system call. (If that were charged for
- * each message, a subscriber that is many messages behind would use a whole slice, and the others would fall behind in
- * turn.) */
+/* The budget of a slice, in units of bytes, which corresponds to 0.1 to 0.2 ms. Visiting a subscription or queueing a
+ * message costs a few memory accesses. Sending the queue costs one system call, whether it holds one message or a
+ * hundred. If that were charged per message, a subscriber that lags by many messages would use a whole slice, and the
+ * others would lag in turn. */
 #define SLICE_COST ((size_t)128 * 1024)
 #define SEND_COST ((size_t)4 * 1024)
-#define LOOK_COST ((size_t)256)
-/* After so long the processor is offered to others. */
+#define VISIT_COST ((size_t)256)
+/* The thread yields the CPU after running for this long. */
 #define RUN_NS (400ull * 1000)
 
 static struct subscription_line *line_of(struct subscription_scheduler *scheduler,
@@ -22,19 +22,21 @@ static struct subscription_line *line_of(struct subscription_scheduler *schedule
     return subscription->handler->is_point ? &scheduler->points : &scheduler->watches;
 }
 
-static void go_to_end(struct subscription_scheduler *scheduler, struct subscription *subscription)
+static void move_to_back(struct subscription_scheduler *scheduler, struct subscription *subscription)
 {
     subscription->place = ++scheduler->places;
     TAILQ_INSERT_TAIL(&line_of(scheduler, subscription)->subscriptions, subscription, in_line);
 }
 
-static void leave_line(struct subscription_scheduler *scheduler, struct subscription *subscription)
+static void dequeue_subscription(struct subscription_scheduler *scheduler, struct subscription *subscription)
 {
     TAILQ_REMOVE(&line_of(scheduler, subscription)->subscriptions, subscription, in_line);
 }
 
-/* At most one round of the slots later: a subscription that is due after that is also looked at in between. */
-static void look_again(struct subscription_scheduler *scheduler, struct subscription *subscription, int64_t now_ms)
+/* Puts the subscription on the timer wheel, at most one rotation ahead. One that is due later is also visited in
+ * between. */
+static void schedule_recheck(struct subscription_scheduler *scheduler, struct subscription *subscription,
+                             int64_t now_ms)
 {
     int64_t ticks = subscription->due_ms > now_ms ? (subscription->due_ms - now_ms) / SUBSCRIPTION_TICK_MS : 0;
     uint32_t ahead = ticks < SUBSCRIPTION_SLOTS - 1 ? (uint32_t)ticks + 1 : SUBSCRIPTION_SLOTS - 1;
@@ -44,24 +46,24 @@ static void look_again(struct subscription_scheduler *scheduler, struct subscrip
 
 void subscription_scheduler_join(struct subscription_scheduler *scheduler, struct subscription *subscription)
 {
-    go_to_end(scheduler, subscription);
-    look_again(scheduler, subscription, 0);
+    move_to_back(scheduler, subscription);
+    schedule_recheck(scheduler, subscription, 0);
 }
 
 void subscription_scheduler_leave(struct subscription_scheduler *scheduler, struct subscription *subscription)
 {
-    leave_line(scheduler, subscription);
+    dequeue_subscription(scheduler, subscription);
     TAILQ_REMOVE(&scheduler->slots[subscription->slot], subscription, in_slot);
 }
 
-static void spend(struct subscription_scheduler *scheduler, size_t cost)
+static void charge_slice(struct subscription_scheduler *scheduler, size_t cost)
 {
     scheduler->left -= cost < scheduler->left ? cost : scheduler->left;
 }
 
 void subscription_scheduler_spend(struct subscription_scheduler *scheduler, size_t bytes)
 {
-    spend(scheduler, LOOK_COST + bytes);
+    charge_slice(scheduler, VISIT_COST + bytes);
 }
 
 static struct subscription *first_due_of(const struct subscription_line *line)
@@ -76,19 +78,19 @@ static struct subscription *first_due(const struct subscription_scheduler *sched
     return watch == NULL || (point != NULL && point->place < watch->place) ? point : watch;
 }
 
-static void take_turn(struct subscription_scheduler *scheduler, struct subscription *subscription,
-                      const struct subscription_progress *progress)
+static void serve_subscription(struct subscription_scheduler *scheduler, struct subscription *subscription,
+                               const struct subscription_progress *progress)
 {
-    leave_line(scheduler, subscription);
-    go_to_end(scheduler, subscription);
-    spend(scheduler, LOOK_COST);
+    dequeue_subscription(scheduler, subscription);
+    move_to_back(scheduler, subscription);
+    charge_slice(scheduler, VISIT_COST);
     size_t left = scheduler->left;
     subscription_turn(subscription, progress);
     if (scheduler->left == left)
         return;
-    spend(scheduler, SEND_COST);
+    charge_slice(scheduler, SEND_COST);
     if (subscription->grpc != NULL)
-        grpc_call_flush(subscription->grpc); /* the subscription may be gone now */
+        grpc_call_flush(subscription->grpc); /* This may free the subscription. */
 }
 
 static void on_slice(uv_check_t *check)
@@ -105,9 +107,9 @@ static void on_slice(uv_check_t *check)
     ring_bounds(core_ring(edge->core), &progress.epoch, &oldest, &progress.revision);
     scheduler->left = SLICE_COST;
     while (scheduler->left > 0 && (subscription = first_due(scheduler)) != NULL)
-        take_turn(scheduler, subscription, &progress);
+        serve_subscription(scheduler, subscription, &progress);
     if (first_due(scheduler) != NULL || scheduler->wakes_core) {
-        /* Now and then only: whoever computes beside us would cut a short fan-out in pieces. */
+        /* Yield only occasionally, because another busy thread would otherwise interrupt even a short fan-out. */
         if (uv_hrtime() - scheduler->ran_from_ns >= RUN_NS) {
             thread_let_others();
             scheduler->ran_from_ns = uv_hrtime();
@@ -120,7 +122,7 @@ static void on_slice(uv_check_t *check)
 
 static void on_awake(uv_idle_t *awake)
 {
-    (void)awake; /* being active is its work */
+    (void)awake; /* An active idle handle keeps the loop from sleeping. */
 }
 
 void subscription_scheduler_open(struct edge *edge)
@@ -176,9 +178,9 @@ void subscription_scheduler_tick(struct subscription_scheduler *scheduler, int64
     struct subscription *subscription;
     while ((subscription = TAILQ_FIRST(slot)) != NULL) {
         TAILQ_REMOVE(slot, subscription, in_slot);
-        look_again(scheduler, subscription, now_ms); /* the turn that it has now says when the next one is */
+        schedule_recheck(scheduler, subscription, now_ms); /* Its coming turn sets the next due time. */
         if (subscription->due_ms <= now_ms && subscription->place != 0) {
-            leave_line(scheduler, subscription);
+            dequeue_subscription(scheduler, subscription);
             TAILQ_INSERT_HEAD(&line_of(scheduler, subscription)->subscriptions, subscription, in_line);
             subscription->place = 0;
         }

@@ -10,14 +10,14 @@
 #define FROM_US 100
 
 static struct {
-    _Atomic(const char *) path; /* "/lapse.v1.Grants/Get" */
+    _Atomic(const char *) path; /* For example "/lapse.v1.Grants/Get". */
     _Atomic(bool) streams;
     _Atomic(uint64_t) begun, ended[CODES];
     struct histogram took;
 } methods[METHODS_MAX];
 static _Atomic(size_t) n_methods;
 
-/* As gRPC's libraries in Go spell them. */
+/* Spelled as in gRPC's Go libraries. */
 static const char *const codes[CODES] = {
     "OK",       "Canceled",       "Unknown",          "InvalidArgument",   "DeadlineExceeded",
     "NotFound", "AlreadyExists",  "PermissionDenied", "ResourceExhausted", "FailedPrecondition",
@@ -51,7 +51,7 @@ void call_metrics_ended(size_t method, enum lapse_code code, int64_t took_us)
 static const char *labels_of(size_t method, char out[LABELS_SIZE])
 {
     const char *path = methods[method].path, *name = strrchr(path, '/');
-    int service = name == path ? 0 : (int)(name - path) - 1; /* "/openapi.json" has none */
+    int service = name == path ? 0 : (int)(name - path) - 1; /* "/openapi.json" has no service. */
     (void)snprintf(out, LABELS_SIZE, "grpc_service=\"%.*s\",grpc_method=\"%s\"", service, path + 1, name + 1);
     return out;
 }
@@ -67,7 +67,7 @@ static void write_codes(struct exposition *page, size_t method, const char *labe
     }
 }
 
-/* Methods that nobody has called have no histogram: most of them, in most clusters. */
+/* Writes no histogram for methods that were never called, which is most of them in most clusters. */
 void call_metrics_write(struct exposition *page)
 {
     char labels[LABELS_SIZE];

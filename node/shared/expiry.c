@@ -12,18 +12,19 @@
 
 #define DAY_S (24 * 60 * 60)
 #define NEAR_S (30 * DAY_S)
-/* A login's certificate, or a workload's, lives for hours and is renewed by a program: it gets no warning. */
+/* Client certificates with a shorter lifetime cause no warning. Those of logins and workloads last for hours and are
+ * renewed automatically. */
 #define CLIENT_LIFE_S (7 * DAY_S)
-/* So many warnings a day at most, whoever connects. */
-#define TOLD_MAX 256u
-/* An edge looks at each of its clients every 30 seconds. */
+/* Maximum number of warnings per day, however many clients connect. */
+#define WARNINGS_MAX 256u
+/* An edge checks each of its clients every 30 seconds. */
 #define WINDOW_MS 60000
 
 static struct {
     pthread_mutex_t lock;
-    int64_t told_ms[TOLD_MAX]; /* when somebody with this hash was told of; 0: never */
-    int64_t window_ms;         /* when the present window began */
-    int64_t soonest_s[2];      /* in the present window and in the one before; 0: no client */
+    int64_t told_ms[WARNINGS_MAX]; /* Time of the last warning for a name with this hash, or 0. */
+    int64_t window_ms;             /* Start of the current window. */
+    int64_t soonest_s[2]; /* Earliest client expiry in the current and in the previous window, or 0 without clients. */
 } expiry = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 static const char *const warnings[] = {
@@ -43,7 +44,7 @@ bool expiry_is_near(struct validity certificate, int64_t now_s)
     return left_s < NEAR_S && left_s < life_s / 3;
 }
 
-static bool holds_at(struct validity certificate, int64_t now_ms)
+static bool is_valid_at(struct validity certificate, int64_t now_ms)
 {
     return certificate.from_s <= now_ms / 1000 && now_ms / 1000 <= certificate.until_s;
 }
@@ -52,14 +53,14 @@ int64_t expiry_time_ms(struct validity own, int64_t cluster_ms, int64_t wall_ms)
 {
     if (cluster_ms == 0 || llabs(cluster_ms - wall_ms) <= DAY_S * 1000LL)
         return wall_ms;
-    return holds_at(own, wall_ms) && !holds_at(own, cluster_ms) ? wall_ms : cluster_ms;
+    return is_valid_at(own, wall_ms) && !is_valid_at(own, cluster_ms) ? wall_ms : cluster_ms;
 }
 
-static bool may_tell(const char *whose)
+static bool may_warn(const char *whose)
 {
     int64_t now_ms = clock_boot_ms();
     CHECK(pthread_mutex_lock(&expiry.lock) == 0);
-    int64_t *told_ms = &expiry.told_ms[XXH3_64bits(whose, strlen(whose)) % TOLD_MAX];
+    int64_t *told_ms = &expiry.told_ms[XXH3_64bits(whose, strlen(whose)) % WARNINGS_MAX];
     bool may = *told_ms == 0 || now_ms - *told_ms >= DAY_S * 1000LL;
     if (may)
         *told_ms = now_ms;
@@ -67,8 +68,8 @@ static bool may_tell(const char *whose)
     return may;
 }
 
-/* With the lock. */
-static void turn_windows(int64_t now_ms)
+/* The caller must hold the lock. */
+static void rotate_windows(int64_t now_ms)
 {
     if (now_ms - expiry.window_ms < WINDOW_MS)
         return;
@@ -87,13 +88,13 @@ void expiry_look(enum expiry kind, const char *whose, struct validity certificat
     int64_t now_s = tls_time_ms() / 1000;
     if (kind == EXPIRY_CLIENT) {
         CHECK(pthread_mutex_lock(&expiry.lock) == 0);
-        turn_windows(clock_boot_ms());
+        rotate_windows(clock_boot_ms());
         expiry.soonest_s[0] = sooner(expiry.soonest_s[0], certificate.until_s);
         CHECK(pthread_mutex_unlock(&expiry.lock) == 0);
     }
     if (kind == EXPIRY_CLIENT && certificate.until_s - certificate.from_s < CLIENT_LIFE_S)
         return;
-    if (expiry_is_near(certificate, now_s) && may_tell(whose)) {
+    if (expiry_is_near(certificate, now_s) && may_warn(whose)) {
         char ends[CLOCK_TEXT_SIZE];
         log_warn(warnings[kind], LOG_STR("certificate", whose),
                  LOG_STR("ends", clock_utc_text(certificate.until_s, ends)),
@@ -104,7 +105,7 @@ void expiry_look(enum expiry kind, const char *whose, struct validity certificat
 int64_t expiry_clients_left_s(void)
 {
     CHECK(pthread_mutex_lock(&expiry.lock) == 0);
-    turn_windows(clock_boot_ms());
+    rotate_windows(clock_boot_ms());
     int64_t soonest_s = sooner(expiry.soonest_s[0], expiry.soonest_s[1]);
     CHECK(pthread_mutex_unlock(&expiry.lock) == 0);
     return soonest_s == 0 ? 0 : soonest_s - tls_time_ms() / 1000;

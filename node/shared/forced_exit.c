@@ -17,8 +17,8 @@
 void forced_exit(const char *why)
 {
     log_error("ending without waiting any longer: what was acknowledged is safe", LOG_STR("cause", why));
-    /* The kernel keeps a process, and with it its sockets, until its last thread has left the kernel. Clients and other
-     * nodes must not wait for answers from there. */
+    /* The kernel keeps a process and its sockets until its last thread has left the kernel. Shut the sockets down, so
+     * that clients and other nodes do not wait for responses. */
     DIR *open = opendir("/proc/self/fd");
     const struct dirent *entry;
     while (open != NULL && (entry = readdir(open)) != NULL)

@@ -9,14 +9,18 @@
 
 #define NAME_SIZE 48
 
-/* Read by jemalloc before main(). One arena: with more of them more huge pages are half empty, and threads seldom meet
- * there, since each has a cache of its own. Freed memory is kept: giving it back page by page, as jemalloc does after
- * ten seconds, would break up the huge pages. So it must be used again: grants come in blocks of one page, and by
- * default jemalloc takes these neither from a free piece that is 64 times as large, nor from where blocks of 8 MiB were. */
+/* jemalloc reads these options before main().
+ *
+ * There is one arena, because more would leave more huge pages half empty. Threads rarely contend for it, since each
+ * has its own cache.
+ *
+ * Freed memory is retained, because returning it page by page, as jemalloc does after ten seconds, would split the huge
+ * pages. It must therefore be reused. Grants are allocated in blocks of one page, which jemalloc by default takes
+ * neither from a free extent 64 times as large nor from former blocks of 8 MiB. */
 const char *malloc_conf = "thp:always,metadata_thp:auto,narenas:1,dirty_decay_ms:-1,muzzy_decay_ms:-1,"
                           "lg_extent_max_active_fit:63,oversize_threshold:0";
 
-static uint64_t statistic(const char *name)
+static uint64_t read_statistic(const char *name)
 {
     size_t value = 0, size = sizeof value;
     int failed = mallctl(name, &value, &size, NULL, 0);
@@ -24,46 +28,47 @@ static uint64_t statistic(const char *name)
     return value;
 }
 
-/* `name` is about one arena, here all of them. */
+/* Builds the mallctl name of a per-arena value for all arenas. */
 static void name_of_all(const char *before, const char *behind, char name[NAME_SIZE])
 {
     (void)snprintf(name, NAME_SIZE, "%s.%d.%s", before, MALLCTL_ARENAS_ALL, behind);
 }
 
-/* Pages that were used and may be again. */
+/* Returns the size of the freed pages that are retained for reuse. */
 static uint64_t kept_bytes(void)
 {
     char dirty[NAME_SIZE], muzzy[NAME_SIZE];
     name_of_all("stats.arenas", "pdirty", dirty);
     name_of_all("stats.arenas", "pmuzzy", muzzy);
-    return (statistic(dirty) + statistic(muzzy)) * statistic("arenas.page");
+    return (read_statistic(dirty) + read_statistic(muzzy)) * read_statistic("arenas.page");
 }
 
-/* What the statistics say is as old as their last epoch. */
-static void make_statistics(void)
+/* jemalloc's statistics are only as fresh as its last epoch. */
+static void refresh_statistics(void)
 {
-    uint64_t epoch = 1; /* of any value */
+    uint64_t epoch = 1; /* The value is ignored. */
     int failed = mallctl("epoch", NULL, NULL, &epoch, sizeof epoch);
     CHECK(failed == 0);
 }
 
 uint64_t heap_unused(void)
 {
-    make_statistics();
-    return statistic("stats.mapped") - statistic("stats.allocated") + statistic("stats.retained") + kept_bytes();
+    refresh_statistics();
+    return read_statistic("stats.mapped") - read_statistic("stats.allocated") + read_statistic("stats.retained") +
+           kept_bytes();
 }
 
 uint64_t heap_used(void)
 {
-    make_statistics();
-    return statistic("stats.active") + statistic("stats.metadata");
+    refresh_statistics();
+    return read_statistic("stats.active") + read_statistic("stats.metadata");
 }
 
 void heap_trim(void)
 {
     char purge[NAME_SIZE];
     name_of_all("arena", "purge", purge);
-    (void)mallctl("thread.tcache.flush", NULL, NULL, NULL, 0); /* if it has one */
+    (void)mallctl("thread.tcache.flush", NULL, NULL, NULL, 0); /* Fails if the thread has no cache. */
     int failed = mallctl(purge, NULL, NULL, NULL, 0);
     CHECK(failed == 0);
 }

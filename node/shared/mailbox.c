@@ -21,7 +21,7 @@ static void take_all(struct mailbox *mailbox)
 static void run_first(struct mailbox *mailbox)
 {
     struct mail *mail = mailbox->taken;
-    mailbox->taken = mail->next; /* running it may free it */
+    mailbox->taken = mail->next; /* Running the mail may free it. */
     mail->run(mail);
 }
 
@@ -34,7 +34,8 @@ static void on_wake(struct async_notify *notify)
         take_all(mailbox);
     while (mailbox->taken != NULL && uv_hrtime() < until_ns)
         run_first(mailbox);
-    /* Also when nothing is left of the earlier ones: this wake-up may have been for what was posted behind them. */
+    /* Wake again even if the earlier mails are finished, because this wake-up may have been for mails posted after
+     * them. */
     if (was_left || mailbox->taken != NULL)
         async_notify_send(notify);
 }
@@ -52,7 +53,7 @@ void mailbox_init(struct mailbox *mailbox, uv_loop_t *loop, uint32_t max, enum m
     mailbox->taken = NULL;
 }
 
-static bool post(struct mailbox *mailbox, struct mail *mail, bool bounded, bool wakes)
+static bool post_mail(struct mailbox *mailbox, struct mail *mail, bool bounded, bool wakes)
 {
     mail->next = NULL;
     CHECK(pthread_mutex_lock(&mailbox->lock) == 0);
@@ -73,12 +74,12 @@ static bool post(struct mailbox *mailbox, struct mail *mail, bool bounded, bool 
 
 bool mailbox_post(struct mailbox *mailbox, struct mail *mail)
 {
-    return post(mailbox, mail, true, true);
+    return post_mail(mailbox, mail, true, true);
 }
 
 bool mailbox_add(struct mailbox *mailbox, struct mail *mail)
 {
-    return post(mailbox, mail, true, false);
+    return post_mail(mailbox, mail, true, false);
 }
 
 void mailbox_wake(struct mailbox *mailbox)
@@ -88,7 +89,7 @@ void mailbox_wake(struct mailbox *mailbox)
 
 void mailbox_answer(struct mailbox *mailbox, struct mail *mail)
 {
-    CHECK(post(mailbox, mail, false, true));
+    CHECK(post_mail(mailbox, mail, false, true));
 }
 
 static void on_closed(struct async_notify *notify)

@@ -1,9 +1,9 @@
-/* How loops talk: a bounded queue of messages that run on the receiving loop, in the order in which they were posted.
+/* A mailbox is a bounded queue of messages (mails) between loops. They run on the receiving loop, in the order in which
+ * they were posted. After LIMIT_TURN_NS, the remaining ones wait for the loop's next iteration, so that its other work
+ * can run.
  *
- * The messages take turns with the loop's other work: after LIMIT_TURN_NS the rest waits for its next iteration.
- *
- * Nothing else crosses threads but the event ring, the promises' gates and the metrics. A mail is embedded in whatever it carries; its owner
- * is the receiver from the moment it is posted. */
+ * Apart from mail, only the event ring, the renewal gates (promise_gate.h) and the metrics are shared between threads.
+ * A mail is embedded in the object that it carries, and the receiver owns it from the moment it is posted. */
 #ifndef LAPSE_NODE_SHARED_MAILBOX_H
 #define LAPSE_NODE_SHARED_MAILBOX_H
 
@@ -15,8 +15,8 @@
 #include "node/shared/metrics.h"
 
 struct mail {
-    void (*run)(struct mail *mail); /* on the receiving loop */
-    struct mail *next;              /* the mailbox's */
+    void (*run)(struct mail *mail); /* Called on the receiving loop. */
+    struct mail *next;              /* Private to the mailbox. */
 };
 
 struct mailbox {
@@ -24,21 +24,24 @@ struct mailbox {
     pthread_mutex_t lock;
     struct mail *head, **tail;
     uint32_t waiting, max;
-    bool is_woken;      /* for those from `head` on */
-    enum metric gauge;  /* the mails that wait, in all mailboxes of this kind */
-    struct mail *taken; /* the loop's own: these run before those from `head` on, and are not counted any more */
+    bool is_woken;      /* A wake-up was sent for the mails in `head`. */
+    enum metric gauge;  /* Counts the waiting mails in all mailboxes of this kind. */
+    struct mail *taken; /* Private to the loop. These mails run before those in `head`, and are no longer counted. */
 };
 
-/* On the loop's thread, or before it runs. The mailbox keeps the loop alive until mailbox_close. */
+/* Initializes a mailbox, which keeps the loop alive until mailbox_close. Call it on the loop's thread, or before the
+ * loop runs. */
 void mailbox_init(struct mailbox *mailbox, uv_loop_t *loop, uint32_t max, enum metric gauge);
-/* Any thread. False when `max` mails wait: the sender keeps the mail and refuses what it was for. */
+/* Posts a mail. Returns false if `max` mails are waiting, in which case the sender keeps the mail and must refuse its
+ * request. Any thread. */
 bool mailbox_post(struct mailbox *mailbox, struct mail *mail);
-/* The same, but the receiver sleeps on until mailbox_wake, or until something else is posted: one wake-up for many. */
+/* Like mailbox_post, but does not wake the receiver. The mail runs after mailbox_wake or the next post, so many mails
+ * share one wake-up. */
 bool mailbox_add(struct mailbox *mailbox, struct mail *mail);
 void mailbox_wake(struct mailbox *mailbox);
-/* Any thread; for answers, whose number the senders of questions have bounded. */
+/* Posts a mail without a limit. Use it for responses, whose number the requests already bound. Any thread. */
 void mailbox_answer(struct mailbox *mailbox, struct mail *mail);
-/* On the loop's thread, when nobody posts any more: runs what is left, then closes the handle. */
+/* Runs the remaining mails and closes the handle. Call it on the loop's thread, after the last post. */
 void mailbox_close(struct mailbox *mailbox);
 
 #endif

@@ -12,8 +12,7 @@
 
 #define KIB 1024u
 
-/* --- files of the kernel
- * -------------------------------------------------------------------------------------------- */
+/* --- Kernel files ------------------------------------------------------------------------------------------------- */
 
 static FILE *open_file(const char *directory, const char *name)
 {
@@ -22,7 +21,8 @@ static FILE *open_file(const char *directory, const char *name)
     return fopen(path, "re");
 }
 
-/* The number in a file, or behind `key` at the beginning of one of its lines; `otherwise` where there is none ("max"). */
+/* Returns the number in a file, or the one after `key` at the start of a line. Returns `otherwise` if there is none, as
+ * for "max". */
 static uint64_t read_number(const char *directory, const char *name, const char *key, uint64_t otherwise)
 {
     FILE *file = open_file(directory, name);
@@ -39,15 +39,15 @@ static uint64_t read_number(const char *directory, const char *name, const char 
 
 /* --- cgroups -------------------------------------------------------------------------------------------------------- */
 
-/* Whether `list` (a,b,c) has "memory". */
+/* Returns whether the comma-separated `list` contains "memory". */
 static bool has_memory(const char *list)
 {
     const char *at = strstr(list, "memory");
     return at != NULL && (at == list || at[-1] == ',') && (at[6] == '\0' || at[6] == ',' || at[6] == '\n');
 }
 
-/* The path of this process in the hierarchy, as /proc/self/cgroup has it: "0::/a/b" or "4:memory:/a/b". */
-static bool find_own(const struct memory *memory, bool unified, char path[MEMORY_PATH])
+/* Finds this process's path in the hierarchy. /proc/self/cgroup has lines such as "0::/a/b" or "4:memory:/a/b". */
+static bool find_cgroup_path(const struct memory *memory, bool unified, char path[MEMORY_PATH])
 {
     FILE *file = open_file(memory->root, "proc/self/cgroup");
     char *line = NULL;
@@ -68,12 +68,13 @@ static bool find_own(const struct memory *memory, bool unified, char path[MEMORY
     return found;
 }
 
-/* A container may see a part of the hierarchy only, mounted from `mounted` on. */
+/* A container may see only the part of the hierarchy below `mounted`. */
 static void add_cgroup(struct memory *memory, bool unified, const char *mounted, const char *mount_point)
 {
     struct memory_cgroup cgroup = {.unified = unified};
     char own[MEMORY_PATH];
-    if (memory->n_cgroups == sizeof memory->cgroups / sizeof memory->cgroups[0] || !find_own(memory, unified, own))
+    if (memory->n_cgroups == sizeof memory->cgroups / sizeof memory->cgroups[0] ||
+        !find_cgroup_path(memory, unified, own))
         return;
     size_t len = strcmp(mounted, "/") == 0 ? 0 : strlen(mounted), root = strlen(memory->root);
     const char *below = strncmp(own, mounted, len) == 0 && own[len] == '/' && own[len + 1] != '\0' ? own + len : "";
@@ -106,9 +107,9 @@ static void find_cgroups(struct memory *memory)
         (void)fclose(file);
 }
 
-/* --- bounds --------------------------------------------------------------------------------------------------------- */
+/* --- Limits ------------------------------------------------------------------------------------------------------- */
 
-static void consider(struct memory_use *least, uint64_t max, uint64_t used, const char *bound)
+static void consider_limit(struct memory_use *least, uint64_t max, uint64_t used, const char *bound)
 {
     const struct memory_use use = {.max = max, .used = used};
     if (memory_left(&use) >= memory_left(least))
@@ -123,26 +124,26 @@ static uint64_t smaller(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-static void look_at_cgroup(const char *path, bool unified, struct memory_use *least)
+static void check_cgroup(const char *path, bool unified, struct memory_use *least)
 {
     uint64_t max = unified ? smaller(read_number(path, "memory.max", "", UINT64_MAX),
                                      read_number(path, "memory.high", "", UINT64_MAX))
                            : read_number(path, "memory.limit_in_bytes", "", UINT64_MAX);
-    /* Version 1 says "none" by a number that no machine has. */
+    /* Version 1 represents "no limit" by a huge number. */
     if (max >= INT64_MAX / 2)
         return;
     uint64_t used = read_number(path, unified ? "memory.current" : "memory.usage_in_bytes", "", 0);
     uint64_t cache = read_number(path, "memory.stat", unified ? "inactive_file " : "total_inactive_file ", 0) +
                      read_number(path, "memory.stat", unified ? "active_file " : "total_active_file ", 0);
-    consider(least, max, used > cache ? used - cache : 0, path);
+    consider_limit(least, max, used > cache ? used - cache : 0, path);
 }
 
-static void look_at_cgroups(const struct memory_cgroup *cgroup, struct memory_use *least)
+static void check_cgroup_tree(const struct memory_cgroup *cgroup, struct memory_use *least)
 {
     char path[MEMORY_PATH];
     (void)snprintf(path, sizeof path, "%s", cgroup->path);
     for (;;) {
-        look_at_cgroup(path, cgroup->unified, least);
+        check_cgroup(path, cgroup->unified, least);
         char *last = strrchr(path + cgroup->top, '/');
         if (last == NULL)
             return;
@@ -168,14 +169,14 @@ static struct pages read_pages(const struct memory *memory)
     return (struct pages){pages.size * page, pages.resident * page, pages.shared * page, pages.data * page};
 }
 
-/* Address space is seldom given back: what malloc holds and nobody uses is as good as free. */
-static void look_at_rlimit(int resource, uint64_t used, const char *name, struct memory_use *least)
+/* Address space is rarely returned to the system, so the part that malloc holds unused counts as free. */
+static void check_rlimit(int resource, uint64_t used, const char *name, struct memory_use *least)
 {
     struct rlimit limit;
     if (getrlimit((__rlimit_resource_t)resource, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY)
         return;
     uint64_t unused = heap_unused();
-    consider(least, limit.rlim_cur, used > unused ? used - unused : 0, name);
+    consider_limit(least, limit.rlim_cur, used > unused ? used - unused : 0, name);
 }
 
 void memory_open(struct memory *memory, const char *root, uint64_t setting)
@@ -200,9 +201,9 @@ void memory_look(const struct memory *memory, struct memory_use *use)
     uint64_t available = read_number(proc, "meminfo", "MemAvailable:", total / KIB) * KIB;
     *use = (struct memory_use){.max = total, .used = total - smaller(available, total), .bound = "the machine"};
     if (memory->setting > 0)
-        consider(use, memory->setting, memory_of_process(memory), "limits.memory-bytes");
-    look_at_rlimit(RLIMIT_AS, pages.size, "RLIMIT_AS", use);
-    look_at_rlimit(RLIMIT_DATA, pages.data, "RLIMIT_DATA", use);
+        consider_limit(use, memory->setting, memory_of_process(memory), "limits.memory-bytes");
+    check_rlimit(RLIMIT_AS, pages.size, "RLIMIT_AS", use);
+    check_rlimit(RLIMIT_DATA, pages.data, "RLIMIT_DATA", use);
     for (uint32_t i = 0; i < memory->n_cgroups; i++)
-        look_at_cgroups(&memory->cgroups[i], use);
+        check_cgroup_tree(&memory->cgroups[i], use);
 }

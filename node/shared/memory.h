@@ -1,11 +1,12 @@
-/* How much memory this process may use, and how much of that is used: by whatever bounds it most closely.
+/* Determines how much memory this process may use, and how much of that is used, according to the tightest of these
+ * limits:
  *
- *   limits.memory-bytes       this process' own pages
- *   RLIMIT_AS, RLIMIT_DATA    its address space, its data
- *   memory cgroups            its own and every one above it, version 1 or 2, with all others in them
- *   the machine               all that runs there
+ *   limits.memory-bytes       this process's own pages
+ *   RLIMIT_AS, RLIMIT_DATA    its address space, and its data
+ *   memory cgroups            its cgroup and all ancestors, version 1 or 2, including the other processes in them
+ *   the machine               all processes on it
  *
- * What the kernel can take back (the file cache) counts as free. */
+ * Memory that the kernel can reclaim (the file cache) counts as free. */
 #ifndef LAPSE_NODE_SHARED_MEMORY_H
 #define LAPSE_NODE_SHARED_MEMORY_H
 
@@ -16,22 +17,22 @@
 #define MEMORY_PATH 512
 
 struct memory {
-    char root[MEMORY_PATH]; /* prefix for /proc: "" except in tests */
-    uint64_t setting;       /* 0: none */
+    char root[MEMORY_PATH]; /* Prefix for /proc. It is "" except in tests. */
+    uint64_t setting;       /* limits.memory-bytes, or 0 if unset. */
     struct memory_cgroup {
-        char path[MEMORY_PATH]; /* this process' */
-        size_t top;             /* the length of the topmost cgroup's path */
-        bool unified;           /* version 2 */
+        char path[MEMORY_PATH]; /* Path of this process's cgroup. */
+        size_t top;             /* Length of the topmost cgroup's path. */
+        bool unified;           /* The cgroup is version 2. */
     } cgroups[2];
     uint32_t n_cgroups;
 };
 
 struct memory_use {
     uint64_t max, used;
-    char bound[MEMORY_PATH]; /* what sets `max`, for people */
+    char bound[MEMORY_PATH]; /* Human-readable name of the limit that sets `max`. */
 };
 
-/* Finds the cgroups. Before there are threads. */
+/* Finds the cgroups. Call it before starting any thread. */
 void memory_open(struct memory *memory, const char *root, uint64_t setting);
 /* Finds the bound that leaves the least memory free. Takes 0.1 ms. */
 void memory_look(const struct memory *memory, struct memory_use *use);

@@ -1,7 +1,7 @@
-/* What the process counts, readable by any thread at any time (GET /metrics, Cluster.Status).
+/* The metrics of the process. Any thread may read them at any time (GET /metrics, Cluster.Status).
  *
- * Every metric is one line of a table below, and node/shared/metrics.c writes them all. What is kept in milliseconds
- * (gauge_ms, counter_ms) is shown in seconds. Calls have a module of their own: call_metrics.h. */
+ * Each metric is one line of a table below, and node/shared/metrics.c renders them all. Values stored in milliseconds
+ * (gauge_ms, counter_ms) are exposed in seconds. The metrics of gRPC calls are in call_metrics.h. */
 #ifndef LAPSE_NODE_SHARED_METRICS_H
 #define LAPSE_NODE_SHARED_METRICS_H
 
@@ -188,15 +188,15 @@ static inline void metric_took(enum histogram_id histogram, int64_t us)
     histogram_add(&histograms[histogram], us);
 }
 
-/* How long the core's loop was away from its poll: what a heartbeat or an answer may have had to wait. Measured by the
- * clock, so a machine without a processor to spare shows, too. */
+/* Measures how long the core loop runs between two polls, which is how long a heartbeat or a response may have waited.
+ * It uses elapsed time, so CPU starvation is visible too. */
 struct loop_meter {
-    uint64_t turned_ns, idle_ns; /* at the last turn; 0: there was none */
+    uint64_t turned_ns, idle_ns; /* Values at the last iteration, or 0 before the first. */
 };
-/* At each turn of the loop, with the time it has slept in its poll so far: counts in HISTOGRAM_CORE_LOOP. */
+/* Records an iteration in HISTOGRAM_CORE_LOOP. `idle_ns` is the total time that the loop has slept in its poll. */
 void loop_meter_turn(struct loop_meter *meter, uint64_t now_ns, uint64_t idle_ns);
 
-/* Appends everything, the process and the build, too. */
+/* Appends all metrics, including those of the process and the build. */
 lapse_result metrics_render(struct buf *out) LAPSE_MUST_USE;
 
 #endif

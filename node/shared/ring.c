@@ -11,22 +11,22 @@
 #include "proto/policy/power.h"
 
 struct ring {
-    pthread_mutex_t lock; /* guards all below; held for pointer work only */
+    pthread_mutex_t lock; /* Protects all following members. Held only for pointer operations. */
     struct ring_event **events;
     uint32_t capacity;
     size_t bytes_max;
     size_t bytes;
     uint64_t epoch;
-    uint64_t base; /* the revision before the oldest event held */
+    uint64_t base; /* The revision before the oldest event in the ring. */
     struct chain_head base_head;
     bool has_base_head;
     uint64_t newest;
     uint64_t news_for_points;
-    uint64_t news_revision; /* of the newest of those */
+    uint64_t news_revision; /* Revision of the newest event counted in `news_for_points`. */
     int64_t confirmed_ms;   /* See ring_confirm. */
 };
 
-static struct slice keep_text(uint8_t **at, struct slice text)
+static struct slice copy_string(uint8_t **at, struct slice text)
 {
     if (text.len > 0)
         memcpy(*at, text.data, text.len);
@@ -71,14 +71,14 @@ struct ring_event *ring_event_new(const struct store_event *event, struct blob *
         entry->head = *event->head;
     entry->payload = payload;
     uint8_t *at = entry->text;
-    entry->subject = keep_text(&at, grant->subject);
-    entry->resource = keep_text(&at, grant->resource);
-    entry->requester = keep_text(&at, grant->requester);
-    entry->responsible = keep_text(&at, grant->responsible);
-    entry->locked_resource = keep_text(&at, locked_resource);
-    entry->point = keep_text(&at, ended->id);
-    entry->principal = keep_text(&at, ended->principal);
-    entry->locations = keep_text(&at, ended->locations);
+    entry->subject = copy_string(&at, grant->subject);
+    entry->resource = copy_string(&at, grant->resource);
+    entry->requester = copy_string(&at, grant->requester);
+    entry->responsible = copy_string(&at, grant->responsible);
+    entry->locked_resource = copy_string(&at, locked_resource);
+    entry->point = copy_string(&at, ended->id);
+    entry->principal = copy_string(&at, ended->principal);
+    entry->locations = copy_string(&at, ended->locations);
     return entry;
 }
 
@@ -177,7 +177,7 @@ void ring_append(struct ring *ring, struct ring_event *event)
     }
     *slot_of(ring, event->revision) = event;
     ring->bytes += event_bytes(event);
-    /* The newest event always stays, whatever its size: messages are bounded elsewhere. */
+    /* Always keep the newest event, whatever its size. Message sizes are bounded elsewhere. */
     while (ring->bytes > ring->bytes_max && ring->base + 1 < ring->newest)
         drop_oldest(ring);
     CHECK(pthread_mutex_unlock(&ring->lock) == 0);

@@ -1,42 +1,42 @@
-/* The event ring: every applied event, encoded once, for any number of subscribers on any thread.
+/* The event ring holds each applied event, encoded once, for any number of subscribers on any thread.
  *
  *        oldest                                   newest
  *   [ 101 | 102 | 103 | ... | 198 | 199 | 200 ]          bounded in events and in bytes
  *              ^ cursor 102: 103 is read next
  *
- * The core appends; edges read batches after their cursors whenever a connection is writable. Nothing is ever pushed,
- * so a slow or hostile subscriber holds no memory beyond its cursor. A cursor that has fallen off, comes from another
- * epoch, or is ahead of the ring gets RING_RESYNC, never a silent gap (guarantee G7). Any thread may read; one thread
- * appends. */
+ * The core appends, and edges read batches after their cursors whenever a connection is writable. Nothing is pushed, so
+ * a slow or hostile subscriber holds no memory beyond its cursor. A cursor that is too old, belongs to another epoch or
+ * is ahead of the ring gets RING_RESYNC, and never a silent gap (guarantee G7). Any thread may read, but only one may
+ * append. */
 #ifndef LAPSE_NODE_SHARED_RING_H
 #define LAPSE_NODE_SHARED_RING_H
 
 #include "base/bytes.h"
 #include "store/store.h"
 
-/* One event as subscribers get it: immutable and shared; the fields that filters need are stored beside the encoded
+/* One immutable, shared event for subscribers. The fields that filters need are stored in addition to the encoded
  * bytes. */
 struct ring_event {
     _Atomic(uint32_t) refs;
     uint64_t revision;
-    uint64_t barrier;   /* of what the event ended; 0: none */
-    int64_t applied_us; /* clock_boot_us(), set by the code that appends it */
+    uint64_t barrier;   /* The barrier for the access that the event ended, or 0. */
+    int64_t applied_us; /* clock_boot_us(), set by the code that appends the event. */
     enum store_event_type type;
-    enum grant_state state; /* 0 for events about no grant */
+    enum grant_state state; /* 0 if the event is not about a grant. */
     struct grant_id grant, parent;
-    struct random_id instance; /* of events about a point or a session, and of an unconfirmed revocation */
-    bool counts_uses;          /* the grant has max_uses */
-    bool locks;                /* about a lock on a subject or resource */
-    bool gives_role;           /* the grant's resource is that of a role (proto/policy/power.h) */
-    struct chain_head head;    /* of the audit chain after this event */
-    struct slice subject, resource, requester, responsible; /* lie in `text` */
+    struct random_id instance; /* Set for events about a point, a session or an unconfirmed revocation. */
+    bool counts_uses;          /* The grant has max_uses. */
+    bool locks;                /* The event is about a lock on a subject or a resource. */
+    bool gives_role;           /* The grant's resource is a role (proto/policy/power.h). */
+    struct chain_head head;    /* Head of the audit chain after this event. */
+    struct slice subject, resource, requester, responsible; /* These point into `text`. */
     struct slice locked_resource;             /* The target of a resource lock, in `text`; empty for other events. */
-    struct slice point, principal, locations; /* POINT_ENDED; also in `text` */
-    struct blob *payload;                     /* an encoded lapse.v1.WatchResponse */
+    struct slice point, principal, locations; /* Set for POINT_ENDED. These point into `text`. */
+    struct blob *payload;                     /* An encoded lapse.v1.WatchResponse. */
     uint8_t text[];
 };
 
-/* A new event with one reference; takes over the reference of `payload`. */
+/* Returns a new event with one reference. Takes over the caller's reference to `payload`. */
 struct ring_event *ring_event_new(const struct store_event *event, struct blob *payload);
 void ring_event_unref(struct ring_event *event);
 
@@ -45,31 +45,34 @@ struct ring;
 struct ring *ring_new(uint32_t events_max, size_t bytes_max);
 void ring_free(struct ring *ring);
 
-/* Empties the ring, which then starts after (epoch, revision): after start, and when a snapshot replaced the store. A
- * cursor at exactly this point connects. `head`: of the audit chain there; NULL: not known. */
+/* Empties the ring, which then starts after (epoch, revision). A cursor at exactly that position can resume. Call it at
+ * startup, and when a snapshot has replaced the store. `head` is the audit chain's head at that position, or NULL if
+ * unknown. */
 void ring_reset(struct ring *ring, uint64_t epoch, uint64_t revision, const struct chain_head *head);
-/* INIT gives a cluster its epoch with its first event; it changes no revision. */
+/* Sets the epoch without changing the revision. A cluster gets its epoch with its first event (INIT). */
 void ring_set_epoch(struct ring *ring, uint64_t epoch);
-/* Appends the event of the next revision (checked: dense); takes over the reference. */
+/* Appends an event, which must have the next revision. Takes over the caller's reference. */
 void ring_append(struct ring *ring, struct ring_event *event);
 
 enum ring_status {
-    RING_OK,    /* events were read, or none: the cursor is at the end */
-    RING_RESYNC /* the cursor does not connect: take a snapshot, then start after its revision */
+    RING_OK,    /* Events were read, or the cursor is at the end. */
+    RING_RESYNC /* The cursor cannot resume. Take a snapshot, and then start after its revision. */
 };
-/* Reads up to `max` events after `*revision` (the last one seen) and advances it. The caller drops the references. */
+/* Reads up to `max` events after `*revision`, the last one seen, and advances it. The caller must release each
+ * event. */
 enum ring_status ring_read(struct ring *ring, uint64_t epoch, uint64_t *revision, struct ring_event **events,
                            uint32_t max, uint32_t *n);
 
 /* Gets the audit chain's head after `revision`. Returns false if the ring doesn't hold that event. */
 bool ring_head(struct ring *ring, uint64_t epoch, uint64_t revision, struct chain_head *head);
 
-/* Returns a number that changes when an event was appended that enforcement points must get at once, or when the ring
- * was reset. The other events come from the points themselves: if each of thousands were woken for what the others do,
- * the cost would grow with the square of their number. */
+/* Returns a number that changes when the ring is reset, or when an event is appended that enforcement points need at
+ * once. The other events originate from the points themselves. Waking each of thousands of points for them would have a
+ * quadratic cost. */
 uint64_t ring_news_for_points(struct ring *ring);
-/* Moves a point's cursor to the newest event if none of those behind it counts there: else each of n points would read
- * the registrations and receipts of all n. False: the cursor stays, read on with ring_read. */
+/* Moves a point's cursor to the newest event if no event after it counts for ring_news_for_points. Otherwise each of n
+ * points would read the registrations and receipts of all n. Returns false if the cursor is unchanged, so continue with
+ * ring_read. */
 bool ring_skip_for_points(struct ring *ring, uint64_t epoch, uint64_t *revision);
 
 /* Records that the ring holds every event that the cluster committed before `boot_ms` (clock_boot_ms). Call it when a
@@ -79,7 +82,7 @@ void ring_confirm(struct ring *ring, int64_t boot_ms);
  * every event that was committed before that time. */
 int64_t ring_confirmed_ms(struct ring *ring);
 
-/* The epoch, the earliest cursor that connects, and the newest revision. */
+/* Gets the epoch, the earliest cursor that can resume, and the newest revision. */
 void ring_bounds(struct ring *ring, uint64_t *epoch, uint64_t *oldest, uint64_t *newest);
 
 #endif

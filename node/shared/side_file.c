@@ -13,7 +13,7 @@ void side_file_open(struct side_file *file, struct disk *disk, const char *name,
 
 lapse_result side_file_read(struct side_file *side, struct lapse_error *error)
 {
-    enum small_file_state state; /* the data directory as a whole knows whether it is a copy */
+    enum small_file_state state; /* Unused, because copies are detected for the data directory as a whole. */
     lapse_result result = small_file_read(side->disk, side->name, &side->image, &state, error);
     if (result.code == LAPSE_DATA_LOSS)
         log_warn("a file is damaged: this node goes on without what was in it", LOG_STR("file", side->name));

@@ -1,6 +1,6 @@
-/* A small file beside the log, written whole by a thread that is started for each write: the disk may take its time,
- * and nobody waits for it. It is not synced: a power loss may lose its last seconds. It has a checksum
- * (raft/log/small_file.h). One thread, the owner's. */
+/* A small file next to the log. Each write replaces the whole file on a new thread, so a slow disk blocks no caller.
+ * The file has a checksum (raft/log/small_file.h). It is not synced, so a power loss may lose the last few seconds.
+ * Only the owner's thread may call these functions. */
 #ifndef LAPSE_NODE_SHARED_SIDE_FILE_H
 #define LAPSE_NODE_SHARED_SIDE_FILE_H
 
@@ -10,8 +10,8 @@
 #include "raft/log/disk.h"
 
 struct side_file {
-    struct buf image; /* what is to be written, or was read; the owner's while side_file_is_free() */
-    /* private */
+    struct buf image; /* The content to write, or that was read. The owner may use it while side_file_is_free(). */
+    /* Private. */
     struct disk *disk;
     const char *name;
     pthread_t writer;
@@ -19,18 +19,18 @@ struct side_file {
     _Atomic(bool) written;
 };
 
-/* `disk` and `name` outlive it; `bytes_max` is the image's bound. */
+/* Initializes the struct. `disk` and `name` must outlive it. `bytes_max` is the maximum size of the image. */
 void side_file_open(struct side_file *file, struct disk *disk, const char *name, size_t bytes_max);
-/* Reads the file into `image`. NOT_FOUND: there is none; DATA_LOSS: it is damaged, which is logged; otherwise the
- * disk's errors, and `image` is empty. Blocking, for the start. */
+/* Reads the file into `image`, which is empty after an error. Returns NOT_FOUND if the file does not exist, DATA_LOSS
+ * (which is logged) if it is damaged, or the disk's error. Blocks, so call it at startup only. */
 lapse_result side_file_read(struct side_file *file, struct lapse_error *error) LAPSE_MUST_USE;
-/* Whether no write is under way. */
+/* Returns whether no write is in progress. */
 bool side_file_is_free(const struct side_file *file);
-/* Begins to write `image`, replacing the file. Failures are logged. */
+/* Starts replacing the file with `image`. Failures are logged. */
 void side_file_write(struct side_file *file);
-/* Waits for a write that is under way; the owner may then use `image` again. */
+/* Waits for a write in progress. The owner may then use `image` again. */
 void side_file_wait(struct side_file *file);
-/* The same, and frees it. */
+/* Waits for a write in progress, and frees the image. */
 void side_file_close(struct side_file *file);
 
 #endif
