@@ -1,14 +1,14 @@
-/* What a point knows of the cluster's history, and newer heads of the audit log for it to keep (docs/design/audit.md,
- * docs/design/recovery.md#rollback-detection).
+/* Checks a point's record of the cluster's history, and sends it newer heads of the audit log to store
+ * (docs/design/audit.md, docs/design/recovery.md#rollback-detection).
  *
- *   registration --how far it has seen the history, against what a quorum knows--> goes on, or DATA_LOSS
- *   registration with a head --committed--> audit: does our history have it? --AGREES, UNKNOWN--> the stream goes on
+ *   registration --the point's last known revision, compared with a quorum read--> continues, or DATA_LOSS
+ *   registration with a head --committed--> audit: is it in our history? --AGREES, UNKNOWN--> the stream continues
  *                                               |                  |--ROLLBACK--> DATA_LOSS
  *                                               |                  '--FORGED----> INVALID_ARGUMENT
- *                                               '-- no answer in CHECK_MS: the stream is served meanwhile
+ *                                               '-- no result within CHECK_MS: the stream is served meanwhile
  *
- * The audit log serves to detect, not to admit: a database that lags, or is gone, keeps no point from enforcing. But a
- * mismatch that it finds ends the stream, even later. */
+ * The audit log is used for detection, not for admission, so a lagging or missing database prevents no point from
+ * enforcing. A mismatch closes the stream even if it is found later. */
 #include <inttypes.h>
 
 #include "base/check.h"
@@ -17,13 +17,13 @@
 #include "node/api/point_stream.h"
 #include "node/core/core.h"
 
-#define CHECK_MS 500 /* a healthy database answers in a millisecond or two */
+#define CHECK_MS 500 /* A healthy database responds within a millisecond or two. */
 #define CHECK_TOTAL_MS 30000
 #define HEAD_EVERY_MS 30000
 
-/* --- what it has kept --------------------------------------------------------------------------------------------- */
+/* --- Checking the point's history --------------------------------------------------------------------------------- */
 
-static bool take(const void *bytes, size_t len, uint8_t *out, size_t size)
+static bool copy_exact(const void *bytes, size_t len, uint8_t *out, size_t size)
 {
     if (len == size)
         memcpy(out, bytes, size);
@@ -35,16 +35,16 @@ lapse_result point_parse_head(struct point_stream *stream, const lapse_v1_Signed
     struct audit_claim *claim = &stream->check.claim;
     *claim = (struct audit_claim){
         .epoch = head->epoch, .revision = head->revision, .time_ms = head->time_ms, .node_id = head->node_id};
-    if (!take(head->hash.bytes, head->hash.size, claim->hash, sizeof claim->hash) ||
-        !take(head->public_key.bytes, head->public_key.size, claim->public_key, sizeof claim->public_key) ||
-        !take(head->signature.bytes, head->signature.size, claim->signature, sizeof claim->signature))
+    if (!copy_exact(head->hash.bytes, head->hash.size, claim->hash, sizeof claim->hash) ||
+        !copy_exact(head->public_key.bytes, head->public_key.size, claim->public_key, sizeof claim->public_key) ||
+        !copy_exact(head->signature.bytes, head->signature.size, claim->signature, sizeof claim->signature))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "head: give back what was sent: a hash of 32 bytes, a key of 32, a signature of 64");
     stream->claims = true;
     return lapse_ok();
 }
 
-/* One that doesn't say so has at least seen what it wants to go on behind. */
+/* A point that omits `known` has seen at least the revision from which it resumes. */
 lapse_result point_parse_known(struct point_stream *stream, const lapse_v1_Registration *registration,
                                struct lapse_error *error)
 {
@@ -55,12 +55,13 @@ lapse_result point_parse_known(struct point_stream *stream, const lapse_v1_Regis
     stream->known = (struct audit_place){.epoch = known->epoch, .revision = known->revision};
     stream->known_by_hash = known->hash.size > 0;
     if (stream->known_by_hash &&
-        !take(known->hash.bytes, known->hash.size, stream->known.head.hash, sizeof stream->known.head.hash))
+        !copy_exact(known->hash.bytes, known->hash.size, stream->known.head.hash, sizeof stream->known.head.hash))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "known: give back what was sent: a hash of 32 bytes");
     return lapse_ok();
 }
 
-/* What the ring says needs no audit. */
+/* Returns whether the ring contradicts the point's hash. If the ring holds that revision, the audit need not check
+ * it. */
 static bool is_contradicted(struct point_stream *stream)
 {
     const struct audit_place *known = &stream->known;
@@ -87,7 +88,7 @@ static void refuse_history(struct point_stream *stream, const char *what)
     subscription_end(&stream->subscription, error.code, error.message);
 }
 
-/* An epoch that the point doesn't know yet it judges by itself: it has the key. */
+/* A point verifies an epoch that is new to it by itself, with the recovery key. */
 bool point_history_goes_on(struct point_stream *stream)
 {
     const struct audit_place *known = &stream->known;
@@ -105,7 +106,7 @@ bool point_history_goes_on(struct point_stream *stream)
     return false;
 }
 
-static void judge(struct point_stream *stream)
+static void handle_verdict(struct point_stream *stream)
 {
     const struct audit_job *job = &stream->check;
     if (stream->subscription.stage == SUBSCRIPTION_ENDED || job->error.code != LAPSE_OK)
@@ -128,7 +129,7 @@ static void on_checked(struct mail *mail)
     struct audit_job *job = CONTAINER_OF(mail, struct audit_job, mail);
     struct point_stream *stream = CONTAINER_OF(job, struct point_stream, check);
     stream->checking = stream->check_holds = false;
-    judge(stream);
+    handle_verdict(stream);
     audit_job_clear(job);
     if (stream->subscription.stage == SUBSCRIPTION_OPENING)
         point_serve_when_ready(stream);
@@ -146,9 +147,9 @@ void point_check_head(struct point_stream *stream)
     job->claim = claim;
     if (stream->known_by_hash)
         job->seen = stream->known;
-    /* What this node has applied. Its registration was, in this life of the stream (one that was registered before is
-     * answered with its first revision, which may be long past), and so was all that any node had signed when the point
-     * asked. */
+    /* Check up to the revision that this node has applied. That includes this stream's registration, and everything
+     * that any node had signed when the point connected. The registration's own revision is unsuitable: for an instance
+     * that was already registered, it is the original one, which may be old. */
     uint64_t epoch = 0, oldest = 0, newest = 0;
     ring_bounds(core_ring(stream->subscription.edge->core), &epoch, &oldest, &newest);
     job->upto = newest;
@@ -174,7 +175,7 @@ void point_check_tick(struct point_stream *stream, int64_t now_ms)
     point_serve_when_ready(stream);
 }
 
-/* --- what it is to keep ------------------------------------------------------------------------------------------- */
+/* --- Sending heads ------------------------------------------------------------------------------------------------ */
 
 void point_send_head(struct point_stream *stream, int64_t now_ms)
 {

@@ -1,6 +1,6 @@
-/* Handles the messages that an enforcement point sends on its stream, with one function for each kind: each checks the
- * message and passes it on. Promises, watermarks and goodbyes go to the leases (core_point.h), sessions and uses to the
- * log (point_writes.c). */
+/* Handles the messages that an enforcement point sends on its stream. Each kind has a function that validates and
+ * forwards it. Pings, acknowledgements and goodbyes go to the leases (core_point.h). Sessions and uses go to the log
+ * (point_writes.c). */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -14,7 +14,8 @@
 #include "proto/preview.h"
 #include "store/operations/command_validate.h"
 
-/* "\1" and a word, so that no request_id of the principal is the same; and 16 bytes in hexadecimal. */
+/* Size of a key's string: "\1" and a label, which no request_id of the principal can equal, then 16 bytes in
+ * hexadecimal. */
 #define KEY_TEXT_SIZE 112
 
 static struct request_key key_of(const struct point_stream *stream, const char *what, const struct random_id *id)
@@ -35,7 +36,7 @@ static lapse_result random_id_of(const char *field, const void *bytes, size_t si
     return lapse_ok();
 }
 
-/* Validates and encodes. */
+/* Validates the command and encodes it into `write`. */
 static lapse_result fill_write(struct point_write *write, const struct command *command, struct lapse_error *error)
 {
     lapse_result result = command_validate(command, error);
@@ -44,11 +45,12 @@ static lapse_result fill_write(struct point_write *write, const struct command *
     return result;
 }
 
-/* --- the first message -------------------------------------------------------------------------------------------- */
+/* --- Registration ------------------------------------------------------------------------------------------------- */
 
-/* Whoever revokes waits for a silent point as long as its lease: how long that may be is the operator's to say. */
-static lapse_result take_lease(struct point_stream *stream, uint32_t wanted_ms, uint32_t grace_ms,
-                               struct lapse_error *error)
+/* Limits the lease to the operator's maximum, because a revocation waits for an unresponsive point until its lease
+ * expires. */
+static lapse_result choose_lease(struct point_stream *stream, uint32_t wanted_ms, uint32_t grace_ms,
+                                 struct lapse_error *error)
 {
     uint32_t max_ms = stream->subscription.edge->config->lease_ms_max;
     if (grace_ms > max_ms - LIMIT_LEASE_MS_MIN)
@@ -71,7 +73,7 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
     if (lapse_is_ok(result))
         result = parse_scope(stream->subscription.asked, registration->scope, registration->scope_count, &scope, error);
     if (lapse_is_ok(result))
-        result = take_lease(stream, registration->lease_ms, registration->grace_ms, error);
+        result = choose_lease(stream, registration->lease_ms, registration->grace_ms, error);
     struct random_id process = {{0}};
     if (lapse_is_ok(result) && registration->process.size > 0)
         result = random_id_of("process", registration->process.bytes, registration->process.size, &process, error);
@@ -140,7 +142,7 @@ lapse_result point_parse_registration(struct point_stream *stream, struct slice 
     return result;
 }
 
-/* --- to the leases ------------------------------------------------------------------------------------------------ */
+/* --- Messages for the leases -------------------------------------------------------------------------------------- */
 
 bool point_tell(struct point_stream *stream, const struct core_point_tell *tell)
 {
@@ -153,7 +155,7 @@ bool point_tell(struct point_stream *stream, const struct core_point_tell *tell)
     return said;
 }
 
-/* Nobody confirms what this stream has not told, and what no earlier one can have. */
+/* Rejects an acknowledgement of a revision that neither this stream nor an earlier one can have sent. */
 static lapse_result check_revision(const struct point_stream *stream, uint64_t revision, struct lapse_error *error)
 {
     if (revision <= stream->subscription.told)
@@ -165,8 +167,8 @@ static lapse_result check_revision(const struct point_stream *stream, uint64_t r
                       revision, stream->subscription.told);
 }
 
-/* Tells the core, if it is news. False: the stream has ended. */
-static bool tell_ack(struct point_stream *stream, uint64_t received, uint64_t enforced)
+/* Forwards the watermarks to the core if they have advanced. Returns false if the stream was closed. */
+static bool forward_ack(struct point_stream *stream, uint64_t received, uint64_t enforced)
 {
     if (received <= stream->received && enforced <= stream->enforced)
         return true;
@@ -176,7 +178,7 @@ static bool tell_ack(struct point_stream *stream, uint64_t received, uint64_t en
                                   .word = POINT_ACK, .received = stream->received, .enforced = stream->enforced});
 }
 
-/* While the gate is open no revocation waits for what the ping confirms, and the core needn't hear of it. */
+/* While the gate is open, no revocation waits for the revision that the ping confirms, so the core is not notified. */
 static lapse_result handle_ping(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
                                 struct lapse_error *error)
 {
@@ -194,7 +196,7 @@ static lapse_result handle_ping(struct point_stream *stream, const lapse_v1_Subs
     const struct promise promise = core_point_promise(stream->core);
     if (promise.ttl_ms > 0)
         point_answer_ping(stream, ping->sequence, promise);
-    else if (tell_ack(stream, ping->confirmed, ping->confirmed))
+    else if (forward_ack(stream, ping->confirmed, ping->confirmed))
         (void)point_tell(stream, &(struct core_point_tell){.word = POINT_PING, .sequence = ping->sequence});
     return result;
 }
@@ -208,11 +210,11 @@ static lapse_result handle_ack(struct point_stream *stream, const lapse_v1_Subsc
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "enforced %" PRIu64 " is above received %" PRIu64,
                             ack->enforced, ack->received);
     if (lapse_is_ok(result))
-        (void)tell_ack(stream, ack->received, ack->enforced);
+        (void)forward_ack(stream, ack->received, ack->enforced);
     return result;
 }
 
-/* A report counts as a request of its principal, so that a thousand streams are allowed no more than one. */
+/* Counts a report as a request of its principal, so that a thousand streams get no higher rate than one. */
 static lapse_result count_request(const struct point_stream *stream, struct lapse_error *error)
 {
     return admission_request(stream->subscription.edge->admission, stream->subscription.entry, clock_boot_ms(), error);
@@ -226,16 +228,16 @@ static lapse_result handle_deregister(struct point_stream *stream, const lapse_v
     stream->left = true;
     stream->left_open = tell.not_ended;
     stream->left_ms = clock_boot_ms();
-    /* One that is not registered yet says it when it is (point_registered). */
+    /* If the point is not registered yet, point_registered sends this later. */
     if (stream->core != NULL)
         (void)point_tell(stream, &tell);
     return lapse_ok();
 }
 
-/* --- to the log --------------------------------------------------------------------------------------------------- */
+/* --- Messages for the log ----------------------------------------------------------------------------------------- */
 
-/* A report that is malformed, or one too many, isn't recorded, but for that nobody's access is cut off: it goes its way
- * as refused. */
+/* Queues a report. A malformed or rate-limited report is queued as refused. It is not recorded, but the stream stays
+ * open, so that no access is interrupted. */
 static void begin_report(struct point_stream *stream, struct point_write *write, const struct command *command,
                          lapse_result parsed, struct lapse_error *error)
 {
@@ -332,8 +334,8 @@ static lapse_result handle_use(struct point_stream *stream, const lapse_v1_Subsc
     return lapse_ok();
 }
 
-/* One at a time on each stream, so it needs no budget here, and takes none from reports that revocations wait for. The
- * store says how many records a point may have. */
+/* Each stream has one batch at a time, so batches need no rate limit here, and take no budget from the reports that
+ * revocations wait for. The store limits the number of records per point. */
 static lapse_result handle_use_batch(struct point_stream *stream, struct slice bytes, struct lapse_error *error)
 {
     struct use_batch batch;
@@ -385,14 +387,14 @@ static lapse_result handle_exposures(struct point_stream *stream, struct slice b
     return result;
 }
 
-/* The core has a better one for a moment that can't be. */
-static int64_t moment_of(int64_t told_ms)
+/* Returns 0 for an impossible time, which the core then replaces. */
+static int64_t sanitize_time(int64_t told_ms)
 {
     return told_ms < 0 || told_ms > LIMIT_TIME_MS_MAX ? 0 : told_ms;
 }
 
-/* People can have a point refuse as much as they like: what it tells of that is taken from budgets of its own, so that
- * its other reports never want for it. What is one too many is forgotten. */
+/* Users can cause any number of refusals at a point. Their reports therefore have separate budgets, and cannot starve
+ * the point's other reports. Excess refusals are dropped. */
 static lapse_result handle_refusal(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
                                    struct lapse_error *error)
 {
@@ -404,8 +406,8 @@ static lapse_result handle_refusal(struct point_stream *stream, const lapse_v1_S
                                     .point = slice_str(stream->id),
                                     .reason = slice_str(told->reason),
                                     .grant_id = slice_str(told->grant_id),
-                                    .first_ms = moment_of(told->first_ms),
-                                    .last_ms = moment_of(told->last_ms),
+                                    .first_ms = sanitize_time(told->first_ms),
+                                    .last_ms = sanitize_time(told->last_ms),
                                     .count = told->count > UINT32_MAX ? UINT32_MAX : told->count};
     int64_t now_ms = clock_boot_ms();
     (void)error;
@@ -414,7 +416,7 @@ static lapse_result handle_refusal(struct point_stream *stream, const lapse_v1_S
     return lapse_ok();
 }
 
-/* --- all of them -------------------------------------------------------------------------------------------------- */
+/* --- Dispatch ----------------------------------------------------------------------------------------------------- */
 
 static lapse_result handle_registration(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
                                         struct lapse_error *error)
@@ -426,7 +428,7 @@ static lapse_result handle_registration(struct point_stream *stream, const lapse
 static const struct {
     lapse_result (*handle)(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
                            struct lapse_error *error);
-    bool any_time; /* also before the point is told that it is registered */
+    bool any_time; /* Allowed before Registered is sent. */
     /* Instead of `handle`, for a message that enters the log as it was encoded. */
     lapse_result (*handle_encoded)(struct point_stream *stream, struct slice bytes, struct lapse_error *error);
 } handlers[] = {

@@ -1,19 +1,19 @@
-/* What a point reports and the store decides: sessions and uses, and its registration.
+/* Writes a point's registration, sessions and uses to the log.
  *
- *   point_write_begin --> waiting --its turn--> asked (at the core) --answer--> results (uses) --writable--> gone
+ *   point_write_begin --> waiting --slot free--> asked (at the core) --response--> results --writable--> sent
  *                            |                                     '-> log (refused sessions), point_registered
- *                            '--too many: the stream ends
+ *                            '--too many: the stream is closed
  *
- * Writes start in order, but several are under way at once. The two writes about one session never are, so that its end
- * can't overtake its beginning when the leader changes in between.
+ * Writes start in order, but several are in flight at once. The two writes about one session never are, so that its end
+ * cannot overtake its start if the leader changes in between.
  *
  * The streams of an edge share LIMIT_EDGE_POINT_WRITES slots at the core. When all are taken, the streams queue for the
- * next free one. Principals take turns there, a principal's streams take turns among themselves, and each gets one slot
- * at a time. So a thousand streams with fifty reports each delay neither a stream with one report nor anybody else's
- * write.
+ * next free one. The queue is round-robin over principals, and then over a principal's streams, one slot at a time.
+ * Thus a thousand streams with fifty reports each delay neither a stream with one report nor another caller's write.
  *
- * The registration of a point that returns takes no slot: it changes nothing, so it never enters the log (decision
- * docs/design/replication.md#commands-that-change-nothing). And it must not wait, since its lease is running out. */
+ * The registration of a reconnecting point takes no slot. It changes nothing, so it never enters the log
+ * (docs/design/replication.md#commands-that-change-nothing). It also must not wait, because the point's lease is
+ * running out. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -23,7 +23,7 @@
 #include "node/api/point_stream.h"
 #include "proto/api/encode.h"
 
-static void push(struct point_write_list *list, struct point_write *write)
+static void append_write(struct point_write_list *list, struct point_write *write)
 {
     write->next = NULL;
     *list->tail = write;
@@ -31,7 +31,7 @@ static void push(struct point_write_list *list, struct point_write *write)
     list->n++;
 }
 
-static void take_out(struct point_write_list *list, struct point_write *write)
+static void remove_write(struct point_write_list *list, struct point_write *write)
 {
     struct point_write **link = &list->head;
     while (*link != write) {
@@ -48,7 +48,7 @@ static void drop_all(struct point_write_list *list)
 {
     while (list->head != NULL) {
         struct point_write *write = list->head;
-        take_out(list, write);
+        remove_write(list, write);
         point_write_free(write);
     }
 }
@@ -73,13 +73,13 @@ void point_write_free(struct point_write *write)
     free(write);
 }
 
-/* --- what became of it -------------------------------------------------------------------------------------------- */
+/* --- Outcomes ----------------------------------------------------------------------------------------------------- */
 
 static void send_results(struct point_stream *stream)
 {
     while (stream->results.head != NULL && stream->subscription.writable) {
         struct point_write *write = stream->results.head;
-        take_out(&stream->results, write);
+        remove_write(&stream->results, write);
         stream->has_batch = stream->has_batch && write->kind != POINT_WRITE_USE_BATCH;
         stream->has_report = stream->has_report && write->kind != POINT_WRITE_EXPOSURES;
         struct buf bytes;
@@ -96,9 +96,9 @@ static void send_results(struct point_stream *stream)
     }
 }
 
-/* Frees `write`, or keeps it for the point to hear of. */
-static void conclude(struct point_stream *stream, struct point_write *write, const struct lapse_error *outcome,
-                     uint64_t revision)
+/* Frees `write`, or keeps it until its result is sent to the point. */
+static void complete_write(struct point_stream *stream, struct point_write *write, const struct lapse_error *outcome,
+                           uint64_t revision)
 {
     if (write->kind == POINT_WRITE_SESSION && outcome->code != LAPSE_OK) {
         metric_add(METRIC_POINT_REPORTS_REFUSED, 1);
@@ -106,7 +106,7 @@ static void conclude(struct point_stream *stream, struct point_write *write, con
     }
     if (write->request_id[0] != '\0') {
         write->outcome = *outcome;
-        push(&stream->results, write);
+        append_write(&stream->results, write);
         send_results(stream);
         return;
     }
@@ -119,39 +119,39 @@ static void conclude(struct point_stream *stream, struct point_write *write, con
     point_write_free(write);
 }
 
-/* --- the line of an edge's streams -------------------------------------------------------------------------------- */
+/* --- The edge's queue of streams ---------------------------------------------------------------------------------- */
 
 static struct point_reports *reports_of(const struct point_stream *stream)
 {
     return &stream->subscription.edge->reports;
 }
 
-static void join_line(struct point_stream *stream)
+static void enqueue_stream(struct point_stream *stream)
 {
     uint32_t owner = fair_queue_owner(slice_str(stream->subscription.asked->principal));
     fair_queue_put(&reports_of(stream)->line, owner, &stream->in_line);
 }
 
-/* --- its turn ----------------------------------------------------------------------------------------------------- */
+/* --- Submission --------------------------------------------------------------------------------------------------- */
 
-static void take_turns(struct point_stream *stream);
-static void serve_line(struct point_reports *reports);
+static void start_writes(struct point_stream *stream);
+static void serve_queue(struct point_reports *reports);
 
 static void on_answer_mail(struct mail *mail)
 {
     struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
     struct point_write *write = call->owner;
     struct point_stream *stream = write->stream;
-    take_out(&stream->asked, write);
+    remove_write(&stream->asked, write);
     reports_of(stream)->asked -= !write->repeats;
     edge_log_call(call, &call->error);
     if (stream->subscription.stage != SUBSCRIPTION_ENDED)
-        conclude(stream, write, &call->error, call->revision);
+        complete_write(stream, write, &call->error, call->revision);
     else
         point_write_free(write);
     core_call_free(call);
-    serve_line(reports_of(stream));
-    take_turns(stream);
+    serve_queue(reports_of(stream));
+    start_writes(stream);
     subscription_release(&stream->subscription);
 }
 
@@ -161,7 +161,7 @@ static void on_answered(struct core_call *call)
     mailbox_answer(call->reply_to, &call->mail);
 }
 
-static void ask(struct point_stream *stream, struct point_write *write)
+static void submit_write(struct point_stream *stream, struct point_write *write)
 {
     const struct core_call *caller = stream->subscription.asked;
     struct core_call *call = core_call_new(CORE_WRITE, caller->principal, CALL_TIMEOUT_MS_DEFAULT);
@@ -178,7 +178,7 @@ static void ask(struct point_stream *stream, struct point_write *write)
     call->reply_to = &stream->subscription.edge->mailbox;
     call->answered = on_answered;
     if (core_ask(stream->subscription.edge->core, call)) {
-        push(&stream->asked, write);
+        append_write(&stream->asked, write);
         reports_of(stream)->asked += !write->repeats;
         subscription_hold(&stream->subscription);
         return;
@@ -186,10 +186,10 @@ static void ask(struct point_stream *stream, struct point_write *write)
     core_call_free(call);
     (void)lapse_fail(&write->outcome, LAPSE_RESOURCE_EXHAUSTED, "this node has too much to do: try again");
     const struct lapse_error outcome = write->outcome;
-    conclude(stream, write, &outcome, 0);
+    complete_write(stream, write, &outcome, 0);
 }
 
-static bool is_under_way(const struct point_stream *stream, const struct random_id *session)
+static bool is_in_flight(const struct point_stream *stream, const struct random_id *session)
 {
     for (const struct point_write *write = stream->asked.head; write != NULL; write = write->next)
         if (write->kind == POINT_WRITE_SESSION && memcmp(&write->session, session, sizeof *session) == 0)
@@ -197,62 +197,63 @@ static bool is_under_way(const struct point_stream *stream, const struct random_
     return false;
 }
 
-/* Whether its next write may go, as far as the stream itself is concerned. */
+/* Returns whether the stream's own limits allow its next write to start. */
 static bool is_ready(const struct point_stream *stream)
 {
     const struct point_write *write = stream->waiting.head;
     return write != NULL && stream->asked.n + stream->results.n < LIMIT_POINT_WRITES &&
-           !(write->kind == POINT_WRITE_SESSION && is_under_way(stream, &write->session));
+           !(write->kind == POINT_WRITE_SESSION && is_in_flight(stream, &write->session));
 }
 
-static void take_one(struct point_stream *stream)
+static void start_next_write(struct point_stream *stream)
 {
     struct point_write *write = stream->waiting.head;
-    take_out(&stream->waiting, write);
+    remove_write(&stream->waiting, write);
     if (write->outcome.code != LAPSE_OK) {
         const struct lapse_error outcome = write->outcome;
-        conclude(stream, write, &outcome, 0);
+        complete_write(stream, write, &outcome, 0);
     } else {
-        ask(stream, write);
+        submit_write(stream, write);
     }
 }
 
-static bool has_place(const struct point_reports *reports)
+static bool has_free_slot(const struct point_reports *reports)
 {
     return reports->asked < LIMIT_EDGE_POINT_WRITES;
 }
 
-/* Nobody who needs a slot gets past those in line. */
-static void take_turns(struct point_stream *stream)
+/* Starts the stream's ready writes. A write that needs a slot never overtakes the queued streams. */
+static void start_writes(struct point_stream *stream)
 {
     const struct point_reports *reports = reports_of(stream);
     while (!stream->in_line.is_queued && is_ready(stream)) {
-        if (stream->waiting.head->repeats || (has_place(reports) && fair_queue_is_empty(&reports->line)))
-            take_one(stream);
+        if (stream->waiting.head->repeats || (has_free_slot(reports) && fair_queue_is_empty(&reports->line)))
+            start_next_write(stream);
         else
-            join_line(stream);
+            enqueue_stream(stream);
     }
 }
 
-static void serve_line(struct point_reports *reports)
+static void serve_queue(struct point_reports *reports)
 {
-    while (has_place(reports) && !fair_queue_is_empty(&reports->line)) {
+    while (has_free_slot(reports) && !fair_queue_is_empty(&reports->line)) {
         struct point_stream *stream = CONTAINER_OF(fair_queue_take(&reports->line), struct point_stream, in_line);
         if (is_ready(stream))
-            take_one(stream);
+            start_next_write(stream);
         if (is_ready(stream))
-            join_line(stream);
+            enqueue_stream(stream);
     }
 }
 
 void point_writes_go_on(struct point_stream *stream)
 {
     send_results(stream);
-    take_turns(stream);
+    start_writes(stream);
 }
 
-/* A thousand streams of one principal have no more room than it has for all that it asks. */
-static bool hold(struct point_stream *stream, struct point_write *write)
+/* Charges the write's memory to its principal, so that all of the principal's streams and calls share one limit.
+ * Returns false if a limit is reached. */
+static bool charge_write(struct point_stream *stream, struct point_write *write)
 {
     uint64_t bytes = sizeof *write + write->command.len;
     struct lapse_error error;
@@ -265,18 +266,18 @@ static bool hold(struct point_stream *stream, struct point_write *write)
 
 void point_write_begin(struct point_stream *stream, struct point_write *write)
 {
-    if (!hold(stream, write)) {
+    if (!charge_write(stream, write)) {
         point_write_free(write);
         subscription_end(&stream->subscription, LAPSE_RESOURCE_EXHAUSTED,
                          "too many sessions and uses are reported at once: connect again, and report fewer at a time");
         return;
     }
     if (write->is_urgent && write->outcome.code == LAPSE_OK) {
-        ask(stream, write);
+        submit_write(stream, write);
         return;
     }
-    push(&stream->waiting, write);
-    take_turns(stream);
+    append_write(&stream->waiting, write);
+    start_writes(stream);
 }
 
 void point_writes_drop(struct point_stream *stream)

@@ -1,13 +1,13 @@
-/* lapse.v1.Audit: the records of this node's database (node/audit/audit.h).
+/* lapse.v1.Audit serves the records of this node's database (node/audit/audit.h).
  *
- *   message --> core: may the caller? what is the newest revision? --> audit: job --answered--> reply (Query, Head)
- *                  ^                                                     ^   |
- *                  |                                                     |   v
- *                  +-- roles, again, every now and then                  +-- messages (Tail, Evidence), when writable
+ *   message --> core: caller's roles, latest revision --> audit: job --completed--> reply (Query, Head)
+ *                  ^                                        ^   |
+ *                  |                                        |   v
+ *                  +-- periodic recheck of the roles        +-- messages (Tail, Evidence), when writable
  *
- * A quorum answers the core's question first, and the job waits until the database has that revision: so what was
- * acknowledged before the call is in the answer. A stream asks for its next piece only when the client has room for it.
- */
+ * The core first does a quorum read, and the job waits until the database has that revision. The response therefore
+ * includes everything that was acknowledged before the call. A stream requests its next piece only when it is
+ * writable. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,24 +26,25 @@
 #include "proto/command/command.h"
 #include "proto/lapse/v1/audit.pb.h"
 
-/* Somebody whose role was taken reads on for so long at most. A role by a grant is asked for before each piece. */
+/* Maximum time for which a caller can read after losing its role. A role that comes from a grant is rechecked before
+ * each piece. */
 #define RECHECK_US (5ll * 1000 * 1000)
 #define STREAM_RECORDS 1000u
 
 struct audit_call {
     struct edge *edge;
-    struct grpc_call *grpc;  /* NULL once the stream is closed */
-    struct core_call *asked; /* at the core, or resting here */
-    struct audit_job job;    /* at the audit, or resting here */
+    struct grpc_call *grpc;  /* NULL once the stream is closed. */
+    struct core_call *asked; /* Reused for every call to the core. */
+    struct audit_job job;    /* Reused for every request to the audit. */
     bool at_core, at_audit;
-    bool opened;    /* the job has been asked at least once */
-    bool has_piece; /* `job` holds one that waits for the core's word */
+    bool opened;    /* The job was submitted at least once. */
+    bool has_piece; /* `job` holds a piece that waits for the core's recheck. */
     bool writable, ended;
-    bool from_now; /* Tail: from what is new */
+    bool from_now; /* Tail: start after the current revision. */
     int64_t checked_us;
     struct admission_entry *entry;
     uint64_t held;
-    lapse_v1_AuditFilter filter; /* the job's texts */
+    lapse_v1_AuditFilter filter; /* Owns the strings of the job's filter. */
 };
 
 static bool is_stream(const struct audit_call *call)
@@ -51,7 +52,7 @@ static bool is_stream(const struct audit_call *call)
     return call->job.op == AUDIT_TAIL || call->job.op == AUDIT_EVIDENCE;
 }
 
-static void release(struct audit_call *call)
+static void release_call(struct audit_call *call)
 {
     if (call->grpc != NULL || call->at_core || call->at_audit)
         return;
@@ -62,7 +63,7 @@ static void release(struct audit_call *call)
     free(call);
 }
 
-static void end(struct audit_call *call, enum lapse_code code, const char *message)
+static void finish_call(struct audit_call *call, enum lapse_code code, const char *message)
 {
     if (call->ended || call->grpc == NULL)
         return;
@@ -73,19 +74,19 @@ static void end(struct audit_call *call, enum lapse_code code, const char *messa
     grpc_call_finish(call->grpc, code, message);
 }
 
-/* --- asking ------------------------------------------------------------------------------------------------------- */
+/* --- Submission --------------------------------------------------------------------------------------------------- */
 
-static void ask_core(struct audit_call *call)
+static void submit_to_core(struct audit_call *call)
 {
     struct core_call *asked = call->asked;
     asked->op = CORE_AUDIT_OPEN;
     asked->error.code = LAPSE_OK;
     call->at_core = core_ask(call->edge->core, asked);
     if (!call->at_core)
-        end(call, LAPSE_RESOURCE_EXHAUSTED, "this node has too much to do: ask again, or ask another one");
+        finish_call(call, LAPSE_RESOURCE_EXHAUSTED, "this node has too much to do: ask again, or ask another one");
 }
 
-static void ask_audit(struct audit_call *call)
+static void submit_to_audit(struct audit_call *call)
 {
     struct audit_job *job = &call->job;
     buf_clear(&job->response);
@@ -93,17 +94,17 @@ static void ask_audit(struct audit_call *call)
     job->idle_us = call->checked_us + RECHECK_US;
     call->at_audit = audit_ask(core_audit(call->edge->core), job);
     if (!call->at_audit)
-        end(call, LAPSE_RESOURCE_EXHAUSTED,
-            "this node's audit database has too much to do: ask again, or ask another node");
+        finish_call(call, LAPSE_RESOURCE_EXHAUSTED,
+                    "this node's audit database has too much to do: ask again, or ask another node");
 }
 
-static void go_on(struct audit_call *call)
+static void request_next_piece(struct audit_call *call)
 {
     if (call->grpc != NULL && !call->ended && !call->at_core && !call->at_audit && call->writable)
-        ask_audit(call);
+        submit_to_audit(call);
 }
 
-/* --- answering ---------------------------------------------------------------------------------------------------- */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
 static void reply_query(struct audit_call *call)
 {
@@ -124,7 +125,7 @@ static void reply_query(struct audit_call *call)
         edge_log_call(asked, &call->job.error);
         grpc_call_reply(call->grpc, buf_slice(&out));
     } else {
-        end(call, LAPSE_RESOURCE_EXHAUSTED, "the answer is too large: ask for smaller pages");
+        finish_call(call, LAPSE_RESOURCE_EXHAUSTED, "the answer is too large: ask for smaller pages");
     }
     call->ended = true;
     buf_free(&out);
@@ -136,13 +137,13 @@ static bool is_complete(const struct audit_call *call)
     return job->op == AUDIT_EVIDENCE ? !job->more : job->last != 0 && job->cursor > job->last;
 }
 
-static void deliver(struct audit_call *call)
+static void deliver_piece(struct audit_call *call)
 {
     call->has_piece = false;
     if (call->grpc == NULL || call->ended)
         return;
     if (call->job.error.code != LAPSE_OK) {
-        end(call, call->job.error.code, call->job.error.message);
+        finish_call(call, call->job.error.code, call->job.error.message);
     } else if (call->job.op == AUDIT_QUERY) {
         reply_query(call);
     } else if (call->job.op == AUDIT_HEAD) {
@@ -157,8 +158,8 @@ static void deliver(struct audit_call *call)
             blob_unref(message);
         }
         if (is_complete(call))
-            end(call, LAPSE_OK, "");
-        go_on(call);
+            finish_call(call, LAPSE_OK, "");
+        request_next_piece(call);
     }
 }
 
@@ -167,31 +168,34 @@ static void on_job_mail(struct mail *mail)
     struct audit_call *call = CONTAINER_OF(CONTAINER_OF(mail, struct audit_job, mail), struct audit_call, job);
     call->at_audit = false;
     call->has_piece = true;
-    bool is_doubted = call->asked->roles_until_us != 0 || clock_boot_us() - call->checked_us > RECHECK_US;
-    if (call->grpc != NULL && !call->ended && is_stream(call) && is_doubted)
-        ask_core(call);
+    bool needs_recheck = call->asked->roles_until_us != 0 || clock_boot_us() - call->checked_us > RECHECK_US;
+    if (call->grpc != NULL && !call->ended && is_stream(call) && needs_recheck)
+        submit_to_core(call);
     else
-        deliver(call);
-    release(call);
+        deliver_piece(call);
+    release_call(call);
 }
 
-/* Auditors and operators read everything; approvers what was found at doors that they let people through. Whoever else has a
- * role, of their own grants: the records of all are for those who answer for all. A head tells nothing of anybody. */
+/* Returns whether the caller may run the job. Auditors and operators read everything. Approvers also read probe
+ * results, which concern the access that they approve. Any other caller with a role reads only the records of its own
+ * grants. A head reveals nothing about any principal. */
 static bool may_read(struct audit_call *call)
 {
     const struct core_call *asked = call->asked;
     const struct audit_job *job = &call->job;
-    const bool about_doors = job->op == AUDIT_QUERY && !job->in_force && event_types_count(job->filter.types) == 1 &&
-                             event_types_have(job->filter.types, STORE_EVENT_PROBE_RESULT);
-    if ((asked->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0 || ((asked->roles & ROLE_APPROVER) != 0 && about_doors))
+    const bool is_about_probes = job->op == AUDIT_QUERY && !job->in_force &&
+                                 event_types_count(job->filter.types) == 1 &&
+                                 event_types_have(job->filter.types, STORE_EVENT_PROBE_RESULT);
+    if ((asked->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0 ||
+        ((asked->roles & ROLE_APPROVER) != 0 && is_about_probes))
         return true;
     if (!call->opened)
         call->job.viewer = slice_str(asked->principal);
     return call->job.op != AUDIT_TAIL && call->job.viewer.len > 0;
 }
 
-/* A negative time is so long ago. */
-static int64_t time_back(int64_t asked_ms, int64_t now_ms)
+/* A negative time is relative to now. */
+static int64_t resolve_relative_time(int64_t asked_ms, int64_t now_ms)
 {
     return asked_ms >= 0 ? asked_ms : asked_ms <= -now_ms ? 1 : now_ms + asked_ms;
 }
@@ -199,17 +203,17 @@ static int64_t time_back(int64_t asked_ms, int64_t now_ms)
 static void begin_job(struct audit_call *call)
 {
     struct audit_filter *filter = &call->job.filter;
-    filter->from_ms = time_back(filter->from_ms, call->asked->time_ms);
-    filter->to_ms = time_back(filter->to_ms, call->asked->time_ms);
+    filter->from_ms = resolve_relative_time(filter->from_ms, call->asked->time_ms);
+    filter->to_ms = resolve_relative_time(filter->to_ms, call->asked->time_ms);
     if (filter->to_ms != 0 && filter->to_ms <= filter->from_ms) {
-        end(call, LAPSE_INVALID_ARGUMENT, "filter: to_ms must be after from_ms");
+        finish_call(call, LAPSE_INVALID_ARGUMENT, "filter: to_ms must be after from_ms");
         return;
     }
     call->opened = true;
     call->job.upto = call->asked->revision;
     if (call->from_now)
         call->job.cursor = call->asked->revision + 1;
-    ask_audit(call);
+    submit_to_audit(call);
 }
 
 static void on_core_mail(struct mail *mail)
@@ -219,29 +223,29 @@ static void on_core_mail(struct mail *mail)
     call->at_core = false;
     call->checked_us = clock_boot_us();
     if (asked->error.code != LAPSE_OK) {
-        end(call, asked->error.code, asked->error.message);
+        finish_call(call, asked->error.code, asked->error.message);
     } else if (!may_read(call)) {
         static const char message[] =
             "only operators and auditors may read the records of everybody; of your own grants `lapse evidence` and "
             "`lapse audit query` tell you";
         core_refusals_at_edge(call->asked, message);
-        end(call, LAPSE_PERMISSION_DENIED, message);
+        finish_call(call, LAPSE_PERMISSION_DENIED, message);
     } else if (call->grpc != NULL && !call->ended && !call->opened) {
         begin_job(call);
     } else {
-        deliver(call);
+        deliver_piece(call);
     }
-    release(call);
+    release_call(call);
 }
 
-/* On the core loop. */
+/* Runs on the core loop. */
 static void on_core_answered(struct core_call *asked)
 {
     asked->mail.run = on_core_mail;
     mailbox_answer(asked->reply_to, &asked->mail);
 }
 
-/* --- what is asked ------------------------------------------------------------------------------------------------ */
+/* --- Request parsing ---------------------------------------------------------------------------------------------- */
 
 static lapse_result parse_types(const lapse_v1_AuditFilter *message, struct event_types *types,
                                 struct lapse_error *error)
@@ -342,7 +346,7 @@ struct audit_method {
     lapse_result (*parse)(struct audit_call *call, struct slice bytes, struct lapse_error *error);
 };
 
-/* --- gRPC's ------------------------------------------------------------------------------------------------------- */
+/* --- gRPC callbacks ----------------------------------------------------------------------------------------------- */
 
 static struct audit_call *new_call(struct grpc_call *grpc, enum audit_op op)
 {
@@ -371,7 +375,7 @@ static void on_message(struct grpc_call *grpc, struct slice bytes)
     lapse_result result = admission_begin(call->edge->admission, connection->entry, &error);
     if (lapse_is_ok(result)) {
         call->entry = connection->entry;
-        /* The answer is as long as it is only once it has been made: until then its longest is held. */
+        /* The size of the response is not known yet, so reserve the maximum. */
         uint64_t piece = call->job.op == AUDIT_QUERY ? LIMIT_PAGE_BYTES + LIMIT_SNAPSHOT_CHUNK : LIMIT_SNAPSHOT_CHUNK;
         uint64_t size = grpc_call_answer_size(call->grpc, piece);
         result = admission_hold(call->edge->admission, call->entry, size, &error);
@@ -380,9 +384,9 @@ static void on_message(struct grpc_call *grpc, struct slice bytes)
     if (lapse_is_ok(result))
         result = method->parse(call, bytes, &error);
     if (lapse_is_ok(result))
-        ask_core(call);
+        submit_to_core(call);
     else
-        end(call, error.code, error.message);
+        finish_call(call, error.code, error.message);
 }
 
 static void on_writable(struct grpc_call *grpc)
@@ -390,7 +394,7 @@ static void on_writable(struct grpc_call *grpc)
     struct audit_call *call = grpc_call_data(grpc);
     call->writable = true;
     if (is_stream(call) && call->opened && !call->has_piece)
-        go_on(call);
+        request_next_piece(call);
 }
 
 static void on_close(struct grpc_call *grpc)
@@ -401,7 +405,7 @@ static void on_close(struct grpc_call *grpc)
     if (call->at_audit)
         audit_abandon(core_audit(call->edge->core), &call->job);
     call->grpc = NULL;
-    release(call);
+    release_call(call);
 }
 
 #define AUDIT_METHOD(name_, spec_, streams_)                                                                           \

@@ -1,4 +1,4 @@
-/* lapse.v1.Cluster: state of the cluster, roles, leadership. */
+/* lapse.v1.Cluster: the cluster's status, roles and leadership. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -65,7 +65,8 @@ static lapse_result prepare_set_domain(const struct unary_request *request, stru
     lapse_result result = proto_decode(lapse_v1_SetDomainRequest_fields, request->bytes, &message, error);
     if (!lapse_is_ok(result))
         return result;
-    /* The store knows names, not certificates. So whoever removes a domain stays an operator, and can add it again. */
+    /* This is checked here because the store has only names, not certificates. It ensures that an operator who removes
+     * a domain remains an operator, and can add it again. */
     if (!message.is_local &&
         slice_equal(principal_trust_domain(slice_str(request->certified)), slice_str(message.domain)))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
@@ -76,7 +77,7 @@ static lapse_result prepare_set_domain(const struct unary_request *request, stru
     return parse_command(call, &command, message.request_id, NULL, error);
 }
 
-/* The caller has just shown it. */
+/* Registers the certificate that the caller presented on this connection. */
 static lapse_result prepare_register_certificate(const struct unary_request *request, struct core_call *call,
                                                  struct lapse_error *error)
 {
@@ -89,8 +90,8 @@ static lapse_result prepare_register_certificate(const struct unary_request *req
     return parse_command(call, &command, message.request_id, NULL, error);
 }
 
-static lapse_result prepare_report_door(const struct unary_request *request, struct core_call *call,
-                                        struct lapse_error *error)
+static lapse_result prepare_report_probe(const struct unary_request *request, struct core_call *call,
+                                         struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_REPORT_PROBE_RESULT};
     lapse_v1_ReportProbeRequest message;
@@ -236,7 +237,7 @@ static lapse_result prepare_confirm_backup(const struct unary_request *request, 
     return result;
 }
 
-/* Each with a space behind it but the last. */
+/* Joins the point ids, separated by spaces. */
 static struct slice join_points(struct core_call *call, const lapse_v1_UpgradeRequest *message)
 {
     char text[sizeof message->skip_points];
@@ -269,7 +270,7 @@ static lapse_result prepare_upgrade(const struct unary_request *request, struct 
     struct command command = {
         .type = COMMAND_SET_FEATURE_LEVEL,
         .set_feature_level = {.feature_level = call->upgrade.level, .points_to_fence = call->upgrade.skip_points}};
-    /* Every cluster is at the first level already: there is no command for it. */
+    /* Every cluster is at least at the first level, so no command is needed for it. */
     return command.set_feature_level.feature_level == LEVEL_FIRST
                ? result
                : parse_command(call, &command, message.request_id, NULL, error);
@@ -281,7 +282,7 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Cluster/SetRoles", CORE_SET_ROLES, prepare_set_roles),
     UNARY_METHOD("/lapse.v1.Cluster/SetDomain", CORE_SET_ROLES, prepare_set_domain),
     UNARY_METHOD("/lapse.v1.Cluster/RegisterCertificate", CORE_SET_ROLES, prepare_register_certificate),
-    UNARY_METHOD("/lapse.v1.Cluster/ReportProbe", CORE_SET_ROLES, prepare_report_door),
+    UNARY_METHOD("/lapse.v1.Cluster/ReportProbe", CORE_SET_ROLES, prepare_report_probe),
     UNARY_METHOD("/lapse.v1.Cluster/Open", CORE_SET_ROLES, prepare_open),
     UNARY_METHOD("/lapse.v1.Cluster/SetTime", CORE_SET_ROLES, prepare_set_time),
     UNARY_METHOD("/lapse.v1.Cluster/Find", CORE_FIND, prepare_find),

@@ -1,18 +1,20 @@
-/* Enforcement.Subscribe: the life of an enforcement point's stream (docs/design/leases.md).
+/* Enforcement.Subscribe: the lifecycle of an enforcement point's stream (docs/design/leases.md).
  *
- *   registration --CORE_GUARD_OPEN: it may guard this scope, its cursor is valid--> COMMAND_REGISTER_POINT --committed-->
- *   core_point_open --admitted at R, the ring has reached R, its head was looked at (point_heads.c)--> Registered
+ *   registration --CORE_GUARD_OPEN: may guard this scope, cursor is valid--> COMMAND_REGISTER_POINT --committed-->
+ *   core_point_open --admitted at R, the ring has reached R, head checked (point_heads.c)--> Registered
  *     |
- *     | events behind its cursor, or a snapshot and events
+ *     | the events after its cursor, or a snapshot and events
  *     |
- *     | goodbye --> told to the leases --> its end is committed, or LIMIT_POINT_LEAVE_MS --> OK
- *     | the leases say that the instance is over --> PointEnded --> ABORTED
- *     '-- a false claim, its role is gone, the node stops --> that status
+ *     | goodbye --> forwarded to the leases --> deregistration committed, or LIMIT_POINT_LEAVE_MS --> OK
+ *     | the leases end the instance --> PointEnded --> ABORTED
+ *     '-- invalid claim, role lost, or node shutdown --> the corresponding status
  *
- * The point gets a subscription (subscription.h) to the usable grants in its scope, to their events, and to all locks
- * on subjects and resources: a lock applies everywhere. The promises are sent alongside, as pongs. Nothing piles up for
- * a point that doesn't read: events wait in the ring, only one pong is kept, and a point that keeps reporting without
- * reading its answers is disconnected. */
+ * The point gets a subscription (subscription.h) to the usable grants in its scope and their events. It also gets all
+ * locks on subjects and resources, because a lock applies everywhere. Lease renewals are sent on the same stream, as
+ * pongs.
+ *
+ * Nothing accumulates for a point that does not read. Events wait in the ring, only one pong is kept, and a point that
+ * keeps reporting without reading the results is disconnected. */
 #include <stdatomic.h>
 #include <stdlib.h>
 
@@ -24,12 +26,12 @@
 #include "node/api/services.h"
 #include "proto/api/encode.h"
 
-/* How far the history has gone is told as often as a point pings, if not in its pongs. */
-#define MARKS_A_LEASE 3u
-#define COMPLAINT_MS 1000
-/* The rate at which this node's points come to the others when it fails
+/* Progress marks are sent as often as a point pings, unless its pongs carry them. */
+#define MARKS_PER_LEASE 3u
+#define LOG_INTERVAL_MS 1000
+/* The rate at which this node's points reconnect to the other nodes when it fails
  * (docs/design/network.md#reconnecting-after-a-node-failure). */
-#define RETURNS_PER_SECOND 400
+#define RECONNECTS_PER_SECOND 400
 /* Standby connections are not urgent, so the points open them at a fraction of that rate. */
 #define STANDBY_WINDOW_FACTOR 4
 #define STANDBY_WINDOW_MS_MIN 200
@@ -41,15 +43,15 @@ static struct point_stream *stream_of(struct subscription *subscription)
 
 void point_complain(const struct point_stream *stream, const char *what, const char *message)
 {
-    static _Atomic(int64_t) next_ms; /* of all edges */
+    static _Atomic(int64_t) next_ms; /* Shared by all edges. */
     int64_t now_ms = clock_boot_ms(), due_ms = atomic_load(&next_ms);
-    if (now_ms < due_ms || !atomic_compare_exchange_strong(&next_ms, &due_ms, now_ms + COMPLAINT_MS))
+    if (now_ms < due_ms || !atomic_compare_exchange_strong(&next_ms, &due_ms, now_ms + LOG_INTERVAL_MS))
         return;
     log_warn(what, LOG_STR("point", stream->id), LOG_STR("principal", stream->subscription.asked->principal),
              LOG_STR("error", message));
 }
 
-/* --- what the point gets ------------------------------------------------------------------------------------------ */
+/* --- Event filter ------------------------------------------------------------------------------------------------- */
 
 static bool is_about_use(const struct ring_event *event)
 {
@@ -75,7 +77,7 @@ static bool may_resolve(const struct point_stream *stream, const struct ring_eve
            (slice_equal(ended->point, slice_str(stream->id)) || locations_overlap(ended->locations, stream->locations));
 }
 
-static bool wants(struct subscription *subscription, const struct ring_event *event)
+static bool wants_event(struct subscription *subscription, const struct ring_event *event)
 {
     struct point_stream *stream = stream_of(subscription);
     bool is_mine = memcmp(&event->instance, &stream->instance, sizeof event->instance) == 0;
@@ -86,9 +88,10 @@ static bool wants(struct subscription *subscription, const struct ring_event *ev
     bool wanted = !stream->left && concerns;
     if (event->type == STORE_EVENT_POINT_ENDED)
         stream->gone = stream->gone || is_mine;
-    /* What a point must acknowledge is the last event of a revoking command, which may be the end of a grant below (in any
-     * way, and outside of the scope), or the end of a bulk revocation. If it passes the point unsent, a mark tells. The
-     * first event's resource is the barrier's scope, and other points hear nothing; but a stream may begin behind it. */
+    /* A point must acknowledge the last event of a revoking command. That may be the end of a child grant, for any
+     * cause and outside the point's scope, or the completion of a bulk revocation. If that event is not sent, a mark is
+     * sent instead. The first event's resource is the barrier's scope, so other points get no mark. A stream may,
+     * however, start after the first event. */
     if (event->barrier != 0 && event->barrier != stream->barrier) {
         stream->in_revocation =
             stream->barrier == 0 || scope_overlaps(subscription->asked->scan.scope, event->resource);
@@ -133,7 +136,7 @@ static void on_pumped(struct subscription *subscription)
     subscription_mark(subscription, subscription->revision, proto_encode_watch_progress);
 }
 
-/* --- admission ---------------------------------------------------------------------------------------------------- */
+/* --- Admission ---------------------------------------------------------------------------------------------------- */
 
 static void send_registered(struct point_stream *stream)
 {
@@ -160,16 +163,17 @@ static void send_registered(struct point_stream *stream)
     buf_free(&stream->history);
 }
 
-static void serve(struct point_stream *stream)
+static void start_serving(struct point_stream *stream)
 {
     struct subscription *subscription = &stream->subscription;
     uint64_t epoch = subscription->epoch;
     bool resumes = epoch != 0 || subscription->revision != 0;
     const char *resync = subscription_resume(subscription);
-    /* It was over once, and has registered anew: what it held then was promised to nobody since. */
+    /* The instance was deregistered and has registered again. No lease has covered its cached state since then. */
     if (resync == NULL && subscription->revision < stream->registered_revision)
         resync = "your revision is older than your registration";
-    /* What it holds it may acknowledge again: another node may not have told the leader. */
+    /* The point may acknowledge its current revision again, because another node may not have reported it to the
+     * leader. */
     subscription->told = epoch == subscription->epoch ? subscription->revision : 0;
     stream->served = true;
     stream->heard_ms = clock_boot_ms();
@@ -186,7 +190,8 @@ static void serve(struct point_stream *stream)
         subscription_stream(subscription);
 }
 
-/* The core has applied what the point was admitted at, so the ring has it, too; whatever the order of threads. */
+/* Starts serving once the point is admitted. The core has applied the admission's revision, so the ring has it too,
+ * however the threads are scheduled. */
 static void serve_when_ready(struct subscription *subscription)
 {
     struct point_stream *stream = stream_of(subscription);
@@ -194,7 +199,7 @@ static void serve_when_ready(struct subscription *subscription)
     ring_bounds(core_ring(subscription->edge->core), &epoch, &oldest, &newest);
     if (!stream->admitted || newest < stream->admitted_revision || stream->check_holds)
         return;
-    serve(stream);
+    start_serving(stream);
     subscription_pump(subscription);
 }
 
@@ -207,7 +212,7 @@ void point_serve_when_ready(struct point_stream *stream)
 static void on_admitted(void *owner, uint64_t revision, bool again)
 {
     struct point_stream *stream = owner;
-    (void)again; /* by another leader: the stream goes on */
+    (void)again; /* After a readmission by another leader, the stream just continues. */
     if (stream->subscription.stage != SUBSCRIPTION_OPENING)
         return;
     stream->admitted = true;
@@ -215,7 +220,8 @@ static void on_admitted(void *owner, uint64_t revision, bool again)
     serve_when_ready(&stream->subscription);
 }
 
-/* The mark in a pong stands behind all that is owed to the point: no revocation waits for its confirmation. */
+/* Sends the pending pong. It carries a mark only if no other mark is owed, so no revocation waits for its
+ * confirmation. */
 static void send_pong(struct point_stream *stream)
 {
     struct subscription *subscription = &stream->subscription;
@@ -226,7 +232,7 @@ static void send_pong(struct point_stream *stream)
     if (!stream->owes_pong || !subscription->writable)
         return;
     stream->owes_pong = false;
-    pong.reconnect_window_ms = (uint32_t)(metric_get(METRIC_POINT_STREAMS) * 1000 / RETURNS_PER_SECOND);
+    pong.reconnect_window_ms = (uint32_t)(metric_get(METRIC_POINT_STREAMS) * 1000 / RECONNECTS_PER_SECOND);
     if (2 * metric_get(METRIC_POINT_STREAMS) <= subscription->edge->config->standby_connections)
         pong.standby_window_ms = STANDBY_WINDOW_MS_MIN + STANDBY_WINDOW_FACTOR * pong.reconnect_window_ms;
     if (stream->marks_in_pongs && subscription->stage == SUBSCRIPTION_STREAMING && !stream->owes_mark) {
@@ -283,7 +289,7 @@ static void end_instance(void *owner, enum lease_end why)
         subscription_end(&stream->subscription, LAPSE_OK, NULL);
         return;
     }
-    if (why != LEASE_END_REPLACED) { /* then the instance itself goes on */
+    if (why != LEASE_END_REPLACED) { /* The instance continues on the newer stream. */
         struct buf bytes;
         buf_init(&bytes, LIMIT_MESSAGE_OUT);
         subscription_send(&stream->subscription,
@@ -313,14 +319,15 @@ void point_registered(struct point_stream *stream, uint64_t revision)
 
 void point_not_registered(struct point_stream *stream, const struct lapse_error *error)
 {
-    /* It was over before it connected; or this node allows another lease than the one where it registered. */
+    /* The instance was deregistered before it connected, or this node allows a different lease than the node where it
+     * registered. */
     if (error->code == LAPSE_FAILED_PRECONDITION || error->code == LAPSE_ALREADY_EXISTS)
         end_instance(stream, LEASE_END_UNKNOWN);
     else
         subscription_end(&stream->subscription, error->code, error->message);
 }
 
-/* --- its life ----------------------------------------------------------------------------------------------------- */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 static void on_opened(struct subscription *subscription)
 {
@@ -353,7 +360,7 @@ static void on_tick(struct subscription *subscription, int64_t now_ms)
                          "the point has sent no ping for longer than its lease; reconnect");
 }
 
-/* From here on the node promises nothing to this point, and the leader hears that its stream is gone. */
+/* From now on, the node renews no lease for this point, and reports to the leader that its stream is closed. */
 static void on_ended(struct subscription *subscription)
 {
     struct point_stream *stream = stream_of(subscription);
@@ -361,7 +368,7 @@ static void on_ended(struct subscription *subscription)
     if (stream->core != NULL)
         core_point_close(stream->core);
     stream->core = NULL;
-    /* The stream has ended: nobody waits for that answer. */
+    /* The result of the check is no longer needed. */
     if (stream->checking)
         audit_abandon(core_audit(stream->subscription.edge->core), &stream->check);
     point_writes_drop(stream);
@@ -379,7 +386,7 @@ static void free_stream(struct subscription *subscription)
 static const struct subscription_handler subscription_handler = {
     .opened = on_opened,
     .opening = serve_when_ready,
-    .wants = wants,
+    .wants = wants_event,
     .pumped = on_pumped,
     .tick = on_tick,
     .ended = on_ended,
@@ -399,7 +406,7 @@ static void open_stream(struct grpc_call *grpc, struct slice message)
     h2_budget_init(&stream->refusals, 2 * LIMIT_GUARD_REFUSAL_SETS, 2 * LIMIT_GUARD_REFUSAL_SETS, now_ms);
     h2_budget_init(&stream->urgent_reports, LIMIT_POINT_URGENT_REPORTS_PER_SECOND, LIMIT_POINT_URGENT_REPORTS, now_ms);
     h2_budget_init(&stream->messages, LIMIT_POINT_MESSAGES_PER_SECOND, LIMIT_POINT_MESSAGES_PER_SECOND, now_ms);
-    stream->in_revocation = true; /* it may begin in the middle of one */
+    stream->in_revocation = true; /* The stream may start in the middle of a revocation. */
     stream->asked.tail = &stream->asked.head;
     stream->waiting.tail = &stream->waiting.head;
     stream->results.tail = &stream->results.head;
@@ -409,7 +416,7 @@ static void open_stream(struct grpc_call *grpc, struct slice message)
     grpc_call_set_data(grpc, stream);
     if (lapse_is_ok(result))
         result = point_parse_registration(stream, message, stream->registration, &error);
-    stream->subscription.progress_ms = stream->lease_ms / MARKS_A_LEASE;
+    stream->subscription.progress_ms = stream->lease_ms / MARKS_PER_LEASE;
     if (lapse_is_ok(result))
         subscription_open(&stream->subscription);
     else
@@ -425,8 +432,8 @@ static void on_message(struct grpc_call *grpc, struct slice message)
         point_handle(stream, message);
 }
 
-/* The point has said all it will: without pings it gets no promise, so there is nothing to go on for, unless it waits
- * for the end of its instance. */
+/* Handles the end of the point's messages. Without pings it gets no renewals, so the stream is closed, unless it waits
+ * for its deregistration. */
 static void on_half_close(struct grpc_call *grpc)
 {
     struct point_stream *stream = grpc_call_data(grpc);

@@ -1,4 +1,4 @@
-/* Grants.RevokeAndFollow: a revocation, and how it reaches the enforcement points.
+/* Grants.RevokeAndFollow revokes access and streams the progress of its enforcement.
  *
  *   message --> REVOKE_FOLLOW --answered--> `committed` is sent
  *                                               |
@@ -7,8 +7,8 @@
  *                 +--answered: newer progress is sent------------+
  *                 '--answered: `last` is sent, then the status
  *
- * The core is asked for the next message only when the client has room for it, so a reader that doesn't read holds
- * nothing but its place, and gets the latest state when it does. */
+ * The next message is requested from the core only when the stream is writable. A client that does not read therefore
+ * holds no buffered messages, and gets the latest state when it reads again. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -19,15 +19,15 @@
 
 struct follow {
     struct edge *edge;
-    struct grpc_call *grpc;  /* NULL once the stream is closed */
-    struct core_call *asked; /* at the core, or resting here between two questions */
-    bool waits;              /* `asked` is at the core */
+    struct grpc_call *grpc;  /* NULL once the stream is closed. */
+    struct core_call *asked; /* Reused for every call to the core. */
+    bool waits;              /* `asked` is at the core. */
     bool writable;
     bool ended;
     struct admission_entry *entry;
 };
 
-static void end(struct follow *follow, enum lapse_code code, const char *message)
+static void finish_follow(struct follow *follow, enum lapse_code code, const char *message)
 {
     if (follow->ended)
         return;
@@ -36,7 +36,7 @@ static void end(struct follow *follow, enum lapse_code code, const char *message
         grpc_call_finish(follow->grpc, code, message);
 }
 
-static void release(struct follow *follow)
+static void release_follow(struct follow *follow)
 {
     if (follow->grpc != NULL || follow->waits)
         return;
@@ -44,7 +44,7 @@ static void release(struct follow *follow)
     free(follow);
 }
 
-static void ask(struct follow *follow, enum core_op op)
+static void submit_call(struct follow *follow, enum core_op op)
 {
     struct core_call *call = follow->asked;
     CHECK(!follow->waits);
@@ -53,14 +53,14 @@ static void ask(struct follow *follow, enum core_op op)
     buf_clear(&call->response);
     follow->waits = core_ask(follow->edge->core, call);
     if (!follow->waits)
-        end(follow, LAPSE_RESOURCE_EXHAUSTED, "this node has too much to do: try again, or ask another one");
+        finish_follow(follow, LAPSE_RESOURCE_EXHAUSTED, "this node has too much to do: try again, or ask another one");
 }
 
-/* Asks for the next message if there may be one and it can be sent. */
-static void go_on(struct follow *follow)
+/* Requests the next message if there may be one and it can be sent. */
+static void request_next(struct follow *follow)
 {
     if (follow->grpc != NULL && !follow->ended && !follow->waits && follow->writable)
-        ask(follow, CORE_FOLLOW);
+        submit_call(follow, CORE_FOLLOW);
 }
 
 static void on_answer(struct follow *follow)
@@ -77,8 +77,8 @@ static void on_answer(struct follow *follow)
         blob_unref(message);
     }
     if (call->error.code != LAPSE_OK || call->last)
-        end(follow, call->error.code, call->error.message);
-    go_on(follow);
+        finish_follow(follow, call->error.code, call->error.message);
+    request_next(follow);
 }
 
 static void on_answer_mail(struct mail *mail)
@@ -86,7 +86,7 @@ static void on_answer_mail(struct mail *mail)
     struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
     struct follow *follow = call->owner;
     on_answer(follow);
-    release(follow);
+    release_follow(follow);
 }
 
 static void on_answered(struct core_call *call)
@@ -95,7 +95,7 @@ static void on_answered(struct core_call *call)
     mailbox_answer(call->reply_to, &call->mail);
 }
 
-static lapse_result parse(struct core_call *call, struct slice bytes, struct lapse_error *error)
+static lapse_result parse_follow_request(struct core_call *call, struct slice bytes, struct lapse_error *error)
 {
     lapse_v1_RevokeAndFollowRequest *message = mem_calloc(1, sizeof *message);
     lapse_result result = proto_decode(lapse_v1_RevokeAndFollowRequest_fields, bytes, message, error);
@@ -129,22 +129,22 @@ static void on_message(struct grpc_call *grpc, struct slice bytes)
     lapse_result result = admission_begin(follow->edge->admission, connection->entry, &error);
     if (lapse_is_ok(result)) {
         follow->entry = connection->entry;
-        result = parse(follow->asked, bytes, &error);
+        result = parse_follow_request(follow->asked, bytes, &error);
         grpc_call_set_id(grpc, follow->asked->request_id);
     }
     if (lapse_is_ok(result)) {
-        ask(follow, CORE_REVOKE_FOLLOW);
+        submit_call(follow, CORE_REVOKE_FOLLOW);
         return;
     }
     edge_log_call(follow->asked, &error);
-    end(follow, error.code, error.message);
+    finish_follow(follow, error.code, error.message);
 }
 
 static void on_writable(struct grpc_call *grpc)
 {
     struct follow *follow = grpc_call_data(grpc);
     follow->writable = true;
-    go_on(follow);
+    request_next(follow);
 }
 
 static void on_close(struct grpc_call *grpc)
@@ -155,7 +155,7 @@ static void on_close(struct grpc_call *grpc)
     if (follow->waits)
         core_call_abandon(follow->asked);
     follow->grpc = NULL;
-    release(follow);
+    release_follow(follow);
 }
 
 const struct grpc_method *service_follow_methods(size_t *n)

@@ -1,7 +1,8 @@
-/* lapse.v1.Policies, Locks, Eligibilities, Reviews, Lifecycle and Logins: the methods that change and list these objects.
+/* The methods of lapse.v1.Policies, Locks, Eligibilities, Reviews, Lifecycle and Logins, which change and list these
+ * objects.
  *
- * A stored object (a policy, a lock, ...) is passed on as the bytes that the caller sent: the store decodes them
- * strictly, and command_validate has done so before they leave this node. */
+ * A stored object, such as a policy or a lock, is forwarded as the bytes that the caller sent. The store decodes them
+ * strictly, and so does command_validate before they leave this node. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -14,10 +15,10 @@
 #include "proto/lapse/v1/login.pb.h"
 #include "store/operations/command_validate.h"
 
-/* Fields of ApplyPolicyRequest, PutIssuerRequest, ...; generated code leaves them out. */
-enum { APPLY_POLICY = 2, PUT_ISSUER = 2, TRY_ISSUER = 1, ADD_ACCOUNT = 2, PUT_SCIM_SENDER = 2, APPLY_CHANGES = 2 };
+/* Field numbers in ApplyPolicyRequest, PutIssuerRequest and others, which the generated code omits. */
+enum { APPLY_POLICY = 2, PUT_ISSUER = 2, TRY_ISSUER = 1, ADD_ACCOUNT = 2, PUT_SCIM_CLIENT = 2, APPLY_CHANGES = 2 };
 
-/* --- changes ------------------------------------------------------------------------------------------------------ */
+/* --- Changes ------------------------------------------------------------------------------------------------------ */
 
 static lapse_result prepare_apply_policy(const struct unary_request *request, struct core_call *call,
                                          struct lapse_error *error)
@@ -47,7 +48,7 @@ static lapse_result prepare_apply_changes(const struct unary_request *request, s
     return result;
 }
 
-/* A point has no barrier of its own: its last promise runs out within its lease. */
+/* Rejects `wait` for a lock on a point. Such a lock has no barrier, and takes effect when the point's lease expires. */
 static lapse_result may_wait_for(struct slice bytes, uint32_t wait, struct lapse_error *error)
 {
     struct lock lock;
@@ -239,7 +240,7 @@ static lapse_result prepare_add_account(const struct unary_request *request, str
     return result;
 }
 
-/* --- standing access ---------------------------------------------------------------------------------------------- */
+/* --- Standing access ---------------------------------------------------------------------------------------------- */
 
 static lapse_result prepare_report_standing(const struct unary_request *request, struct core_call *call,
                                             struct lapse_error *error)
@@ -255,7 +256,7 @@ static lapse_result prepare_report_standing(const struct unary_request *request,
     return result;
 }
 
-/* The names come from a database, so an invalid one is no error: it is nobody's. */
+/* The names come from a database, so an invalid one is not an error. It matches no person. */
 static lapse_result prepare_find_leavers(const struct unary_request *request, struct core_call *call,
                                          struct lapse_error *error)
 {
@@ -318,7 +319,7 @@ static lapse_result prepare_put_scim_client(const struct unary_request *request,
     if (lapse_is_ok(result)) {
         command.put_scim_client.rotate = message->rotate;
         command.put_scim_client.overlap_ms = message->overlap_ms;
-        result = parse_nested(request->bytes, PUT_SCIM_SENDER, "scim_client", &command.put_scim_client.client, error);
+        result = parse_nested(request->bytes, PUT_SCIM_CLIENT, "scim_client", &command.put_scim_client.client, error);
     }
     if (lapse_is_ok(result))
         result = parse_command(call, &command, message->request_id, NULL, error);
@@ -326,9 +327,10 @@ static lapse_result prepare_put_scim_client(const struct unary_request *request,
     return result;
 }
 
-/* --- lists -------------------------------------------------------------------------------------------------------- */
+/* --- Lists -------------------------------------------------------------------------------------------------------- */
 
-/* A page ends with a name of its list: one of another prefix would begin a page that is empty, or not the next one. */
+/* A page token is a name from the list, and must have its prefix. Any other token would return an empty or a wrong
+ * page. */
 static lapse_result check_page_token(const lapse_v1_ListObjectsRequest *message, struct lapse_error *error)
 {
     bool good =

@@ -1,5 +1,5 @@
-/* lapse.v1.Grants except for its streams (Watch, RevokeAndFollow): each method turns its message into a question to the
- * core. */
+/* The unary methods of lapse.v1.Grants. Each converts its message into a call to the core. Watch and RevokeAndFollow
+ * have their own files. */
 #include <stdio.h>
 #include <stdlib.h>
 

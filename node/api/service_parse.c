@@ -13,10 +13,11 @@
 #include "proto/policy/names.h"
 #include "store/operations/command_validate.h"
 
-/* Most commands, and the grants in their answers, fit. */
+/* A size that fits most commands, and the grants in their responses. */
 #define USUAL_BYTES 1000u
 
-/* SHA-256 over (principal, NUL, request_id), cut: nobody can use up, or guess at, another principal's keys. */
+/* The key is a truncated SHA-256 of (principal, NUL, request_id), so no caller can use up or guess another principal's
+ * keys. */
 struct request_key parse_request_key(const char *principal, const char *request_id)
 {
     struct request_key key;
@@ -56,8 +57,8 @@ lapse_result parse_command(struct core_call *call, struct command *command, cons
     }
     if (lapse_is_ok(result))
         result = command_validate(command, error);
-    /* What validates fits: LIMIT_COMMAND_BYTES is the sum of all limits. The answer's room is made here, too: memory
-     * should be freed by the thread that took it. */
+    /* A valid command always fits, because LIMIT_COMMAND_BYTES is the sum of all limits. The response buffer is
+     * allocated here too, so that the thread that frees it is the one that allocated it. */
     if (lapse_is_ok(result))
         CHECK(lapse_is_ok(buf_reserve(&call->command, USUAL_BYTES)) &&
               lapse_is_ok(buf_reserve(&call->response, USUAL_BYTES)) &&
@@ -87,7 +88,7 @@ static int compare_patterns(const void *a, const void *b)
     return slice_compare(*left, *right);
 }
 
-/* Sorts, and drops what stands there twice. */
+/* Sorts the patterns and removes duplicates. Returns the new count. */
 static uint32_t sort_patterns(struct slice *patterns, uint32_t n)
 {
     uint32_t kept = 0;
@@ -145,7 +146,7 @@ lapse_result parse_page_size(uint32_t asked, uint32_t *page, struct lapse_error 
     return lapse_ok();
 }
 
-static struct slice keep(struct core_call *call, struct slice text)
+static struct slice keep_slice(struct core_call *call, struct slice text)
 {
     return core_call_keep(call, (const char *)text.data, text.len);
 }
@@ -162,26 +163,26 @@ lapse_result parse_filter(struct core_call *call, const lapse_v1_Filter *message
         return result;
     }
     call->scan.filter = (struct store_filter){
-        .subject = keep(call, filter.subject),
-        .resource = keep(call, filter.resource),
-        .requester = keep(call, filter.requester),
-        .approver = keep(call, filter.approver),
-        .ticket = keep(call, filter.ticket),
-        .policy = keep(call, filter.policy),
+        .subject = keep_slice(call, filter.subject),
+        .resource = keep_slice(call, filter.resource),
+        .requester = keep_slice(call, filter.requester),
+        .approver = keep_slice(call, filter.approver),
+        .ticket = keep_slice(call, filter.ticket),
+        .policy = keep_slice(call, filter.policy),
         .parent = filter.parent,
         .task_id = filter.task_id,
         .states = filter.states,
         .policy_version = filter.policy_version,
-        .binding = keep(call, filter.binding),
-        .label = keep(call, filter.label),
-        .person = keep(call, filter.person),
-        .responsible = keep(call, filter.responsible),
+        .binding = keep_slice(call, filter.binding),
+        .label = keep_slice(call, filter.label),
+        .person = keep_slice(call, filter.person),
+        .responsible = keep_slice(call, filter.responsible),
     };
     arena_free(&names);
     return lapse_ok();
 }
 
-static struct slice keep_text(struct core_call *call, const char *text)
+static struct slice keep_string(struct core_call *call, const char *text)
 {
     return core_call_keep(call, text, strlen(text));
 }
@@ -192,7 +193,7 @@ static lapse_result validate_query(const lapse_v1_CheckRequest *message, struct 
     lapse_result result = lapse_ok();
     if (message->token_sha256.size != 0 && message->token_sha256.size != 32)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "token_sha256: 32 bytes, or none");
-    /* A token's grant knows whose it is. */
+    /* With a token, the subject is optional, because the token's grant has it. */
     if (message->token_sha256.size == 0 || message->subject[0] != '\0')
         result = principal_validate(slice_str(message->subject), "subject", error);
     if (lapse_is_ok(result))
@@ -219,13 +220,13 @@ lapse_result parse_query(struct core_call *call, lapse_v1_CheckRequest *message,
     if (!lapse_is_ok(result))
         return result;
     call->check = (struct grant_query){
-        .subject = keep_text(call, message->subject),
-        .resource = keep_text(call, message->resource),
-        .action = keep_text(call, message->action),
-        .spiffe_id = keep_text(call, message->spiffe_id),
+        .subject = keep_string(call, message->subject),
+        .resource = keep_string(call, message->resource),
+        .action = keep_string(call, message->action),
+        .spiffe_id = keep_string(call, message->spiffe_id),
         .certificate_sha256 =
             core_call_keep(call, (const char *)message->certificate_sha256.bytes, message->certificate_sha256.size),
-        .address = keep_text(call, message->address),
+        .address = keep_string(call, message->address),
         .token_sha256 = core_call_keep(call, (const char *)message->token_sha256.bytes, message->token_sha256.size),
         .key = core_call_keep(call, (const char *)message->key_sha256.bytes, message->key_sha256.size),
     };
@@ -245,9 +246,9 @@ lapse_result parse_explain(struct core_call *call, lapse_v1_ExplainRequest *mess
         result = action_validate(slice_str(message->action), error);
     if (!lapse_is_ok(result))
         return result;
-    call->explain = (struct core_explain){.query = {.subject = keep_text(call, subject),
-                                                    .resource = keep_text(call, message->resource),
-                                                    .action = keep_text(call, message->action)},
+    call->explain = (struct core_explain){.query = {.subject = keep_string(call, subject),
+                                                    .resource = keep_string(call, message->resource),
+                                                    .action = keep_string(call, message->action)},
                                           .at_ms = message->at_ms};
     return lapse_ok();
 }
@@ -268,7 +269,7 @@ lapse_result parse_preview(struct core_call *call, lapse_v1_PreviewRequest *mess
         (login % SHA256_BYTES != 0 || token % SHA256_BYTES != 0 || (seen->subject[0] == '\0' && login + token > 0)))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "presenter: give a subject, and hashes of %d bytes or none",
                             SHA256_BYTES);
-    /* Each item is its resource and its action, with a space behind each: neither can hold one. */
+    /* Encode each item as its resource and its action, each followed by a space. Neither can contain a space. */
     struct buf items;
     buf_init(&items, LIMIT_PREVIEW_ITEMS * (LIMIT_PATH + LIMIT_ACTION + 2));
     for (pb_size_t i = 0; i < message->items_count && lapse_is_ok(result); i++) {
@@ -280,22 +281,22 @@ lapse_result parse_preview(struct core_call *call, lapse_v1_PreviewRequest *mess
         CHECK(lapse_is_ok(buf_append(&items, resource.data, resource.len)) && lapse_is_ok(buf_append(&items, " ", 1)) &&
               lapse_is_ok(buf_append(&items, action.data, action.len)) && lapse_is_ok(buf_append(&items, " ", 1)));
     }
-    preview->items = keep(call, buf_slice(&items));
+    preview->items = keep_slice(call, buf_slice(&items));
     buf_free(&items);
     preview->presenter = (struct grant_query){
-        .subject = keep_text(call, seen->subject),
-        .spiffe_id = keep_text(call, seen->spiffe_id),
-        .certificate_sha256 = keep(call, slice_of(seen->certificate_sha256.bytes, seen->certificate_sha256.size)),
-        .address = keep_text(call, seen->address),
-        .key = keep(call, slice_of(seen->login_sha256.bytes, login)),
-        .token_sha256 = keep(call, slice_of(seen->token_sha256.bytes, token)),
+        .subject = keep_string(call, seen->subject),
+        .spiffe_id = keep_string(call, seen->spiffe_id),
+        .certificate_sha256 = keep_slice(call, slice_of(seen->certificate_sha256.bytes, seen->certificate_sha256.size)),
+        .address = keep_string(call, seen->address),
+        .key = keep_slice(call, slice_of(seen->login_sha256.bytes, login)),
+        .token_sha256 = keep_slice(call, slice_of(seen->token_sha256.bytes, token)),
     };
     return result;
 }
 
-/* --- revocations --- */
+/* --- Revocations -------------------------------------------------------------------------------------------------- */
 
-/* What is left for the answer's way back: 5 % of the time, within these bounds. */
+/* Bounds on the time reserved for returning the response, which is 5% of the timeout. */
 #define MARGIN_MS_MIN 20
 #define MARGIN_MS_MAX 500
 
@@ -323,7 +324,7 @@ lapse_result parse_wait(struct core_call *call, uint32_t wait, uint32_t wait_ms,
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "wait_ms: say what to wait for, with wait RECEIVED or ENFORCED");
     call->wait = wait;
-    /* A caller that follows a revocation wants to see how it ends. */
+    /* A caller that follows a revocation waits for its final outcome by default. */
     if (wait == lapse_v1_WaitLevel_COMMITTED && call->op == CORE_REVOKE_FOLLOW)
         call->wait = lapse_v1_WaitLevel_ENFORCED;
     call->wait_until_us = clock_boot_us() + revoke_wait_ms(call->timeout_ms, call->open_ended, wait_ms) * 1000;
@@ -348,6 +349,6 @@ lapse_result parse_bulk_revoke(struct core_call *call, const lapse_v1_BulkRevoke
         result = parse_filter(call, &message->filter, error);
     if (!lapse_is_ok(result))
         return result;
-    command.revoke_matching.filter = call->scan.filter; /* command_validate says that an empty one won't do */
+    command.revoke_matching.filter = call->scan.filter; /* command_validate rejects an empty filter. */
     return parse_command(call, &command, message->request_id, NULL, error);
 }

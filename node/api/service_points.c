@@ -1,4 +1,5 @@
-/* lapse.v1.Enforcement except for Subscribe: who is registered, who is connected, and what became of a revocation. */
+/* The methods of lapse.v1.Enforcement except for Subscribe: registered points, open sessions, and the outcome of
+ * revocations. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -10,8 +11,8 @@
 #include "proto/lapse/v1/enforcement.pb.h"
 #include "proto/model.h"
 
-/* The point that the page before ended with: the revision of its registration, and its id. */
-static lapse_result parse_token(struct core_call *call, const char *token, struct lapse_error *error)
+/* Parses the last point of the previous page: its registration revision, then its id. */
+static lapse_result parse_point_token(struct core_call *call, const char *token, struct lapse_error *error)
 {
     char revision[17] = "";
     size_t len = strnlen(token, sizeof revision - 1);
@@ -30,7 +31,7 @@ static lapse_result prepare_list_points(const struct unary_request *request, str
     if (lapse_is_ok(result))
         result = parse_page_size(message.page_size, &call->scan.page, error);
     if (lapse_is_ok(result) && message.page_token[0] != '\0')
-        result = parse_token(call, message.page_token, error);
+        result = parse_point_token(call, message.page_token, error);
     return result;
 }
 
@@ -64,8 +65,8 @@ static lapse_result prepare_find_points(const struct unary_request *request, str
     return result;
 }
 
-/* The session that the page before ended with: the revision of its point's registration, and its id. */
-static lapse_result parse_place(struct core_call *call, const char *token, struct lapse_error *error)
+/* Parses the last session of the previous page: its point's registration revision, then its id. */
+static lapse_result parse_session_token(struct core_call *call, const char *token, struct lapse_error *error)
 {
     char revision[17] = "";
     struct grant_id id;
@@ -85,7 +86,7 @@ static lapse_result prepare_list_sessions(const struct unary_request *request, s
     if (lapse_is_ok(result))
         result = parse_page_size(message->page_size, &call->scan.page, error);
     if (lapse_is_ok(result) && message->page_token[0] != '\0')
-        result = parse_place(call, message->page_token, error);
+        result = parse_session_token(call, message->page_token, error);
     if (lapse_is_ok(result) && message->has_filter)
         result = parse_filter(call, &message->filter, error);
     if (lapse_is_ok(result))

@@ -1,10 +1,10 @@
-/* What every unary method does, whatever it is for:
+/* The steps that all unary methods share.
  *
  *   message --> rate and in-flight limits --> prepare (decode, validate) --> core_ask --> answered --> reply
- *                                                                    \--waits for its turn--^
+ *                                                                    \---rate-limit delay---^
  *
- * A caller that asks for access faster than its rate limit is slowed down, not refused. A unary_call lives until both
- * of its ends are done with it: the client's stream (on_close) and the core's answer, or the timer of its turn. */
+ * A caller that requests access faster than its rate limit is delayed rather than refused. A unary_call lives until the
+ * client's stream is closed (on_close), and either the core has responded or the delay timer is closed. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -15,15 +15,15 @@
 #include "node/shared/metrics.h"
 
 struct unary_call {
-    struct core_call *core; /* NULL when the core is not (or no longer) concerned */
-    struct grpc_call *grpc; /* NULL once the stream is closed */
+    struct core_call *core; /* NULL before the call is accepted and after it has completed. */
+    struct grpc_call *grpc; /* NULL once the stream is closed. */
     struct admission *admission;
-    struct admission_entry *entry; /* the caller's; in flight until the stream ends */
-    uint64_t held;                 /* memory for a long answer, until this struct ends */
-    uv_timer_t turn;               /* open while `core` waits for its turn */
+    struct admission_entry *entry; /* The caller's entry. The call is in flight until the stream closes. */
+    uint64_t held;                 /* Bytes reserved for a large response, until this struct is freed. */
+    uv_timer_t turn;               /* Open while `core` is delayed by the rate limit. */
 };
 
-static void release(struct unary_call *call)
+static void release_call(struct unary_call *call)
 {
     if (call->core != NULL || call->grpc != NULL)
         return;
@@ -32,8 +32,8 @@ static void release(struct unary_call *call)
     free(call);
 }
 
-/* An answer is as long as it is only once it has been made: until then its longest is held, if it may be long. */
-static lapse_result hold(struct unary_call *call, enum core_op op, struct lapse_error *error)
+/* Reserves the maximum size of a potentially large response, whose actual size is not known yet. */
+static lapse_result reserve_response(struct unary_call *call, enum core_op op, struct lapse_error *error)
 {
     bool is_page = op == CORE_LIST || op == CORE_POINTS || op == CORE_SESSIONS || op == CORE_BARRIER ||
                    op == CORE_OBJECTS || op == CORE_EXPOSURES;
@@ -67,18 +67,18 @@ static void on_answered_mail(struct mail *mail)
     }
     core_call_free(core);
     call->core = NULL;
-    release(call);
+    release_call(call);
 }
 
-/* On the core loop: send it home. */
+/* Returns the call to its edge. Runs on the core loop. */
 static void on_answered(struct core_call *core)
 {
     core->mail.run = on_answered_mail;
     mailbox_answer(core->reply_to, &core->mail);
 }
 
-/* The core doesn't hear of it. */
-static void refuse(struct unary_call *call, struct core_call *core, const struct lapse_error *error)
+/* Fails a call that has not reached the core. */
+static void refuse_call(struct unary_call *call, struct core_call *core, const struct lapse_error *error)
 {
     edge_log_call(core, error);
     core_call_free(core);
@@ -86,13 +86,13 @@ static void refuse(struct unary_call *call, struct core_call *core, const struct
     grpc_call_finish(call->grpc, error->code, error->message);
 }
 
-static void go(struct unary_call *call, struct edge *edge)
+static void submit_call(struct unary_call *call, struct edge *edge)
 {
     struct lapse_error error;
     if (core_ask(edge->core, call->core))
         return;
     (void)lapse_fail(&error, LAPSE_RESOURCE_EXHAUSTED, "this node has too much to do: try again, or ask another one");
-    refuse(call, call->core, &error);
+    refuse_call(call, call->core, &error);
 }
 
 static void on_turn_over(uv_handle_t *handle)
@@ -100,12 +100,12 @@ static void on_turn_over(uv_handle_t *handle)
     struct unary_call *call = handle->data;
     if (call->grpc != NULL) {
         call->core->timeout_ms = edge_timeout_of(call->grpc);
-        go(call, edge_connection_of(call->grpc)->edge);
+        submit_call(call, edge_connection_of(call->grpc)->edge);
         return;
     }
     core_call_free(call->core);
     call->core = NULL;
-    release(call);
+    release_call(call);
 }
 
 static void on_turn(uv_timer_t *turn)
@@ -136,16 +136,16 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
         grpc_call_set_id(grpc, core->request_id);
     }
     if (lapse_is_ok(result))
-        result = hold(call, method->op, &error);
+        result = reserve_response(call, method->op, &error);
     if (!lapse_is_ok(result)) {
-        refuse(call, core, &error);
+        refuse_call(call, core, &error);
         return;
     }
     call->core = core;
     int64_t wait_ms = method->takes_turns ? admission_turn_ms(call->admission, call->entry, clock_boot_ms()) : 0;
     grpc_call_set_waited(grpc, wait_ms);
     if (wait_ms == 0) {
-        go(call, edge);
+        submit_call(call, edge);
         return;
     }
     CHECK(uv_timer_init(edge->loop, &call->turn) == 0 &&
@@ -154,7 +154,7 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
 }
 
 /* A call is in flight while its stream is open. The core's remaining work for a closed stream is bounded by its timeout
- * and by the core's mailbox; a call that waits there is told. */
+ * and by the core's mailbox. A call that waits for a barrier is abandoned. */
 void unary_on_close(struct grpc_call *grpc)
 {
     struct unary_call *call = grpc_call_data(grpc);
@@ -165,5 +165,5 @@ void unary_on_close(struct grpc_call *grpc)
     else if (call->core != NULL && call->core->wait != 0)
         core_call_abandon(call->core);
     call->grpc = NULL;
-    release(call);
+    release_call(call);
 }
