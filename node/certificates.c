@@ -11,7 +11,8 @@ struct tls_files certificates_files(const struct config *config)
                               .deny_list = config->deny_list[0] == '\0' ? NULL : config->deny_list};
 }
 
-/* Another node's certificate, or another domain's, would cut this node off from all others: that takes a restart. */
+/* Rejects a certificate of another node or another domain, which would disconnect this node from all others. Such a
+ * change requires a restart. */
 static lapse_result load_same_principal(const struct certificates *certificates, const struct tls_files *files,
                                         struct tls_identity **fresh, struct lapse_error *error)
 {
@@ -42,7 +43,7 @@ static lapse_result read_files(struct certificates *certificates, const struct t
     return result;
 }
 
-static bool read_anew(void *arg, bool again)
+static bool on_files_changed(void *arg, bool again)
 {
     struct certificates *certificates = arg;
     const struct tls_files files = certificates_files(certificates->config);
@@ -58,7 +59,7 @@ lapse_result certificates_reload(struct certificates *certificates, const struct
                                  struct lapse_error *error)
 {
     const struct tls_files before = certificates_files(certificates->config), files = certificates_files(fresh);
-    tls_watch_set_files(&certificates->watch, &files); /* first: a change in between is not missed then */
+    tls_watch_set_files(&certificates->watch, &files); /* Do this first, so that no change in between is missed. */
     lapse_result result = read_files(certificates, &files, error);
     if (!lapse_is_ok(result))
         tls_watch_set_files(&certificates->watch, &before);
@@ -70,7 +71,7 @@ lapse_result certificates_open(struct certificates *certificates, uv_loop_t *loo
 {
     const struct tls_files files = certificates_files(config);
     *certificates = (struct certificates){.config = config, .renewed = renewed, .arg = arg};
-    tls_watch_start(&certificates->watch, loop, &files, read_anew, certificates);
+    tls_watch_start(&certificates->watch, loop, &files, on_files_changed, certificates);
     return tls_identity_load(&files, &certificates->identity, error);
 }
 

@@ -1,33 +1,34 @@
-/* A node's certificate, key, authorities and deny list: read at the start, and again whenever their files have changed
- * or somebody asks for it. Unusable files never replace working ones. On the core loop's thread. */
+/* Loads a node's certificate, key, CA certificates and deny list at startup, and again when their files change or a
+ * reload is requested. Invalid files never replace working ones. All functions run on the core loop's thread. */
 #ifndef LAPSE_NODE_CERTIFICATES_H
 #define LAPSE_NODE_CERTIFICATES_H
 
 #include "net/tls/tls_watch.h"
 #include "node/config/config.h"
 
-/* New connections are to use `identity` (borrowed), and those that don't verify any more are to end. */
+/* Reports a new identity, which is borrowed. New connections must use it, and those that it no longer verifies must be
+ * closed. */
 typedef void (*certificates_renewed_cb)(void *arg, struct tls_identity *identity);
 
-/* The struct must not move or be freed until the loop has ended after _close. */
+/* Do not move or free this struct until the loop has finished after certificates_close. */
 struct certificates {
-    const struct config *config; /* says which files */
+    const struct config *config; /* Names the files. */
     struct tls_identity *identity;
     certificates_renewed_cb renewed;
     void *arg;
     struct tls_watch watch;
 };
 
-/* The files that `config` names; borrows it. */
+/* Returns the files that `config` names. The result points into `config`. */
 struct tls_files certificates_files(const struct config *config);
-/* Borrows `config`. As tls_identity_load. */
+/* Loads the files and starts watching them. Borrows `config`. Fails like tls_identity_load. */
 lapse_result certificates_open(struct certificates *certificates, uv_loop_t *loop, const struct config *config,
                                certificates_renewed_cb renewed, void *arg, struct lapse_error *error) LAPSE_MUST_USE;
-/* Reads the files that `fresh` names, changed or not. They are the ones to watch from then on, so the caller's own
- * configuration has to name them, too. On failure nothing changes. */
+/* Reads the files that `fresh` names, even if they are unchanged, and watches them from now on. The caller must update
+ * its own configuration to name them too. Changes nothing on failure. */
 lapse_result certificates_reload(struct certificates *certificates, const struct config *fresh,
                                  struct lapse_error *error) LAPSE_MUST_USE;
-/* No callback follows; `identity` stays until _free. */
+/* Stops the callbacks. `identity` remains valid until certificates_free. */
 void certificates_close(struct certificates *certificates);
 void certificates_free(struct certificates *certificates);
 

@@ -24,7 +24,7 @@ struct answer {
     struct buf body;
 };
 
-static void say(struct answer *answer, unsigned status, const char *text)
+static void set_text_response(struct answer *answer, unsigned status, const char *text)
 {
     buf_clear(&answer->body);
     answer->status = status;
@@ -37,30 +37,30 @@ static void serve_metrics(struct answer *answer)
     answer->status = MHD_HTTP_OK;
     answer->type = EXPOSITION_TYPE;
     if (!lapse_is_ok(metrics_render(&answer->body)))
-        say(answer, MHD_HTTP_INTERNAL_SERVER_ERROR, "the metrics are longer than their limit");
+        set_text_response(answer, MHD_HTTP_INTERNAL_SERVER_ERROR, "the metrics are longer than their limit");
 }
 
 static void serve_health(struct answer *answer)
 {
-    say(answer, MHD_HTTP_OK, "ok");
+    set_text_response(answer, MHD_HTTP_OK, "ok");
 }
 
 static void serve_readiness(struct answer *answer)
 {
     char reason[128];
     if (metric_get(METRIC_READY) != 0) {
-        say(answer, MHD_HTTP_OK, "ready");
+        set_text_response(answer, MHD_HTTP_OK, "ready");
         return;
     }
     if (metric_get(METRIC_DISK_HANGS) != 0) {
-        say(answer, MHD_HTTP_SERVICE_UNAVAILABLE,
-            "not ready: the disk hangs; look at the storage and at the kernel's log (dmesg)");
+        set_text_response(answer, MHD_HTTP_SERVICE_UNAVAILABLE,
+                          "not ready: the disk hangs; look at the storage and at the kernel's log (dmesg)");
         return;
     }
     (void)snprintf(reason, sizeof reason,
                    "not ready: no majority of the cluster has answered lately (peers linked: %lld)",
                    (long long)metric_get(METRIC_PEERS_UP));
-    say(answer, MHD_HTTP_SERVICE_UNAVAILABLE, reason);
+    set_text_response(answer, MHD_HTTP_SERVICE_UNAVAILABLE, reason);
 }
 
 static const struct {
@@ -72,7 +72,7 @@ static const struct {
     {"/readyz", serve_readiness},
 };
 
-static void serve(const char *path, const char *method, struct answer *answer)
+static void route_request(const char *path, const char *method, struct answer *answer)
 {
     for (size_t i = 0; i < ARRAY_LEN(routes); i++) {
         if (strcmp(routes[i].path, path) != 0)
@@ -80,18 +80,18 @@ static void serve(const char *path, const char *method, struct answer *answer)
         if (strcmp(method, MHD_HTTP_METHOD_GET) == 0 || strcmp(method, MHD_HTTP_METHOD_HEAD) == 0)
             routes[i].serve(answer);
         else
-            say(answer, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET and HEAD");
+            set_text_response(answer, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET and HEAD");
         return;
     }
-    say(answer, MHD_HTTP_NOT_FOUND, "there are /metrics, /healthz and /readyz");
+    set_text_response(answer, MHD_HTTP_NOT_FOUND, "there are /metrics, /healthz and /readyz");
 }
 
-/* Nothing here is a page: a browser that is made to load it shall run nothing. */
+/* The responses are not web pages, so the headers forbid a browser to run anything in them. */
 static enum MHD_Result answer_request(struct MHD_Connection *connection, const char *path, const char *method)
 {
     struct answer answer;
     buf_init(&answer.body, LIMIT_METRICS_BYTES);
-    serve(path, method, &answer);
+    route_request(path, method, &answer);
     const char *const headers[][2] = {
         {"Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'"},
         {MHD_HTTP_HEADER_ALLOW, "GET, HEAD"},
@@ -102,9 +102,9 @@ static enum MHD_Result answer_request(struct MHD_Connection *connection, const c
     return queued;
 }
 
-/* Called twice: when the headers are there, and when the whole request is. An answer at the first call makes
- * libmicrohttpd close the connection: just right for a request with a body, which nobody will read; the others keep
- * their connection. */
+/* Called twice, after the headers and after the whole request. A response in the first call makes libmicrohttpd close
+ * the connection. That is intended for a request with a body, which is never read. Other requests keep their
+ * connection. */
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
                                   const char *version, const char *upload, size_t *upload_size, void **state)
 {
@@ -125,19 +125,19 @@ lapse_result http_start(const char *host, uint16_t port, struct http_server **se
     lapse_result result = listen_open_host("listen.http", host, port, &fd, error);
     if (!lapse_is_ok(result))
         return result;
-    struct http_server *made = mem_calloc(1, sizeof *made);
+    struct http_server *created = mem_calloc(1, sizeof *created);
     const struct http1_options options = {.thread = "http",
                                           .on_request = on_request,
-                                          .arg = made,
+                                          .arg = created,
                                           .connections = LIMIT_HTTP_CONNECTIONS,
                                           .idle_s = LIMIT_HTTP_TIMEOUT_S,
                                           .connection_bytes = LIMIT_HTTP_CONNECTION_BYTES};
-    made->port = listen_port(fd);
-    result = http1_start(&made->http, fd, &options, error);
+    created->port = listen_port(fd);
+    result = http1_start(&created->http, fd, &options, error);
     if (lapse_is_ok(result))
-        *server = made;
+        *server = created;
     else
-        free(made);
+        free(created);
     return result;
 }
 

@@ -1,4 +1,4 @@
-/* The program's entry: picks the subcommand, and maps failures to exit codes. */
+/* The program's entry point. It selects the subcommand and maps failures to exit codes. */
 #include "node/lapsed.h"
 
 #include <stdio.h>
@@ -23,8 +23,7 @@ static const struct command {
     {"recover", lapsed_recover, lapsed_recover_help},
 };
 
-/* Which of the exit codes of sysexits.h a failure is: an operator's script, and systemd, tell by it whether another
- * start can help. */
+/* The exit code lets systemd and operators' scripts decide whether a restart can help. */
 int lapsed_exit_code(enum lapse_code code)
 {
     switch (code) {
@@ -37,11 +36,12 @@ int lapsed_exit_code(enum lapse_code code)
     case LAPSE_UNAVAILABLE:
     case LAPSE_RESOURCE_EXHAUSTED:
         return EX_IOERR;
-    case LAPSE_UNAUTHENTICATED: /* the certificate has expired: whoever renews it need not start the node, too */
+    case LAPSE_UNAUTHENTICATED:
+        /* The certificate has expired. Automatic restarts bring the node back once it is renewed. */
         return EX_TEMPFAIL;
     case LAPSE_PERMISSION_DENIED:
         return EX_NOPERM;
-    case LAPSE_INVALID_ARGUMENT: /* in a file; wrong use goes through lapsed_misused */
+    case LAPSE_INVALID_ARGUMENT: /* An invalid file. Usage errors go through lapsed_misused. */
     case LAPSE_FAILED_PRECONDITION:
     case LAPSE_NOT_FOUND:
         return EX_CONFIG;

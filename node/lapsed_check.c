@@ -1,4 +1,4 @@
-/* --check-config, and what is checked before a running node takes a configuration over. */
+/* Validates a configuration for --check-config, and before a running node applies it. */
 #include "node/certificates.h"
 #include "node/lapsed.h"
 #include "node/identity/login_port/login_port.h"

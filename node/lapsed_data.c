@@ -1,4 +1,4 @@
-/* The subcommands that make and check data directories: init, join, verify, confirm-move. */
+/* The subcommands that create and check data directories: init, join, verify and confirm-move. */
 #include "node/lapsed.h"
 
 #include <inttypes.h>
@@ -190,7 +190,7 @@ int lapsed_verify(int n, char **args)
     return EX_OK;
 }
 
-static lapse_result take_home(struct disk *disk, const char *data_dir, struct lapse_error *error)
+static lapse_result confirm_directory(struct disk *disk, const char *data_dir, struct lapse_error *error)
 {
     struct directory_ids ids;
     lapse_result result = directory_ids_open(&ids, disk, error);
@@ -215,7 +215,7 @@ int lapsed_confirm_move(int n, char **args)
     if (lapse_is_ok(result))
         result = log_check_version(disk, &error);
     if (lapse_is_ok(result))
-        result = take_home(disk, data_dir, &error);
+        result = confirm_directory(disk, data_dir, &error);
     if (disk != NULL)
         disk->ops->destroy(disk);
     if (!lapse_is_ok(result))

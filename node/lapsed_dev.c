@@ -1,11 +1,11 @@
-/* `lapsed --dev`: a cluster of one node with everything made for it, to try things with.
+/* `lapsed --dev` runs a single-node cluster for trying Lapse out, and generates everything that it needs.
  *
- *   DIR/pki/           a certificate authority, the node's certificate, one for each of the people and workloads below
+ *   DIR/pki/           a CA, the node's certificate, and a certificate for each user and workload below
  *   DIR/data/          the node's data
- *   DIR/lapsed.conf    the settings made for it
- *   DIR/env            what the `lapse` command needs, to be sourced
+ *   DIR/lapsed.conf    the generated settings
+ *   DIR/env            the environment of the `lapse` command, to be sourced
  *
- * A directory that was used before is used again: what is there is kept. */
+ * If the directory was used before, its certificates and data are kept. */
 #include "node/lapsed.h"
 
 #include <errno.h>
@@ -29,12 +29,12 @@
 
 #define DEV_DOMAIN "dev.lapse"
 #define DEV_DAYS 365
-/* And the two after it. */
+/* The client port. The peer and HTTP ports are the next two. */
 #define DEV_PORT 7400u
-/* A cluster of one elects itself within an election timeout; a slow disk adds to it. */
+/* A single node elects itself within one election timeout, but a slow disk adds to that. */
 #define DEV_READY_TIMEOUT_MS 30000
 
-/* Room for a file's name below the directory. */
+/* Leaves space for a file name below the directory. */
 #define DEV_DIR_SIZE (CONFIG_PATH_SIZE - 64)
 
 struct dev {
@@ -44,8 +44,8 @@ struct dev {
 };
 
 static const struct dev_user {
-    const char *name, *path; /* of the files; of the SPIFFE ID */
-    uint32_t roles;          /* 0: the operator, who has them from the start */
+    const char *name, *path; /* Base name of the files, and path of the SPIFFE ID. */
+    uint32_t roles;          /* 0 for the operator, who has its role from the start. */
 } users[] = {
     {"operator", "user/operator", 0},
     {"dev1", "user/dev1", ROLE_REQUESTER},
@@ -53,9 +53,9 @@ static const struct dev_user {
     {"proxy1", "workload/proxy1", ROLE_ENFORCER},
 };
 
-/* ---- files ---- */
+/* --- Files -------------------------------------------------------------------------------------------------------- */
 
-static lapse_result make_fresh_directory(char dir[DEV_DIR_SIZE], struct lapse_error *error)
+static lapse_result create_temporary_directory(char dir[DEV_DIR_SIZE], struct lapse_error *error)
 {
     const char *base = getenv("XDG_RUNTIME_DIR");
     if (base == NULL || access(base, W_OK | X_OK) != 0)
@@ -66,8 +66,9 @@ static lapse_result make_fresh_directory(char dir[DEV_DIR_SIZE], struct lapse_er
     return lapse_ok();
 }
 
-/* Makes it if absent; kept as an absolute path, since the files that name it are used from elsewhere. */
-static lapse_result take_directory(const char *given, char dir[DEV_DIR_SIZE], struct lapse_error *error)
+/* Creates the directory if necessary, and stores its absolute path, because the files that name it are used from other
+ * directories. */
+static lapse_result use_directory(const char *given, char dir[DEV_DIR_SIZE], struct lapse_error *error)
 {
     char resolved[PATH_MAX];
     struct stat status;
@@ -99,7 +100,7 @@ static lapse_result write_file(const char *path, const struct buf *text, struct 
                    : lapse_fail(error, LAPSE_UNAVAILABLE, "%s can't be written: %s", path, strerror(errno));
 }
 
-/* For the shell: in single quotes, one in the text as '\''. */
+/* Appends a string in single quotes for the shell. An embedded quote becomes '\''. */
 static lapse_result append_quoted(struct buf *out, const char *text)
 {
     lapse_result result = buf_append(out, "'", 1);
@@ -108,23 +109,23 @@ static lapse_result append_quoted(struct buf *out, const char *text)
     return lapse_is_ok(result) ? buf_append(out, "'", 1) : result;
 }
 
-/* ---- certificates ---- */
+/* --- Certificates ------------------------------------------------------------------------------------------------- */
 
-static lapse_result unless_there(lapse_result result)
+static lapse_result ignore_existing(lapse_result result)
 {
     return result.code == LAPSE_ALREADY_EXISTS ? lapse_ok() : result;
 }
 
-static lapse_result make_certificates(const struct dev *dev, struct lapse_error *error)
+static lapse_result create_certificates(const struct dev *dev, struct lapse_error *error)
 {
     static const char *const hosts[] = {"localhost", "127.0.0.1", "::1", NULL};
     const struct pki_request node = {"lapse/node/1", "node1", hosts, DEV_DAYS};
-    lapse_result result = unless_there(pki_init(dev->pki, DEV_DOMAIN, DEV_DAYS, NULL, error));
+    lapse_result result = ignore_existing(pki_init(dev->pki, DEV_DOMAIN, DEV_DAYS, NULL, error));
     if (lapse_is_ok(result))
-        result = unless_there(pki_issue(dev->pki, &node, error));
+        result = ignore_existing(pki_issue(dev->pki, &node, error));
     for (size_t i = 0; i < ARRAY_LEN(users) && lapse_is_ok(result); i++) {
         const struct pki_request user = {users[i].path, users[i].name, NULL, DEV_DAYS};
-        result = unless_there(pki_issue(dev->pki, &user, error));
+        result = ignore_existing(pki_issue(dev->pki, &user, error));
     }
     return result;
 }
@@ -134,9 +135,9 @@ static void principal_of(const struct dev_user *user, char principal[LIMIT_PRINC
     (void)snprintf(principal, LIMIT_PRINCIPAL + 1, "spiffe://" DEV_DOMAIN "/%s", user->path);
 }
 
-/* ---- the node ---- */
+/* --- Node --------------------------------------------------------------------------------------------------------- */
 
-static lapse_result make_data(const struct dev *dev, struct lapse_error *error)
+static lapse_result create_data_directory(const struct dev *dev, struct lapse_error *error)
 {
     struct cluster_plan plan;
     char operator[LIMIT_PRINCIPAL + 1], identity[CONFIG_PATH_SIZE];
@@ -163,7 +164,7 @@ static bool port_is_free(uint16_t port)
     return is_free;
 }
 
-/* The port people know when it is free; another one is chosen by the system. */
+/* Returns the standard port if it is free, and otherwise 0, so that the system chooses one. */
 static unsigned port_or_any(uint16_t port)
 {
     return port_is_free(port) ? port : 0;
@@ -187,19 +188,20 @@ static lapse_result write_settings(const struct dev *dev, struct lapse_error *er
     return result;
 }
 
-static lapse_result prepare(struct dev *dev, const char *dir, const struct cli_flags *flags, struct config *config,
-                            struct lapse_error *error)
+static lapse_result prepare_dev(struct dev *dev, const char *dir, const struct cli_flags *flags, struct config *config,
+                                struct lapse_error *error)
 {
-    lapse_result result = dir == NULL ? make_fresh_directory(dev->dir, error) : take_directory(dir, dev->dir, error);
+    lapse_result result =
+        dir == NULL ? create_temporary_directory(dev->dir, error) : use_directory(dir, dev->dir, error);
     if (!lapse_is_ok(result))
         return result;
     join_path(dev->pki, dev->dir, "pki");
     join_path(dev->data, dev->dir, "data");
     join_path(dev->conf, dev->dir, "lapsed.conf");
     join_path(dev->env, dev->dir, "env");
-    result = make_certificates(dev, error);
+    result = create_certificates(dev, error);
     if (lapse_is_ok(result))
-        result = make_data(dev, error);
+        result = create_data_directory(dev, error);
     if (lapse_is_ok(result))
         result = write_settings(dev, error);
     if (lapse_is_ok(result))
@@ -207,7 +209,7 @@ static lapse_result prepare(struct dev *dev, const char *dir, const struct cli_f
     return lapse_is_ok(result) ? config_check(config, error) : result;
 }
 
-/* ---- once it serves ---- */
+/* --- After startup ------------------------------------------------------------------------------------------------ */
 
 static lapse_result wait_until_ready(const struct node *node, struct lapse_error *error)
 {
@@ -234,7 +236,7 @@ static lapse_result seed_roles(struct node *node, struct lapse_error *error)
     return result;
 }
 
-/* `user` is whose certificate the commands show, by the files' name. */
+/* `user` is the base name of the certificate that the commands present. */
 static lapse_result append_exports(struct buf *out, const struct dev *dev, uint16_t port, const char *user)
 {
     char path[CONFIG_PATH_SIZE + 16];
@@ -283,7 +285,7 @@ static lapse_result on_serving(void *arg, struct node *node, struct lapse_error 
 
     lapse_result result = wait_until_ready(node, error);
     if (lapse_is_ok(result) && !signals_stopping())
-        result = node_seed_time(node, error); /* after a weekend nobody is asked what time it is */
+        result = node_seed_time(node, error); /* Avoids having to confirm the time after a long pause. */
     if (lapse_is_ok(result) && !signals_stopping())
         result = seed_roles(node, error);
     if (signals_stopping())
@@ -308,7 +310,7 @@ int lapsed_dev(const char *dir, bool no_policy, const struct cli_flags *flags)
     const struct lapsed_service service = {.config = &config, .core_dumps = true, .serving = on_serving, .arg = &dev};
 
     (void)umask(077);
-    if (!lapse_is_ok(prepare(&dev, dir, flags, &config, &error)))
+    if (!lapse_is_ok(prepare_dev(&dev, dir, flags, &config, &error)))
         return error.code == LAPSE_INVALID_ARGUMENT ? lapsed_misused(NULL, &error) : lapsed_fail(&error);
     return lapsed_serve(&service);
 }

@@ -1,4 +1,4 @@
-/* lapsed inspect: what a backup holds, found out by restoring it into memory. */
+/* `lapsed inspect` restores a backup into memory and prints a summary of its contents. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <sysexits.h>
@@ -32,7 +32,7 @@ static void print_members(const struct snapshot_meta *meta)
 {
     struct members members;
     if (!lapse_is_ok(members_decode(blob_slice(meta->configuration), &members, NULL)))
-        return; /* it verified: a version that writes others */
+        return; /* The backup passed verification, so another version wrote this format. */
     for (uint32_t i = 0; i < members.n; i++)
         printf("%-9s%" PRIu64 "=%s%s\n", i == 0 ? "members" : "", members.list[i].id, members.list[i].address,
                members.list[i].role == REPLICA_VOTER ? "" : " (no vote)");

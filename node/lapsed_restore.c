@@ -1,4 +1,4 @@
-/* lapsed restore, lapsed recover: a cluster goes on with one node, in a new epoch (raft/replica/new_epoch.h). */
+/* `lapsed restore` and `lapsed recover` continue a cluster with one node, in a new epoch (raft/replica/new_epoch.h). */
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
@@ -80,7 +80,7 @@ static void print_base(const struct epoch_base *base)
     struct store_counts counts;
     char time[CLOCK_TEXT_SIZE];
     store_counts(base->store, &counts);
-    /* The directory into which a backup was put belongs to none yet. */
+    /* A directory into which a backup was installed belongs to no cluster yet. */
     const char *own = base->state.identity.cluster;
     bool named = strcmp(own, CLUSTER_ID_UNFINISHED) != 0;
     struct slice cluster = named ? slice_str(own) : store_cluster(base->store);
@@ -88,14 +88,14 @@ static void print_base(const struct epoch_base *base)
            base->state.identity.node_id);
     printf("revision  %" PRIu64 "\n", store_revision(base->store));
     printf("time      %s\n", clock_utc_text(store_time_ms(base->store) / 1000, time));
-    /* Of its last entry: it says more than any number of entries of earlier ones. */
+    /* Print the term of the last entry, which outranks any number of entries from earlier terms. */
     printf("position  term %" PRIu64 ", entry %" PRIu64 "\n",
            base->state.n_entries > 0 ? base->state.entries[base->state.n_entries - 1].term : base->state.snapshot.term,
            base->state.first_index + base->state.n_entries - 1);
     printf("grants    %" PRIu64 " in force or asked for\n", counts.live);
 }
 
-/* Of a backup's history this node has no records: others' exports and archives do. */
+/* Starts the audit after the backup's revision. Earlier records exist only in exports and archives from other nodes. */
 static lapse_result begin_audit(const char *data_dir, const struct store *store, struct lapse_error *error)
 {
     struct audit_db *db = NULL;
@@ -106,8 +106,8 @@ static lapse_result begin_audit(const char *data_dir, const struct store *store,
     return result;
 }
 
-static lapse_result begin(struct disk *disk, struct epoch_base *base, const struct plan *plan,
-                          struct lapse_error *error)
+static lapse_result begin_epoch(struct disk *disk, struct epoch_base *base, const struct plan *plan,
+                                struct lapse_error *error)
 {
     char cluster[CLUSTER_ID_SIZE];
     struct new_epoch epoch = {.address = plan->address,
@@ -117,9 +117,10 @@ static lapse_result begin(struct disk *disk, struct epoch_base *base, const stru
                               .reason = plan->from != NULL ? "the cluster was restored from a backup"
                                                            : "the cluster was recovered from one node"};
     random_bytes(&epoch.random, sizeof epoch.random);
-    /* Whoever comes with another data directory is another node now: nobody's is known. And this one is at home here. */
-    struct directory_ids anew = {.disk = disk};
-    lapse_result result = directory_ids_save(&anew, error);
+    /* Forget the data directories of all other nodes, which are new nodes from now on, and claim this directory for
+     * this node. */
+    struct directory_ids empty_ids = {.disk = disk};
+    lapse_result result = directory_ids_save(&empty_ids, error);
     if (lapse_is_ok(result) && plan->from != NULL)
         result = begin_audit(plan->data_dir, base->store, error);
     if (lapse_is_ok(result))
@@ -139,7 +140,7 @@ static lapse_result begin(struct disk *disk, struct epoch_base *base, const stru
     return result;
 }
 
-static lapse_result run(const struct plan *plan, struct lapse_error *error)
+static lapse_result run_plan(const struct plan *plan, struct lapse_error *error)
 {
     struct disk *disk = NULL;
     struct epoch_base base = {0};
@@ -149,7 +150,7 @@ static lapse_result run(const struct plan *plan, struct lapse_error *error)
     if (lapse_is_ok(result)) {
         print_base(&base);
         if (plan->begin)
-            result = begin(disk, &base, plan, error);
+            result = begin_epoch(disk, &base, plan, error);
         else
             printf(
                 "\nNothing was changed. What only the lost nodes have would be gone for good. Look at the other nodes "
@@ -189,10 +190,10 @@ int lapsed_recover(int n, char **args)
         result = check_address(plan.address, &error);
     if (!lapse_is_ok(result))
         return lapsed_misused("recover", &error);
-    return lapse_is_ok(run(&plan, &error)) ? EX_OK : lapsed_fail(&error);
+    return lapse_is_ok(run_plan(&plan, &error)) ? EX_OK : lapsed_fail(&error);
 }
 
-/* The directory of `path` as a disk, and the file's name in it. */
+/* Opens the directory of `path` as a disk, and sets `name` to the file's name in it. */
 static lapse_result open_backup(const char *path, struct disk **disk, const char **name, struct lapse_error *error)
 {
     char folder[PATH_MAX] = ".";
@@ -205,7 +206,7 @@ static lapse_result open_backup(const char *path, struct disk **disk, const char
     return disk_posix_open_readonly(folder, disk, error);
 }
 
-static lapse_result install(const struct plan *plan, struct lapse_error *error)
+static lapse_result install_backup(const struct plan *plan, struct lapse_error *error)
 {
     struct disk *from = NULL, *disk = NULL;
     const char *name;
@@ -247,8 +248,8 @@ int lapsed_restore(int n, char **args)
     if (!lapse_is_ok(read_restore_args(n, args, &plan, &error)))
         return lapsed_misused("restore", &error);
     (void)umask(077);
-    lapse_result result = install(&plan, &error);
+    lapse_result result = install_backup(&plan, &error);
     if (lapse_is_ok(result))
-        result = run(&plan, &error);
+        result = run_plan(&plan, &error);
     return lapse_is_ok(result) ? EX_OK : lapsed_fail(&error);
 }

@@ -66,14 +66,14 @@ static lapse_result check_combination(const struct cli_flags *flags, struct laps
     return lapse_ok();
 }
 
-/* To standard output, and whether all of it got there. */
-static int print(const struct buf *text)
+/* Writes to standard output. Returns EX_IOERR if not everything was written. */
+static int print_text(const struct buf *text)
 {
     bool written = fwrite(text->data, 1, text->len, stdout) == text->len && fflush(stdout) == 0;
     return written ? EX_OK : EX_IOERR;
 }
 
-/* Whoever can't look into it is told nothing. */
+/* Returns whether the directory has no node's data. Returns false if it is not accessible. */
 static bool has_no_node(const char *data_dir)
 {
     char path[CONFIG_PATH_SIZE + sizeof "/identity"];
@@ -81,15 +81,15 @@ static bool has_no_node(const char *data_dir)
     return access(path, F_OK) != 0 && errno == ENOENT;
 }
 
-static lapse_result load(const struct cli_flags *flags, struct config *config, struct lapse_error *error)
+static lapse_result load_config(const struct cli_flags *flags, struct config *config, struct lapse_error *error)
 {
     return config_load(config, cli_flags_text(flags, "config"), environ, flags, error);
 }
 
-static lapse_result reload(void *arg, struct config *fresh, struct lapse_error *error)
+static lapse_result reload_config(void *arg, struct config *fresh, struct lapse_error *error)
 {
     struct config loaded;
-    lapse_result result = load(arg, &loaded, error);
+    lapse_result result = load_config(arg, &loaded, error);
     if (lapse_is_ok(result))
         result = lapsed_check(&loaded, error);
     if (lapse_is_ok(result))
@@ -101,16 +101,16 @@ static int run_configured(struct cli_flags *flags)
 {
     struct config config;
     struct lapse_error error;
-    const struct lapsed_service service = {.config = &config, .reload = reload, .arg = flags};
+    const struct lapsed_service service = {.config = &config, .reload = reload_config, .arg = flags};
 
-    lapse_result result = load(flags, &config, &error);
+    lapse_result result = load_config(flags, &config, &error);
     if (!lapse_is_ok(result))
         return result.code == LAPSE_INVALID_ARGUMENT ? lapsed_misused(NULL, &error) : lapsed_fail(&error);
     if (cli_flags_given(flags, "print-config")) {
         struct buf text;
         buf_init(&text, 64 * 1024);
         CHECK(lapse_is_ok(config_print(&config, &text)));
-        int code = print(&text);
+        int code = print_text(&text);
         buf_free(&text);
         return code;
     }
@@ -128,14 +128,14 @@ static int run_configured(struct cli_flags *flags)
     return lapsed_serve(&service);
 }
 
-static int run(struct cli_flags *flags)
+static int dispatch_flags(struct cli_flags *flags)
 {
     if (cli_flags_given(flags, "help")) {
         struct buf text;
         buf_init(&text, 64 * 1024);
         CHECK(lapse_is_ok(buf_printf(&text, "%s", lapsed_run_help)));
         CHECK(lapse_is_ok(config_reference(&text)));
-        int code = print(&text);
+        int code = print_text(&text);
         buf_free(&text);
         return code;
     }
@@ -155,5 +155,5 @@ int lapsed_run(int n, char **args)
     lapse_result result = cli_flags_parse(&flags, n, args, &error);
     if (lapse_is_ok(result))
         result = check_combination(&flags, &error);
-    return lapse_is_ok(result) ? run(&flags) : lapsed_misused(NULL, &error);
+    return lapse_is_ok(result) ? dispatch_flags(&flags) : lapsed_misused(NULL, &error);
 }

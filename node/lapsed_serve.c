@@ -1,6 +1,7 @@
-/* From a checked configuration to an exit code: the process is prepared, the node runs, the node ends.
+/* Prepares the process, runs a node with a validated configuration, and returns the exit code.
  *
- *   harden -> signals -> node_start -> READY=1 -> node_wait -> node_free */
+ *   harden -> signals -> node_start -> READY=1 -> node_wait -> node_free
+ */
 #include "node/lapsed.h"
 #include "node/limits.h"
 
@@ -17,13 +18,13 @@
 #include "node/config/host_port.h"
 #include "node/lapsed_signals.h"
 
-/* Takes the descriptors that the connections need. Where there are fewer, fewer connections are taken: clients must not
- * be able to use up those of the log and of the peers. */
+/* Raises the file descriptor limit to what the connections need. If that fails, lowers the connection limit, because
+ * clients must not be able to exhaust the descriptors for the log and the peers. */
 static void raise_descriptors(struct config *config)
 {
     struct rlimit limit;
-    /* Descriptors beside the client connections: strangers on the ports of peers and clients, HTTP, peers, segments, the
-     * loops' own. */
+    /* Descriptors in addition to the client connections: unauthenticated connections on the peer and client ports,
+     * HTTP, peers, log segments, and the loops themselves. */
     rlim_t spare = (rlim_t)(2 + config->edge_threads) * LIMIT_PENDING_CONNECTIONS + LIMIT_HTTP_CONNECTIONS +
                    LIMIT_LOGIN_CONNECTIONS + LIMIT_LOGIN_VISITS + 192;
     if (config->scim.host[0] != '\0')
@@ -46,8 +47,9 @@ static void raise_descriptors(struct config *config)
         LOG_U64("connections", config->connections_max));
 }
 
-/* Waits for the node's end; a failure of `serving` comes before one of the node that it led to. */
-static lapse_result serve(const struct lapsed_service *service, struct node *node, struct lapse_error *error)
+/* Waits until the node stops. An error of `serving` takes precedence over any resulting error of the node. */
+static lapse_result serve_until_stopped(const struct lapsed_service *service, struct node *node,
+                                        struct lapse_error *error)
 {
     struct lapse_error end;
     lapse_result result = lapse_ok();
@@ -118,7 +120,7 @@ int lapsed_serve(const struct lapsed_service *service)
     if (!lapse_is_ok(notify_check_support(&error)))
         return lapsed_fail(&error);
     log_setup(service->config->log_level, service->config->log_format, 2);
-    /* Memory holds private keys and grants: no core dumps. What the process makes is nobody else's to read. */
+    /* Disable core dumps, because memory holds private keys and grants. Make new files private to this user. */
     const struct rlimit none = {0, 0};
     (void)umask(077);
     if (!service->core_dumps && setrlimit(RLIMIT_CORE, &none) != 0)
@@ -130,12 +132,12 @@ int lapsed_serve(const struct lapsed_service *service)
     signals_start();
     log_queue_start();
     lapse_result result = node_start(&config, &node, &error);
-    /* A failed start is not undone, and its threads may still run: so no exit handlers. */
+    /* A failed start is not cleaned up and its threads may still run, so skip the exit handlers. */
     if (!lapse_is_ok(result))
         _exit(report_end(result, &error));
     struct running running = {service, node};
     signals_attach(node, reload, &running);
-    result = serve(service, node, &error);
+    result = serve_until_stopped(service, node, &error);
     signals_end();
     node_free(node);
     log_queue_end();

@@ -14,7 +14,8 @@
 static struct {
     pthread_t thread;
     sigset_t set;
-    pthread_mutex_t lock; /* guards the next three: the node is not freed while a signal is at it */
+    /* Protects the next three members, so that the node is not freed while a signal is handled. */
+    pthread_mutex_t lock;
     struct node *node;
     void (*reload)(void *arg);
     void *reload_arg;
@@ -22,7 +23,7 @@ static struct {
     _Atomic(bool) over;
 } signals = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
-static void *run(void *arg)
+static void *run_signal_thread(void *arg)
 {
     (void)arg;
     thread_set_name("signals");
@@ -31,7 +32,7 @@ static void *run(void *arg)
         CHECK(sigwait(&signals.set, &signal) == 0);
         CHECK(pthread_mutex_lock(&signals.lock) == 0);
         if (atomic_load(&signals.over)) {
-            ; /* too late for anything */
+            ; /* The node has already stopped. */
         } else if (signal == SIGTERM || signal == SIGINT) {
             if (atomic_exchange(&signals.stopping, true))
                 _exit(128 + signal);
@@ -54,7 +55,7 @@ void signals_start(void)
         CHECK(sigaddset(&signals.set, taken[i]) == 0);
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
     CHECK(pthread_sigmask(SIG_BLOCK, &signals.set, NULL) == 0);
-    CHECK(pthread_create(&signals.thread, NULL, run, NULL) == 0);
+    CHECK(pthread_create(&signals.thread, NULL, run_signal_thread, NULL) == 0);
 }
 
 void signals_attach(struct node *node, void (*reload)(void *arg), void *arg)

@@ -4,20 +4,20 @@
 
 #include "base/limits.h"
 
-/* How many refused calls of one principal are logged in a minute; the others are counted. So a hostile principal fills
- * at most 30 MB a day. */
+/* Maximum number of one principal's refused calls that are logged per minute. The others are counted. A hostile
+ * principal therefore logs at most 30 MB a day. */
 #define LIMIT_REFUSALS_LOGGED 60u
 /* Maximum number of enforcement points in one lookup response. A client needs only one. */
 #define LIMIT_POINTS_FOUND 64u
-/* A point is ended when it has had no stream for this long and its promises have run out. */
+/* Time without a stream after which a point is deregistered, once its lease has expired. */
 #define LIMIT_POINT_ABSENT_MS 60000u
 /* Maximum time by which a node's events may lag behind the cluster's commits before the node closes its watches. */
 #define LIMIT_WATCH_LAG_MS 2000
 /* Maximum number of watches and audit tails on one connection. It is below LIMIT_STREAMS_PER_CONNECTION, at which an
  * HTTP/2 client queues further calls without an error. */
 #define LIMIT_WATCHES_PER_CONNECTION 112u
-/* Calls that wait for a barrier on one node, and the barriers that it follows for them (8 KiB each). A revocation
- * beyond this takes effect and is answered PENDING at once. */
+/* Maximum number of calls that wait for a barrier on one node, and of barriers that it follows for them (8 KiB each). A
+ * further revocation takes effect, and returns PENDING at once. */
 #define LIMIT_BARRIER_WAITS 8192u
 /* Maximum number of connections to the SCIM port that have not sent a request. */
 #define LIMIT_SCIM_CONNECTIONS 256u

@@ -1,13 +1,12 @@
-/* A node's threads, and how it ends:
+/* Runs a node's threads, and shuts them down in this order:
  *
- *   RUNNING  --stop, fatal-->  DRAINING: edges drain, leadership is handed over
- *            --all done----->  CLOSING: the core answers what waits and closes
- *                              --> the edges deliver these answers and close
- *                              --> the loops run out --> node_wait joins
+ *   RUNNING  --stop, fatal-->  DRAINING: the edges drain, and leadership is transferred
+ *            --all done----->  CLOSING: the core completes waiting calls and closes
+ *                              --> the edges deliver these responses and close
+ *                              --> the loops finish --> node_wait joins the threads
  *
- * A disk that hangs would hold all of it up: the process is ended without it, at the latest after EXIT_MS_MAX.
- *
- * The order matters: as long as an edge has a question at the core, both must be there until it is answered. */
+ * The order matters, because both the edge and the core must exist until each call between them has completed. A
+ * stalled disk would block the shutdown, so the process is forced to exit after at most EXIT_MS_MAX. */
 #include "node/node.h"
 
 #include <stdio.h>
@@ -29,22 +28,23 @@
 #include "node/shared/metrics.h"
 #include "proto/api/health.h"
 
-/* Calls that are being answered when a stop is asked for get this long. */
+/* Time that calls in progress get to complete after a stop is requested. */
 #define GRACE_MS 2000
-/* After that the process ends whatever still hangs: half of what service managers wait before they kill it. */
+/* Time after which the process exits even if something hangs. It is half of what service managers wait before they kill
+ * it. */
 #define EXIT_MS_MAX 15000
 #define SEED_TIMEOUT_MS 5000
 #define SEED_RETRY_US 20000
-/* Names of all settings. */
+/* A size that fits the names of all settings. */
 #define NAMES_MAX 4096
 
 struct node_edge {
     struct node *node;
     struct edge *edge;
-    uv_loop_t *loop; /* own_loop, or the core's when there are no edge threads */
+    uv_loop_t *loop; /* Points to own_loop, or to the core's loop if there are no edge threads. */
     uv_loop_t own_loop;
     uv_thread_t thread;
-    struct mail mail; /* drain, then close */
+    struct mail mail; /* Used to drain the edge, and then to close it. */
     struct mail drained;
 };
 
@@ -53,7 +53,7 @@ struct node {
     struct certificates certificates;
     struct admission *admission;
     struct core *core;
-    uv_loop_t loop; /* the core's */
+    uv_loop_t loop; /* The core's loop. */
     uv_thread_t thread;
     uv_async_t stop, reload;
     struct node_edge *edges;
@@ -61,15 +61,15 @@ struct node {
     struct http_server *http;
     struct login_port *login;
     struct scim_port *scim;
-    pthread_mutex_t lock; /* guards the next two */
-    bool over;            /* `stop` and `reload` are closed */
-    struct config fresh;  /* for the next reload */
+    pthread_mutex_t lock; /* Protects the next two members. */
+    bool over;            /* `stop` and `reload` are closed. */
+    struct config fresh;  /* The configuration for the next reload. */
     bool draining;
     uint32_t still_draining;
-    struct lapse_error end; /* why it had to end; LAPSE_OK for a stop that was asked for */
+    struct lapse_error end; /* The fatal error, or LAPSE_OK for a requested stop. */
 };
 
-/* --- the end ------------------------------------------------------------------------------------------------------ */
+/* --- Shutdown ----------------------------------------------------------------------------------------------------- */
 
 static void close_edge(struct mail *mail)
 {
@@ -99,7 +99,7 @@ static void close_core(void *arg)
     core_close(node->core, on_core_closed, node);
 }
 
-/* On the core loop: an edge, or the handing over of leadership, is done. */
+/* Called on the core loop when an edge has drained or the leadership transfer has finished. */
 static void on_drained(void *arg)
 {
     struct node *node = arg;
@@ -129,7 +129,7 @@ static void drain_edge(struct mail *mail)
     edge_drain(edge->edge, edge->node->end.code == LAPSE_OK ? GRACE_MS : 0, on_edge_drained, edge);
 }
 
-static void begin_end(struct node *node)
+static void begin_shutdown(struct node *node)
 {
     if (node->draining)
         return;
@@ -148,7 +148,7 @@ static void begin_end(struct node *node)
 static void on_stop(uv_async_t *stop)
 {
     log_info("stopping");
-    begin_end(stop->data);
+    begin_shutdown(stop->data);
 }
 
 static void on_fatal(void *arg, const struct lapse_error *error)
@@ -159,7 +159,7 @@ static void on_fatal(void *arg, const struct lapse_error *error)
     CHECK(uv_async_send(&node->stop) == 0);
 }
 
-/* --- events and certificates -------------------------------------------------------------------------------------- */
+/* --- Events and certificates -------------------------------------------------------------------------------------- */
 
 static void on_events(void *arg)
 {
@@ -170,7 +170,7 @@ static void on_events(void *arg)
 
 static const struct core_handler core_handler = {.on_events = on_events, .on_fatal = on_fatal};
 
-/* One reload on its way to one edge; several may be under way. */
+/* Carries a new identity to one edge. Several may be in flight. */
 struct reload {
     struct mail mail;
     struct edge *edge;
@@ -209,8 +209,8 @@ static struct admission_limits limits_of(const struct config *config)
                                      .writes_per_second = config->writes_per_second};
 }
 
-/* The edges read `config`, too, but nothing there that changes. */
-static void take_over(struct node *node, const struct config *fresh)
+/* Applies a reloaded configuration. The edges also read `config`, but only settings that do not change. */
+static void apply_config(struct node *node, const struct config *fresh)
 {
     struct buf changed, held;
     buf_init(&changed, NAMES_MAX);
@@ -242,13 +242,13 @@ static void on_reload(uv_async_t *reload)
     fresh = node->fresh;
     CHECK(pthread_mutex_unlock(&node->lock) == 0);
     if (lapse_is_ok(certificates_reload(&node->certificates, &fresh, &error)))
-        take_over(node, &fresh);
+        apply_config(node, &fresh);
     else
         log_error("configuration not reloaded; nothing has changed", LOG_STR("error", error.message));
     notify_ready();
 }
 
-/* --- the start ---------------------------------------------------------------------------------------------------- */
+/* --- Startup ------------------------------------------------------------------------------------------------------ */
 
 static lapse_result open_edge(struct node *node, uint32_t i, struct lapse_error *error)
 {
@@ -262,7 +262,7 @@ static lapse_result open_edge(struct node *node, uint32_t i, struct lapse_error 
                                          .admission = node->admission,
                                          .services = services,
                                          .n_services = ARRAY_LEN(services),
-                                         /* The first one may have chosen the port. */
+                                         /* The first edge may have chosen the port. */
                                          .use = node->config.edge_threads <= 1 ? TLS_PORT_ALONE
                                                 : i == 0                       ? TLS_PORT_FIRST
                                                                                : TLS_PORT_NEXT,
@@ -313,7 +313,7 @@ static void run_edge(void *arg)
     run_loop(edge->loop);
 }
 
-/* A node that could not start is not taken apart again: the process ends with the error. */
+/* A failed start is not cleaned up, because the process exits with the error. */
 lapse_result node_start(const struct config *config, struct node **out, struct lapse_error *error)
 {
     struct node *node = mem_calloc(1, sizeof *node);
@@ -413,7 +413,7 @@ bool node_is_ready(const struct node *node)
     return metric_get(METRIC_READY) == 1;
 }
 
-/* --- seeding ------------------------------------------------------------------------------------------------------ */
+/* --- Seeding ------------------------------------------------------------------------------------------------------ */
 
 struct seed {
     struct core_call *call;
@@ -426,12 +426,12 @@ static void on_seeded(struct core_call *call)
     uv_sem_post(&seed->done);
 }
 
-/* Given as a SPIFFE ID: until the cluster knows its own domains the command is refused, and made again. Without a
- * binding: what time it is, by this machine. */
-static void make_seed(struct node *node, const struct role_binding *binding, struct core_call *call)
+/* Encodes the command that sets a binding's roles or, without a binding, sets the time from this machine's clock. The
+ * member is a SPIFFE ID, so the command is refused and rebuilt until the cluster has its local domains. */
+static void encode_seed(struct node *node, const struct role_binding *binding, struct core_call *call)
 {
     struct own_domains own = {0};
-    char room[LIMIT_PRINCIPAL];
+    char canonical[LIMIT_PRINCIPAL];
     struct command command = {.type = COMMAND_SET_TIME,
                               .set_time = {.time_ms = clock_wall_ms(), .grants = TIME_GRANTS_KEEP}};
     core_own_domains(node->core, &own);
@@ -439,18 +439,18 @@ static void make_seed(struct node *node, const struct role_binding *binding, str
     if (binding != NULL) {
         command = (struct command){
             .type = COMMAND_SET_ROLES, .domains_revision = own.revision, .set_roles.roles = binding->roles};
-        CHECK(lapse_is_ok(principal_canonical(binding->member, own_domains_list(&own), "member", room,
+        CHECK(lapse_is_ok(principal_canonical(binding->member, own_domains_list(&own), "member", canonical,
                                               &command.set_roles.member, NULL)));
     }
     CHECK(lapse_is_ok(command_encode(&command, &call->command)));
 }
 
-/* One attempt in the name of the first operator, who is known once INIT is applied. */
+/* Makes one attempt as the first operator, who is known once INIT is applied. */
 static lapse_result seed_once(struct node *node, const struct role_binding *binding, struct lapse_error *error)
 {
     struct seed seed = {.call = core_call_new(CORE_SEED_ROLES, "", SEED_TIMEOUT_MS)};
     CHECK(uv_sem_init(&seed.done, 0) == 0);
-    make_seed(node, binding, seed.call);
+    encode_seed(node, binding, seed.call);
     seed.call->owner = &seed;
     seed.call->answered = on_seeded;
     lapse_result result = lapse_failed(LAPSE_UNAVAILABLE);
@@ -484,5 +484,5 @@ lapse_result node_seed_roles(struct node *node, const char *member, uint32_t rol
 lapse_result node_seed_time(struct node *node, struct lapse_error *error)
 {
     lapse_result result = seed(node, NULL, error);
-    return result.code == LAPSE_FAILED_PRECONDITION ? lapse_ok() : result; /* it is right */
+    return result.code == LAPSE_FAILED_PRECONDITION ? lapse_ok() : result; /* The time is already correct. */
 }

@@ -1,4 +1,4 @@
-/* A running node: everything between its configuration and its end. `lapsed` is its only user. */
+/* A running node, from its configuration to its shutdown. Only `lapsed` uses this interface. */
 #ifndef LAPSE_NODE_NODE_H
 #define LAPSE_NODE_NODE_H
 
@@ -6,31 +6,32 @@
 
 struct node;
 
-/* Opens the data directory, starts threads and listeners, and returns when the ports are bound. Ports given as 0 are
- * chosen; see node_ports. */
+/* Opens the data directory, starts threads and listeners, and returns when the ports are bound. The system chooses
+ * ports given as 0, and node_ports returns them. */
 lapse_result node_start(const struct config *config, struct node **node, struct lapse_error *error) LAPSE_MUST_USE;
 struct node_ports {
-    uint16_t client, peer, http, login, scim; /* 0: not served */
+    uint16_t client, peer, http, login, scim; /* 0 if the port is disabled. */
 };
 void node_ports(const struct node *node, struct node_ports *ports);
-/* Asks for a clean stop: leadership handed over, calls finished or refused, files closed. Any thread, also after the
- * end. */
+/* Requests a clean shutdown, which transfers leadership, completes or refuses calls, and closes files. Any thread, even
+ * after the node has stopped. */
 void node_stop(struct node *node);
-/* SIGHUP: applies those settings of `fresh`, a checked configuration (copied), that can change while the node runs, and
- * reads certificates and the deny list anew, changed or not. All or nothing, some moments later; log and systemd are
- * told. Any thread, also after the end. */
+/* Handles SIGHUP. Copies `fresh`, a validated configuration, and applies the settings that can change at run time. Also
+ * reloads the certificates and the deny list, even if they are unchanged. The reload is asynchronous and atomic. Its
+ * outcome is logged, and systemd is notified. Any thread, even after the node has stopped. */
 void node_reload(struct node *node, const struct config *fresh);
-/* Waits for the end. OK after node_stop; otherwise why the node had to end. */
+/* Waits until the node has stopped. Returns OK after node_stop, and otherwise the fatal error. */
 lapse_result node_wait(struct node *node, struct lapse_error *error) LAPSE_MUST_USE;
-/* Call it after node_wait. It is separate because until then a signal may still call node_stop. Accepts NULL. */
+/* Frees the node after node_wait. It is a separate step because a signal may call node_stop until then. Accepts
+ * NULL. */
 void node_free(struct node *node);
-/* Whether the node serves linearizable calls (a quorum answered lately). */
+/* Returns whether the node serves linearizable calls, that is, whether a quorum has responded recently. */
 bool node_is_ready(const struct node *node);
-/* Gives `member` its roles (enum role), in the name of the cluster itself: how `lapsed --dev` seeds a cluster of its
- * own making. Any thread but the node's; waits up to 5 s for the commit. UNAVAILABLE when there was none in time. */
+/* Assigns `roles` (enum role) to `member` as the cluster's first operator. `lapsed --dev` seeds its cluster this way.
+ * Waits up to 5 s for the commit, and returns UNAVAILABLE on timeout. Do not call it on one of the node's threads. */
 lapse_result node_seed_roles(struct node *node, const char *member, uint32_t roles,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* Likewise declares that this machine's clock is right, however long the cluster was down. */
+/* Declares that this machine's clock is correct, however long the cluster was down. Otherwise like node_seed_roles. */
 lapse_result node_seed_time(struct node *node, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -15,7 +15,7 @@
 #include "raft/log/log.h"
 #include "raft/replica/replica.h"
 
-/* ---- the plan ---- */
+/* --- Cluster plan ------------------------------------------------------------------------------------------------- */
 
 lapse_result node_id_parse(const char *text, uint64_t *id, struct lapse_error *error)
 {
@@ -32,7 +32,7 @@ lapse_result node_id_parse(const char *text, uint64_t *id, struct lapse_error *e
     return lapse_ok();
 }
 
-static lapse_result take_name(const char *name, struct cluster_plan *plan, struct lapse_error *error)
+static lapse_result parse_cluster_name(const char *name, struct cluster_plan *plan, struct lapse_error *error)
 {
     bool good = name[0] != '\0' && name[0] != '-' && strlen(name) <= CLUSTER_NAME_MAX;
     for (size_t i = 0; good && name[i] != '\0'; i++)
@@ -45,7 +45,7 @@ static lapse_result take_name(const char *name, struct cluster_plan *plan, struc
     return lapse_ok();
 }
 
-static lapse_result take_operator(const char *operator, struct cluster_plan * plan, struct lapse_error *error)
+static lapse_result parse_operator(const char *operator, struct cluster_plan * plan, struct lapse_error *error)
 {
     struct slice domain, path;
     struct lapse_error inner;
@@ -55,7 +55,7 @@ static lapse_result take_operator(const char *operator, struct cluster_plan * pl
     return lapse_ok();
 }
 
-static lapse_result take_token(const char *token, struct cluster_plan *plan, struct lapse_error *error)
+static lapse_result parse_token(const char *token, struct cluster_plan *plan, struct lapse_error *error)
 {
     plan->token[0] = '\0';
     if (token == NULL)
@@ -66,7 +66,7 @@ static lapse_result take_token(const char *token, struct cluster_plan *plan, str
     return lapse_ok();
 }
 
-/* One "ID=host:port", cut out of the list. */
+/* Parses one "ID=host:port" item of the list. */
 static lapse_result parse_member(char *text, struct cluster_member *member, struct lapse_error *error)
 {
     struct lapse_error inner;
@@ -132,14 +132,14 @@ lapse_result cluster_members_parse(const char *members, struct cluster_plan *pla
 lapse_result cluster_plan_make(const char *name, const char *members, const char *operator, const char * token,
                                struct cluster_plan *plan, struct lapse_error *error)
 {
-    lapse_result result = take_name(name, plan, error);
+    lapse_result result = parse_cluster_name(name, plan, error);
     plan->has_recovery_key = plan->no_policy = false;
     if (lapse_is_ok(result))
         result = cluster_members_parse(members, plan, error);
     if (lapse_is_ok(result))
-        result = take_operator(operator, plan, error);
+        result = parse_operator(operator, plan, error);
     if (lapse_is_ok(result))
-        result = take_token(token, plan, error);
+        result = parse_token(token, plan, error);
     return result;
 }
 
@@ -160,8 +160,8 @@ static void append_policy(const struct cluster_plan *plan, struct buf *out)
     CHECK(lapse_is_ok(result));
 }
 
-/* One line a fact, and then the policy's bytes: another release may begin with another policy. No value can hold a
- * newline, so two plans give the same text only when they are equal. */
+/* Writes one line per value, followed by the encoded policy, which may differ between releases. No value can contain a
+ * newline, so only equal plans give the same text. */
 static void canonical_text(const struct cluster_plan *plan, struct buf *text)
 {
     lapse_result result = buf_printf(text, "lapse cluster 1\nname %s\n", plan->name);
@@ -194,14 +194,15 @@ void cluster_plan_id(const struct cluster_plan *plan, char id[CLUSTER_PLAN_ID_SI
     slice_to_hex(slice_of(digest, 8), id + n);
 }
 
-/* ---- the data directory ---- */
+/* --- Data directory ----------------------------------------------------------------------------------------------- */
 
 struct contents {
     bool any;
-    bool interrupted; /* an earlier attempt did not finish; log_format begins anew */
+    bool interrupted; /* An earlier attempt did not finish, so log_format starts again. */
 };
 
-/* A disk of its own has "lost+found", and who restores a node puts what it had aside in a directory with a dot. */
+/* Ignores "lost+found", which a dedicated disk has, and names with a leading dot, under which an operator sets old data
+ * aside during a restore. */
 static void note_name(void *arg, const char *name)
 {
     struct contents *contents = arg;
@@ -222,7 +223,7 @@ static lapse_result check_empty(struct disk *disk, const char *data_dir, struct 
     return result;
 }
 
-static lapse_result make_directory(const char *path, struct lapse_error *error)
+static lapse_result create_directory(const char *path, struct lapse_error *error)
 {
     if (mkdir(path, 0700) == 0 || errno == EEXIST)
         return lapse_ok();
@@ -232,7 +233,7 @@ static lapse_result make_directory(const char *path, struct lapse_error *error)
 
 lapse_result bootstrap_directory(const char *data_dir, struct disk **disk, struct lapse_error *error)
 {
-    lapse_result result = make_directory(data_dir, error);
+    lapse_result result = create_directory(data_dir, error);
     if (lapse_is_ok(result))
         result = disk_posix_open(data_dir, disk, error);
     return lapse_is_ok(result) ? check_empty(*disk, data_dir, error) : result;

@@ -21,7 +21,7 @@
 #define ADDRESS(field) .parse = setting_address, MEMBER(field), .accepted = ADDRESS_ACCEPTED
 #define ADDRESS_OR_OFF(field) .parse = setting_address_or_off, MEMBER(field), .accepted = ADDRESS_ACCEPTED ", or off"
 
-/* In the order of the file, sections together. */
+/* The settings in the order of the file, grouped by section. */
 const struct setting settings[] = {
     {"node", "id", .fallback = "", NUMBER(1, INT64_MAX, node_id),
      .help = "This node's number in the cluster, the one its data directory was made with"},

@@ -1,4 +1,4 @@
-/* What only a node's settings have: addresses, the names of flags and variables, and values written as text. */
+/* Helpers specific to a node's settings: addresses, the names of flags and variables, and the formatting of values. */
 #include "node/config/config_setting.h"
 
 #include <ctype.h>
@@ -10,7 +10,7 @@
 
 void setting_flag(const struct setting *setting, char name[SETTING_NAME_SIZE])
 {
-    /* It came before there were sections. */
+    /* --data-dir predates the sections, and has no prefix. */
     bool old = strcmp(setting->key, "data-dir") == 0;
     int n = snprintf(name, SETTING_NAME_SIZE, "%s%s%s", old ? "" : setting->section, old ? "" : "-", setting->key);
     CHECK(n > 0 && n < SETTING_NAME_SIZE);
@@ -48,7 +48,7 @@ void setting_format(const struct setting *setting, const struct config *config, 
     const void *member = (const char *)config + setting->offset;
     const bool is_number =
         setting->parse == setting_number || setting->parse == setting_bytes || setting->parse == setting_word;
-    const uint64_t number = !is_number                          ? 0 /* others aren't aligned as one */
+    const uint64_t number = !is_number                          ? 0 /* Other types may not be aligned as a number. */
                             : setting->size == sizeof(uint64_t) ? *(const uint64_t *)member
                                                                 : *(const uint32_t *)member;
     value[0] = '\0';
@@ -62,6 +62,6 @@ void setting_format(const struct setting *setting, const struct config *config, 
         (void)snprintf(value, SETTING_VALUE_SIZE, "off");
     else if (setting->parse != setting_number)
         host_port_format(member, value);
-    else if (number >= setting->min) /* zero below the range: not set */
+    else if (number >= setting->min) /* A zero below the range means unset. */
         (void)snprintf(value, SETTING_VALUE_SIZE, "%" PRIu64, number);
 }
