@@ -1,4 +1,4 @@
-/* Grants.Watch: the stream of events in a scope (guarantee G7): a subscription with a filter.
+/* Grants.Watch streams the events in a scope (guarantee G7). It is a subscription with a filter.
  *
  *   message --> scope, cursor --> CORE_WATCH_OPEN --> created --> events | snapshot, events | resync, snapshot, events
  */
@@ -18,7 +18,7 @@
 struct watch {
     struct subscription subscription;
     bool wants_snapshot;
-    bool wants_all; /* without a scope, by one who may see everything: most are, and need no look at each event */
+    bool wants_all; /* The watch has no filter and its caller sees everything. This common case skips the filtering. */
 };
 
 static struct watch *watch_of(struct subscription *subscription)
@@ -26,7 +26,7 @@ static struct watch *watch_of(struct subscription *subscription)
     return CONTAINER_OF(subscription, struct watch, subscription);
 }
 
-/* --- what it wants ------------------------------------------------------------------------------------------------ */
+/* --- Event filter ------------------------------------------------------------------------------------------------- */
 
 static void on_judged(struct subscription *subscription)
 {
@@ -46,22 +46,22 @@ static enum grant_state state_for_filter(const struct store_filter *filter, cons
     return ends_access && (filter->states & 1u << GRANT_ACTIVE) != 0 ? GRANT_ACTIVE : event->state;
 }
 
-static bool wants(struct subscription *subscription, const struct ring_event *event)
+static bool wants_event(struct subscription *subscription, const struct ring_event *event)
 {
     if ((event->type == STORE_EVENT_STANDING_SCANNED || event->type == STORE_EVENT_EXPOSURE_OPENED ||
          event->type == STORE_EVENT_EXPOSURE_RESOLVED) &&
         (subscription->asked->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) == 0)
-        return false; /* it names the ways around Lapse */
+        return false; /* These events reveal ways to bypass Lapse. */
     if (watch_of(subscription)->wants_all)
         return true;
     if (event->locks)
         return core_call_watches_lock(subscription->asked, event->locked_resource);
     if (event->state == 0)
-        return false; /* about no grant */
+        return false; /* The event is not about a grant. */
     const struct core_scan *scan = &subscription->asked->scan;
     if (scan->scope.len > 0 && !scope_overlaps(scan->scope, event->resource))
         return false;
-    /* store_filter_matches decides, as it does for snapshots, on the members that a scope may have. */
+    /* Apply store_filter_matches, as snapshots do, to the members that a scope can select. */
     const struct grant grant = {.id = event->grant,
                                 .parent = event->parent,
                                 .state = state_for_filter(&scan->filter, event),
@@ -72,7 +72,7 @@ static bool wants(struct subscription *subscription, const struct ring_event *ev
     return store_filter_matches(&scan->filter, &grant) && core_call_may_see(subscription->asked, &grant);
 }
 
-/* --- opening ------------------------------------------------------------------------------------------------------ */
+/* --- Opening ------------------------------------------------------------------------------------------------------ */
 
 static void on_opened(struct subscription *subscription)
 {
@@ -105,7 +105,7 @@ static void free_watch(struct subscription *subscription)
 static const struct subscription_handler watch_handler = {
     .opened = on_opened,
     .judged = on_judged,
-    .wants = wants,
+    .wants = wants_event,
     .ended = on_ended,
     .free = free_watch,
     .locks = true,

@@ -1,12 +1,13 @@
-/* The services of lapse.v1 on a node, and what their methods share. */
+/* The services of lapse.v1 on a node, and the declarations that their methods share. */
 #ifndef LAPSE_NODE_API_SERVICES_H
 #define LAPSE_NODE_API_SERVICES_H
 
 #include "node/edge/edge.h"
 #include "proto/api/metadata.h"
 
-/* service_grants.c, service_points.c and service_cluster.c: unary methods. service_follow.c: Grants.RevokeAndFollow.
- * service_watch.c: Grants.Watch. service_enforcement.c: Enforcement.Subscribe. Each returns its table. */
+/* Each function returns the table of methods from the file of the same name. service_follow.c has
+ * Grants.RevokeAndFollow, service_watch.c has Grants.Watch, and service_enforcement.c has Enforcement.Subscribe. The
+ * methods of the grants, points, cluster and governance files are unary. */
 const struct grpc_method *service_grants_methods(size_t *n);
 const struct grpc_method *service_cluster_methods(size_t *n);
 const struct grpc_method *service_watch_methods(size_t *n);
@@ -16,23 +17,23 @@ const struct grpc_method *service_governance_methods(size_t *n);
 const struct grpc_method *service_enforcement_methods(size_t *n);
 const struct grpc_method *service_audit_methods(size_t *n);
 
-/* service_unary.c: what every unary method shares. `prepare` decodes and validates a request into `call`; on failure
- * the call ends with its error. */
+/* service_unary.c: the steps that all unary methods share. `prepare` decodes and validates a request into `call`. If it
+ * fails, the call completes with its error. */
 struct unary_request;
 typedef lapse_result (*unary_prepare)(const struct unary_request *request, struct core_call *call,
                                       struct lapse_error *error);
 struct unary_method {
     enum core_op op;
     unary_prepare prepare;
-    enum command_type command; /* for a `prepare` that makes several commands, or several lists */
+    enum command_type command; /* For a `prepare` that serves several commands, or several lists. */
     enum object_kind list;
-    bool takes_turns; /* it writes, and does not end access: limited to `writes-per-second` */
+    bool takes_turns; /* The method writes without revoking access, so `writes-per-second` limits it. */
 };
 struct unary_request {
     const struct unary_method *method;
     struct edge *edge;
     struct slice bytes;
-    const char *certified; /* the caller, as their certificate spells it */
+    const char *certified; /* The caller's name as it appears in the certificate. */
 };
 void unary_on_message(struct grpc_call *call, struct slice message);
 void unary_on_close(struct grpc_call *call);

@@ -7,9 +7,9 @@
 #include "base/check.h"
 #include "base/clock.h"
 
-/* --- lists -------------------------------------------------------------------------------------------------------- */
+/* --- Lists -------------------------------------------------------------------------------------------------------- */
 
-/* On the core loop, or when all threads have ended. */
+/* Call it on the core loop, or after all threads have stopped. */
 static void items_free(struct audit_items *items)
 {
     struct audit_item *item;
@@ -23,7 +23,7 @@ static void items_free(struct audit_items *items)
 static bool inbox_put(struct audit_inbox *inbox, uint64_t from, struct slice frame)
 {
     if (inbox->n >= LIMIT_AUDIT_FRAMES)
-        return false; /* asked again, or told again */
+        return false; /* The sender retransmits. */
     struct audit_inbox_frame *copy = mem_alloc(sizeof *copy + frame.len);
     *copy = (struct audit_inbox_frame){.from = from, .len = (uint32_t)frame.len};
     memcpy(copy->bytes, frame.data, frame.len);
@@ -48,10 +48,10 @@ static void inbox_free(struct audit_inbox *inbox)
         free(frame);
 }
 
-/* --- what the core tells ------------------------------------------------------------------------------------------ */
+/* --- Input from the core ------------------------------------------------------------------------------------------ */
 
-/* Takes over the reference of `holder`. */
-static void tell(struct audit *audit, const struct audit_place *place, struct blob *holder, struct slice event)
+/* Queues an item. Takes over the caller's reference to `holder`. */
+static void queue_item(struct audit *audit, const struct audit_place *place, struct blob *holder, struct slice event)
 {
     struct audit_item *item = STAILQ_FIRST(&audit->spare);
     if (item != NULL) {
@@ -65,25 +65,25 @@ static void tell(struct audit *audit, const struct audit_place *place, struct bl
     atomic_fetch_add_explicit(&audit->queued_bytes, audit_item_bytes(item), memory_order_relaxed);
 }
 
-/* Half of the queue is empty again, so that a burst makes few gaps (LIMIT_AUDIT_GAPS): what was dropped lies
- * before the place where the chain stands. */
-static void tell_of_dropped(struct audit *audit)
+/* Queues the chain's current position, which turns the dropped events before it into a gap. It waits until the queue is
+ * half empty, so that a burst causes few gaps (LIMIT_AUDIT_GAPS). */
+static void report_dropped(struct audit *audit)
 {
     if (!audit->dropped ||
         atomic_load_explicit(&audit->queued_bytes, memory_order_relaxed) >= LIMIT_AUDIT_QUEUE_BYTES / 2)
         return;
     audit->dropped = false;
-    tell(audit, &audit->last, NULL, slice_of(NULL, 0));
+    queue_item(audit, &audit->last, NULL, slice_of(NULL, 0));
 }
 
 void audit_event(struct audit *audit, const struct audit_place *place, struct blob *holder, struct slice event)
 {
     CHECK(event.len > 0 && place->revision == audit->last.revision + 1);
-    tell_of_dropped(audit);
+    report_dropped(audit);
     if (audit->dropped || atomic_load_explicit(&audit->queued_bytes, memory_order_relaxed) >= LIMIT_AUDIT_QUEUE_BYTES)
         audit->dropped = true;
     else
-        tell(audit, place, blob_ref(holder), event);
+        queue_item(audit, place, blob_ref(holder), event);
     audit->last = *place;
 }
 
@@ -93,7 +93,7 @@ void audit_replaced(struct audit *audit, const struct audit_place *place)
     audit->dropped = true;
 }
 
-/* Under the lock. */
+/* The caller must hold the lock. */
 static void hand_over(struct audit *audit)
 {
     STAILQ_CONCAT(&audit->queue, &audit->telling);
@@ -102,12 +102,13 @@ static void hand_over(struct audit *audit)
         CHECK(pthread_cond_signal(&audit->work) == 0);
 }
 
-/* The writer may have been interrupted, for long, with the lock in its hand: then it is left for the next time, which
- * is soon. What it has written comes back here, events included, since free() takes a lock that our malloc() needs. */
+/* The writer may be descheduled for a long time while it holds the lock, so this only tries the lock, and the next
+ * flush follows soon. Written items and their events are freed here rather than by the writer, because free() takes a
+ * lock that the core's malloc() needs. */
 bool audit_flush(struct audit *audit)
 {
     struct audit_items written = STAILQ_HEAD_INITIALIZER(written);
-    tell_of_dropped(audit);
+    report_dropped(audit);
     if (STAILQ_EMPTY(&audit->telling) && !atomic_load_explicit(&audit->gives_back, memory_order_relaxed))
         return true;
     if (pthread_mutex_trylock(&audit->lock) != 0)
@@ -116,7 +117,7 @@ bool audit_flush(struct audit *audit)
     STAILQ_CONCAT(&written, &audit->written);
     atomic_store_explicit(&audit->gives_back, false, memory_order_relaxed);
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
-    /* What the writer gave back. */
+    /* Recycle the items that the writer has returned. */
     struct audit_item *item;
     while (audit->n_spare < AUDIT_SPARE && (item = STAILQ_FIRST(&written)) != NULL) {
         STAILQ_REMOVE_HEAD(&written, entry);
@@ -157,21 +158,21 @@ void audit_set_peers(struct audit *audit, const uint64_t *ids, uint32_t n)
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
 }
 
-/* The reader answers questions for records, the writer takes the rest: one look at the kind is enough here, the frame
- * is decoded where it is used. */
+/* Routes requests for records to the reader, and all other frames to the writer. Only the kind matters here, and the
+ * receiving thread decodes the frame again. */
 void audit_receive(struct audit *audit, uint64_t from, struct slice frame)
 {
     struct audit_frame decoded;
     if (!lapse_is_ok(audit_frame_decode(frame, &decoded, NULL)))
         return;
-    bool is_question = decoded.kind == AUDIT_RANGE;
+    bool is_request = decoded.kind == AUDIT_RANGE;
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
-    if (inbox_put(is_question ? &audit->for_reader : &audit->for_writer, from, frame))
-        CHECK(pthread_cond_broadcast(is_question ? &audit->asked : &audit->work) == 0);
+    if (inbox_put(is_request ? &audit->for_reader : &audit->for_writer, from, frame))
+        CHECK(pthread_cond_broadcast(is_request ? &audit->asked : &audit->work) == 0);
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
 }
 
-/* --- any thread --------------------------------------------------------------------------------------------------- */
+/* --- Thread-safe functions ---------------------------------------------------------------------------------------- */
 
 void audit_get_status(const struct audit *audit, struct audit_status *status)
 {
@@ -248,7 +249,7 @@ void audit_abandon(struct audit *audit, struct audit_job *job)
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
 }
 
-/* --- life --------------------------------------------------------------------------------------------------------- */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 void audit_set_keep(struct audit *audit, int64_t keep_ms, uint64_t keep_bytes)
 {
@@ -306,7 +307,7 @@ void audit_close(struct audit *audit)
 {
     if (audit == NULL)
         return;
-    tell_of_dropped(audit);
+    report_dropped(audit);
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
     hand_over(audit);
     audit->closing = true;

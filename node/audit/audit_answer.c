@@ -1,5 +1,5 @@
-/* The reader's other answers: ranges for other nodes, heads signed on demand, and whether a head that was kept
- * elsewhere is one of ours. */
+/* The reader's remaining jobs: serving ranges to other nodes, signing heads on demand, and checking heads that were
+ * stored elsewhere. */
 #include <inttypes.h>
 #include <sqlite3.h>
 #include <stdlib.h>
@@ -12,9 +12,9 @@
 #include "node/shared/metrics.h"
 #include "proto/lapse/v1/audit.pb.h"
 
-/* --- ranges ------------------------------------------------------------------------------------------------------- */
+/* --- Ranges ------------------------------------------------------------------------------------------------------- */
 
-/* The last records of the range that fit in a frame, the last one first, for they are read in this order. */
+/* The last records of a range that fit into a frame. They are read and stored in descending order. */
 struct piece {
     struct {
         uint64_t epoch;
@@ -22,11 +22,12 @@ struct piece {
     } * records;
     uint32_t n, capacity;
     size_t bytes;
-    uint64_t first;         /* revision of the last one in `records` */
-    struct chain_head head; /* before it */
+    uint64_t first;         /* Revision of the last element of `records`. */
+    struct chain_head head; /* The hash before `first`. */
 };
 
-/* Of the last record of a gap the hash is known, too: nodes whose gaps touch can complete each other. */
+/* Finds a record's hash. That of a gap's last record is also known, so nodes with adjacent gaps can complete each
+ * other. */
 static lapse_result find_hash(struct audit_db *db, const struct audit_gaps *tracker, uint64_t revision,
                               struct chain_head *head, struct lapse_error *error)
 {
@@ -38,7 +39,7 @@ static lapse_result find_hash(struct audit_db *db, const struct audit_gaps *trac
     return audit_db_hash(db, revision, head, error);
 }
 
-/* What lies in the segment of the last one. False: there is nothing of it. */
+/* Reads the part of the range that is in the segment of its last record. Returns false if none of it is available. */
 static bool read_piece(struct audit_db *db, const struct audit_gaps *tracker, const struct audit_frame_range *asked,
                        struct piece *piece)
 {
@@ -61,7 +62,7 @@ static bool read_piece(struct audit_db *db, const struct audit_gaps *tracker, co
         piece->records[piece->n].epoch = record.epoch;
         piece->records[piece->n++].event = blob_new(record.event);
         piece->first = record.revision;
-        /* Two tags, lengths and an epoch. */
+        /* Allow for two tags, their lengths and an epoch. */
         piece->bytes += record.event.len + 32;
         expected--;
     }
@@ -101,7 +102,7 @@ void audit_serve_range(struct audit *audit, struct audit_db *db, const struct au
     free(piece.records);
 }
 
-/* --- heads -------------------------------------------------------------------------------------------------------- */
+/* --- Heads -------------------------------------------------------------------------------------------------------- */
 
 static lapse_result read_epoch(struct audit_db *db, uint64_t revision, struct chain_statement *statement,
                                struct lapse_error *error)
@@ -137,7 +138,7 @@ lapse_result audit_sign_at(struct audit *audit, struct audit_db *db, uint64_t re
                                         .revision = revision,
                                         .time_ms = atomic_load_explicit(&audit->time_ms, memory_order_relaxed),
                                         .node_id = audit->node_id};
-    /* Of the last record that is not kept any more the hash still is: for exports that begin behind it. */
+    /* The hash of the last removed record is retained, for exports that start after it. */
     bool is_gone = revision > 0 && revision + 1 == db->catalog.oldest;
     lapse_result result = read_epoch(db, is_gone ? revision + 1 : revision, &statement, error);
     if (is_gone)
@@ -178,7 +179,7 @@ lapse_result audit_head_run(struct audit *audit, struct audit_db *db, const stru
     return result;
 }
 
-/* --- a claim ------------------------------------------------------------------------------------------------------ */
+/* --- Claims ------------------------------------------------------------------------------------------------------- */
 
 static lapse_result is_known_key(struct audit *audit, struct audit_db *db, const struct audit_claim *claim, bool *known,
                                  struct lapse_error *error)
@@ -194,10 +195,10 @@ static lapse_result is_known_key(struct audit *audit, struct audit_db *db, const
     return result;
 }
 
-/* A head of an older epoch proves nothing here; one of this epoch must be in our history, which reaches up to
- * `upto`. */
-static lapse_result judge(struct audit_db *db, const struct audit_gaps *tracker, const struct audit_place *claim,
-                          struct audit_job *job)
+/* A head of an older epoch proves nothing here. A head of this epoch must be in this node's history, which reaches up
+ * to `upto`. */
+static lapse_result judge_position(struct audit_db *db, const struct audit_gaps *tracker,
+                                   const struct audit_place *claim, struct audit_job *job)
 {
     struct chain_head ours;
     struct lapse_error error;
@@ -214,14 +215,14 @@ static lapse_result judge(struct audit_db *db, const struct audit_gaps *tracker,
     return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;
 }
 
-/* A head that was kept, with who has signed it. */
+/* Checks a stored head and its signer. */
 static lapse_result check_claim(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
                                 struct audit_job *job)
 {
     struct audit_place claimed = {.epoch = job->claim.epoch, .revision = job->claim.revision};
     bool known = false;
     memcpy(claimed.head.hash, job->claim.hash, sizeof claimed.head.hash);
-    /* The points of a node that has failed come by the thousands, with the same few heads. */
+    /* Cache the result, because the points of a failed node reconnect by the thousands with the same few heads. */
     struct audit_claim *verified = &audit->verified[job->claim.signature[0] % ARRAY_LEN(audit->verified)];
     if (memcmp(verified, &job->claim, sizeof *verified) != 0 &&
         !audit_claim_is_signed(&job->claim, slice_str(audit->cluster))) {
@@ -232,7 +233,7 @@ static lapse_result check_claim(struct audit *audit, struct audit_db *db, const 
     lapse_result result = is_known_key(audit, db, &job->claim, &known, &job->error);
     job->verdict = AUDIT_UNKNOWN;
     if (lapse_is_ok(result) && known)
-        result = judge(db, tracker, &claimed, job);
+        result = judge_position(db, tracker, &claimed, job);
     if (lapse_is_ok(result) && job->verdict == AUDIT_ROLLBACK) {
         metric_add(METRIC_AUDIT_ROLLBACKS, 1);
         log_error(
@@ -254,7 +255,7 @@ lapse_result audit_check_run(struct audit *audit, struct audit_db *db, const str
     if (!lapse_is_ok(result) || job->verdict == AUDIT_ROLLBACK || job->verdict == AUDIT_FORGED ||
         job->seen.revision == 0)
         return result;
-    result = judge(db, tracker, &job->seen, job);
+    result = judge_position(db, tracker, &job->seen, job);
     if (lapse_is_ok(result) && job->verdict == AUDIT_ROLLBACK) {
         metric_add(METRIC_AUDIT_ROLLBACKS, 1);
         log_error("an enforcement point has seen another history than this cluster's: something was lost or changed",

@@ -1,13 +1,12 @@
-/* Evidence: everything about one grant.
+/* Collects the evidence of a grant, which consists of all records about it:
+ * - Its own records, found by its id: from its request to its end, with sessions, review and token.
+ * - The barrier of its end, found by the barrier id in that event: the receipts and the completion.
+ * - If a bulk revocation ended it: the start and completion of that revocation, and its barrier.
+ * - If the end of its parent ended it: the parent's end and barrier, and so on upwards.
+ * - The activation of the grant that extends it.
+ * - If it started a task: the task's records, which have its id, and all of the above for the task's other grants.
  *
- *   - its own records: requests to ends, sessions, review, token (by its id);
- *   - the barrier of its end: receipts, ENFORCED (by the barrier's id, which its end names);
- *   - if a bulk revocation ended it, the bulk revocation's beginning and end, and its barrier;
- *   - if its parent's end did, the parent's end and barrier, and so on upwards;
- *   - the beginning of the grant that extends it;
- *   - if it began a task: the task's records, which have its id, and all of the above for the task's other grants.
- *
- * All of it lies in the segments from the grant's request on, and not long after the longest that a grant can last. */
+ * These records are in the segments from the grant's request until TIMELINE_MS later. */
 #include <inttypes.h>
 #include <sqlite3.h>
 #include <stdio.h>
@@ -19,19 +18,20 @@
 #include "proto/grant/grant.h"
 #include "store/store.h"
 
-/* From a grant's request to the last word about it: it waits for approval, begins later, lasts, and is reviewed. */
-#define STORY_MS (4 * LIMIT_DURATION_MS_MAX)
+/* Maximum time from a grant's request to its last record. It covers approval, a delayed start, the duration and the
+ * review. */
+#define TIMELINE_MS (4 * LIMIT_DURATION_MS_MAX)
 
 struct finding {
     struct audit_db *db;
     struct audit_job *job;
     uint32_t capacity;
     const struct audit_gaps *tracker;
-    uint64_t first, last; /* revisions among which the story lies */
-    uint64_t barrier;     /* the last one whose records were noted: most grants of a task have the same */
+    uint64_t first, last; /* The range of revisions to search. */
+    uint64_t barrier;     /* The last barrier whose records were added. Most grants of a task share one. */
 };
 
-static lapse_result note(struct finding *finding, uint64_t revision)
+static lapse_result add_revision(struct finding *finding, uint64_t revision)
 {
     struct audit_job *job = finding->job;
     if (job->n_found == LIMIT_AUDIT_EVIDENCE)
@@ -42,13 +42,13 @@ static lapse_result note(struct finding *finding, uint64_t revision)
     return lapse_ok();
 }
 
-/* --- looking through segments ------------------------------------------------------------------------------------- */
+/* --- Searching segments ------------------------------------------------------------------------------------------- */
 
-/* Takes a row; `*enough` ends the search. */
+/* Handles a row. Setting `*enough` ends the search. */
 typedef lapse_result (*row_cb)(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough);
 
 struct search {
-    const char *sql; /* its %s: the table in which grants are found. ?1: the grant or the number, ?2: `before` */
+    const char *sql; /* %s is the table for grant lookups, ?1 is `grant` or `number`, and ?2 is `before`. */
     const uint8_t *grant;
     uint64_t number, before;
     row_cb each;
@@ -80,7 +80,7 @@ static lapse_result search_segment(struct finding *finding, struct audit_segment
     return sqlite_end(&segment->file, rows, result, error);
 }
 
-/* In the order of revisions, from the segment of `first` on. */
+/* Searches in revision order, starting at the segment of `first`. */
 static lapse_result search_all(struct finding *finding, uint64_t first, const struct search *search)
 {
     bool enough = false;
@@ -99,22 +99,22 @@ static lapse_result search_all(struct finding *finding, uint64_t first, const st
 static lapse_result note_row(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough)
 {
     (void)arg, (void)enough;
-    return note(finding, sqlite_column_number(row, 0));
+    return add_revision(finding, sqlite_column_number(row, 0));
 }
 
-/* What was recorded about barrier or bulk revocation `id`, which it follows; or, by audit_extension_link(), about the
- * grant that extends one. */
+/* Adds the records linked to `id`. That is a barrier or a bulk revocation, whose records follow it, or an
+ * audit_extension_link(). */
 static lapse_result note_links(struct finding *finding, uint64_t id, uint64_t first)
 {
     const struct search search = {.sql = "SELECT revision FROM links WHERE id = ?1", .number = id, .each = note_row};
     return search_all(finding, first, &search);
 }
 
-/* --- how it ended ------------------------------------------------------------------------------------------------- */
+/* --- The end of a grant ------------------------------------------------------------------------------------------- */
 
-/* Borrowed texts become the finding's own: `event` is a copy. */
+/* The strings of `end` point into `event`, which is a copy. */
 struct ending {
-    uint64_t revision; /* 0: it has not ended */
+    uint64_t revision; /* 0 if the grant has not ended. */
     struct blob *event;
     struct audit_end end;
 };
@@ -142,12 +142,12 @@ static lapse_result find_end(struct finding *finding, const uint8_t grant[16], s
     return search_all(finding, finding->first, &search);
 }
 
-/* --- bulk revocations --------------------------------------------------------------------------------------------- */
+/* --- Bulk revocations --------------------------------------------------------------------------------------------- */
 
 struct bulk {
-    const struct audit_end *end;          /* of the grant: it says by whom and why */
-    uint64_t ids[LIMIT_BULK_REVOCATIONS]; /* the last ones: no more are at work at once */
-    uint32_t n;                           /* of all */
+    const struct audit_end *end;          /* The grant's end, which gives the actor and the reason. */
+    uint64_t ids[LIMIT_BULK_REVOCATIONS]; /* The latest matches. No more than this many run at once. */
+    uint32_t n;                           /* Total number of matches. */
 };
 
 static lapse_result take_bulk(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough)
@@ -170,7 +170,7 @@ static lapse_result take_row(struct finding *finding, struct sqlite3_stmt *row, 
     return lapse_ok();
 }
 
-/* Whether bulk revocation `id` had ended before the record `revision`. */
+/* Sets `*ended` to whether bulk revocation `id` had completed before `revision`. */
 static lapse_result had_ended(struct finding *finding, uint64_t id, uint64_t revision, bool *ended)
 {
     const struct search search = {.sql = "SELECT 1 FROM records WHERE type = 21 AND revision < ?2 AND revision IN"
@@ -182,7 +182,7 @@ static lapse_result had_ended(struct finding *finding, uint64_t id, uint64_t rev
     return search_all(finding, id, &search);
 }
 
-/* Those that were at work when the grant ended, for the reason and by whom it says. */
+/* Adds the bulk revocations that were in progress when the grant ended, and that have the same actor and reason. */
 static lapse_result note_bulk_revocations(struct finding *finding, const struct ending *ending)
 {
     struct bulk bulk = {.end = &ending->end};
@@ -197,22 +197,24 @@ static lapse_result note_bulk_revocations(struct finding *finding, const struct 
         result = had_ended(finding, bulk.ids[i], ending->revision, &ended);
         if (!lapse_is_ok(result) || ended)
             continue;
-        result = note(finding, bulk.ids[i]);
+        result = add_revision(finding, bulk.ids[i]);
         if (lapse_is_ok(result))
             result = note_links(finding, bulk.ids[i], bulk.ids[i]);
     }
     return result;
 }
 
-/* What the end stands in the audit for; `*goes_on`: the grant above it, `parent`, has to be asked. */
-static lapse_result note_ending(struct finding *finding, const struct ending *ending, uint8_t parent[16], bool *goes_on)
+/* Adds the records that belong to an end. Sets `*follows_parent` if the end of `parent` caused it and must be added
+ * too. */
+static lapse_result note_ending(struct finding *finding, const struct ending *ending, uint8_t parent[16],
+                                bool *follows_parent)
 {
     struct grant_id id;
     const uint64_t barrier = ending->end.barrier;
     lapse_result result = lapse_ok();
-    *goes_on = slice_equal(ending->end.reason, slice_str("parent ended")) &&
-               lapse_is_ok(grant_id_parse(ending->end.parent, &id));
-    if (*goes_on)
+    *follows_parent = slice_equal(ending->end.reason, slice_str("parent ended")) &&
+                      lapse_is_ok(grant_id_parse(ending->end.parent, &id));
+    if (*follows_parent)
         memcpy(parent, &id, 16);
     if (barrier != 0 && barrier == finding->barrier)
         return result;
@@ -222,22 +224,22 @@ static lapse_result note_ending(struct finding *finding, const struct ending *en
     return lapse_is_ok(result) && barrier != 0 ? note_links(finding, barrier, barrier) : result;
 }
 
-/* What made this grant end; `own`: the end itself is noted already. */
+/* Adds a grant's end and its cause. `own` means that the end's own record was already added. */
 static lapse_result note_end(struct finding *finding, const uint8_t grant[16], bool own, uint8_t parent[16],
-                             bool *goes_on)
+                             bool *follows_parent)
 {
     struct ending ending = {.revision = 0};
-    *goes_on = false;
+    *follows_parent = false;
     lapse_result result = find_end(finding, grant, &ending);
     if (lapse_is_ok(result) && ending.revision != 0 && !own)
-        result = note(finding, ending.revision);
+        result = add_revision(finding, ending.revision);
     if (lapse_is_ok(result) && ending.revision != 0)
-        result = note_ending(finding, &ending, parent, goes_on);
+        result = note_ending(finding, &ending, parent, follows_parent);
     blob_unref(ending.event);
     return result;
 }
 
-/* --- all of it ---------------------------------------------------------------------------------------------------- */
+/* --- Complete evidence -------------------------------------------------------------------------------------------- */
 
 static int by_revision(const void *a, const void *b)
 {
@@ -264,14 +266,14 @@ static lapse_result note_own(struct finding *finding, const uint8_t grant[16])
     return search_all(finding, finding->first, &search);
 }
 
-/* The same for a grant that isn't there and for one of others. */
+/* The error is the same for a grant that does not exist and for one that the viewer may not see. */
 static lapse_result no_record(struct audit_job *job)
 {
     return lapse_fail(&job->error, LAPSE_NOT_FOUND, "there is no record of this grant%s: check the id",
                       job->viewer.len > 0 ? ", or it is not yours to read" : "");
 }
 
-/* A story that lacks its beginning is not told: an archive has all of it. */
+/* Refuses evidence whose start is no longer retained. An archive has the complete timeline. */
 static lapse_result check_begins(struct finding *finding)
 {
     bool begins = false;
@@ -285,15 +287,15 @@ static lapse_result check_begins(struct finding *finding)
     return !lapse_is_ok(result) || begins ? result : audit_refuse_forgotten(finding->tracker, &finding->job->error);
 }
 
-/* Up the family, as long as one ended because the one above did. */
+/* Adds the ends of the grant and its ancestors, as long as each was caused by the end of its parent. */
 static lapse_result note_ends(struct finding *finding, const uint8_t first[16])
 {
     uint8_t grant[16], parent[16] = {0};
-    bool goes_on = true;
+    bool follows_parent = true;
     lapse_result result = lapse_ok();
     memcpy(grant, first, sizeof grant);
-    for (uint32_t depth = 0; depth <= LIMIT_GRANT_DEPTH && goes_on && lapse_is_ok(result); depth++) {
-        result = note_end(finding, grant, depth == 0, parent, &goes_on);
+    for (uint32_t depth = 0; depth <= LIMIT_GRANT_DEPTH && follows_parent && lapse_is_ok(result); depth++) {
+        result = note_end(finding, grant, depth == 0, parent, &follows_parent);
         memcpy(grant, parent, sizeof grant);
     }
     return result;
@@ -304,7 +306,7 @@ struct task_grants {
     uint32_t n, capacity;
 };
 
-/* Two tasks may have the same link; and a viewer gets only their own grants of a task. */
+/* Collects a grant of the task. Two tasks may have the same link, and a viewer gets only its own grants. */
 static lapse_result take_task_grant(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough)
 {
     struct task_grants *grants = arg;
@@ -319,7 +321,7 @@ static lapse_result take_task_grant(struct finding *finding, struct sqlite3_stmt
         return lapse_ok();
     ARRAY_GROW(grants->ids, grants->n, grants->capacity);
     memcpy(&grants->ids[grants->n++], id.data, sizeof task);
-    *enough = grants->n == LIMIT_AUDIT_EVIDENCE; /* note() refuses them */
+    *enough = grants->n == LIMIT_AUDIT_EVIDENCE; /* add_revision() then reports the limit. */
     return lapse_ok();
 }
 
@@ -353,7 +355,7 @@ static lapse_result find_all(struct finding *finding)
         result = audit_owns_grant(finding->db, finding->tracker, finding->job, &owns);
     if (lapse_is_ok(result) && !owns)
         return no_record(finding->job);
-    if (lapse_is_ok(result)) /* what it goes on as */
+    if (lapse_is_ok(result)) /* The grant that extends it. */
         result = note_links(finding, audit_extension_link(finding->job->filter.grant), finding->first);
     if (lapse_is_ok(result))
         result = note_ends(finding, finding->job->filter.grant);
@@ -363,7 +365,7 @@ static lapse_result find_all(struct finding *finding)
     return result;
 }
 
-/* Of one revision; nothing when it isn't there. */
+/* Appends the record of one revision, if it exists and the viewer may see it. */
 static lapse_result put_one(struct audit_db *db, struct audit_job *job, uint64_t revision)
 {
     struct audit_segment *segment = NULL;
@@ -386,8 +388,8 @@ static lapse_result put_one(struct audit_db *db, struct audit_job *job, uint64_t
     return sqlite_end(&segment->file, row, result, &job->error);
 }
 
-/* For who may read only their own, and so can't follow the chain from one record to the next: between the head before it
- * and its own, which prove it. */
+/* Appends a record between the head before it and its own head, which together prove it. A viewer reads only its own
+ * records, and so cannot follow the chain from one record to the next. */
 static lapse_result put_proven(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
                                struct audit_job *job, uint64_t revision)
 {
@@ -400,7 +402,7 @@ static lapse_result put_proven(struct audit *audit, struct audit_db *db, const s
         result = put_one(db, job, revision);
     if (lapse_is_ok(result) && job->response.len > at)
         return audit_put_head_of(audit, db, revision, job);
-    job->response.len = before; /* it is not theirs */
+    job->response.len = before; /* The viewer may not see the record. */
     return result;
 }
 
@@ -410,7 +412,7 @@ static lapse_result put_found(struct audit *audit, struct audit_db *db, const st
     lapse_result result = lapse_ok();
     while (lapse_is_ok(result) && job->cursor < job->n_found && job->response.len < AUDIT_PIECE_BYTES) {
         uint64_t revision = job->found[job->cursor++];
-        if (revision < tracker->oldest) /* removed since it was found */
+        if (revision < tracker->oldest) /* The record was removed after it was found. */
             return audit_refuse_forgotten(tracker, &job->error);
         result = job->viewer.len > 0 ? put_proven(audit, db, tracker, job, revision) : put_one(db, job, revision);
     }
@@ -424,12 +426,13 @@ static lapse_result find_times(struct finding *finding, struct grant_id id)
     uint64_t end = 0;
     lapse_result result = audit_find_time(finding->db, time_ms - day_ms, finding->tracker, &finding->first, error);
     if (lapse_is_ok(result))
-        result = audit_find_time(finding->db, time_ms + STORY_MS, finding->tracker, &end, error);
+        result = audit_find_time(finding->db, time_ms + TIMELINE_MS, finding->tracker, &end, error);
     finding->last = end - 1;
     return result;
 }
 
-/* A grant's id tells when it was asked for. If nothing of it lies there, the clock was wrong by which it was made. */
+/* Finds the revisions to search, from the request time in the grant's id. If the grant has no record there, the id was
+ * created with a wrong clock, and all records are searched. */
 static lapse_result find_span(struct finding *finding)
 {
     struct grant_id id;

@@ -1,14 +1,13 @@
-/* Closing gaps: records from other nodes, by range over the peer links, a segment at a time.
+/* Fills gaps with records from other nodes. They are requested by range over the peer links, one segment at a time.
  *
  *   gap [first, last] whose last hash is known
- *     --RANGE--> a peer --RECORDS--> the last ones of it, and the hash before them
- *     hash them forward from there: it must lead to the known hash
- *     --> they are added, the gap is shorter, and the hash before them is the known one now
+ *     --RANGE--> a peer --RECORDS--> its last records, and the hash before them
+ *     hashing them forward from there must give the known hash
+ *     --> they are added, the gap shrinks, and the hash before them becomes the known one
  *
- * So each piece is verified at once, by a hash that goes back to what the log said: nobody can make up records that
- * lead to it. A piece that doesn't verify is dropped whole, the peer is named in the log, and the next one is asked.
- * When a gap is closed, the record before it must have the hash that the piece began with; otherwise the earlier
- * records are damaged. */
+ * Each piece is thus verified at once, against a hash that derives from the log, so records cannot be forged. A piece
+ * that fails verification is discarded, the peer is logged, and the next peer is tried. When a gap is closed, the
+ * record before it must have the hash that the piece started with. Otherwise the earlier records are damaged. */
 #include "node/audit/audit_internal.h"
 #include "node/audit/limits.h"
 
@@ -17,7 +16,7 @@
 #include "base/log.h"
 
 #define ANSWER_US (2ll * 1000 * 1000)
-/* After all were asked in vain. */
+/* Pause after all peers were tried without success. */
 #define PAUSE_US (500ll * 1000)
 
 static uint32_t newest_gap(const struct audit_gaps *tracker)
@@ -26,28 +25,28 @@ static uint32_t newest_gap(const struct audit_gaps *tracker)
     return tracker->n_gaps - 1;
 }
 
-static void ask(struct audit *audit, int64_t now_us)
+static void request_range(struct audit *audit, int64_t now_us)
 {
     struct audit_writer *writer = &audit->writer;
     struct audit_fetch *fetch = &writer->fetch;
     const struct audit_gap *gap = &writer->tracker.gaps[newest_gap(&writer->tracker)];
     struct buf frame;
-    uint64_t earliest = audit_db_first(writer->db, gap->last); /* a transaction is about one segment */
+    uint64_t earliest = audit_db_first(writer->db, gap->last); /* A transaction covers only one segment. */
     fetch->peer = writer->peers[fetch->turn % writer->n_peers];
     fetch->first = earliest > gap->first ? earliest : gap->first;
     fetch->last = gap->last;
     fetch->sequence = (uint64_t)now_us << 8 | (fetch->turn & 0xff) | 1u << 7;
     fetch->until_us = now_us + ANSWER_US;
     buf_init(&frame, AUDIT_FRAME_MAX);
-    const struct audit_frame question = {
+    const struct audit_frame request = {
         .kind = AUDIT_RANGE, .range = {.sequence = fetch->sequence, .first = fetch->first, .last = fetch->last}};
-    CHECK(lapse_is_ok(audit_frame_encode(&question, &frame)));
+    CHECK(lapse_is_ok(audit_frame_encode(&request, &frame)));
     audit->handler.send(audit->handler_arg, fetch->peer, buf_slice(&frame));
     buf_free(&frame);
 }
 
-/* The next one is asked; after a round, later. */
-static void give_up(struct audit *audit, int64_t now_us)
+/* Moves on to the next peer, and pauses after each full round. */
+static void skip_peer(struct audit *audit, int64_t now_us)
 {
     struct audit_fetch *fetch = &audit->writer.fetch;
     fetch->sequence = 0;
@@ -65,16 +64,16 @@ void audit_fetch_step(struct audit *audit, int64_t now_us)
         !audit_verify_is_over(&writer->verify) || now_us < fetch->until_us)
         return;
     if (fetch->sequence != 0) {
-        fetch->n_forgotten = 0; /* this one may have them */
-        give_up(audit, now_us);
+        fetch->n_forgotten = 0; /* The peer that timed out may still have the records. */
+        skip_peer(audit, now_us);
     }
     if (now_us >= fetch->until_us)
-        ask(audit, now_us);
+        request_range(audit, now_us);
 }
 
-/* --- the answer --------------------------------------------------------------------------------------------------- */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-/* The records lead from what the peer says was before them to what is known to be behind them. */
+/* Returns whether the records lead from the hash that the peer supplied to the known hash of the last one. */
 static bool leads_to(const struct audit_frame_records *frame, const struct chain_head *known)
 {
     const struct chain_head before = audit_frame_head(frame);
@@ -109,8 +108,8 @@ static lapse_result add_all(struct audit_db *db, const struct audit_frame_record
     return result;
 }
 
-/* Verifies the records before a gap that is now closed: they must lead to the hash that the piece began with. If they
- * are missing, too, they are fetched by this hash. */
+/* Verifies the records before a gap that is now closed. They must lead to the hash that the piece started with. If they
+ * are also missing, they are fetched against that hash. */
 static lapse_result check_joint(struct audit_db *db, struct audit_gaps *tracker, uint32_t at,
                                 const struct audit_frame_records *frame, struct lapse_error *error)
 {
@@ -160,17 +159,17 @@ static void take_piece(struct audit *audit, const struct audit_frame_records *fr
         return;
     }
     writer->tracker = tracker;
-    writer->segments.first = 0; /* there may be an older one to be closed now */
+    writer->segments.first = 0; /* An older segment may now be ready to close. */
     if (tracker.newest < writer->told.revision && tracker.n_gaps < LIMIT_AUDIT_GAPS)
-        audit_tell_again(audit); /* there were too many gaps for what lies behind */
+        audit_tell_again(audit); /* Later records were not tracked, because there were too many gaps. */
     audit_publish(audit);
     if (tracker.n_gaps == 0)
         log_info("the audit database is complete", LOG_U64("revision", tracker.newest));
 }
 
-/* No node keeps these records any more, so this node's records begin where the others' do. Its older records are put
- * aside, not removed: the other nodes may be lying. */
-static lapse_result forget(struct audit *audit, const struct audit_gap *gap, struct lapse_error *error)
+/* Handles a gap whose records no node retains, so that this node's records start where the others' do. Its older
+ * records are set aside rather than removed, because the other nodes may be lying. */
+static lapse_result forget_gap(struct audit *audit, const struct audit_gap *gap, struct lapse_error *error)
 {
     struct audit_writer *writer = &audit->writer;
     struct audit_gaps tracker = writer->tracker;
@@ -202,12 +201,12 @@ void audit_fetch_answer(struct audit *audit, uint64_t from, const struct audit_f
     if (fetch->sequence == 0 || frame->sequence != fetch->sequence || from != fetch->peer || writer->db == NULL ||
         writer->tracker.n_gaps == 0)
         return;
-    /* The log may have closed it meanwhile, or a newer one has opened. */
+    /* Meanwhile the log may have closed the gap, or a newer one may have opened. */
     const struct audit_gap *gap = &writer->tracker.gaps[newest_gap(&writer->tracker)];
     bool is_forgotten = frame->first == 0 && frame->oldest > gap->last;
     fetch->n_forgotten = is_forgotten ? fetch->n_forgotten + 1 : 0;
     if (is_forgotten && fetch->n_forgotten >= writer->n_peers && audit_stop_reader(audit)) {
-        lapse_result result = forget(audit, gap, &error);
+        lapse_result result = forget_gap(audit, gap, &error);
         audit_let_reader_go_on(audit);
         if (lapse_is_ok(result))
             audit_publish(audit);
@@ -217,13 +216,13 @@ void audit_fetch_answer(struct audit *audit, uint64_t from, const struct audit_f
     }
     if (gap->last != fetch->last || frame->last != fetch->last || frame->first < gap->first ||
         frame->first < fetch->first) {
-        give_up(audit, now_us);
+        skip_peer(audit, now_us);
         return;
     }
     if (!leads_to(frame, &gap->head)) {
         log_warn("a node's audit records do not verify, they are thrown away", LOG_U64("peer", from),
                  LOG_U64("first", frame->first), LOG_U64("last", frame->last));
-        give_up(audit, now_us);
+        skip_peer(audit, now_us);
         return;
     }
     take_piece(audit, frame, now_us);

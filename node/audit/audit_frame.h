@@ -1,13 +1,13 @@
-/* What nodes say to each other about the audit: frames inside of MESSAGE_AUDIT (raft/peers/message.h). Schema:
+/* The audit's frames between nodes, which are carried in MESSAGE_AUDIT (raft/peers/message.h). The schema is
  * proto/lapse/peer/v1/audit.proto.
  *
- *   RANGE     node with a gap --> any node     asks for `first` to `last`
- *   RECORDS   the answer                       as many as fit, the last ones: they end at `last`, without a gap; `hash`
- *                                              is the hash before the first. None: the node lacks them
+ *   RANGE     node with a gap --> any node     requests `first` to `last`
+ *   RECORDS   the response                     as many consecutive records as fit, ending at `last`, and in `hash`
+ *                                              the hash before the first; empty if the node lacks them
  *   HEAD      any node --> all others          its newest signed head
  *
- * Frames come from authenticated nodes but are untrusted in form: audit_frame_decode takes what is written here and
- * nothing else, and audit_frame_record_next can't fail on what it took. */
+ * Frames come from authenticated nodes, but their format is not trusted. audit_frame_decode accepts only what this
+ * module writes, so audit_frame_record_next cannot fail on a decoded frame. */
 #ifndef LAPSE_NODE_AUDIT_AUDIT_FRAME_H
 #define LAPSE_NODE_AUDIT_AUDIT_FRAME_H
 
@@ -31,10 +31,10 @@ struct audit_frame {
     };
 };
 
-/* Appends the frame; records follow with audit_frame_add, in the order of their revisions. */
+/* Appends the frame to `out`. Add its records with audit_frame_add, in revision order. */
 lapse_result audit_frame_encode(const struct audit_frame *frame, struct buf *out) LAPSE_MUST_USE;
 lapse_result audit_frame_add(uint64_t epoch, struct slice event, struct buf *out) LAPSE_MUST_USE;
-/* Records are read with audit_frame_record_next. */
+/* Decodes a frame. Read its records with audit_frame_record_next. */
 lapse_result audit_frame_decode(struct slice bytes, struct audit_frame *frame,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns the chain's head before the first of the records. */

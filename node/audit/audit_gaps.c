@@ -1,6 +1,6 @@
-/* Where the records end and which are missing. Everything from `oldest` to `newest` is in the database or in one of the
- * gaps; each gap knows the hash of its last record, by which it can be closed from its end backwards. A new gap is
- * written at once; a gap is shortened only after its records were committed (audit_commit). */
+/* Tracks the newest record and the missing ones. Every revision from `oldest` to `newest` is either in the database or
+ * in a gap. Each gap has the hash of its last record, with which it is filled backwards. A new gap is written at once,
+ * but a gap is shortened only after its records were committed (audit_commit). */
 #include <inttypes.h>
 
 #include "base/check.h"
@@ -31,7 +31,7 @@ lapse_result audit_gaps_load(struct audit_db *db, struct audit_gaps *tracker, st
     } else if (newest > 0) {
         read.newest = newest;
         result = audit_db_hash(db, newest, &read.head, error);
-        if (result.code == LAPSE_NOT_FOUND) /* the disk said that it had synced it */
+        if (result.code == LAPSE_NOT_FOUND) /* The disk had reported it as synced. */
             result = audit_db_blame(db, newest, true,
                                     lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " is missing", newest));
     }
@@ -70,9 +70,9 @@ bool audit_gaps_equal(const struct audit_gaps *a, const struct audit_gaps *b)
     return true;
 }
 
-/* --- what the core tells ------------------------------------------------------------------------------------------ */
+/* --- Input from the core ------------------------------------------------------------------------------------------ */
 
-static lapse_result contradiction(struct audit_db *db, uint64_t revision, struct lapse_error *error)
+static lapse_result report_contradiction(struct audit_db *db, uint64_t revision, struct lapse_error *error)
 {
     return audit_db_blame(db, revision, true,
                           lapse_fail(error, LAPSE_DATA_LOSS,
@@ -80,18 +80,18 @@ static lapse_result contradiction(struct audit_db *db, uint64_t revision, struct
                                      revision));
 }
 
-static lapse_result add(struct audit_db *db, const struct audit_item *item, struct lapse_error *error)
+static lapse_result add_record(struct audit_db *db, const struct audit_item *item, struct lapse_error *error)
 {
     struct audit_fields fields;
     const struct audit_record record = {
         .epoch = item->place.epoch, .revision = item->place.revision, .event = item->event, .head = item->place.head};
     lapse_result result = audit_fields_read(record.event, &fields, error);
-    CHECK(lapse_is_ok(result) && fields.revision == record.revision); /* our own store has made it */
+    CHECK(lapse_is_ok(result) && fields.revision == record.revision); /* This node's store produced the event. */
     return audit_db_add(db, &record, &fields, error);
 }
 
-/* A hole behind all that is known, up to `revision`; one that ends there grows. No more gaps than fit: the caller's
- * record then waits in vain, and becomes part of the next one. */
+/* Opens a gap from after the newest record up to `revision`, or extends one that ends at the newest record. If there
+ * are already too many gaps, nothing is recorded, and the caller's record becomes part of a later gap. */
 static lapse_result open_gap(struct audit_gaps *tracker, struct audit_db *db, uint64_t revision,
                              const struct chain_head *head, struct lapse_error *error)
 {
@@ -114,9 +114,9 @@ static lapse_result open_gap(struct audit_gaps *tracker, struct audit_db *db, ui
     return lapse_ok();
 }
 
-/* The core knows the chain's head at a revision for which there is a record, or the end of a gap. */
-static lapse_result compare(const struct audit_gaps *tracker, struct audit_db *db, uint64_t revision,
-                            const struct chain_head *head, struct lapse_error *error)
+/* Compares the core's hash of a revision with that of the stored record, or of the end of a gap. */
+static lapse_result compare_hash(const struct audit_gaps *tracker, struct audit_db *db, uint64_t revision,
+                                 const struct chain_head *head, struct lapse_error *error)
 {
     struct chain_head ours;
     bool known = true;
@@ -127,11 +127,11 @@ static lapse_result compare(const struct audit_gaps *tracker, struct audit_db *d
     else {
         lapse_result result = audit_db_hash(db, revision, &ours, error);
         if (result.code == LAPSE_NOT_FOUND)
-            return contradiction(db, revision, error);
+            return report_contradiction(db, revision, error);
         if (!lapse_is_ok(result))
             return result;
     }
-    return !known || chain_head_equal(&ours, head) ? lapse_ok() : contradiction(db, revision, error);
+    return !known || chain_head_equal(&ours, head) ? lapse_ok() : report_contradiction(db, revision, error);
 }
 
 static uint32_t gap_of(const struct audit_gaps *tracker, uint64_t revision)
@@ -142,24 +142,24 @@ static uint32_t gap_of(const struct audit_gaps *tracker, uint64_t revision)
     return i < tracker->n_gaps && tracker->gaps[i].first <= revision ? i : UINT32_MAX;
 }
 
-/* After a restart the log brings a record that is missing: its gap becomes what lies before and what lies behind it. */
+/* Adds a missing record that the log replays after a restart, and splits its gap into the parts before and after it. */
 static lapse_result split_gap(struct audit_gaps *tracker, struct audit_db *db, uint32_t i,
                               const struct audit_item *item, struct lapse_error *error)
 {
     const struct audit_gap gap = tracker->gaps[i];
     uint64_t revision = item->place.revision;
-    const struct audit_gap behind = {.first = revision + 1, .last = gap.last, .head = gap.head};
+    const struct audit_gap after = {.first = revision + 1, .last = gap.last, .head = gap.head};
     bool both = revision > gap.first && revision < gap.last;
     if (both && tracker->n_gaps == LIMIT_AUDIT_GAPS)
         return lapse_ok();
     if (revision == gap.last && !chain_head_equal(&gap.head, &item->place.head))
-        return contradiction(db, revision, error);
-    lapse_result result = add(db, item, error);
+        return report_contradiction(db, revision, error);
+    lapse_result result = add_record(db, item, error);
     if (!lapse_is_ok(result))
         return result;
     audit_gaps_shrink(tracker, i, revision - 1, &item->before);
     if (revision != gap.last)
-        insert_gap(tracker, both ? i + 1 : i, &behind);
+        insert_gap(tracker, both ? i + 1 : i, &after);
     return result;
 }
 
@@ -167,8 +167,8 @@ static lapse_result take_next(struct audit_gaps *tracker, struct audit_db *db, c
                               struct lapse_error *error)
 {
     if (!chain_head_equal(&tracker->head, &item->before))
-        return contradiction(db, tracker->newest, error);
-    lapse_result result = add(db, item, error);
+        return report_contradiction(db, tracker->newest, error);
+    lapse_result result = add_record(db, item, error);
     if (lapse_is_ok(result)) {
         tracker->newest = item->place.revision;
         tracker->head = item->place.head;
@@ -184,17 +184,17 @@ lapse_result audit_gaps_take(struct audit_gaps *tracker, struct audit_db *db, co
     uint64_t before = is_event ? revision - 1 : revision;
     lapse_result result = lapse_ok();
     if (is_event && revision < tracker->oldest)
-        return result; /* not kept any more */
+        return result; /* The revision is no longer retained. */
     if (before > tracker->newest)
         result = open_gap(tracker, db, before, is_event ? &item->before : &item->place.head, error);
     if (!lapse_is_ok(result))
         return result;
     if (!is_event)
-        return revision <= tracker->newest ? compare(tracker, db, revision, &item->place.head, error) : lapse_ok();
+        return revision <= tracker->newest ? compare_hash(tracker, db, revision, &item->place.head, error) : lapse_ok();
     if (revision == tracker->newest + 1)
         return take_next(tracker, db, item, error);
     if (revision > tracker->newest)
-        return lapse_ok(); /* too many gaps */
+        return lapse_ok(); /* There are too many gaps. */
     uint32_t gap = gap_of(tracker, revision);
-    return gap == UINT32_MAX ? add(db, item, error) : split_gap(tracker, db, gap, item, error);
+    return gap == UINT32_MAX ? add_record(db, item, error) : split_gap(tracker, db, gap, item, error);
 }

@@ -1,9 +1,8 @@
-/* Signed heads. Every 5 s, if something has happened: the head of the database's gap-free part is signed, kept ready
- * for enforcement points, and sent to the other nodes.
+/* Signed heads. Every 5 s, if there are new records, the head of the database's gap-free part is signed, published for
+ * enforcement points, and sent to the other nodes.
  *
- * The heads of other nodes are compared with ours: the chain exists to reveal two nodes with different records at one
- * revision. Their keys are remembered, even after they have left, to verify heads of theirs that somebody presents
- * later. */
+ * The heads of other nodes are compared with this node's, which reveals two nodes with different records at one
+ * revision. Their keys are kept even after they have left, to verify heads of theirs that are presented later. */
 #include "node/audit/audit_internal.h"
 
 #include "base/check.h"
@@ -11,11 +10,11 @@
 #include "base/log.h"
 #include "node/shared/metrics.h"
 
-#define EVERY_US (5ll * 1000 * 1000)
+#define SIGN_INTERVAL_US (5ll * 1000 * 1000)
 
-/* --- ours --------------------------------------------------------------------------------------------------------- */
+/* --- This node's heads -------------------------------------------------------------------------------------------- */
 
-static void hold_ready(struct audit *audit, uint64_t revision, struct slice bytes)
+static void publish_head(struct audit *audit, uint64_t revision, struct slice bytes)
 {
     struct blob *head = blob_new(bytes);
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
@@ -27,8 +26,8 @@ static void hold_ready(struct audit *audit, uint64_t revision, struct slice byte
     atomic_store_explicit(&audit->head_revision, revision, memory_order_release);
 }
 
-/* Only records that are in the database without a gap, and that the log has confirmed, are signed; not those that an
- * earlier process left there. */
+/* Only gap-free records that the log has confirmed are signed. Records left by an earlier process are not, until
+ * then. */
 static lapse_result find_place(struct audit_writer *writer, struct chain_statement *statement,
                                struct lapse_error *error)
 {
@@ -41,7 +40,7 @@ static lapse_result find_place(struct audit_writer *writer, struct chain_stateme
     return audit_db_hash(writer->db, statement->revision, &statement->head, error);
 }
 
-static void sign(struct audit *audit)
+static void sign_head(struct audit *audit)
 {
     struct audit_writer *writer = &audit->writer;
     struct lapse_error error;
@@ -51,15 +50,15 @@ static void sign(struct audit *audit)
                                         .time_ms = atomic_load_explicit(&audit->time_ms, memory_order_relaxed),
                                         .node_id = audit->node_id};
     if (!lapse_is_ok(find_place(writer, &statement, &error)))
-        return; /* the next batch meets the same and says so */
+        return; /* The next batch gets the same error and logs it. */
     buf_init(&head, AUDIT_HEAD_BYTES_MAX);
     CHECK(lapse_is_ok(audit_head_sign(audit->key, &statement, &head)));
     writer->heads.signed_until = statement.revision;
-    hold_ready(audit, statement.revision, buf_slice(&head));
+    publish_head(audit, statement.revision, buf_slice(&head));
     buf_free(&head);
 }
 
-static void tell_newest(struct audit *audit)
+static void send_newest(struct audit *audit)
 {
     struct blob *head = audit_head(audit);
     if (head != NULL) {
@@ -82,15 +81,15 @@ void audit_heads_step(struct audit *audit, int64_t now_us)
     if (writer->db == NULL || whole == 0 || whole > writer->told.revision || now_us < writer->retry_us ||
         (now_us < writer->heads.next_us && !first && !audit_segments_want_head(writer)))
         return;
-    writer->heads.next_us = now_us + EVERY_US;
+    writer->heads.next_us = now_us + SIGN_INTERVAL_US;
     if (whole > writer->heads.signed_until)
-        sign(audit);
-    tell_newest(audit);
+        sign_head(audit);
+    send_newest(audit);
 }
 
-/* --- those of others ---------------------------------------------------------------------------------------------- */
+/* --- Other nodes' heads ------------------------------------------------------------------------------------------- */
 
-static void compare(struct audit *audit, const struct audit_claim *claim)
+static void compare_head(struct audit *audit, const struct audit_claim *claim)
 {
     struct audit_writer *writer = &audit->writer;
     struct chain_head ours;
@@ -116,5 +115,5 @@ void audit_heads_told(struct audit *audit, uint64_t from, struct slice head)
     if (!lapse_is_ok(audit_catalog_put_key(&audit->writer.db->catalog, claim.node_id, claim.public_key, &error)))
         audit_write_failed(audit, &error);
     if (audit->writer.db != NULL)
-        compare(audit, &claim);
+        compare_head(audit, &claim);
 }

@@ -1,5 +1,6 @@
-/* Which grants were in force at a moment: those that began before it, and whose end had not been recorded by then. An
- * end may lie many segments later than the beginning, so it is looked for once for a page of them. */
+/* Finds the grants that were active at a given time: those that were activated before it, and whose end had not been
+ * recorded by then. An end may be many segments after the activation, so ends are looked up for a whole page of grants
+ * at once. */
 #ifndef LAPSE_NODE_AUDIT_AUDIT_IN_FORCE_H
 #define LAPSE_NODE_AUDIT_AUDIT_IN_FORCE_H
 
@@ -10,7 +11,7 @@
 struct audit_in_force {
     int64_t at_ms;
     struct audit_candidate {
-        struct audit_record record; /* its event is a copy */
+        struct audit_record record; /* Its event points into the copy below. */
         struct blob *event;
         uint8_t grant[16];
         bool has_ended;
@@ -18,10 +19,10 @@ struct audit_in_force {
     uint32_t n, capacity;
 };
 
-/* Adds an ACTIVATED record, unless the grant's deadline had passed at the moment. Returns false if there is no room for
- * another. */
+/* Adds an ACTIVATED record, unless the grant's deadline had passed at `at_ms`. Returns false if the list is now
+ * full. */
 bool audit_in_force_add(struct audit_in_force *in_force, const struct audit_record *record, struct slice grant);
-/* Marks the grants that had ended before the record `begin`. Errors: sqlite_file.h. */
+/* Marks the grants that had ended before revision `begin`. See sqlite_file.h for the errors. */
 lapse_result audit_in_force_sift(struct audit_in_force *in_force, struct audit_db *db, uint64_t begin,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 void audit_in_force_clear(struct audit_in_force *in_force);

@@ -1,15 +1,16 @@
-/* The inside of the audit, shared by the audit*.c files only.
+/* Private declarations shared by the audit*.c files.
  *
- *   audit.c          the handle: queue, status, questions, start and end
+ *   audit.c          the handle: queue, status, jobs, startup and shutdown
  *   audit_write.c    the writer thread: its loop, batches, gaps, full disks
- *   audit_gaps.c     what the writer knows: where the records end, what is missing
- *   audit_verify.c   the writer, bit by bit: is everything that was there at the start still what was hashed?
- *   audit_segments.c the writer: closes full segments, removes those that are not kept any more
- *   audit_fetch.c    the writer, missing records: asks other nodes, verifies, adds
- *   audit_heads.c    the writer, every 5 s: signs its head, tells it, and compares what others tell
- *   audit_read.c     the reader thread: questions, in the order in which they can be answered
- *   audit_query.c, audit_evidence.c, audit_answer.c   what it answers
- *   db/, audit_frame.c, audit_sign.c   files, frames, keys */
+ *   audit_gaps.c     the writer's state: the newest record, and the missing ones
+ *   audit_verify.c   the writer incrementally verifies the records that existed at startup
+ *   audit_segments.c the writer closes full segments and removes expired ones
+ *   audit_fetch.c    the writer fetches missing records from other nodes and verifies them
+ *   audit_heads.c    every 5 s, the writer signs and sends its head; it also compares those of other nodes
+ *   audit_read.c     the reader thread runs jobs as they become runnable
+ *   audit_query.c, audit_evidence.c, audit_answer.c   the jobs themselves
+ *   db/, audit_frame.c, audit_sign.c   files, frames, keys
+ */
 #ifndef LAPSE_NODE_AUDIT_AUDIT_INTERNAL_H
 #define LAPSE_NODE_AUDIT_AUDIT_INTERNAL_H
 
@@ -22,17 +23,17 @@
 #include "node/audit/audit_sign.h"
 #include "node/audit/limits.h"
 
-/* One thing that the core has told: an event, or (without bytes) where the chain stands now. */
+/* One item from the core: an event or, without bytes, the chain's current position. */
 struct audit_item {
     STAILQ_ENTRY(audit_item) entry;
     struct audit_place place;
-    struct chain_head before; /* of the event's predecessor */
-    struct blob *holder;      /* what `event` lies in; NULL: no event */
+    struct chain_head before; /* Hash of the previous event. */
+    struct blob *holder;      /* The blob that contains `event`, or NULL without an event. */
     struct slice event;
 };
 STAILQ_HEAD(audit_items, audit_item);
 
-/* A frame of a peer. */
+/* A frame from a peer. */
 struct audit_inbox_frame {
     STAILQ_ENTRY(audit_inbox_frame) entry;
     uint64_t from;
@@ -44,11 +45,11 @@ struct audit_inbox {
     uint32_t n;
 };
 
-/* Where the records are: everything from `oldest` to `newest` is in the database or in a gap. */
+/* Tracks the stored records. Every revision from `oldest` to `newest` is either in the database or in a gap. */
 struct audit_gaps {
-    uint64_t oldest; /* records before it are not kept any more */
+    uint64_t oldest; /* Earlier records are no longer retained. */
     uint64_t newest;
-    struct chain_head head; /* of `newest` */
+    struct chain_head head; /* Hash of `newest`. */
     struct audit_gap gaps[LIMIT_AUDIT_GAPS];
     uint32_t n_gaps;
 };
@@ -57,83 +58,84 @@ static inline uint64_t audit_gaps_whole(const struct audit_gaps *tracker)
 {
     return tracker->n_gaps > 0 ? tracker->gaps[0].first - 1 : tracker->newest;
 }
-/* Whether some record from `first` to `last` is in a gap. Records that are not written yet don't count. */
+/* Returns whether any record from `first` to `last` is in a gap. Records that are not written yet do not count. */
 bool audit_gaps_lacks(const struct audit_gaps *tracker, uint64_t first, uint64_t last);
 
-/* audit_gaps.c; on the writer thread, inside a transaction, except for audit_gaps_load. Errors are the database's;
- * DATA_LOSS: the stored records and the core's events contradict each other. */
+/* audit_gaps.c. These functions run on the writer thread and, except for audit_gaps_load, inside a transaction. They
+ * return the database's errors, and DATA_LOSS if the stored records contradict the core's events. */
 lapse_result audit_gaps_load(struct audit_db *db, struct audit_gaps *tracker, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result audit_gaps_take(struct audit_gaps *tracker, struct audit_db *db, const struct audit_item *item,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* Gap `i` has become [first, last], whose last hash is `head`; last < first: it is closed. */
+/* Shortens gap `i` so that it ends at `last`, whose hash is `head`. Removes the gap if it becomes empty. */
 void audit_gaps_shrink(struct audit_gaps *tracker, uint32_t i, uint64_t last, const struct chain_head *head);
-/* Whether both have the same gaps. */
+/* Returns whether both trackers have the same gaps. */
 bool audit_gaps_equal(const struct audit_gaps *a, const struct audit_gaps *b);
 
 struct audit_verify {
-    uint64_t next, end; /* records from `next` to `end` are to be looked at; next > end: done */
-    uint64_t suspect;   /* the segment whose indexes are looked at, too; 0: none */
-    bool anchored;      /* `head` is next - 1's; otherwise the next record's own hash is taken as it is */
+    uint64_t next, end; /* The records that remain to be verified. Complete when next > end. */
+    uint64_t suspect;   /* The segment whose indexes are also checked, or 0. */
+    bool anchored;      /* `head` is the hash of next - 1. Otherwise the next record's own hash is trusted. */
     struct chain_head head;
 };
 
 struct audit_fetch {
-    uint64_t sequence; /* of the question that waits; 0: none does */
+    uint64_t sequence; /* Identifies the pending request. 0 if there is none. */
     uint64_t peer;
     uint64_t first, last;
-    int64_t until_us;     /* until then we wait for the answer, or ask nobody */
-    uint32_t turn;        /* which peer's turn it is */
-    uint32_t failures;    /* in a row */
-    uint32_t n_forgotten; /* how many peers in a row no longer keep such old records */
+    int64_t until_us;     /* Timeout of the pending request, or end of the pause before the next one. */
+    uint32_t turn;        /* Selects the next peer, round-robin. */
+    uint32_t failures;    /* Consecutive failures. */
+    uint32_t n_forgotten; /* Number of consecutive peers that no longer retain these records. */
 };
 
 struct audit_segments {
-    uint64_t first;   /* of the oldest that is not closed; 0: look for it */
-    bool goes_on;     /* there may be more to do at once */
-    int64_t keep_us;  /* when to look for segments that are too old */
-    int64_t close_us; /* another program has the file open: don't close it before then */
+    uint64_t first;   /* First revision of the oldest open segment, or 0 if it must be looked up. */
+    bool goes_on;     /* More work may be pending immediately. */
+    int64_t keep_us;  /* When to check for expired segments next. */
+    int64_t close_us; /* Earliest retry of closing a file that another program has open. */
 };
 
-/* How quickly records come, looked at once a second. */
+/* The rate of new records, sampled once a second. */
 struct audit_pace {
-    int64_t look_us; /* when to look again; 0: not looked yet */
+    int64_t look_us; /* When to sample next, or 0 before the first sample. */
     uint64_t newest;
     bool is_quick;
 };
 
 struct audit_heads {
-    int64_t next_us;       /* when to sign again */
-    uint64_t signed_until; /* revision of the newest */
+    int64_t next_us;       /* When to sign next. */
+    uint64_t signed_until; /* Revision of the newest signed head. */
 };
 
-/* The writer thread's own. */
+/* Private to the writer thread. */
 struct audit_writer {
-    struct audit_db *db; /* NULL: it could not be opened yet */
+    struct audit_db *db; /* NULL until it could be opened. */
     struct audit_gaps tracker;
-    struct audit_place told;  /* the core's position, as far as the writer has taken its items */
-    struct audit_items batch; /* taken from the queue, not written yet */
+    struct audit_place told;  /* The core's position, as of the last item written. */
+    struct audit_items batch; /* Items taken from the queue but not written yet. */
     struct audit_verify verify;
     struct audit_fetch fetch;
     struct audit_heads heads;
     struct audit_segments segments;
     struct audit_pace pace;
-    int64_t retry_us;  /* the disk failed: don't retry before then */
-    int64_t gather_us; /* records gather until then */
-    int64_t space_us;  /* when to look at free space next */
+    int64_t retry_us;  /* Earliest retry after a disk failure. */
+    int64_t gather_us; /* Records are batched until this time. */
+    int64_t space_us;  /* When to check free space next. */
     bool reserve_there;
-    bool complained; /* about the disk, since it last worked */
+    bool complained; /* The current disk failure has been logged. */
     uint64_t peers[LIMIT_PEERS];
     uint32_t n_peers;
 };
 
-/* What a writer that sleeps waits for. */
+/* The condition for which a sleeping writer waits. */
 enum audit_sleep {
     AUDIT_AWAKE = 0,
-    AUDIT_IDLE,     /* anything */
-    AUDIT_GATHERING /* enough records, or somebody who waits for them */
+    AUDIT_IDLE,     /* Any work. */
+    AUDIT_GATHERING /* Enough records, or a job that needs them. */
 };
-/* A transaction writes a whole page for each index, which costs as much as hundreds of records. So records that arrive
- * right after a transaction gather for this long, unless there are enough of them or somebody waits for them. */
+/* A transaction writes a whole page for each index, which costs as much as hundreds of records. Records that arrive
+ * right after a transaction are therefore batched for this long, unless there are enough of them or they are
+ * awaited. */
 #define AUDIT_GATHER_US (20ll * 1000)
 #define AUDIT_GATHER_BYTES (512u * 1024)
 
@@ -151,25 +153,26 @@ struct audit {
     void *handler_arg;
     struct audit_key *key;
 
-    /* The core's own. */
+    /* Private to the core loop. */
     struct audit_items telling;
-    struct audit_items spare; /* at most AUDIT_SPARE, to be used again */
+    struct audit_items spare; /* At most AUDIT_SPARE items for reuse. */
     uint32_t n_spare;
-    struct audit_place last; /* the last place that it reported */
-    bool dropped;            /* since the last item that was queued */
+    struct audit_place last; /* The last position that the core reported. */
+    bool dropped;            /* Events were dropped since the last queued item. */
 
-    /* The reader's own: heads whose signatures it has found good. No head that is checked is all zeros. */
+    /* Private to the reader: a cache of heads with valid signatures. An empty entry never matches, because no checked
+     * head is all zeros. */
     struct audit_claim verified[64];
 
-    pthread_mutex_t lock; /* guards what follows */
-    pthread_cond_t work;  /* for the writer */
-    pthread_cond_t asked; /* for the reader */
+    pthread_mutex_t lock; /* Protects the following members. */
+    pthread_cond_t work;  /* Wakes the writer. */
+    pthread_cond_t asked; /* Wakes the reader. */
     struct audit_items queue;
-    struct audit_items written; /* for the core to use again */
+    struct audit_items written; /* Items returned to the core for reuse. */
     struct audit_inbox for_writer, for_reader;
     struct audit_job *jobs, **jobs_last;
     uint32_t n_jobs;
-    /* What is committed, and was reported by the core in this process; its `head` is not that of `newest`. */
+    /* The committed records that the core has reported in this process. Its `head` is not that of `newest`. */
     struct audit_gaps published;
     struct blob *head;
     uint64_t peers[LIMIT_PEERS];
@@ -177,26 +180,27 @@ struct audit {
     enum audit_sleep writer_sleeps;
     bool closing;
 
-    pthread_mutex_t file; /* guards `reading`: held by the reader while it works, by the writer to put the file aside */
+    /* Protects `reading`. The reader holds it while it works, and the writer while it moves or closes a file. */
+    pthread_mutex_t file;
     struct audit_db *reading;
-    _Atomic(bool) reader_stops; /* the writer wants `file` */
+    _Atomic(bool) reader_stops; /* The writer is waiting for `file`. */
 
     _Atomic(uint64_t) queued_bytes;
     _Atomic(uint64_t) durable, durable_wanted;
     _Atomic(uint64_t) whole, newest, head_revision;
     _Atomic(uint64_t) gaps_total, corrupt, turns;
     _Atomic(int64_t) time_ms;
-    /* The reader has found the segment of this record damaged; 0: none. */
+    /* A revision in a segment that the reader found damaged, or 0. */
     _Atomic(uint64_t) suspect;
-    _Atomic(bool) gives_back; /* `written` is not empty */
+    _Atomic(bool) gives_back; /* `written` is not empty. */
     _Atomic(bool) full;
-    _Atomic(bool) stuck; /* the last transaction failed */
+    _Atomic(bool) stuck; /* The last transaction failed, or the writer is stalled. */
 
     struct audit_writer writer;
     pthread_t write_thread, read_thread;
 };
 
-/* The bytes that an item counts for in the queue. */
+/* Returns the size that an item counts for in the queue. */
 static inline uint64_t audit_item_bytes(const struct audit_item *item)
 {
     return sizeof *item + item->event.len;
@@ -206,26 +210,27 @@ struct audit_inbox_frame *audit_inbox_take(struct audit_inbox *inbox);
 void *audit_write_main(void *arg);
 void *audit_read_main(void *arg);
 
-/* On the writer thread. A transaction has failed and is rolled back: damaged data is put aside and fetched again, a
- * full disk gets the reserve, anything else is tried again in a while. */
+/* Rolls back a failed transaction, on the writer thread. Damaged data is set aside and fetched again. On a full disk,
+ * the reserve is released. Any other failure is retried after a delay. */
 void audit_write_failed(struct audit *audit, const struct lapse_error *why);
-/* Puts the core's position at the front of the batch: records before it that aren't in the database become a gap. */
+/* Puts the core's position at the front of the batch, so that earlier records that are not in the database become a
+ * gap. */
 void audit_tell_again(struct audit *audit);
-/* The gap tracker has changed and is committed. */
+/* Publishes the gap tracker after a change of it was committed. */
 void audit_publish(struct audit *audit);
-/* Commits the records that were added, then what `tracker` says is missing. */
+/* Commits the added records, and then the gaps in `tracker`. */
 lapse_result audit_commit(struct audit *audit, const struct audit_gaps *tracker, bool durable,
                           struct lapse_error *error) LAPSE_MUST_USE;
-/* Between these two calls the reader has no file open. The first returns false if the reader is busy. */
+/* Between these two calls, the reader has no file open. The first returns false if the reader is busy. */
 bool audit_stop_reader(struct audit *audit);
 void audit_let_reader_go_on(struct audit *audit);
 void audit_segments_step(struct audit *audit, int64_t now_us);
-/* Whether a full segment waits to be covered by a signed head. */
+/* Returns whether a full segment waits to be covered by a signed head. */
 bool audit_segments_want_head(const struct audit_writer *writer);
-/* `before`: the hash before the oldest record. */
+/* Starts a verification. `before` is the hash before the oldest record. */
 void audit_verify_begin(struct audit_verify *verify, const struct audit_gaps *tracker, const struct chain_head *before);
 bool audit_verify_is_over(const struct audit_verify *verify);
-/* Verifies the segment of `revision` once more, though it was verified and closed. */
+/* Verifies the segment of `revision` again, even if it was already verified and closed. */
 lapse_result audit_verify_again(struct audit *audit, uint64_t revision, struct lapse_error *error) LAPSE_MUST_USE;
 /* Verifies the next slice. DATA_LOSS names the first bad record. */
 lapse_result audit_verify_step(struct audit *audit, struct lapse_error *error) LAPSE_MUST_USE;
@@ -234,19 +239,20 @@ void audit_fetch_answer(struct audit *audit, uint64_t from, const struct audit_f
 void audit_heads_step(struct audit *audit, int64_t now_us);
 void audit_heads_told(struct audit *audit, uint64_t from, struct slice head);
 
-/* A signed head: 300 bytes and the cluster's name. */
+/* Maximum size of a signed head, which is 300 bytes plus the cluster's name. */
 #define AUDIT_HEAD_BYTES_MAX 1024u
-/* A piece of a stream ends once it is larger than this. It bounds the memory that a slow reader can hold. */
+/* A piece of a stream ends once it exceeds this size, which bounds the memory that a slow reader can hold. */
 #define AUDIT_PIECE_BYTES (64u * 1024)
-/* On the reader thread. `tracker` is what was published when it began. */
+/* The following functions run on the reader thread. `tracker` is the state that was published when the job started. */
 void audit_serve_range(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker, uint64_t from,
                        const struct audit_frame_range *asked);
 lapse_result audit_query_run(struct audit_db *db, const struct audit_gaps *tracker,
                              struct audit_job *job) LAPSE_MUST_USE;
-/* Whether the job's viewer requested the grant of its filter, or is its subject; also true if it may see everything. */
+/* Sets `*owns` to whether the grant in the job's filter belongs to the job's viewer. It is true if the job has no
+ * viewer. */
 lapse_result audit_owns_grant(struct audit_db *db, const struct audit_gaps *tracker, struct audit_job *job,
                               bool *owns) LAPSE_MUST_USE;
-/* OUT_OF_RANGE: what is asked for lies before the oldest record. */
+/* Fails with OUT_OF_RANGE, because the requested records precede the oldest one retained. */
 lapse_result audit_refuse_forgotten(const struct audit_gaps *tracker, struct lapse_error *error) LAPSE_MUST_USE;
 /* Finds the first record at or after `time_ms`. If there is none, `*revision` is the newest plus one. */
 lapse_result audit_find_time(struct audit_db *db, int64_t time_ms, const struct audit_gaps *tracker, uint64_t *revision,
@@ -259,12 +265,12 @@ lapse_result audit_head_run(struct audit *audit, struct audit_db *db, const stru
                             struct audit_job *job) LAPSE_MUST_USE;
 lapse_result audit_check_run(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
                              struct audit_job *job) LAPSE_MUST_USE;
-/* A head of `revision`, signed now; UNAVAILABLE when there is no such record. */
+/* Appends a newly signed head of `revision`. Returns UNAVAILABLE if there is no such record. */
 lapse_result audit_sign_at(struct audit *audit, struct audit_db *db, uint64_t revision, struct buf *out,
                            struct lapse_error *error) LAPSE_MUST_USE;
-/* Appends one of a list of lapse.v1.TailResponse. */
+/* Appends a record to a list of lapse.v1.TailResponse. */
 lapse_result audit_put_record(const struct audit_record *record, struct buf *out) LAPSE_MUST_USE;
-/* The answer's last message: a head of `revision`. */
+/* Appends a newly signed head of `revision` to the job's response. */
 lapse_result audit_put_head_of(struct audit *audit, struct audit_db *db, uint64_t revision,
                                struct audit_job *job) LAPSE_MUST_USE;
 lapse_result audit_put_head(struct slice signed_head, struct buf *out) LAPSE_MUST_USE;

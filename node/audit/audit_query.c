@@ -1,8 +1,8 @@
-/* Query and Tail: records that match, in the order of their revisions.
+/* Query and Tail return the matching records in revision order.
  *
- * Every search goes slice by slice, each within one segment, until the page is full or half a second has passed. The
- * answer has the records found by then, and a cursor for the rest. Cluster time never runs backwards, so a time
- * corresponds to a position among the revisions. */
+ * A search proceeds in slices, each within one segment, until the page is full or half a second has passed. The
+ * response has the records found by then, and a cursor for the rest. Cluster time never runs backwards, so a time maps
+ * to a position among the revisions. */
 #include <inttypes.h>
 #include <sqlite3.h>
 #include <stdio.h>
@@ -16,16 +16,16 @@
 #include "proto/lapse/v1/audit.pb.h"
 #include "store/store.h"
 
-/* Of a segment without indexes, or without a filter that has one. */
+/* Number of revisions per slice if the filter cannot use an index. */
 #define SLICE 20000u
 #define PAGE_US (500ll * 1000)
 #define SQL_SIZE 1536
 
 struct range {
-    uint64_t first, last; /* last < first: nothing */
+    uint64_t first, last; /* Empty if last < first. */
 };
 
-/* --- the statement ------------------------------------------------------------------------------------------------ */
+/* --- SQL statement ------------------------------------------------------------------------------------------------ */
 
 static bool has_grant(const struct audit_filter *filter)
 {
@@ -55,8 +55,8 @@ static void add_types(struct event_types types, char *sql)
     strcat(sql, ")");
 }
 
-/* Whether a closed segment has an index for it. A subtree is looked through: its records lie anywhere, and would have
- * to be sorted. */
+/* Returns whether a closed segment has an index for the filter. A subtree is scanned instead, because its index entries
+ * would have to be sorted by revision. */
 static bool is_indexed(const struct audit_job *job)
 {
     const struct audit_filter *filter = &job->filter;
@@ -78,7 +78,7 @@ static void write_sql(const struct audit_job *job, struct event_types types, cha
     if (filter->subject.len > 0)
         strcat(sql, " AND subject = ?4");
     if (filter->resource.len > 0 && filter->covering)
-        strcat(sql, " AND resource IS NOT NULL"); /* is_wanted() says the rest */
+        strcat(sql, " AND resource IS NOT NULL"); /* is_wanted() checks the rest. */
     else if (is_subtree(filter->resource))
         strcat(sql, " AND +resource >= ?5 AND +resource < ?6");
     else if (filter->resource.len > 0)
@@ -109,7 +109,7 @@ static void bind_filter(sqlite3_stmt *statement, const struct audit_job *job)
     if (filter->covering)
         return;
     if (is_subtree(resource)) {
-        resource.len--; /* "db/prod/" to "db/prod0": the character after "/" */
+        resource.len--; /* The range is "db/prod/" to "db/prod0", as "0" follows "/". */
         CHECK(slice_to_cstr(resource, after, sizeof after));
         after[resource.len - 1]++;
         bind_text(statement, 6, slice_str(after));
@@ -117,9 +117,9 @@ static void bind_filter(sqlite3_stmt *statement, const struct audit_job *job)
     bind_text(statement, 5, resource);
 }
 
-/* --- times -------------------------------------------------------------------------------------------------------- */
+/* --- Times -------------------------------------------------------------------------------------------------------- */
 
-/* The first record at or behind `revision`; *found 0: there is none up to `newest`. */
+/* Finds the first record at or after `revision`. Sets `*found` to 0 if there is none up to `newest`. */
 static lapse_result next_record(struct audit_db *db, uint64_t revision, uint64_t newest, uint64_t *found,
                                 int64_t *time_ms, struct lapse_error *error)
 {
@@ -179,19 +179,19 @@ static lapse_result find_range(struct audit_db *db, const struct audit_filter *f
     return result;
 }
 
-/* --- rows --------------------------------------------------------------------------------------------------------- */
+/* --- Rows --------------------------------------------------------------------------------------------------------- */
 
 struct page {
     struct audit_job *job;
-    uint64_t begin; /* of the period; before it only what was in force then */
+    uint64_t begin; /* First revision of the period. Before it, only grants that were active then are returned. */
     lapse_result (*put)(const struct audit_record *record, struct buf *out);
     uint32_t n;
-    uint64_t at; /* the last one that was looked at */
+    uint64_t at; /* The last revision examined. */
     bool full;
-    struct audit_in_force *in_force; /* what lies before `begin`, until it is known whether it had ended */
+    struct audit_in_force *in_force; /* Activations before `begin` whose ends are not looked up yet. */
 };
 
-/* What the statement can't tell. */
+/* Applies the conditions that the SQL statement cannot express. */
 static bool is_wanted(const struct page *page, const struct audit_record *record, struct slice resource)
 {
     const struct audit_job *job = page->job;
@@ -248,9 +248,9 @@ static lapse_result read_slice(struct audit_db *db, struct page *page, const str
     return sqlite_end(&segment->file, rows, result, &job->error);
 }
 
-/* --- slices ------------------------------------------------------------------------------------------------------- */
+/* --- Slices ------------------------------------------------------------------------------------------------------- */
 
-/* The part of `rest` that comes next: of one segment, and of at most `size` revisions. */
+/* Returns the next part of `rest`, within one segment and with at most `size` revisions. */
 static struct range next_slice(const struct audit_db *db, const struct range *rest, bool descending, uint64_t size)
 {
     struct range slice = *rest;
@@ -265,7 +265,7 @@ static struct range next_slice(const struct audit_db *db, const struct range *re
     return slice;
 }
 
-/* What of it had not ended when the period began. */
+/* Appends the candidates that had not ended when the period started. */
 static lapse_result put_in_force(struct audit_db *db, struct page *page)
 {
     struct audit_in_force *in_force = page->in_force;
@@ -277,7 +277,7 @@ static lapse_result put_in_force(struct audit_db *db, struct page *page)
     return result;
 }
 
-/* Looks through the slice, or as much of it as there is room for; `reached` is the last revision of that. */
+/* Searches the slice until the page is full. Sets `*reached` to the last revision covered. */
 static lapse_result take_slice(struct audit_db *db, struct page *page, const struct range *slice, bool is_before,
                                uint64_t *reached)
 {
@@ -288,15 +288,15 @@ static lapse_result take_slice(struct audit_db *db, struct page *page, const str
         *reached = page->at;
     if (!lapse_is_ok(result) || !is_before)
         return result;
-    page->full = false; /* of candidates, not of what is put */
+    page->full = false; /* Only the list of candidates was full, not the page. */
     result = put_in_force(db, page);
     if (page->full)
         *reached = page->at;
     return result;
 }
 
-/* Fills the page from `rest`, which lies on one side of the period's beginning and becomes what is left. */
-static lapse_result fill(struct audit_db *db, struct page *page, struct range *rest)
+/* Fills the page from `rest`, which must be on one side of the period's start. Updates `rest` to the remainder. */
+static lapse_result fill_page(struct audit_db *db, struct page *page, struct range *rest)
 {
     struct audit_job *job = page->job;
     bool is_before = rest->last < page->begin;
@@ -322,7 +322,7 @@ static lapse_result refuse_gap(const struct audit_gaps *tracker, const struct ra
                       tracker->gaps[tracker->n_gaps - 1].last);
 }
 
-/* Records that only an archive has are not left out silently, either. */
+/* Records that exist only in an archive cause an error, like gaps, and are never omitted silently. */
 lapse_result audit_refuse_forgotten(const struct audit_gaps *tracker, struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_OUT_OF_RANGE,
@@ -331,13 +331,13 @@ lapse_result audit_refuse_forgotten(const struct audit_gaps *tracker, struct lap
                       tracker->oldest);
 }
 
-/* Whether what began at a time begins before what is kept. */
+/* Returns whether the filter's period starts before the retained records. */
 static bool is_forgotten(const struct audit_gaps *tracker, const struct audit_filter *filter, uint64_t first)
 {
     return tracker->oldest > 1 && filter->from_ms > 0 && first == tracker->oldest;
 }
 
-/* --- the questions ------------------------------------------------------------------------------------------------ */
+/* --- Jobs --------------------------------------------------------------------------------------------------------- */
 
 static lapse_result put_nested(uint32_t field, const struct audit_record *record, struct buf *out)
 {
@@ -356,7 +356,7 @@ static lapse_result put_in_response(const struct audit_record *record, struct bu
     return put_nested(lapse_v1_QueryResponse_records_tag, record, out);
 }
 
-/* One TailResponse as field 1 of a list. */
+/* Each TailResponse is field 1 of a list. */
 lapse_result audit_put_record(const struct audit_record *record, struct buf *out)
 {
     struct wire_writer writer = wire_writer(out);
@@ -375,7 +375,7 @@ lapse_result audit_put_head(struct slice signed_head, struct buf *out)
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
 }
 
-/* The part of `rest` that comes first, on one side of `begin`. */
+/* Returns the next part of `rest` that is entirely on one side of `begin`. */
 static struct range next_side(const struct range *rest, uint64_t begin, bool descending)
 {
     struct range side = *rest;
@@ -394,7 +394,7 @@ static lapse_result fill_both(struct audit_db *db, struct page *page, struct ran
     while (lapse_is_ok(result) && is_through && rest->first <= rest->last && !page->full) {
         const struct range side = next_side(rest, page->begin, descending);
         struct range left = side;
-        result = fill(db, page, &left);
+        result = fill_page(db, page, &left);
         is_through = left.first > left.last;
         if (descending)
             rest->last = is_through ? side.first - 1 : left.last;
@@ -404,7 +404,8 @@ static lapse_result fill_both(struct audit_db *db, struct page *page, struct ran
     return result;
 }
 
-/* No grant lasts longer than LIMIT_DURATION_MS_MAX: what was in force then began after that. */
+/* Finds the revisions to search. No grant lasts longer than LIMIT_DURATION_MS_MAX, which bounds how far back an active
+ * grant can have started. */
 static lapse_result find_query_range(struct audit_db *db, const struct audit_gaps *tracker, struct page *page,
                                      struct range *range)
 {
@@ -413,7 +414,7 @@ static lapse_result find_query_range(struct audit_db *db, const struct audit_gap
     lapse_result result = find_range(db, &job->filter, tracker, range, &job->error);
     if (lapse_is_ok(result) && has_grant(&job->filter))
         result = audit_owns_grant(db, tracker, job, &owns);
-    if (lapse_is_ok(result) && !owns) { /* unless it is a gap that has whose it is */
+    if (lapse_is_ok(result) && !owns) { /* The record that shows the owner may be in a gap. */
         result = refuse_gap(tracker, &(struct range){tracker->oldest, tracker->newest}, &job->error);
         *range = (struct range){1, 0};
     }
@@ -436,7 +437,7 @@ lapse_result audit_query_run(struct audit_db *db, const struct audit_gaps *track
         rest.last = job->cursor;
     else if (job->cursor != 0 && !job->descending && job->cursor > rest.first)
         rest.first = job->cursor;
-    /* Whether a grant had ended is looked for up to the period's beginning. */
+    /* The ends of grants are looked up as far as the start of the period. */
     const struct range needed = {rest.first, rest.last < page.begin ? page.begin - 1 : rest.last};
     if (rest.first <= rest.last)
         result = refuse_gap(tracker, &needed, &job->error);
@@ -462,7 +463,7 @@ lapse_result audit_put_head_of(struct audit *audit, struct audit_db *db, uint64_
     return result;
 }
 
-/* Of records that were told already. */
+/* Appends the newest head if it is new and covers only records that were already sent. */
 static lapse_result put_new_head(struct audit *audit, struct audit_job *job)
 {
     uint64_t revision = audit_head_revision(audit);
@@ -485,7 +486,7 @@ lapse_result audit_tail_run(struct audit *audit, struct audit_db *db, const stru
     if (!lapse_is_ok(result))
         return result;
     if (tracker->oldest > 1 && job->last + 1 == tracker->oldest && job->cursor == job->last) {
-        job->revision = job->cursor++; /* the record is gone, its hash is not: exports begin with it */
+        job->revision = job->cursor++; /* Only this record's hash is retained, and exports start with it. */
         return audit_put_head_of(audit, db, job->revision, job);
     }
     if (tracker->oldest > 1 && (job->cursor < tracker->oldest || is_forgotten(tracker, &job->filter, rest.first))) {
@@ -498,7 +499,7 @@ lapse_result audit_tail_run(struct audit *audit, struct audit_db *db, const stru
         rest.last = job->last;
     result = refuse_gap(tracker, &rest, &job->error);
     if (lapse_is_ok(result) && rest.first <= rest.last)
-        result = fill(db, &page, &rest);
+        result = fill_page(db, &page, &rest);
     bool is_through = rest.first > rest.last;
     uint64_t end = job->last != 0 && job->last < tracker->newest ? job->last : tracker->newest;
     job->cursor = is_through && end >= job->cursor ? end + 1 : rest.first;
@@ -507,7 +508,8 @@ lapse_result audit_tail_run(struct audit *audit, struct audit_db *db, const stru
         return result;
     if (job->last == 0 || job->cursor <= job->last)
         return put_new_head(audit, job);
-    /* Of the last record that was told, so that what was read verifies alone; unless something before it is missing. */
+    /* End with a head of the last revision, so that the output verifies by itself. If an earlier record is missing,
+     * sign the gap-free part. */
     uint64_t whole = audit_gaps_whole(tracker);
     return audit_put_head_of(audit, db, job->last < whole ? job->last : whole, job);
 }

@@ -1,7 +1,7 @@
-/* The reader thread: questions of clients and ranges for other nodes, on a connection of its own.
+/* The reader thread serves clients' jobs and other nodes' range requests, on its own database connection.
  *
- * A question is answered when the database has the records that it needs. Until then it stays in the queue, and others
- * overtake it. */
+ * A job runs when the database has the records that it needs. Until then it stays in the queue, and other jobs overtake
+ * it. */
 #include "node/audit/audit_internal.h"
 #include "node/audit/limits.h"
 
@@ -12,12 +12,12 @@
 #include "base/clock.h"
 #include "base/thread.h"
 
-/* How often deadlines are looked at. */
-#define LOOK_MS 50u
+/* Interval between checks of the deadlines. */
+#define DEADLINE_CHECK_MS 50u
 
-/* --- the line ----------------------------------------------------------------------------------------------------- */
+/* --- Queue -------------------------------------------------------------------------------------------------------- */
 
-static bool is_over(const struct audit *audit, const struct audit_job *job, int64_t now_us)
+static bool should_abort(const struct audit *audit, const struct audit_job *job, int64_t now_us)
 {
     return audit->closing || atomic_load(&job->abandoned) || now_us >= job->deadline_us;
 }
@@ -28,11 +28,11 @@ static bool is_new_head(const struct audit *audit, const struct audit_job *job)
     return head != job->head_seen && head < job->cursor;
 }
 
-/* Under the lock. */
+/* The caller must hold the lock. */
 static bool is_runnable(const struct audit *audit, const struct audit_job *job, int64_t now_us)
 {
     const struct audit_gaps *tracker = &audit->published;
-    if (is_over(audit, job, now_us))
+    if (should_abort(audit, job, now_us))
         return true;
     if (job->op == AUDIT_HEAD)
         return audit_gaps_whole(tracker) > 0 && tracker->newest >= job->upto && audit->head != NULL;
@@ -64,7 +64,7 @@ struct turn {
     struct audit_gaps tracker;
 };
 
-/* False at the end. */
+/* Waits for a frame or a runnable job. Returns false at shutdown. */
 static bool wait_turn(struct audit *audit, struct turn *turn)
 {
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
@@ -73,7 +73,7 @@ static bool wait_turn(struct audit *audit, struct turn *turn)
         turn->job = take_job(audit, clock_boot_us());
         if (turn->frame != NULL || turn->job != NULL || audit->closing)
             break;
-        struct timespec until = clock_moment_after(LOOK_MS);
+        struct timespec until = clock_moment_after(DEADLINE_CHECK_MS);
         int status = audit->jobs == NULL ? pthread_cond_wait(&audit->asked, &audit->lock)
                                          : pthread_cond_timedwait(&audit->asked, &audit->lock, &until);
         CHECK(status == 0 || status == ETIMEDOUT);
@@ -83,10 +83,10 @@ static bool wait_turn(struct audit *audit, struct turn *turn)
     return turn->frame != NULL || turn->job != NULL;
 }
 
-/* --- answering ---------------------------------------------------------------------------------------------------- */
+/* --- Running jobs ------------------------------------------------------------------------------------------------- */
 
-static lapse_result run(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
-                        struct audit_job *job)
+static lapse_result run_job(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
+                            struct audit_job *job)
 {
     switch (job->op) {
     case AUDIT_QUERY:
@@ -104,8 +104,8 @@ static lapse_result run(struct audit *audit, struct audit_db *db, const struct a
     return lapse_failed(LAPSE_INTERNAL);
 }
 
-/* The error that a client sees says what to do. */
-static lapse_result translate(lapse_result result, struct lapse_error *error)
+/* Replaces an internal error with one that gives the client a next step. */
+static lapse_result translate_error(lapse_result result, struct lapse_error *error)
 {
     if (result.code == LAPSE_DEADLINE_EXCEEDED)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
@@ -125,8 +125,8 @@ static lapse_result with_database(struct audit *audit, const struct turn *turn, 
         audit->reading->limit =
             (struct sqlite_limit){clock_boot_us() + LIMIT_AUDIT_STATEMENT_MS * 1000, &audit->reader_stops};
         if (turn->job != NULL) {
-            result = run(audit, audit->reading, &turn->tracker, turn->job);
-            if (result.code == LAPSE_DATA_LOSS) /* the writer looks into it, and fetches it anew */
+            result = run_job(audit, audit->reading, &turn->tracker, turn->job);
+            if (result.code == LAPSE_DATA_LOSS) /* The writer verifies the segment and fetches it again. */
                 atomic_store(&audit->suspect, audit_db_suspect(audit->reading));
         } else {
             struct audit_frame frame;
@@ -152,18 +152,18 @@ static lapse_result answer_late(const struct audit *audit, struct audit_job *job
                       (unsigned long long)atomic_load(&audit->whole));
 }
 
-static void answer(struct audit *audit, const struct turn *turn)
+static void complete_job(struct audit *audit, const struct turn *turn)
 {
     struct audit_job *job = turn->job;
     lapse_result result;
     job->error = (struct lapse_error){.code = LAPSE_OK};
     if (job->op == AUDIT_CHECK && !audit->closing && !atomic_load(&job->abandoned))
-        result = with_database(audit, turn, &job->error); /* being behind is an answer, too */
-    else if (is_over(audit, job, clock_boot_us()))
+        result = with_database(audit, turn, &job->error); /* A lagging database also gives a verdict. */
+    else if (should_abort(audit, job, clock_boot_us()))
         result = answer_late(audit, job);
     else
         result = with_database(audit, turn, &job->error);
-    result = lapse_is_ok(result) ? result : translate(result, &job->error);
+    result = lapse_is_ok(result) ? result : translate_error(result, &job->error);
     job->error.code = result.code;
     mailbox_answer(job->reply_to, &job->mail);
 }
@@ -181,7 +181,7 @@ void *audit_read_main(void *arg)
             free(turn.frame);
         }
         if (turn.job != NULL)
-            answer(audit, &turn);
+            complete_job(audit, &turn);
     }
     audit_db_close(audit->reading);
     audit->reading = NULL;

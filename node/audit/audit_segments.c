@@ -1,8 +1,8 @@
-/* What becomes of full segments:
+/* The lifecycle of full segments:
  *
- *   full, nothing missing, a signed head covers it --> indexes, one at a time --> closed --> too old, or too many: gone
+ *   full, without gaps, covered by a signed head --> indexed, one index at a time --> closed --> removed by age or size
  *
- * This goes one step at a time, so that new events are written in between. */
+ * The work is done in small steps, so that new events are written in between. */
 #include <sqlite3.h>
 
 #include "base/clock.h"
@@ -12,14 +12,14 @@
 #define KEEP_US (60ll * 1000 * 1000)
 #define CLOSE_AGAIN_US (2ll * 1000 * 1000)
 #define PACE_US (1000ll * 1000)
-/* Indexes are half of the database's cost. While more than QUICK_RECORDS arrive per second, up to SEGMENTS_WAIT full
- * segments wait for theirs. Meanwhile queries scan these, as they scan the segment that is being written. */
+/* Indexes are half of the database's cost. While more than QUICK_RECORDS arrive per second, indexing is deferred for up
+ * to SEGMENTS_WAIT full segments. Queries scan those meanwhile, as they scan the segment that is being written. */
 #define QUICK_RECORDS 4096u
 #define SEGMENTS_WAIT 8u
 
-/* --- closing ------------------------------------------------------------------------------------------------------ */
+/* --- Closing ------------------------------------------------------------------------------------------------------ */
 
-/* When all are closed: the one that will come next. */
+/* Finds the oldest open segment, or the next segment if all are closed. */
 static lapse_result find_first_open(struct audit_writer *writer, struct lapse_error *error)
 {
     struct audit_catalog_segment segment = {.first = audit_db_first(writer->db, writer->tracker.newest + 1)};
@@ -42,7 +42,7 @@ bool audit_segments_want_head(const struct audit_writer *writer)
     return is_full(writer) && writer->heads.signed_until < audit_db_last(writer->db, writer->segments.first);
 }
 
-/* A backup, or somebody who looks: what happens is still written. */
+/* Defers closing a segment that another program, such as a backup, has open. New events are still written. */
 static lapse_result close_later(struct audit_writer *writer, const struct lapse_error *why)
 {
     if (writer->segments.close_us == 0)
@@ -52,7 +52,7 @@ static lapse_result close_later(struct audit_writer *writer, const struct lapse_
     return lapse_ok();
 }
 
-/* The reader opens it anew, by its indexes. While it is busy this waits for the next time. */
+/* Closes the segment, which the reader then reopens with its indexes. If the reader is busy, this is retried later. */
 static lapse_result close_one(struct audit *audit, struct lapse_error *error)
 {
     struct audit_writer *writer = &audit->writer;
@@ -61,7 +61,8 @@ static lapse_result close_one(struct audit *audit, struct lapse_error *error)
     lapse_result result = audit_db_close_segment(writer->db, writer->segments.first, error);
     audit_let_reader_go_on(audit);
     if (lapse_is_ok(result))
-        writer->segments = (struct audit_segments){.goes_on = true}; /* the next one; and the oldest may go now */
+        /* Continue with the next segment, and recheck retention. */
+        writer->segments = (struct audit_segments){.goes_on = true};
     return result.code == LAPSE_UNAVAILABLE ? close_later(writer, error) : result;
 }
 
@@ -88,13 +89,13 @@ static lapse_result close_full(struct audit *audit, int64_t now_us, struct lapse
         now_us < writer->segments.close_us || can_wait(writer, now_us))
         return result;
     if (atomic_load_explicit(&audit->full, memory_order_relaxed))
-        return result; /* what room is left is for what still happens */
+        return result; /* Keep the remaining space for new events. */
     result = audit_db_index_segment(writer->db, writer->segments.first, &left, error);
     writer->segments.goes_on = lapse_is_ok(result) && left > 0;
     return lapse_is_ok(result) && left == 0 ? close_one(audit, error) : result;
 }
 
-/* --- what is not kept --------------------------------------------------------------------------------------------- */
+/* --- Retention ---------------------------------------------------------------------------------------------------- */
 
 static lapse_result time_of_last(struct audit_db *db, uint64_t first, int64_t *time_ms, struct lapse_error *error)
 {
@@ -107,7 +108,8 @@ static lapse_result time_of_last(struct audit_db *db, uint64_t first, int64_t *t
     return audit_db_blame(db, first, false, result);
 }
 
-/* By this node's clock, too: a leader whose clock is years ahead must not make all others forget. */
+/* This node's wall clock must agree, so that a leader whose clock is years ahead cannot make all nodes remove their
+ * records. */
 static bool is_too_old(const struct audit *audit, int64_t time_ms)
 {
     int64_t now_ms = atomic_load_explicit(&audit->time_ms, memory_order_relaxed);
@@ -116,7 +118,8 @@ static bool is_too_old(const struct audit *audit, int64_t time_ms)
     return keep_ms > 0 && now_ms > 0 && time_ms < now_ms - keep_ms;
 }
 
-static lapse_result forget(struct audit *audit, const struct audit_catalog_segment *segment, struct lapse_error *error)
+static lapse_result remove_segment(struct audit *audit, const struct audit_catalog_segment *segment,
+                                   struct lapse_error *error)
 {
     struct audit_writer *writer = &audit->writer;
     uint64_t oldest = audit_db_last(writer->db, segment->first) + 1;
@@ -137,7 +140,7 @@ static lapse_result forget_oldest(struct audit *audit, int64_t now_us, struct la
     struct audit_writer *writer = &audit->writer;
     struct audit_catalog_segment segment;
     int64_t time_ms = 0;
-    uint64_t keep_bytes = audit->keep_bytes; /* once: it may change meanwhile */
+    uint64_t keep_bytes = audit->keep_bytes; /* Read it once, because it may change. */
     if ((audit->keep_ms == 0 && keep_bytes == 0) || now_us < writer->segments.keep_us ||
         !audit_verify_is_over(&writer->verify))
         return lapse_ok();
@@ -150,8 +153,8 @@ static lapse_result forget_oldest(struct audit *audit, int64_t now_us, struct la
     bool too_many = keep_bytes > 0 && audit_db_bytes(writer->db) > keep_bytes;
     if (!lapse_is_ok(result) || (!too_many && !is_too_old(audit, time_ms)))
         return result;
-    writer->segments.keep_us = now_us; /* there may be more */
-    return forget(audit, &segment, error);
+    writer->segments.keep_us = now_us; /* More segments may be due. */
+    return remove_segment(audit, &segment, error);
 }
 
 void audit_segments_step(struct audit *audit, int64_t now_us)

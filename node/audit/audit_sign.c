@@ -21,9 +21,9 @@ struct audit_key {
     uint8_t public_key[AUDIT_KEY_BYTES];
 };
 
-/* --- the key's file ----------------------------------------------------------------------------------------------- */
+/* --- Key file ----------------------------------------------------------------------------------------------------- */
 
-static lapse_result take(EVP_PKEY *pair, const char *path, struct audit_key **out, struct lapse_error *error)
+static lapse_result adopt_key(EVP_PKEY *pair, const char *path, struct audit_key **out, struct lapse_error *error)
 {
     struct audit_key *key = mem_calloc(1, sizeof *key);
     size_t len = sizeof key->public_key;
@@ -39,48 +39,48 @@ static lapse_result take(EVP_PKEY *pair, const char *path, struct audit_key **ou
     return lapse_ok();
 }
 
-/* Whole or not at all: written beside, synced, then renamed. What lies there already, with whatever mode, is not used.
- */
+/* Writes a file atomically: to a temporary file, which is synced and renamed. An existing temporary file is removed
+ * first, because its mode may be wrong. */
 static lapse_result write_pem(const char *path, mode_t mode, EVP_PKEY *pair, bool is_private, struct lapse_error *error)
 {
-    char beside[1024];
-    (void)snprintf(beside, sizeof beside, "%s.new", path);
-    (void)unlink(beside);
-    int fd = open(beside, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, mode);
+    char temporary[1024];
+    (void)snprintf(temporary, sizeof temporary, "%s.new", path);
+    (void)unlink(temporary);
+    int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, mode);
     FILE *file = fd < 0 ? NULL : fdopen(fd, "w");
     if (file == NULL)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "can't write %s: %s", beside, strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "can't write %s: %s", temporary, strerror(errno));
     int written =
         is_private ? PEM_write_PrivateKey(file, pair, NULL, NULL, 0, NULL, NULL) : PEM_write_PUBKEY(file, pair);
     bool done = written == 1 && fflush(file) == 0 && fsync(fd) == 0;
     done = fclose(file) == 0 && done;
-    if (!done || rename(beside, path) != 0) {
-        (void)unlink(beside);
+    if (!done || rename(temporary, path) != 0) {
+        (void)unlink(temporary);
         return lapse_fail(error, LAPSE_UNAVAILABLE, "can't write %s: %s", path, strerror(errno));
     }
     return lapse_ok();
 }
 
-static lapse_result make(const char *path, EVP_PKEY **pair, struct lapse_error *error)
+static lapse_result generate_key(const char *path, EVP_PKEY **pair, struct lapse_error *error)
 {
-    EVP_PKEY *made = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
-    CHECK(made != NULL);
-    lapse_result result = write_pem(path, 0600, made, true, error);
+    EVP_PKEY *generated = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
+    CHECK(generated != NULL);
+    lapse_result result = write_pem(path, 0600, generated, true, error);
     if (lapse_is_ok(result))
-        *pair = made;
+        *pair = generated;
     else
-        EVP_PKEY_free(made);
+        EVP_PKEY_free(generated);
     return result;
 }
 
-/* Nobody is asked for a passphrase: a daemon would wait for ever. */
+/* Never prompts for a passphrase, because a daemon would wait indefinitely. */
 static int no_passphrase(char *out, int size, int writing, void *arg)
 {
     (void)out, (void)size, (void)writing, (void)arg;
     return -1;
 }
 
-/* Anybody else who can read the key can sign heads as this node. */
+/* Rejects a key that other users can access, because they could sign heads as this node. */
 static lapse_result check_mode(FILE *file, const char *path, struct lapse_error *error)
 {
     struct stat about;
@@ -101,12 +101,13 @@ static lapse_result read_key(FILE *file, const char *path, EVP_PKEY **pair, stru
     lapse_result result = check_mode(file, path, error);
     if (lapse_is_ok(result))
         *pair = PEM_read_PrivateKey(file, NULL, no_passphrase, NULL);
-    (void)fclose(file); /* it was only read */
-    ERR_clear_error();  /* what is no key is told by its absence */
+    (void)fclose(file); /* The file was only read. */
+    ERR_clear_error();  /* A NULL `*pair` reports an invalid key. */
     return result;
 }
 
-/* Written again when it is another key's: what auditors collect must be what signs. */
+/* Returns whether the file holds the public key of `pair`. Otherwise it is rewritten, because auditors must collect the
+ * key that signs. */
 static bool is_public_of(const char *path, const EVP_PKEY *pair)
 {
     FILE *file = fopen(path, "re");
@@ -115,7 +116,7 @@ static bool is_public_of(const char *path, const EVP_PKEY *pair)
     EVP_PKEY_free(there);
     ERR_clear_error();
     if (file != NULL)
-        (void)fclose(file); /* it was only read */
+        (void)fclose(file); /* The file was only read. */
     return same;
 }
 
@@ -131,11 +132,11 @@ lapse_result audit_key_open(const char *dir, struct audit_key **key, struct laps
     if (file != NULL)
         result = read_key(file, path, &pair, error);
     else if (errno == ENOENT)
-        result = make(path, &pair, error);
+        result = generate_key(path, &pair, error);
     else
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "can't read %s: %s", path, strerror(errno));
     if (lapse_is_ok(result))
-        result = take(pair, path, &opened, error);
+        result = adopt_key(pair, path, &opened, error);
     if (lapse_is_ok(result) && !is_public_of(public_path, pair)) {
         if (access(public_path, F_OK) == 0)
             log_warn("audit.key is another key than before, or damaged: heads are signed with it from now on; collect "
@@ -162,7 +163,7 @@ void audit_key_public(const struct audit_key *key, uint8_t out[AUDIT_KEY_BYTES])
     memcpy(out, key->public_key, AUDIT_KEY_BYTES);
 }
 
-/* --- heads -------------------------------------------------------------------------------------------------------- */
+/* --- Heads -------------------------------------------------------------------------------------------------------- */
 
 lapse_result audit_head_sign(const struct audit_key *key, const struct chain_statement *statement, struct buf *out)
 {
@@ -240,7 +241,7 @@ lapse_result audit_head_read(struct slice bytes, struct slice cluster, struct au
                               field.number);
         seen |= 1u << field.number;
     }
-    /* All but the time, which is 0 before anybody knows it. */
+    /* All fields are required except for the time, which is 0 while it is unknown. */
     if (wire.failed || (seen | 1u << lapse_v1_SignedHead_time_ms_tag) != 0x1fe)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%zu bytes are not a signed head of this cluster", bytes.len);
     *claim = read;

@@ -1,9 +1,9 @@
-/* Verifies everything that was in the database when it was opened, in the order of revisions: is each event still the
- * one that was hashed, does each hash follow from the one before, do the columns say what the event says? It goes one
- * slice at a time, so that new events are written in between.
+/* Verifies, in revision order, all records that were in the database when it was opened. Each event must match its
+ * hash, each hash must follow from the previous one, and the columns must match the event. The work is done one slice
+ * at a time, so that new events are written in between.
  *
- * The last hash was compared with the log's (audit_gaps.c), and so vouches for all before it. After a gap the first
- * record's own hash is taken as it is: the ones after it follow from it, and it is verified itself when the gap
+ * The last hash was compared with the log's (audit_gaps.c), and so authenticates all earlier ones. The first record
+ * after a gap is trusted provisionally. Later records must follow from it, and it is verified itself when the gap
  * closes. */
 #include <inttypes.h>
 #include <sqlite3.h>
@@ -23,7 +23,7 @@ bool audit_verify_is_over(const struct audit_verify *verify)
     return verify->next > verify->end;
 }
 
-/* Columns behind AUDIT_ROW: time_ms, type, actor, grant_id, subject, resource. */
+/* The columns after AUDIT_ROW are time_ms, type, actor, grant_id, subject and resource. */
 static bool columns_agree(struct sqlite3_stmt *row, const struct audit_fields *fields)
 {
     struct slice grant = slice_of(fields->grant, fields->has_grant ? sizeof fields->grant : 0);
@@ -33,7 +33,7 @@ static bool columns_agree(struct sqlite3_stmt *row, const struct audit_fields *f
            slice_equal(sqlite_column_slice(row, 9), fields->resource);
 }
 
-static lapse_result look(struct audit_verify *verify, struct sqlite3_stmt *row, struct lapse_error *error)
+static lapse_result verify_record(struct audit_verify *verify, struct sqlite3_stmt *row, struct lapse_error *error)
 {
     struct audit_record record;
     struct audit_fields fields;
@@ -52,17 +52,17 @@ static lapse_result look(struct audit_verify *verify, struct sqlite3_stmt *row, 
     return lapse_ok();
 }
 
-static lapse_result missing(const struct audit_verify *verify, struct lapse_error *error)
+static lapse_result report_missing(const struct audit_verify *verify, struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " is missing", verify->next);
 }
 
-/* Skips a gap; false when a record is missing that should be there. */
-static bool reach(struct audit_verify *verify, const struct audit_gaps *tracker, uint64_t revision)
+/* Advances to `revision` across gaps. Returns false if a record outside a gap is missing. */
+static bool skip_gaps(struct audit_verify *verify, const struct audit_gaps *tracker, uint64_t revision)
 {
     for (uint32_t i = 0; i < tracker->n_gaps && verify->next < revision; i++) {
         if (tracker->gaps[i].first <= verify->next && verify->next <= tracker->gaps[i].last) {
-            /* What is said to be missing may be there: it was noted after the records were written. */
+            /* A record in a gap may exist, because a gap is shortened only after its records were written. */
             verify->next = revision <= tracker->gaps[i].last ? revision : tracker->gaps[i].last + 1;
             verify->anchored = false;
         }
@@ -70,9 +70,9 @@ static bool reach(struct audit_verify *verify, const struct audit_gaps *tracker,
     return verify->next == revision;
 }
 
-/* Up to `end`, at most SLICE_RECORDS. */
-static lapse_result look_at_slice(struct audit_verify *verify, const struct audit_gaps *tracker,
-                                  struct sqlite_file *file, uint64_t end, struct lapse_error *error)
+/* Verifies at most SLICE_RECORDS records, up to `end`. */
+static lapse_result verify_slice(struct audit_verify *verify, const struct audit_gaps *tracker,
+                                 struct sqlite_file *file, uint64_t end, struct lapse_error *error)
 {
     uint32_t n = 0;
     struct sqlite3_stmt *rows =
@@ -87,14 +87,15 @@ static lapse_result look_at_slice(struct audit_verify *verify, const struct audi
     sqlite_bind_number(rows, 3, SLICE_RECORDS);
     lapse_result result = lapse_ok();
     for (; lapse_is_ok(result) && sqlite_step(file, rows); n++)
-        result =
-            reach(verify, tracker, sqlite_column_number(rows, 1)) ? look(verify, rows, error) : missing(verify, error);
-    if (lapse_is_ok(result) && n < SLICE_RECORDS && sqlite_was_last(file) && !reach(verify, tracker, end + 1))
-        result = missing(verify, error);
+        result = skip_gaps(verify, tracker, sqlite_column_number(rows, 1)) ? verify_record(verify, rows, error)
+                                                                           : report_missing(verify, error);
+    if (lapse_is_ok(result) && n < SLICE_RECORDS && sqlite_was_last(file) && !skip_gaps(verify, tracker, end + 1))
+        result = report_missing(verify, error);
     return sqlite_end(file, rows, result, error);
 }
 
-/* Whether each index leads to all that was hashed: a second for a full segment, so only where a reader met damage. */
+/* Checks that each index covers all records. This takes a second for a full segment, so it runs only where a reader
+ * found damage. */
 static lapse_result check_indexes(struct audit_db *db, uint64_t first, struct lapse_error *error)
 {
     struct audit_segment *segment = NULL;
@@ -102,7 +103,7 @@ static lapse_result check_indexes(struct audit_db *db, uint64_t first, struct la
     return lapse_is_ok(result) && segment != NULL ? audit_segment_check(segment, error) : result;
 }
 
-/* A closed segment is hashed once, and then believed by its last hash. */
+/* A closed segment is verified once. After that, its last hash is trusted. */
 static lapse_result end_segment(struct audit_verify *verify, struct audit_db *db, struct audit_catalog_segment *segment,
                                 struct lapse_error *error)
 {
@@ -118,19 +119,19 @@ static lapse_result end_segment(struct audit_verify *verify, struct audit_db *db
     return audit_catalog_put(&db->catalog, segment, error);
 }
 
-static lapse_result look_at_segment(struct audit_verify *verify, const struct audit_gaps *tracker, struct audit_db *db,
-                                    struct audit_catalog_segment *known, struct lapse_error *error)
+static lapse_result verify_segment(struct audit_verify *verify, const struct audit_gaps *tracker, struct audit_db *db,
+                                   struct audit_catalog_segment *known, struct lapse_error *error)
 {
     struct audit_segment *segment = NULL;
     uint64_t last = audit_db_last(db, known->first);
     lapse_result result = audit_db_segment(db, known->first, &segment, error);
     if (lapse_is_ok(result) && segment != NULL)
-        result = look_at_slice(verify, tracker, &segment->file, last < verify->end ? last : verify->end, error);
+        result = verify_slice(verify, tracker, &segment->file, last < verify->end ? last : verify->end, error);
     return lapse_is_ok(result) && verify->next == last + 1 ? end_segment(verify, db, known, error) : result;
 }
 
-static lapse_result step(struct audit_verify *verify, const struct audit_gaps *tracker, struct audit_db *db,
-                         struct lapse_error *error)
+static lapse_result verify_next(struct audit_verify *verify, const struct audit_gaps *tracker, struct audit_db *db,
+                                struct lapse_error *error)
 {
     struct audit_catalog_segment known = {.first = 0};
     uint64_t first = audit_db_first(db, verify->next);
@@ -138,10 +139,10 @@ static lapse_result step(struct audit_verify *verify, const struct audit_gaps *t
     if (!lapse_is_ok(result) && result.code != LAPSE_NOT_FOUND)
         return result;
     uint64_t end = audit_db_last(db, first) < verify->end ? audit_db_last(db, first) : verify->end;
-    if (!lapse_is_ok(result) || known.first != first) /* all of it must be missing */
-        return reach(verify, tracker, end + 1) ? lapse_ok() : missing(verify, error);
+    if (!lapse_is_ok(result) || known.first != first) /* The segment does not exist, so gaps must cover all of it. */
+        return skip_gaps(verify, tracker, end + 1) ? lapse_ok() : report_missing(verify, error);
     if (!known.is_verified)
-        return look_at_segment(verify, tracker, db, &known, error);
+        return verify_segment(verify, tracker, db, &known, error);
     verify->head = known.head;
     verify->anchored = true;
     verify->next = audit_db_last(db, first) + 1;
@@ -168,6 +169,6 @@ lapse_result audit_verify_again(struct audit *audit, uint64_t revision, struct l
 lapse_result audit_verify_step(struct audit *audit, struct lapse_error *error)
 {
     struct audit_writer *writer = &audit->writer;
-    uint64_t at = writer->verify.next; /* a step is about one segment */
-    return audit_db_blame(writer->db, at, false, step(&writer->verify, &writer->tracker, writer->db, error));
+    uint64_t at = writer->verify.next; /* A step covers only one segment. */
+    return audit_db_blame(writer->db, at, false, verify_next(&writer->verify, &writer->tracker, writer->db, error));
 }

@@ -1,11 +1,11 @@
-/* The writer thread: writes the core's events, in batches, and does the audit's other work in between.
+/* The writer thread writes the core's events in batches, and does the audit's other work in between.
  *
  *   wait --> take --> [open] --> write a batch --> a peer's frame --> verify --> fetch --> sign --> close --> space?
  *    ^                                                                                                        |
  *    '--------------------------------------------------------------------------------------------------------'
  *
- * The items of a failed transaction stay in `batch` and are tried again. Meanwhile the queue fills up, and events for
- * which it has no room become a gap. */
+ * The items of a failed transaction stay in `batch` and are retried. Meanwhile the queue fills up, and events that do
+ * not fit become a gap. */
 #include "node/audit/audit_internal.h"
 #include "node/audit/limits.h"
 
@@ -26,25 +26,25 @@
 #define RETRY_US (1000ll * 1000)
 #define SPACE_US (1000ll * 1000)
 
-/* --- the reserve -------------------------------------------------------------------------------------------------- */
+/* --- Disk reserve ------------------------------------------------------------------------------------------------- */
 
 static void reserve_path(const struct audit *audit, char path[AUDIT_DB_PATH_SIZE])
 {
     (void)snprintf(path, AUDIT_DB_PATH_SIZE, "%s/audit.reserve", audit->dir);
 }
 
-static bool make_reserve(const struct audit *audit)
+static bool create_reserve(const struct audit *audit)
 {
     char path[AUDIT_DB_PATH_SIZE];
     reserve_path(audit, path);
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     if (fd < 0)
         return false;
-    bool made = posix_fallocate(fd, 0, (off_t)audit->reserve_bytes) == 0;
+    bool is_created = posix_fallocate(fd, 0, (off_t)audit->reserve_bytes) == 0;
     (void)close(fd);
-    if (!made)
+    if (!is_created)
         (void)unlink(path);
-    return made;
+    return is_created;
 }
 
 static void set_full(struct audit *audit, bool full)
@@ -58,8 +58,8 @@ static void set_full(struct audit *audit, bool full)
         log_info("the audit database's disk has room again", LOG_STR("directory", audit->dir));
 }
 
-/* False: there was none any more. */
-static bool give_reserve_up(struct audit *audit)
+/* Deletes the reserve. Returns false if there was none. */
+static bool release_reserve(struct audit *audit)
 {
     char path[AUDIT_DB_PATH_SIZE];
     bool was_there = audit->writer.reserve_there;
@@ -70,8 +70,8 @@ static bool give_reserve_up(struct audit *audit)
     return was_there;
 }
 
-/* Given up when free space falls below it; made again when there would be twice as much left. */
-static void look_at_space(struct audit *audit, int64_t now_us)
+/* Releases the reserve when free space falls below its size. Creates it again when twice its size would remain free. */
+static void check_space(struct audit *audit, int64_t now_us)
 {
     struct audit_writer *writer = &audit->writer;
     if (audit->reserve_bytes == 0 || now_us < writer->space_us)
@@ -80,16 +80,16 @@ static void look_at_space(struct audit *audit, int64_t now_us)
     struct statvfs space;
     uint64_t room = statvfs(audit->dir, &space) == 0 ? (uint64_t)space.f_bavail * space.f_frsize : 0;
     if (writer->reserve_there && room < audit->reserve_bytes)
-        (void)give_reserve_up(audit);
+        (void)release_reserve(audit);
     else if (!writer->reserve_there && room >= 3 * audit->reserve_bytes)
-        writer->reserve_there = make_reserve(audit);
+        writer->reserve_there = create_reserve(audit);
     else if (!writer->reserve_there)
         set_full(audit, true);
     if (writer->reserve_there)
         set_full(audit, false);
 }
 
-/* --- failures ----------------------------------------------------------------------------------------------------- */
+/* --- Failures ----------------------------------------------------------------------------------------------------- */
 
 static void close_reader(struct audit *audit)
 {
@@ -115,7 +115,7 @@ void audit_publish(struct audit *audit)
 {
     const struct audit_gaps *tracker = &audit->writer.tracker;
     struct audit_gaps shown = *tracker;
-    /* Later records, left by an earlier process, are shown and signed only when the log has repeated them. */
+    /* Later records, left by an earlier process, are published and signed only after the log has replayed them. */
     if (shown.newest > audit->writer.told.revision)
         shown.newest = audit->writer.told.revision;
     while (shown.n_gaps > 0 && shown.gaps[shown.n_gaps - 1].first > shown.newest)
@@ -146,7 +146,7 @@ static void set_aside(struct audit *audit, const struct lapse_error *why)
     int64_t stamp = clock_wall_ms();
     log_error("the audit database does not verify: the damaged part is put aside and fetched anew from other nodes",
               LOG_STR("error", why->message), LOG_I64("aside", stamp), LOG_STR("directory", audit->dir));
-    /* What it is doing ends at once: it reads what is damaged. */
+    /* Interrupt the reader, which may be reading damaged data. */
     atomic_store(&audit->reader_stops, true);
     CHECK(pthread_mutex_lock(&audit->file) == 0);
     close_reader(audit);
@@ -164,7 +164,7 @@ static void set_aside(struct audit *audit, const struct lapse_error *why)
     atomic_fetch_add(&audit->corrupt, 1);
 }
 
-static void complain(struct audit *audit, const struct lapse_error *why)
+static void report_failure(struct audit *audit, const struct lapse_error *why)
 {
     audit->writer.retry_us = clock_boot_us() + RETRY_US;
     atomic_store(&audit->stuck, true);
@@ -182,14 +182,14 @@ void audit_write_failed(struct audit *audit, const struct lapse_error *why)
     if (why->code == LAPSE_DATA_LOSS) {
         set_aside(audit, why);
     } else if (why->code == LAPSE_RESOURCE_EXHAUSTED) {
-        if (!give_reserve_up(audit))
-            complain(audit, why);
+        if (!release_reserve(audit))
+            report_failure(audit, why);
     } else {
-        complain(audit, why);
+        report_failure(audit, why);
     }
 }
 
-/* --- opening ------------------------------------------------------------------------------------------------------ */
+/* --- Opening ------------------------------------------------------------------------------------------------------ */
 
 void audit_tell_again(struct audit *audit)
 {
@@ -211,19 +211,19 @@ static void open_database(struct audit *audit, int64_t now_us)
         result = audit_gaps_load(writer->db, &writer->tracker, &error);
     if (lapse_is_ok(result)) {
         audit_verify_begin(&writer->verify, &writer->tracker, &writer->db->catalog.before);
-        if (writer->told.revision > 0) /* the files were lost: everything before is to be fetched */
+        if (writer->told.revision > 0) /* If files were lost, the earlier records must be fetched. */
             audit_tell_again(audit);
     } else if (result.code == LAPSE_DATA_LOSS) {
         set_aside(audit, &error);
     } else {
         audit_db_close(writer->db);
         writer->db = NULL;
-        if (result.code != LAPSE_RESOURCE_EXHAUSTED || !give_reserve_up(audit))
-            complain(audit, &error);
+        if (result.code != LAPSE_RESOURCE_EXHAUSTED || !release_reserve(audit))
+            report_failure(audit, &error);
     }
 }
 
-/* --- batches ------------------------------------------------------------------------------------------------------ */
+/* --- Batches ------------------------------------------------------------------------------------------------------ */
 
 static bool wants_durable(const struct audit *audit)
 {
@@ -231,7 +231,7 @@ static bool wants_durable(const struct audit *audit)
     return wanted > atomic_load(&audit->durable) && audit->writer.told.revision >= wanted;
 }
 
-/* Items up to `end` are in the database. */
+/* Returns the items before `end`, which have been written, to the core. */
 static void drop_items(struct audit *audit, const struct audit_item *end)
 {
     struct audit_items *batch = &audit->writer.batch, written = STAILQ_HEAD_INITIALIZER(written);
@@ -272,7 +272,7 @@ static void prefetch_after(const struct audit_item *item)
         __builtin_prefetch(next->event.data + at);
 }
 
-/* Into one transaction: `*end` is the first item that is not in it. */
+/* Writes items in one transaction. Sets `*end` to the first item that is not included. */
 static lapse_result write_items(struct audit *audit, struct audit_gaps *tracker, bool durable, struct audit_item **end,
                                 struct lapse_error *error)
 {
@@ -315,9 +315,9 @@ static void write_batch(struct audit *audit, int64_t now_us)
         atomic_store(&audit->durable, writer->told.revision);
 }
 
-/* --- the loop ----------------------------------------------------------------------------------------------------- */
+/* --- Loop --------------------------------------------------------------------------------------------------------- */
 
-static void take_frame(struct audit *audit, struct audit_inbox_frame *inbox, int64_t now_us)
+static void handle_frame(struct audit *audit, struct audit_inbox_frame *inbox, int64_t now_us)
 {
     struct audit_frame frame;
     if (lapse_is_ok(audit_frame_decode(slice_of(inbox->bytes, inbox->len), &frame, NULL))) {
@@ -329,8 +329,8 @@ static void take_frame(struct audit *audit, struct audit_inbox_frame *inbox, int
     free(inbox);
 }
 
-/* Under the lock: the reader has a question about what is not written yet, or the log waits to be dropped. */
-static bool somebody_waits(const struct audit *audit)
+/* Returns whether a job needs unwritten records, or the log waits to be dropped. The caller must hold the lock. */
+static bool is_awaited(const struct audit *audit)
 {
     if (atomic_load(&audit->durable_wanted) > atomic_load(&audit->durable))
         return true;
@@ -340,14 +340,14 @@ static bool somebody_waits(const struct audit *audit)
     return false;
 }
 
-/* Under the lock. */
+/* The caller must hold the lock. */
 static bool is_gathering(const struct audit *audit, int64_t now_us)
 {
-    return now_us < audit->writer.gather_us && !audit->closing && !somebody_waits(audit) &&
+    return now_us < audit->writer.gather_us && !audit->closing && !is_awaited(audit) &&
            atomic_load_explicit(&audit->queued_bytes, memory_order_relaxed) < AUDIT_GATHER_BYTES;
 }
 
-/* Whether there is nothing to do at once. Under the lock. */
+/* Returns whether there is no immediate work. The caller must hold the lock. */
 static bool is_idle(const struct audit *audit, bool gathering)
 {
     const struct audit_writer *writer = &audit->writer;
@@ -358,14 +358,15 @@ static bool is_idle(const struct audit *audit, bool gathering)
                       !wants_durable(audit) && audit_verify_is_over(&writer->verify) && !writer->segments.goes_on);
 }
 
-/* False at the end: everything is written, or can't be. */
-static bool take(struct audit *audit, struct audit_inbox_frame **frame)
+/* Waits for work and takes it from the queues. Returns false at shutdown, once everything is written or cannot be
+ * written. */
+static bool wait_for_work(struct audit *audit, struct audit_inbox_frame **frame)
 {
     struct audit_writer *writer = &audit->writer;
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
     bool gathering = is_gathering(audit, clock_boot_us());
     if (is_idle(audit, gathering) && !audit->closing) {
-        /* Until woken, or until something may have fallen due. Under the lock. */
+        /* Sleep until woken, or until periodic work may be due. */
         int64_t left_ms = gathering ? (audit->writer.gather_us - clock_boot_us()) / 1000 + 1 : IDLE_MS;
         left_ms = left_ms < 1 ? 1 : left_ms > IDLE_MS ? IDLE_MS : left_ms;
         struct timespec until = clock_moment_after((uint32_t)left_ms);
@@ -385,7 +386,7 @@ static bool take(struct audit *audit, struct audit_inbox_frame **frame)
     return !over;
 }
 
-static void verify_a_bit(struct audit *audit)
+static void verify_next_slice(struct audit *audit)
 {
     struct lapse_error error;
     lapse_result result = lapse_ok();
@@ -410,18 +411,18 @@ void *audit_write_main(void *arg)
     struct stat file;
     reserve_path(audit, path);
     audit->writer.reserve_there = stat(path, &file) == 0 && (uint64_t)file.st_size == audit->reserve_bytes;
-    while (take(audit, &frame)) {
+    while (wait_for_work(audit, &frame)) {
         int64_t now_us = clock_boot_us();
         atomic_fetch_add_explicit(&audit->turns, 1, memory_order_relaxed);
         open_database(audit, now_us);
         write_batch(audit, now_us);
         if (frame != NULL)
-            take_frame(audit, frame, now_us);
-        verify_a_bit(audit);
+            handle_frame(audit, frame, now_us);
+        verify_next_slice(audit);
         audit_fetch_step(audit, now_us);
         audit_heads_step(audit, now_us);
         audit_segments_step(audit, now_us);
-        look_at_space(audit, now_us);
+        check_space(audit, now_us);
     }
     free(frame);
     audit_db_close(audit->writer.db);

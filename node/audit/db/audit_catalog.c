@@ -16,7 +16,7 @@ static const char schema[] =
     "CREATE TABLE keys(node_id INTEGER NOT NULL, key BLOB NOT NULL, PRIMARY KEY(node_id, key)) WITHOUT ROWID;"
     "PRAGMA user_version = 3";
 
-/* --- the file ----------------------------------------------------------------------------------------------------- */
+/* --- File --------------------------------------------------------------------------------------------------------- */
 
 static lapse_result put_about(struct audit_catalog *catalog, struct lapse_error *error)
 {
@@ -30,7 +30,7 @@ static lapse_result put_about(struct audit_catalog *catalog, struct lapse_error 
     return sqlite_run_once(&catalog->file, put, error);
 }
 
-/* False in `found`: it was begun and not finished. */
+/* Sets `*found` to false if the creation of the catalog was not completed. */
 static lapse_result read_about(struct audit_catalog *catalog, bool *found, struct lapse_error *error)
 {
     struct sqlite3_stmt *row = sqlite_prepare(
@@ -89,7 +89,7 @@ void audit_catalog_close(struct audit_catalog *catalog)
     sqlite_file_close(&catalog->file);
 }
 
-/* --- segments ----------------------------------------------------------------------------------------------------- */
+/* --- Segments ----------------------------------------------------------------------------------------------------- */
 
 static lapse_result read_segment(struct audit_catalog *catalog, struct sqlite3_stmt *row,
                                  struct audit_catalog_segment *segment, struct lapse_error *error)
@@ -168,14 +168,14 @@ lapse_result audit_catalog_remove(struct audit_catalog *catalog, uint64_t first,
     return run_with(catalog, "DELETE FROM segments WHERE first = ?", first, error);
 }
 
-/* All of it or nothing; `result` is what the steps since BEGIN have led to. */
+/* Commits if `result`, the outcome of the steps since BEGIN, is OK. Otherwise rolls back. */
 static lapse_result end_transaction(struct audit_catalog *catalog, lapse_result result, struct lapse_error *error)
 {
     struct lapse_error other;
     if (lapse_is_ok(result))
         result = sqlite_execute(&catalog->file, "COMMIT", error);
     if (!lapse_is_ok(result) && !lapse_is_ok(sqlite_execute(&catalog->file, "ROLLBACK", &other)))
-        return result; /* SQLite has done it itself */
+        return result; /* SQLite has already rolled back. */
     return result;
 }
 
@@ -197,7 +197,7 @@ lapse_result audit_catalog_forget(struct audit_catalog *catalog, uint64_t oldest
     return result;
 }
 
-/* --- gaps --------------------------------------------------------------------------------------------------------- */
+/* --- Gaps --------------------------------------------------------------------------------------------------------- */
 
 lapse_result audit_catalog_gaps(struct audit_catalog *catalog, struct audit_gap gaps[LIMIT_AUDIT_GAPS], uint32_t *n,
                                 struct lapse_error *error)
@@ -245,7 +245,7 @@ lapse_result audit_catalog_set_gaps(struct audit_catalog *catalog, const struct 
     return end_transaction(catalog, result, error);
 }
 
-/* --- keys --------------------------------------------------------------------------------------------------------- */
+/* --- Keys --------------------------------------------------------------------------------------------------------- */
 
 lapse_result audit_catalog_put_key(struct audit_catalog *catalog, uint64_t node_id, const uint8_t key[AUDIT_KEY_BYTES],
                                    struct lapse_error *error)

@@ -1,8 +1,8 @@
-/* DIR/audit/catalog.db: which segments there are, what is missing, and the public keys of all nodes.
+/* DIR/audit/catalog.db lists the segments, the gaps, and the public keys of all nodes.
  *
- * Records that it lists as missing may be there; all others are there, and durable. A gap is written here and synced
- * before the records that follow it, and is shortened only after its records have been synced. All changes are on the
- * disk when their function returns. Errors: sqlite_file.h. */
+ * A record in a gap may exist, and every other record exists and is durable. A gap is written and synced before the
+ * records that follow it, and is shortened only after its records have been synced. Every change is on disk when its
+ * function returns. See sqlite_file.h for the errors. */
 #ifndef LAPSE_NODE_AUDIT_DB_AUDIT_CATALOG_H
 #define LAPSE_NODE_AUDIT_DB_AUDIT_CATALOG_H
 
@@ -11,7 +11,7 @@
 
 #define AUDIT_KEY_BYTES 32
 
-/* A stretch of records that are missing; `head` is the last one's hash. */
+/* A range of missing records. `head` is the hash of the last one. */
 struct audit_gap {
     uint64_t first, last;
     struct chain_head head;
@@ -20,8 +20,8 @@ struct audit_gap {
 struct audit_catalog_segment {
     uint64_t first;
     bool is_closed;
-    bool is_verified;       /* hashed since it was closed */
-    struct chain_head head; /* closed: of its last record */
+    bool is_verified;       /* The segment was verified after it was closed. */
+    struct chain_head head; /* If closed, the hash of its last record. */
 };
 
 struct audit_catalog_key {
@@ -31,9 +31,9 @@ struct audit_catalog_key {
 
 struct audit_catalog {
     struct sqlite_file file;
-    uint64_t segment_records; /* how many revisions a segment has */
-    uint64_t oldest;          /* records before it are not kept any more */
-    struct chain_head before; /* its predecessor's hash */
+    uint64_t segment_records; /* Number of revisions per segment. */
+    uint64_t oldest;          /* Earlier records are no longer retained. */
+    struct chain_head before; /* The hash before `oldest`. */
 };
 
 /* `segment_records` applies to a new catalog; an existing one keeps its own. */
@@ -41,7 +41,7 @@ lapse_result audit_catalog_open(const char *path, enum sqlite_use use, uint64_t 
                                 struct audit_catalog *catalog, struct lapse_error *error) LAPSE_MUST_USE;
 void audit_catalog_close(struct audit_catalog *catalog);
 
-/* NOT_FOUND: there is none. */
+/* The next three functions find a segment, and return NOT_FOUND if there is none. */
 lapse_result audit_catalog_next(struct audit_catalog *catalog, uint64_t at_or_behind,
                                 struct audit_catalog_segment *segment, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result audit_catalog_last(struct audit_catalog *catalog, struct audit_catalog_segment *segment,
@@ -52,7 +52,7 @@ lapse_result audit_catalog_put(struct audit_catalog *catalog, const struct audit
                                struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result audit_catalog_remove(struct audit_catalog *catalog, uint64_t first,
                                   struct lapse_error *error) LAPSE_MUST_USE;
-/* Forgets everything before `oldest`, segments included. */
+/* Removes everything before `oldest` from the catalog, including segments. */
 lapse_result audit_catalog_forget(struct audit_catalog *catalog, uint64_t oldest, const struct chain_head *before,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 
@@ -66,7 +66,7 @@ lapse_result audit_catalog_add_gap(struct audit_catalog *catalog, const struct a
 lapse_result audit_catalog_set_gaps(struct audit_catalog *catalog, const struct audit_gap *gaps, uint32_t n,
                                     struct lapse_error *error) LAPSE_MUST_USE;
 
-/* A node that keeps making new keys doesn't evict the keys of other nodes. */
+/* Stores a node's key. The number of keys is limited per node, so one node cannot displace the keys of others. */
 lapse_result audit_catalog_put_key(struct audit_catalog *catalog, uint64_t node_id, const uint8_t key[AUDIT_KEY_BYTES],
                                    struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result audit_catalog_keys(struct audit_catalog *catalog, struct audit_catalog_key keys[LIMIT_AUDIT_KEYS],

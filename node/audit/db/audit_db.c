@@ -32,7 +32,7 @@ uint64_t audit_db_last(const struct audit_db *db, uint64_t revision)
     return audit_db_first(db, revision) + db->catalog.segment_records - 1;
 }
 
-/* --- damage ------------------------------------------------------------------------------------------------------- */
+/* --- Damage ------------------------------------------------------------------------------------------------------- */
 
 lapse_result audit_db_blame(struct audit_db *db, uint64_t revision, bool goes_on, lapse_result result)
 {
@@ -45,7 +45,7 @@ uint64_t audit_db_suspect(const struct audit_db *db)
 {
     if (db->damage.revision != 0)
         return db->damage.revision;
-    return db->open[0] != NULL ? db->open[0]->first : 0; /* the last used one */
+    return db->open[0] != NULL ? db->open[0]->first : 0; /* The most recently used segment. */
 }
 
 lapse_result audit_db_expect(struct audit_db *db, uint64_t revision, const struct chain_head *head,
@@ -54,7 +54,7 @@ lapse_result audit_db_expect(struct audit_db *db, uint64_t revision, const struc
     struct audit_catalog_segment segment;
     uint64_t first = audit_db_first(db, revision);
     lapse_result result = audit_catalog_next(&db->catalog, first, &segment, error);
-    /* By its last hash a closed segment is fetched anew. */
+    /* A closed segment is fetched again against its last hash. */
     if (lapse_is_ok(result) && segment.first == first && segment.is_closed && revision == audit_db_last(db, revision)) {
         segment.head = *head;
         segment.is_verified = false;
@@ -95,7 +95,7 @@ static lapse_result set_segment_aside(struct audit_db *db, uint64_t first, int64
     return lapse_is_ok(result) ? audit_catalog_remove(&db->catalog, first, error) : result;
 }
 
-/* Gaps that reach to `first` or beyond go, too: nobody knows their last hash any more. */
+/* Removes the gaps that reach `first` or beyond, because their last hash is no longer known. */
 static lapse_result cut_gaps(struct audit_db *db, uint64_t first, struct lapse_error *error)
 {
     struct audit_gap gaps[LIMIT_AUDIT_GAPS];
@@ -120,7 +120,8 @@ static lapse_result set_rest_aside(struct audit_db *db, uint64_t first, int64_t 
     return result;
 }
 
-/* Whether what follows the segment leads on from the hash that was noted of it: by that it is fetched anew. */
+/* Returns whether the record after the segment follows from the segment's recorded hash, against which it would be
+ * fetched again. */
 static bool is_followed(struct audit_db *db, const struct audit_catalog_segment *segment)
 {
     struct audit_segment *next = NULL;
@@ -129,7 +130,7 @@ static bool is_followed(struct audit_db *db, const struct audit_catalog_segment 
     struct chain_head head = segment->head;
     uint64_t revision = audit_db_last(db, segment->first) + 1;
     if (!lapse_is_ok(audit_db_segment(db, revision, &next, &error)) || next == NULL)
-        return true; /* nobody knows better */
+        return true; /* Nothing contradicts the hash. */
     struct sqlite3_stmt *row =
         sqlite_prepare(&next->file, "SELECT " AUDIT_ROW " FROM records WHERE revision = ?", &error);
     if (row == NULL)
@@ -172,7 +173,7 @@ lapse_result audit_db_set_catalog_aside(const char *dir, int64_t stamp, struct l
     return sqlite_file_set_aside(path, stamp, error);
 }
 
-/* --- segments ----------------------------------------------------------------------------------------------------- */
+/* --- Segments ----------------------------------------------------------------------------------------------------- */
 
 static struct audit_segment *use_again(struct audit_db *db, uint64_t first)
 {
@@ -204,7 +205,7 @@ static lapse_result open_segment(struct audit_db *db, const struct audit_catalog
         free(segment);
         return result;
     }
-    /* The one that is being written stays. */
+    /* Never evict the segment that is being written. */
     uint32_t last = AUDIT_DB_OPEN - 1;
     if (db->open[last] != NULL)
         close_segment(db, db->open[last] == db->writing ? last - 1 : last);
@@ -253,7 +254,7 @@ lapse_result audit_db_hash(struct audit_db *db, uint64_t revision, struct chain_
 {
     struct audit_segment *segment = NULL;
     lapse_result result = lapse_ok();
-    if (revision + 1 == db->catalog.oldest) { /* the very first record's is all zero */
+    if (revision + 1 == db->catalog.oldest) { /* Before the very first record, it is all zeros. */
         *head = db->catalog.before;
         return result;
     }
@@ -266,14 +267,14 @@ lapse_result audit_db_hash(struct audit_db *db, uint64_t revision, struct chain_
     return audit_db_blame(db, revision, false, audit_segment_hash(segment, revision, head, error));
 }
 
-/* --- writing ------------------------------------------------------------------------------------------------------ */
+/* --- Writing ------------------------------------------------------------------------------------------------------ */
 
 bool audit_db_takes(const struct audit_db *db, uint64_t revision)
 {
     return db->writing == NULL || db->writing->first == audit_db_first(db, revision);
 }
 
-/* One synced commit makes durable what came before it in the same file only. */
+/* A synced commit makes earlier commits durable only within the same file. */
 static lapse_result sync_last_written(struct audit_db *db, struct lapse_error *error)
 {
     struct audit_segment *segment = NULL;
@@ -287,7 +288,7 @@ static lapse_result sync_last_written(struct audit_db *db, struct lapse_error *e
     return result;
 }
 
-static lapse_result begin(struct audit_db *db, uint64_t revision, struct lapse_error *error)
+static lapse_result begin_transaction(struct audit_db *db, uint64_t revision, struct lapse_error *error)
 {
     const struct audit_catalog_segment new = {.first = audit_db_first(db, revision)};
     struct audit_segment *segment = NULL;
@@ -309,7 +310,7 @@ lapse_result audit_db_add(struct audit_db *db, const struct audit_record *record
                           struct lapse_error *error)
 {
     CHECK(audit_db_takes(db, record->revision));
-    lapse_result result = db->writing != NULL ? lapse_ok() : begin(db, record->revision, error);
+    lapse_result result = db->writing != NULL ? lapse_ok() : begin_transaction(db, record->revision, error);
     if (!lapse_is_ok(result))
         return result;
     return audit_db_blame(db, record->revision, true, audit_segment_add(db->writing, record, fields, error));
@@ -333,9 +334,9 @@ void audit_db_rollback(struct audit_db *db)
     db->writing = NULL;
 }
 
-/* --- closing and forgetting --------------------------------------------------------------------------------------- */
+/* --- Closing and removal ------------------------------------------------------------------------------------------ */
 
-/* One that is being closed is there: the caller has seen its records. */
+/* A segment that is being closed must exist, because the caller has seen its records. */
 static lapse_result find_written(struct audit_db *db, uint64_t first, struct audit_segment **segment,
                                  struct lapse_error *error)
 {
@@ -363,7 +364,7 @@ lapse_result audit_db_close_segment(struct audit_db *db, uint64_t first, struct 
         result = audit_segment_fix(segment, error);
     if (!lapse_is_ok(result))
         return audit_db_blame(db, first, false, result);
-    close_segment(db, 0); /* the last used one */
+    close_segment(db, 0); /* It is the most recently used segment. */
     if (db->unsynced == first)
         db->unsynced = 0;
     return audit_catalog_put(&db->catalog, &known, error);
@@ -426,7 +427,7 @@ lapse_result audit_db_set_old_aside(struct audit_db *db, uint64_t oldest, int64_
     return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;
 }
 
-/* Files last: what a node that ends in the middle leaves is removed at its next start. */
+/* The files are deleted last. Those left by a crash are deleted at the next start. */
 lapse_result audit_db_forget(struct audit_db *db, uint64_t oldest, const struct chain_head *before,
                              struct lapse_error *error)
 {
@@ -438,7 +439,7 @@ lapse_result audit_db_forget(struct audit_db *db, uint64_t oldest, const struct 
     return result;
 }
 
-/* --- opening for writing ------------------------------------------------------------------------------------------ */
+/* --- Opening for writing ------------------------------------------------------------------------------------------ */
 
 struct listing {
     struct audit_db *db;
@@ -456,8 +457,8 @@ static void list_file(const struct audit_db *db, uint64_t first, const char *pat
         listing->result = audit_catalog_put(&listing->db->catalog, &segment, listing->error);
 }
 
-/* The catalog was lost. Segments that are there are believed as far as they lead to what the log says: all are verified
- * now, and closed again. */
+/* Rebuilds a lost catalog from the existing segments. They are trusted only as far as they lead to the log's hash, so
+ * all are verified and closed again. */
 static lapse_result list_again(struct audit_db *db, struct lapse_error *error)
 {
     struct listing listing = {.db = db, .result = lapse_ok(), .error = error};
@@ -465,7 +466,7 @@ static lapse_result list_again(struct audit_db *db, struct lapse_error *error)
     return listing.result;
 }
 
-/* What an earlier life has committed may not be on the disk. */
+/* The commits of an earlier process may not be on disk yet, so the last segment counts as unsynced. */
 static lapse_result begin_writing(struct audit_db *db, struct lapse_error *error)
 {
     struct audit_catalog_segment last;
@@ -481,7 +482,7 @@ static lapse_result begin_writing(struct audit_db *db, struct lapse_error *error
     return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;
 }
 
-/* --- the handle --------------------------------------------------------------------------------------------------- */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 lapse_result audit_db_open(const char *dir, enum audit_db_use use, uint64_t segment_records, struct audit_db **out,
                            struct lapse_error *error)

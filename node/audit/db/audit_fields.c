@@ -1,4 +1,5 @@
-/* An event holds at most one message that says what it is about; a table says where in it each column's value is. */
+/* Extracts the columns of a record from its event. An event contains at most one message about its object, and a table
+ * maps that message's fields to columns. */
 #include "node/audit/db/audit_fields.h"
 
 #include "base/check.h"
@@ -7,7 +8,7 @@
 #include "proto/model.h"
 #include "proto/grant/lock.h"
 
-/* Members of messages of objects.proto; tests/unit/node/test_audit_frame.c compares them with the generated ones. */
+/* Field numbers from objects.proto. tests/unit/node/test_audit_frame.c compares them with the generated ones. */
 enum {
     LOCK_KIND = 2,
     LOCK_TARGET = 3,
@@ -18,11 +19,11 @@ enum {
     PROBE_REPORT_RESOURCE = 3,
 };
 
-/* Types of events, which tell theirs before what they are about. */
+/* Event types. An event's type is encoded before its object. */
 #define TYPE_REQUESTED 1u
 #define TYPE_ACTIVATED 3u
 
-/* Which member of which message is which column. 0: none. */
+/* For each message, the field number of each column, or 0 if it has none. */
 static const struct about {
     uint32_t message;
     uint32_t grant, subject, resource, link;
@@ -61,7 +62,7 @@ static void take_grant(struct slice text, struct audit_fields *fields)
     fields->has_grant = true;
 }
 
-/* Receipts come in the order of their barriers, or nearly so. */
+/* Inserts a link in sorted order, searching from the back, because receipts are nearly sorted by barrier. */
 static void take_link(uint64_t link, struct audit_fields *fields)
 {
     uint32_t at = fields->n_links;
@@ -79,7 +80,7 @@ static void take_link(uint64_t link, struct audit_fields *fields)
 uint64_t audit_extension_link(const uint8_t grant[16])
 {
     uint64_t link = 1;
-    for (int i = 9; i < 16; i++) /* of its random part */
+    for (int i = 9; i < 16; i++) /* Use the id's random part. */
         link = link << 8 | grant[i];
     return link;
 }
@@ -113,7 +114,7 @@ static void take_member(const struct about *about, const struct wire_field *memb
     }
 }
 
-/* What a lock's target is, its kind says. */
+/* A lock's kind determines whether its target is a subject or a resource. */
 static bool take_lock(struct slice bytes, struct audit_fields *fields)
 {
     struct wire_reader wire = wire_reader(bytes);
@@ -180,7 +181,7 @@ lapse_result audit_fields_read(struct slice event, struct audit_fields *fields, 
     return lapse_ok();
 }
 
-/* --- evidence ----------------------------------------------------------------------------------------------------- */
+/* --- Evidence ----------------------------------------------------------------------------------------------------- */
 
 static void read_grant(struct slice bytes, struct audit_end *end)
 {
@@ -231,7 +232,7 @@ void audit_end_read(struct slice event, struct audit_end *end)
     }
 }
 
-/* --- who may read it ---------------------------------------------------------------------------------------------- */
+/* --- Visibility --------------------------------------------------------------------------------------------------- */
 
 static bool is_grant_of(struct slice grant, struct slice viewer)
 {
@@ -245,7 +246,7 @@ static bool is_grant_of(struct slice grant, struct slice viewer)
     return false;
 }
 
-/* A revocation of many, by whom its terms name. */
+/* Returns whether the filter of a bulk revocation names a principal other than the viewer. */
 static bool names_others(struct slice bulk, struct slice viewer)
 {
     struct wire_reader wire = wire_reader(bulk);

@@ -1,12 +1,12 @@
-/* The fields by which a record is found, taken from its event's bytes. Our own records and those of peers are treated
- * the same, so the columns can be verified from the hashed bytes. Pure. */
+/* The fields by which a record is found, extracted from its encoded event. Local records and those from peers are
+ * treated alike, so the columns can be verified against the hashed bytes. The functions are pure. */
 #ifndef LAPSE_NODE_AUDIT_AUDIT_FIELDS_H
 #define LAPSE_NODE_AUDIT_AUDIT_FIELDS_H
 
 #include "base/bytes.h"
 #include "base/limits.h"
 
-/* A RECEIPTS event may be about as many barriers as it has receipts. */
+/* A RECEIPTS event may refer to as many barriers as it has receipts. */
 #define AUDIT_LINKS_MAX LIMIT_RECEIPTS_PER_COMMAND
 
 struct audit_fields {
@@ -15,9 +15,10 @@ struct audit_fields {
     uint32_t type;
     bool has_grant;
     uint8_t grant[16];
-    /* The event's subject, resource and actor; empty: none. Slices borrow from the event. */
+    /* These point into the event, and are empty if it has no such field. */
     struct slice subject, resource, actor;
-    /* Barriers and bulk revocations by id, ascending, each once; the grant that an ACTIVATED one extends; the task of a REQUESTED one. */
+    /* Sorted ids without duplicates: barriers, bulk revocations, the grant that an ACTIVATED grant extends, and the
+     * task of a REQUESTED grant. */
     uint64_t links[AUDIT_LINKS_MAX];
     uint32_t n_links;
 };
@@ -25,29 +26,30 @@ struct audit_fields {
 /* Returns the link stored with a grant that extends this one. It is greater than any revision. Two grants may have the
  * same link. */
 uint64_t audit_extension_link(const uint8_t grant[16]);
-/* The same for the requests of a task. It is greater than those links, too. */
+/* Returns the link stored with the requests of a task. It is greater than any extension link. */
 uint64_t audit_task_link(const uint8_t task[16]);
 
-/* INVALID_ARGUMENT unless `event` is a lapse.v1.Event with a revision, a time and a type. */
+/* Extracts the fields. Returns INVALID_ARGUMENT unless `event` is a well-formed lapse.v1.Event with a revision and a
+ * type. */
 lapse_result audit_fields_read(struct slice event, struct audit_fields *fields,
                                struct lapse_error *error) LAPSE_MUST_USE;
 
-/* What evidence needs to know of an event; empty and zero where it is not of that kind. */
+/* The fields of an event that evidence needs. Those that the event lacks are empty or zero. */
 struct audit_end {
-    uint32_t state;            /* of its grant */
-    struct slice parent, task; /* text */
+    uint32_t state;            /* The state of the grant. */
+    struct slice parent, task; /* Grant ids as strings. */
     struct slice ended_by, reason;
     int64_t deadline_ms;
     /* The id of the barrier by which points had to confirm this end; 0 if it needs no confirmation. */
     uint64_t barrier;
-    /* Of its bulk revocation. */
+    /* Fields of the event's bulk revocation. */
     uint64_t bulk_revocation;
     struct slice bulk_revocation_by, bulk_revocation_reason;
 };
 void audit_end_read(struct slice event, struct audit_end *end);
 
-/* Whether an event is about the viewer's own grant. A bulk revocation counts as others' when its terms name somebody
- * else. */
+/* Whether an event is about the viewer's own grant. A bulk revocation is AUDIT_OTHERS if its filter names another
+ * principal. */
 enum audit_owner { AUDIT_NOBODYS, AUDIT_OWN, AUDIT_OTHERS };
 enum audit_owner audit_owner_of(struct slice event, struct slice viewer);
 

@@ -8,8 +8,8 @@
 
 #define VERSION 1
 
-/* Records go into the table in the order of their revisions, which is the order of the file. The columns that filters
- * read come before the event, which may continue on overflow pages. */
+/* Records are inserted in revision order, which is also their order in the file. The columns that filters read precede
+ * the event, which may continue on overflow pages. */
 static const char schema[] =
     "CREATE TABLE records(revision INTEGER PRIMARY KEY, epoch INTEGER NOT NULL, time_ms INTEGER NOT NULL,"
     " type INTEGER NOT NULL, actor TEXT, grant_id BLOB, subject TEXT, resource TEXT, event BLOB NOT NULL,"
@@ -18,7 +18,7 @@ static const char schema[] =
     "CREATE TABLE durable(id INTEGER PRIMARY KEY, times INTEGER NOT NULL);"
     "PRAGMA user_version = 1";
 
-/* Partial, since most records lack something. */
+/* Most indexes are partial, because most records lack some column. */
 static const char *const indexes[] = {
     "CREATE INDEX IF NOT EXISTS records_grant ON records(grant_id) WHERE grant_id IS NOT NULL",
     "CREATE INDEX IF NOT EXISTS records_subject ON records(subject) WHERE subject IS NOT NULL",
@@ -28,7 +28,7 @@ static const char *const indexes[] = {
     "CREATE INDEX IF NOT EXISTS links_id ON links(id)",
 };
 
-/* --- the file ----------------------------------------------------------------------------------------------------- */
+/* --- File --------------------------------------------------------------------------------------------------------- */
 
 static lapse_result set_up(struct audit_segment *segment, enum sqlite_use use, struct lapse_error *error)
 {
@@ -37,7 +37,7 @@ static lapse_result set_up(struct audit_segment *segment, enum sqlite_use use, s
     lapse_result result = sqlite_number(file, "PRAGMA user_version", &version, error);
     if (!lapse_is_ok(result) || version == VERSION)
         return result;
-    /* A reader waits for the writer. */
+    /* A reader must wait until the writer has created the schema. */
     if (version != 0 || use != SQLITE_FILE_WRITE)
         return lapse_fail(error, version == 0 && use == SQLITE_FILE_READ ? LAPSE_UNAVAILABLE : LAPSE_DATA_LOSS,
                           "%s: version %" PRId64, file->name, version);
@@ -89,7 +89,7 @@ void audit_segment_close(struct audit_segment *segment)
     sqlite_file_close(&segment->file);
 }
 
-/* --- writing ------------------------------------------------------------------------------------------------------ */
+/* --- Writing ------------------------------------------------------------------------------------------------------ */
 
 static lapse_result add_links(struct audit_segment *segment, const struct audit_fields *fields,
                               struct lapse_error *error)
@@ -103,7 +103,8 @@ static lapse_result add_links(struct audit_segment *segment, const struct audit_
     return result;
 }
 
-static lapse_result compare(struct audit_segment *segment, const struct audit_record *record, struct lapse_error *error)
+static lapse_result compare_record(struct audit_segment *segment, const struct audit_record *record,
+                                   struct lapse_error *error)
 {
     struct chain_head head;
     lapse_result result = audit_segment_hash(segment, record->revision, &head, error);
@@ -113,7 +114,7 @@ static lapse_result compare(struct audit_segment *segment, const struct audit_re
     return result;
 }
 
-static lapse_result begin(struct audit_segment *segment, struct lapse_error *error)
+static lapse_result begin_transaction(struct audit_segment *segment, struct lapse_error *error)
 {
     if (segment->is_written)
         return lapse_ok();
@@ -128,8 +129,8 @@ lapse_result audit_segment_add(struct audit_segment *segment, const struct audit
     struct sqlite3_stmt *add = segment->add;
     CHECK(record->revision == fields->revision && record->revision >= segment->first);
     if (segment->is_closed)
-        return compare(segment, record, error);
-    lapse_result result = begin(segment, error);
+        return compare_record(segment, record, error);
+    lapse_result result = begin_transaction(segment, error);
     if (!lapse_is_ok(result))
         return result;
     sqlite_bind_number(add, 1, record->revision);
@@ -146,11 +147,11 @@ lapse_result audit_segment_add(struct audit_segment *segment, const struct audit
     if (!lapse_is_ok(result))
         return result;
     return sqlite3_changes(segment->file.sqlite) > 0 ? add_links(segment, fields, error)
-                                                     : compare(segment, record, error);
+                                                     : compare_record(segment, record, error);
 }
 
-/* Something must be written for a sync to happen, and synchronous can't be changed inside a transaction. One synced
- * commit syncs all that came before it. */
+/* Syncs all earlier commits with one more, synced commit. A sync needs a write, and `synchronous` cannot be changed
+ * inside a transaction. */
 static lapse_result sync_all(struct sqlite_file *file, struct lapse_error *error)
 {
     struct lapse_error other;
@@ -185,7 +186,7 @@ void audit_segment_rollback(struct audit_segment *segment)
     segment->is_written = false;
 }
 
-/* --- closing ------------------------------------------------------------------------------------------------------ */
+/* --- Closing ------------------------------------------------------------------------------------------------------ */
 
 lapse_result audit_segment_index(struct audit_segment *segment, uint32_t *left, struct lapse_error *error)
 {
@@ -205,7 +206,7 @@ lapse_result audit_segment_index(struct audit_segment *segment, uint32_t *left, 
 lapse_result audit_segment_fix(struct audit_segment *segment, struct lapse_error *error)
 {
     struct sqlite_file *file = &segment->file;
-    /* All of the log beside the file goes into it, is synced, and only then removed. */
+    /* The whole WAL is checkpointed into the file and synced before it is removed. */
     lapse_result result = sqlite_execute(file, "PRAGMA synchronous = FULL", error);
     struct sqlite3_stmt *mode =
         lapse_is_ok(result) ? sqlite_prepare(file, "PRAGMA journal_mode = DELETE", error) : NULL;
@@ -229,7 +230,7 @@ lapse_result audit_segment_check(struct audit_segment *segment, struct lapse_err
     return lapse_is_ok(result) && !is_sound ? lapse_fail(error, LAPSE_DATA_LOSS, "%s is damaged", file->name) : result;
 }
 
-/* --- reading ------------------------------------------------------------------------------------------------------ */
+/* --- Reading ------------------------------------------------------------------------------------------------------ */
 
 lapse_result audit_row_read(struct sqlite3_stmt *statement, int column, struct audit_record *record,
                             struct lapse_error *error)
@@ -272,17 +273,17 @@ lapse_result audit_segment_hash(struct audit_segment *segment, uint64_t revision
 
 #define GRANTS "temp.grants"
 
-static lapse_result add_grants(struct audit_segment *segment, uint64_t behind, struct lapse_error *error)
+static lapse_result add_grants(struct audit_segment *segment, uint64_t after, struct lapse_error *error)
 {
     char sql[160];
     (void)snprintf(sql, sizeof sql,
                    "INSERT OR IGNORE INTO " GRANTS " SELECT grant_id, revision, type FROM records"
                    " WHERE revision > %" PRIu64 " AND grant_id IS NOT NULL",
-                   behind);
+                   after);
     return sqlite_execute(&segment->file, sql, error);
 }
 
-/* Records come behind the last one; only where a gap is being filled may some have come before it. */
+/* Updates the table of grants. New records normally follow the last one, but filling a gap may add earlier ones. */
 static lapse_result complete_grants(struct audit_segment *segment, struct lapse_error *error)
 {
     struct sqlite_file *file = &segment->file;
@@ -296,9 +297,9 @@ static lapse_result complete_grants(struct audit_segment *segment, struct lapse_
     result = sqlite_number(file, sql, &newer, error);
     if (lapse_is_ok(result))
         result = audit_segment_newest(segment, &newest, error);
-    bool all_behind = segment->n_grants + (uint64_t)newer == (uint64_t)n;
+    bool are_all_newer = segment->n_grants + (uint64_t)newer == (uint64_t)n;
     if (lapse_is_ok(result))
-        result = add_grants(segment, all_behind ? segment->in_grants : 0, error);
+        result = add_grants(segment, are_all_newer ? segment->in_grants : 0, error);
     if (lapse_is_ok(result)) {
         segment->n_grants = (uint64_t)n;
         segment->in_grants = newest;
@@ -306,7 +307,7 @@ static lapse_result complete_grants(struct audit_segment *segment, struct lapse_
     return result;
 }
 
-/* All of it sees the same records. */
+/* Uses one transaction, so that all statements see the same records. */
 static lapse_result complete_grants_once(struct audit_segment *segment, struct lapse_error *error)
 {
     lapse_result result = sqlite_execute(&segment->file, "BEGIN", error);
@@ -325,12 +326,13 @@ lapse_result audit_segment_grants(struct audit_segment *segment, const char **ta
     if (segment->is_closed)
         return lapse_ok();
     if (!segment->has_grants) {
-        lapse_result made = sqlite_execute(&segment->file,
-                                           "CREATE TABLE " GRANTS "(grant_id BLOB NOT NULL, revision INTEGER NOT NULL,"
-                                           " type INTEGER NOT NULL, PRIMARY KEY(grant_id, revision)) WITHOUT ROWID",
-                                           error);
-        if (!lapse_is_ok(made))
-            return made;
+        lapse_result created =
+            sqlite_execute(&segment->file,
+                           "CREATE TABLE " GRANTS "(grant_id BLOB NOT NULL, revision INTEGER NOT NULL,"
+                           " type INTEGER NOT NULL, PRIMARY KEY(grant_id, revision)) WITHOUT ROWID",
+                           error);
+        if (!lapse_is_ok(created))
+            return created;
         segment->has_grants = true;
     }
     return complete_grants_once(segment, error);

@@ -1,10 +1,10 @@
-/* One file of records: those of one stretch of revisions.
+/* A segment is one file with the records of a range of revisions.
  *
- *   written ---------------------------------> closed
- *   in WAL mode, by its primary key only       all its indexes, one file, never changed again
+ *   being written ---------------------------> closed
+ *   WAL mode, only the primary key             all indexes, a single file, never changed again
  *
  * Adding a record to a table without indexes is five times cheaper, and building them at the end costs less than
- * keeping them (docs/design/audit.md#the-database). Errors: sqlite_file.h. */
+ * maintaining them (docs/design/audit.md#the-database). See sqlite_file.h for the errors. */
 #ifndef LAPSE_NODE_AUDIT_DB_AUDIT_SEGMENT_H
 #define LAPSE_NODE_AUDIT_DB_AUDIT_SEGMENT_H
 
@@ -13,57 +13,58 @@
 
 struct audit_record {
     uint64_t epoch, revision;
-    struct slice event; /* borrowed */
+    struct slice event; /* Borrowed. */
     struct chain_head head;
 };
-/* Columns of a record, and a row of them. Borrowed until the next step. DATA_LOSS for anything malformed. */
+/* The columns of a record, and the function that reads them from a row. The event is valid until the next step. A
+ * malformed row gives DATA_LOSS. */
 #define AUDIT_ROW "epoch, revision, event, hash"
 lapse_result audit_row_read(struct sqlite3_stmt *statement, int column, struct audit_record *record,
                             struct lapse_error *error) LAPSE_MUST_USE;
 
 struct audit_segment {
     struct sqlite_file file;
-    uint64_t first; /* revision of its first record, if that is there */
+    uint64_t first; /* First revision of the segment's range. */
     bool is_closed;
-    /* private */
+    /* Private. */
     struct sqlite3_stmt *begin, *commit, *add, *link, *hash;
-    bool is_written;    /* a transaction is under way */
-    bool has_grants;    /* audit_segment_grants() has made its table */
-    uint64_t n_grants;  /* how many records that table was made from */
-    uint64_t in_grants; /* the last revision in it */
+    bool is_written;    /* A transaction is in progress. */
+    bool has_grants;    /* audit_segment_grants() has created its table. */
+    uint64_t n_grants;  /* Number of records from which that table was built. */
+    uint64_t in_grants; /* The last revision that it covers. */
 };
 
-/* `use`: SQLITE_FILE_FIXED for a closed one. */
+/* Opens a segment. Use SQLITE_FILE_FIXED for a closed one. */
 lapse_result audit_segment_open(const char *path, uint64_t first, enum sqlite_use use, struct sqlite_limit *limit,
                                 struct audit_segment *segment, struct lapse_error *error) LAPSE_MUST_USE;
-void audit_segment_close(struct audit_segment *segment); /* uncommitted records are lost */
+void audit_segment_close(struct audit_segment *segment); /* Discards uncommitted records. */
 
-/* A record that is there already is compared instead: DATA_LOSS if it differs. Begins a transaction if none is under
- * way. */
+/* Adds a record, and starts a transaction if none is in progress. If the record already exists, compares it instead,
+ * and returns DATA_LOSS if it differs. */
 lapse_result audit_segment_add(struct audit_segment *segment, const struct audit_record *record,
                                const struct audit_fields *fields, struct lapse_error *error) LAPSE_MUST_USE;
-/* `durable`: it and everything committed before is on the disk when this returns. */
+/* Commits the transaction. With `durable`, it and all earlier commits are on disk when this returns. */
 lapse_result audit_segment_commit(struct audit_segment *segment, bool durable,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 void audit_segment_rollback(struct audit_segment *segment);
 
-/* Makes the next index that is missing; `*left` says how many still are. */
+/* Builds the next missing index, and sets `*left` to the number still missing. */
 lapse_result audit_segment_index(struct audit_segment *segment, uint32_t *left,
                                  struct lapse_error *error) LAPSE_MUST_USE;
-/* For a segment that has all its indexes and that nobody else has open: leaves WAL mode, so that it is one file, and
- * syncs it. */
+/* Leaves WAL mode, so that the segment is a single file, and syncs it. The segment must have all its indexes, and no
+ * other connection may have it open. */
 lapse_result audit_segment_fix(struct audit_segment *segment, struct lapse_error *error) LAPSE_MUST_USE;
-/* DATA_LOSS unless all its pages are sound and each index has all records. */
+/* Returns DATA_LOSS unless all pages are intact and each index is complete. */
 lapse_result audit_segment_check(struct audit_segment *segment, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* 0: there is none. */
+/* Gets the revision of the newest record, or 0 if there is none. */
 lapse_result audit_segment_newest(struct audit_segment *segment, uint64_t *revision,
                                   struct lapse_error *error) LAPSE_MUST_USE;
-/* NOT_FOUND when there is no such record. */
+/* Gets a record's hash. Returns NOT_FOUND if there is no such record. */
 lapse_result audit_segment_hash(struct audit_segment *segment, uint64_t revision, struct chain_head *head,
                                 struct lapse_error *error) LAPSE_MUST_USE;
-/* Names a table with (grant_id, revision, type) in which to look up grants: the records table, or, while that has no
- * indexes, a table in this connection's memory, which each call brings up to date. */
+/* Sets `*table` to a table with (grant_id, revision, type) for looking up grants. For a closed segment, that is the
+ * records table. Otherwise it is a table in this connection's memory, which each call updates. */
 lapse_result audit_segment_grants(struct audit_segment *segment, const char **table,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 

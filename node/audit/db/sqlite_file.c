@@ -1,5 +1,5 @@
-/* synchronous is NORMAL: in WAL mode a commit then is atomic and in order, but on the disk only with the next
- * checkpoint; a caller that needs more asks for it (audit_segment.c). */
+/* `synchronous` is NORMAL. In WAL mode, commits are then atomic and ordered, but durable only after the next
+ * checkpoint. A caller that needs more requests a sync (audit_segment.c). */
 #include "node/audit/db/sqlite_file.h"
 
 #include <errno.h>
@@ -14,14 +14,14 @@
 #include "base/check.h"
 #include "base/clock.h"
 
-/* Virtual machine steps between two looks at the clock (50 us). */
-#define STEPS_BETWEEN_LOOKS 10000
+/* Virtual machine steps between two checks of the clock (50 us). */
+#define STEPS_PER_CHECK 10000
 #define BUSY_MS 5000
 #define PATH_SIZE 640
 
 static const char *const parts[] = {"", "-wal", "-shm", "-journal"};
 
-/* --- errors ------------------------------------------------------------------------------------------------------- */
+/* --- Errors ------------------------------------------------------------------------------------------------------- */
 
 static enum lapse_code code_of(sqlite3 *sqlite, int status)
 {
@@ -30,7 +30,7 @@ static enum lapse_code code_of(sqlite3 *sqlite, int status)
         return LAPSE_RESOURCE_EXHAUSTED;
     case SQLITE_CORRUPT:
     case SQLITE_NOTADB:
-    case SQLITE_ERROR: /* our statements are right: it is the schema that is not there */
+    case SQLITE_ERROR: /* The statements are correct, so the schema must be missing. */
     case SQLITE_CONSTRAINT:
     case SQLITE_MISMATCH:
         return LAPSE_DATA_LOSS;
@@ -53,7 +53,7 @@ lapse_result sqlite_failed(const struct sqlite_file *file, struct lapse_error *e
                       status);
 }
 
-/* --- the file ----------------------------------------------------------------------------------------------------- */
+/* --- File --------------------------------------------------------------------------------------------------------- */
 
 static int on_progress(void *arg)
 {
@@ -62,7 +62,7 @@ static int on_progress(void *arg)
            (limit->stop != NULL && atomic_load_explicit(limit->stop, memory_order_relaxed));
 }
 
-/* Before SQLite is used first: figures about its memory that nobody asks for cost a lock at each allocation. */
+/* Disables SQLite's memory statistics, which cost a lock per allocation. This must run before SQLite is first used. */
 static void tune_sqlite(void)
 {
     (void)sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
@@ -74,8 +74,8 @@ static int flags_of(enum sqlite_use use)
     return SQLITE_OPEN_NOMUTEX | mode | (use == SQLITE_FILE_WRITE ? SQLITE_OPEN_CREATE : 0);
 }
 
-/* Records are written and read one behind the other: large pages take a quarter of the system calls, and of a cache
- * that is larger than the processor's each page would come from memory. */
+/* Records are written and read sequentially. Large pages need a quarter of the system calls. The cache is small,
+ * because with one larger than the CPU's cache every page would come from main memory. */
 static lapse_result set_up(struct sqlite_file *file, enum sqlite_use use, struct lapse_error *error)
 {
     (void)sqlite3_busy_timeout(file->sqlite, BUSY_MS);
@@ -108,7 +108,7 @@ lapse_result sqlite_file_open(const char *path, enum sqlite_use use, struct sqli
         return result;
     }
     if (limit != NULL)
-        sqlite3_progress_handler(file->sqlite, STEPS_BETWEEN_LOOKS, on_progress, limit);
+        sqlite3_progress_handler(file->sqlite, STEPS_PER_CHECK, on_progress, limit);
     if (use == SQLITE_FILE_WRITE)
         (void)chmod(path, 0600);
     return lapse_ok();
@@ -141,7 +141,7 @@ void sqlite_file_remove(const char *path)
     }
 }
 
-/* --- statements --------------------------------------------------------------------------------------------------- */
+/* --- Statements --------------------------------------------------------------------------------------------------- */
 
 lapse_result sqlite_execute(struct sqlite_file *file, const char *sql, struct lapse_error *error)
 {
@@ -230,7 +230,7 @@ lapse_result sqlite_end(struct sqlite_file *file, struct sqlite3_stmt *statement
     return done;
 }
 
-/* --- values ------------------------------------------------------------------------------------------------------- */
+/* --- Values ------------------------------------------------------------------------------------------------------- */
 
 void sqlite_bind_number(struct sqlite3_stmt *statement, int at, uint64_t number)
 {
