@@ -13,22 +13,23 @@
 
 #define ID_SIZE 48
 #define TIME_SIZE 40
-#define TIME_MS_MAX 253402300799999 /* the end of the year 9999 */
+#define TIME_MS_MAX 253402300799999 /* The end of the year 9999. */
 
-/* --- pieces ------------------------------------------------------------------------------------------------------- */
+/* --- Helpers ------------------------------------------------------------------------------------------------------ */
 
 static void format_id(const struct hook_record *record, char id[ID_SIZE])
 {
     (void)snprintf(id, ID_SIZE, "%" PRIu64 "-%" PRIu64, record->epoch, record->revision);
 }
 
-/* --- json --------------------------------------------------------------------------------------------------------- */
+/* --- JSON --------------------------------------------------------------------------------------------------------- */
 
 static json_t *cloud_event(const struct hook_record *record, const struct hook_event *event, const char *id)
 {
     char time[TIME_SIZE], type[64];
     const char *grant = hook_text(json_object_get(event->value, "grant"), "id");
-    /* As CloudEvents wants it. A record's time may be any number; what no calendar has is told as its beginning. */
+    /* Format the time as CloudEvents requires. A record's time may be any number, and one out of range becomes the Unix
+     * epoch. */
     int64_t time_ms = event->time_ms < 0 || event->time_ms > TIME_MS_MAX ? 0 : event->time_ms;
     struct tm parts;
     time_t seconds = (time_t)(time_ms / 1000);
@@ -57,8 +58,8 @@ static void put_signature(const struct hook_options *hook, const char *id, int64
     buf_free(&signed_bytes);
 }
 
-static enum hook_body make_json(const struct hook_options *hook, const struct hook_record *record,
-                                const struct hook_event *event, int64_t wall_s, struct buf *headers, struct buf *body)
+static enum hook_body build_json(const struct hook_options *hook, const struct hook_record *record,
+                                 const struct hook_event *event, int64_t wall_s, struct buf *headers, struct buf *body)
 {
     char id[ID_SIZE];
     format_id(record, id);
@@ -73,10 +74,10 @@ static enum hook_body make_json(const struct hook_options *hook, const struct ho
     return HOOK_BODY_MADE;
 }
 
-/* --- caep --------------------------------------------------------------------------------------------------------- */
+/* --- CAEP --------------------------------------------------------------------------------------------------------- */
 
-/* Returns the subject whose session the event ends, and why; "" if it ends none: a lock on a resource or a point ends
- * nobody's session. */
+/* Returns the subject whose session the event ends, and sets `*reason`. Returns "" if it ends none, as for a lock on a
+ * resource or a point. */
 static const char *find_subject(const struct hook_event *event, const char **reason)
 {
     const json_t *grant = json_object_get(event->value, "grant"), *lock = json_object_get(event->value, "lock");
@@ -116,7 +117,7 @@ static json_t *claims_of(const struct hook_options *hook, const struct hook_reco
                      "reason_admin", "en", *reason != '\0' ? reason : store_event_name(event->type));
 }
 
-/* The public key's thumbprint (RFC 7638), so that a receiver with several keys finds the right one. */
+/* Appends the public key's thumbprint (RFC 7638), by which a receiver with several keys selects the right one. */
 static void put_key_id(const struct hook_options *hook, struct buf *out)
 {
     uint8_t key[32], digest[EVP_MAX_MD_SIZE];
@@ -143,7 +144,7 @@ static json_t *token_header(const struct hook_options *hook)
     return header;
 }
 
-/* Takes over `value`. */
+/* Takes ownership of `value`. */
 static lapse_result put_part(json_t *value, struct buf *out)
 {
     struct buf text;
@@ -155,7 +156,8 @@ static lapse_result put_part(json_t *value, struct buf *out)
     return result;
 }
 
-/* Compact serialisation (RFC 7515): header.payload.signature. False: there is no room. Takes over `claims`. */
+/* Appends the token in compact serialization (RFC 7515): header.payload.signature. Returns false if it does not fit.
+ * Takes ownership of `claims`. */
 static bool put_token(const struct hook_options *hook, json_t *claims, struct buf *out)
 {
     uint8_t signature[64];
@@ -171,8 +173,8 @@ static bool put_token(const struct hook_options *hook, json_t *claims, struct bu
     return lapse_is_ok(base64url_append(out, slice_of(signature, len))) && fits;
 }
 
-static enum hook_body make_caep(const struct hook_options *hook, const struct hook_record *record,
-                                const struct hook_event *event, int64_t wall_s, struct buf *headers, struct buf *body)
+static enum hook_body build_caep(const struct hook_options *hook, const struct hook_record *record,
+                                 const struct hook_event *event, int64_t wall_s, struct buf *headers, struct buf *body)
 {
     const char *reason = NULL, *subject = find_subject(event, &reason);
     if (*subject == '\0')
@@ -182,7 +184,7 @@ static enum hook_body make_caep(const struct hook_options *hook, const struct ho
                                                                                           : HOOK_BODY_IMPOSSIBLE;
 }
 
-/* --- any ---------------------------------------------------------------------------------------------------------- */
+/* --- All kinds ---------------------------------------------------------------------------------------------------- */
 
 void hook_body_begin(const struct hook_options *hook, struct buf *headers, struct buf *body)
 {
@@ -199,8 +201,8 @@ enum hook_body hook_body_make(const struct hook_options *hook, const struct hook
     hook_body_begin(hook, headers, body);
     if (!hook_event_read(record->event, &event))
         return HOOK_BODY_IMPOSSIBLE;
-    enum hook_body made = hook->kind == HOOK_CAEP ? make_caep(hook, record, &event, wall_s, headers, body)
-                                                  : make_json(hook, record, &event, wall_s, headers, body);
+    enum hook_body made = hook->kind == HOOK_CAEP ? build_caep(hook, record, &event, wall_s, headers, body)
+                                                  : build_json(hook, record, &event, wall_s, headers, body);
     hook_event_free(&event);
     return made;
 }

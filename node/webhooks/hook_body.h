@@ -1,15 +1,16 @@
-/* What a webhook for programs is sent for one record of the audit log; for people: hook_chat.h. Pure except for
- * OpenSSL.
+/* Builds the request that a machine-readable webhook receives for one record of the audit log. hook_chat.h builds
+ * messages for people. This module does no I/O.
  *
- * json: a CloudEvent (https://github.com/cloudevents/spec, 1.0, structured mode) whose data is the lapse.v1.Event as
- * JSON; signed, if there is a secret, as https://www.standardwebhooks.com says: headers webhook-id, webhook-timestamp
- * and webhook-signature ("v1," and the base64 of HMAC-SHA256 over "ID.TIMESTAMP.BODY").
+ * The kind json sends a CloudEvent (https://github.com/cloudevents/spec, 1.0, structured mode) whose data is the
+ * lapse.v1.Event as JSON. If there is a secret, it is signed as specified at https://www.standardwebhooks.com, with the
+ * headers webhook-id, webhook-timestamp and webhook-signature ("v1," and the base64 of HMAC-SHA256 over
+ * "ID.TIMESTAMP.BODY").
  *
- * caep: a Security Event Token (RFC 8417) with the event session-revoked of the OpenID Continuous Access Evaluation
- * Profile 1.0, signed with Ed25519 (RFC 8037), to be pushed as RFC 8935 says.
+ * The kind caep sends a Security Event Token (RFC 8417) with the event session-revoked of the OpenID Continuous Access
+ * Evaluation Profile 1.0. It is signed with Ed25519 (RFC 8037) and pushed according to RFC 8935.
  *
- * The id ("7-42": epoch and revision) is the same in every attempt and from every node: a receiver uses it to detect
- * duplicates. */
+ * The id consists of the epoch and the revision, as in "7-42". It is the same in every attempt and from every node, so
+ * a receiver can detect duplicates. */
 #ifndef LAPSE_NODE_WEBHOOKS_HOOK_BODY_H
 #define LAPSE_NODE_WEBHOOKS_HOOK_BODY_H
 
@@ -18,18 +19,19 @@
 struct hook_record {
     const char *cluster;
     uint64_t epoch, revision;
-    struct slice event; /* a lapse.v1.Event */
+    struct slice event; /* An encoded lapse.v1.Event. */
 };
 
-enum hook_body { HOOK_BODY_MADE, HOOK_BODY_NOTHING /* to tell about this record */, HOOK_BODY_IMPOSSIBLE };
+enum hook_body { HOOK_BODY_MADE, HOOK_BODY_NOTHING /* to send for this record */, HOOK_BODY_IMPOSSIBLE };
 
-/* Clears both, and writes what all kinds have in common. */
+/* Clears both buffers, and writes the headers that all kinds share. */
 void hook_body_begin(const struct hook_options *hook, struct buf *headers, struct buf *body);
 
-/* Kinds json and caep. Fills `headers` (lines of "Name: value", each ended by a newline) and `body`, both cleared
- * before. `wall_s`: seconds since the Unix epoch, of the attempt. IMPOSSIBLE: this build can't render the record's
- * event, or the result doesn't fit into `body`; both buffers then hold fragments. No record, however odd, may stop a
- * node: it would stop each leader in turn. */
+/* Builds the request for the kinds json and caep. Clears and fills `headers` (lines of "Name: value", each with a
+ * newline) and `body`. `wall_s` is the time of the attempt in seconds since the Unix epoch.
+ *
+ * Returns HOOK_BODY_IMPOSSIBLE if this build cannot render the event or the result does not fit into `body`. Both
+ * buffers then hold fragments. No record may abort a node, because it would abort each leader in turn. */
 enum hook_body hook_body_make(const struct hook_options *hook, const struct hook_record *record, int64_t wall_s,
                               struct buf *headers, struct buf *body) LAPSE_MUST_USE;
 

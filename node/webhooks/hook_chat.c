@@ -9,9 +9,10 @@
 
 #define LINK_WORDS "Open in the console"
 
-/* --- slack: text -------------------------------------------------------------------------------------------------- */
+/* --- Slack: text -------------------------------------------------------------------------------------------------- */
 
-/* As https://docs.slack.dev/messaging/formatting-message-text says. Nothing can end a piece of code but a backtick. */
+/* Escapes text according to https://docs.slack.dev/messaging/formatting-message-text. Backticks are replaced, because
+ * only a backtick can end a code span. */
 static void put_escaped(struct buf *out, const char *text)
 {
     for (; *text != '\0'; text++) {
@@ -46,9 +47,9 @@ static json_t *slack_text(const struct hook_note *notes, uint32_t n)
     return json;
 }
 
-/* --- slack: blocks ------------------------------------------------------------------------------------------------ */
+/* --- Slack: blocks ------------------------------------------------------------------------------------------------ */
 
-/* An element of https://docs.slack.dev/reference/block-kit/blocks/rich-text-block. */
+/* Returns an element of https://docs.slack.dev/reference/block-kit/blocks/rich-text-block. */
 static json_t *slack_element(const struct hook_run *run)
 {
     switch (run->kind) {
@@ -76,7 +77,7 @@ static json_t *slack_block(const struct hook_note *note)
                      elements);
 }
 
-/* Without previews of what links lead to: Slack would ask the console. */
+/* Link previews are disabled, because Slack would fetch them from the console. */
 static json_t *slack_message(const struct hook_note *notes, uint32_t n)
 {
     json_t *blocks = json_array();
@@ -88,7 +89,7 @@ static json_t *slack_message(const struct hook_note *notes, uint32_t n)
     return json_pack("{s:o, s:o, s:b}", "text", slack_text(notes, n), "blocks", blocks, "unfurl_links", 0);
 }
 
-/* --- teams -------------------------------------------------------------------------------------------------------- */
+/* --- Teams -------------------------------------------------------------------------------------------------------- */
 
 static json_t *teams_run(const struct hook_run *run)
 {
@@ -100,11 +101,11 @@ static json_t *teams_run(const struct hook_run *run)
     return json;
 }
 
-/* A line, which ends before `*at`. */
+/* Returns the line that starts at run `*at`, and advances `*at` to its end. */
 static json_t *teams_line(const struct hook_note *note, size_t *at)
 {
     if (note->runs[*at].kind == HOOK_RUN_LINK) {
-        /* Only a TextBlock has links that all versions of Teams follow. Its Markdown is all ours. */
+        /* Only a TextBlock has links that work in all versions of Teams. Its Markdown contains no untrusted text. */
         json_t *text = json_sprintf("[" LINK_WORDS "](%s)", note->runs[(*at)++].text);
         return json_pack("{s:s, s:o, s:b}", "type", "TextBlock", "text", text, "wrap", 1);
     }
@@ -136,15 +137,16 @@ static json_t *teams_message(const struct hook_note *notes, uint32_t n)
                      "body", lines);
 }
 
-/* --- the digest --------------------------------------------------------------------------------------------------- */
+/* --- Digest ------------------------------------------------------------------------------------------------------- */
 
-/* From now on it is only counted. */
-static void drop_note(struct hook_digest *digest, uint32_t place)
+/* Removes a note, whose event is then only counted. */
+static void drop_note(struct hook_digest *digest, uint32_t position)
 {
-    digest->others[digest->notes[place].type]++;
-    hook_note_free(&digest->notes[place]);
+    digest->others[digest->notes[position].type]++;
+    hook_note_free(&digest->notes[position]);
     digest->n_notes--;
-    memmove(&digest->notes[place], &digest->notes[place + 1], (digest->n_notes - place) * sizeof digest->notes[0]);
+    memmove(&digest->notes[position], &digest->notes[position + 1],
+            (digest->n_notes - position) * sizeof digest->notes[0]);
 }
 
 bool hook_digest_add(struct hook_digest *digest, const struct hook_options *hook, struct slice event)
@@ -153,13 +155,13 @@ bool hook_digest_add(struct hook_digest *digest, const struct hook_options *hook
     struct hook_note note;
     if (!hook_event_read(event, &read))
         return false;
-    bool tells = hook_note_write(&read, hook->console, &note);
+    bool has_note = hook_note_write(&read, hook->console, &note);
     hook_event_free(&read);
-    if (!tells)
+    if (!has_note)
         return true;
     digest->n++;
     if (digest->n == HOOK_NOTES_MAX + 1) {
-        /* What nobody has to do something about. */
+        /* Drop the notes that require no action. */
         for (uint32_t i = digest->n_notes; i > 0; i--)
             if (!hook_note_calls(digest->notes[i - 1].type))
                 drop_note(digest, i - 1);
@@ -173,7 +175,7 @@ bool hook_digest_add(struct hook_digest *digest, const struct hook_options *hook
     return true;
 }
 
-/* "And 212 revocations, 3 denials". False: all have a note. */
+/* Writes a summary such as "And 212 revocations, 3 denials". Returns false if every event has its own note. */
 static bool write_others(const struct hook_digest *digest, struct hook_note *note)
 {
     char text[128];

@@ -1,43 +1,45 @@
-/* A chat's message: all waiting events in one.
+/* Builds a chat message that contains all waiting events.
  *
- *   an event --hook_digest_add()--> notes, as many as there is room for, and counts of the others
+ *   an event --hook_digest_add()--> as many notes as fit, and counts of the other events
  *                                     |
- *                                     +--> slack: a `text` and, for those who show them, `blocks` of rich text
- *                                     +--> teams: an Adaptive Card of rich text, as a Workflows webhook takes it
+ *                                     +--> slack: a `text` and, for clients that show them, `blocks` of rich text
+ *                                     +--> teams: an Adaptive Card of rich text, for a Workflows webhook
  *
- * So a thousand revocations are one message, of one line. Once there are more events than notes, only events that need
- * somebody's action get a note.
+ * A thousand revocations thus become one message of one line. Once there are more events than notes, only events that
+ * require action get a note.
  *
- * Text that others wrote is put where it is never parsed: rich text has no markup (Slack's `text` elements; Teams'
- * TextRun, which knows only {{DATE(...)}}). Slack's top-level `text` does have markup, and Mattermost, which takes the
- * same messages, reads it as Markdown. So names and prose are formatted as code there, in which neither looks for
- * mentions, links or emphasis. Pure. */
+ * Untrusted text is placed where it is never parsed. Rich text has no markup: that holds for Slack's `text` elements,
+ * and for the TextRun of Teams except for {{DATE(...)}}. Slack's top-level `text` does have markup, and Mattermost,
+ * which accepts the same messages, reads it as Markdown. Names and prose are therefore formatted as code there, in
+ * which neither interprets mentions, links or emphasis.
+ *
+ * This module does no I/O. */
 #ifndef LAPSE_NODE_WEBHOOKS_HOOK_CHAT_H
 #define LAPSE_NODE_WEBHOOKS_HOOK_CHAT_H
 
 #include "node/webhooks/hook_config.h"
 #include "node/webhooks/hook_note.h"
 
-/* Teams takes messages of about 28 KB, with what it adds itself; Slack's `text` and Mattermost's posts may be as long
- * as this allows. */
+/* Teams accepts messages of about 28 KB, including what it adds itself. This size also fits Slack's `text` and
+ * Mattermost's posts. */
 #define HOOK_CHAT_BYTES_MAX 20000u
 #define HOOK_NOTES_MAX 8u
 
 struct hook_digest {
     struct hook_note notes[HOOK_NOTES_MAX];
     uint32_t n_notes;
-    uint32_t others[STORE_EVENT_LAST + 1]; /* without a note, by type */
-    uint32_t n;                            /* events in all */
+    uint32_t others[STORE_EVENT_LAST + 1]; /* Number of events without a note, by type. */
+    uint32_t n;                            /* Total number of events. */
 };
 
-/* Adds a lapse.v1.Event. Returns false if the bytes aren't one. An event that people needn't know about leaves the
+/* Adds an encoded lapse.v1.Event. Returns false if it is malformed. An event that is not reported in chats leaves the
  * digest unchanged. */
 bool hook_digest_add(struct hook_digest *digest, const struct hook_options *hook, struct slice event);
-/* Fills `headers` and `body`, both cleared before, as hook_body_make does. Notes that don't fit are only counted from
- * then on. */
+/* Clears and fills `headers` and `body`, like hook_body_make. Notes that do not fit are removed from the digest and
+ * only counted. */
 void hook_digest_write(struct hook_digest *digest, const struct hook_options *hook, struct buf *headers,
                        struct buf *body);
-/* Makes it empty. Accepts a zeroed one. */
+/* Empties the digest. Accepts a zeroed struct. */
 void hook_digest_clear(struct hook_digest *digest);
 
 #endif

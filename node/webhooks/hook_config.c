@@ -21,14 +21,14 @@
 
 _Static_assert(STORE_EVENT_LAST < EVENT_TYPES_MAX - 1, "a set has room for each type");
 
-static lapse_result no_such(const char *what, struct lapse_error *error)
+static lapse_result fail_with_hint(const char *what, struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s; see lapsed.conf(5)", what);
 }
 
-/* --- values ------------------------------------------------------------------------------------------------------- */
+/* --- Values ------------------------------------------------------------------------------------------------------- */
 
-/* libcurl's own parser, so that what is checked here is what will be called. */
+/* Uses libcurl's own parser, so that the URL that is checked is the one that will be called. */
 static lapse_result check_parts(CURLU *parts, const char *value, struct lapse_error *error)
 {
     char *scheme = NULL, *host = NULL, *user = NULL;
@@ -37,7 +37,7 @@ static lapse_result check_parts(CURLU *parts, const char *value, struct lapse_er
                  curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK;
     bool named = whole && curl_url_get(parts, CURLUPART_USER, &user, 0) == CURLUE_OK;
     bool loopback = whole && (strcmp(host, "127.0.0.1") == 0 || strcmp(host, "[::1]") == 0);
-    /* In the clear only to this machine. */
+    /* Unencrypted HTTP is allowed only to this machine. */
     bool allowed = whole && (strcmp(scheme, "https") == 0 || (strcmp(scheme, "http") == 0 && loopback));
     curl_free(scheme);
     curl_free(host);
@@ -45,7 +45,7 @@ static lapse_result check_parts(CURLU *parts, const char *value, struct lapse_er
     if (!allowed)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "https://HOST..., or http:// to 127.0.0.1 or [::1]; see lapsed.conf(5)");
-    return named ? no_such("without a name or password (use authorization-file)", error) : lapse_ok();
+    return named ? fail_with_hint("without a name or password (use authorization-file)", error) : lapse_ok();
 }
 
 static lapse_result parse_url(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
@@ -57,14 +57,15 @@ static lapse_result parse_url(const struct setting *setting, const char *value, 
     return lapse_is_ok(result) ? setting_text(setting, value, config, error) : result;
 }
 
-/* It is followed by a page, and stands in links whose end nothing in it may be taken for. */
+/* The address is followed by a page's path and embedded in links, so it must contain no character that could end a
+ * link. */
 static lapse_result parse_console(const struct setting *setting, const char *value, void *config,
                                   struct lapse_error *error)
 {
     char *console = setting_member(setting, config);
     lapse_result result = parse_url(setting, value, config, error);
     if (lapse_is_ok(result) && strpbrk(value, "?#&<>|()[]\\\"' ") != NULL)
-        return no_such("the address of its first page, without ?, # and brackets", error);
+        return fail_with_hint("the address of its first page, without ?, # and brackets", error);
     size_t len = strlen(console);
     while (lapse_is_ok(result) && console[len - 1] == '/')
         console[--len] = '\0';
@@ -93,10 +94,11 @@ static lapse_result parse_events(const struct setting *setting, const char *valu
                               "there is no event %s; they are called as `lapse watch` prints them", name);
         event_types_add(&hook->types, (unsigned)type);
     }
-    return event_types_count(hook->types) > 0 ? lapse_ok() : no_such("name at least one, or leave the line out", error);
+    return event_types_count(hook->types) > 0 ? lapse_ok()
+                                              : fail_with_hint("name at least one, or leave the line out", error);
 }
 
-/* --- files -------------------------------------------------------------------------------------------------------- */
+/* --- Secret files ------------------------------------------------------------------------------------------------- */
 
 static lapse_result read_secret(const struct setting *setting, const char *value, void *config,
                                 struct lapse_error *error)
@@ -122,7 +124,7 @@ static lapse_result read_authorization(const struct setting *setting, const char
     hook->authorization[len] = '\0';
     return len > 0 && slice_is_text(slice_of((const uint8_t *)hook->authorization, len), false)
                ? lapse_ok()
-               : no_such("one line of text, the value of the header", error);
+               : fail_with_hint("one line of text, the value of the header", error);
 }
 
 static lapse_result read_signing_key(const struct setting *setting, const char *value, void *config,
@@ -138,12 +140,12 @@ static lapse_result read_signing_key(const struct setting *setting, const char *
     (void)fclose(stream);
     return hook->signing_key != NULL && EVP_PKEY_is_a(hook->signing_key, "ED25519")
                ? lapse_ok()
-               : no_such("an Ed25519 key in PEM, without a passphrase (openssl genpkey -algorithm "
-                         "ed25519)",
-                         error);
+               : fail_with_hint("an Ed25519 key in PEM, without a passphrase (openssl genpkey -algorithm "
+                                "ed25519)",
+                                error);
 }
 
-/* --- the file ----------------------------------------------------------------------------------------------------- */
+/* --- Configuration file ------------------------------------------------------------------------------------------- */
 
 static const char *const kinds[] = {"json", "caep", "slack", "teams", NULL}; /* enum hook_kind */
 
@@ -179,7 +181,7 @@ static lapse_result get_hook(void *arg, const char *name, uint32_t line, void **
     lapse_result result = object_name_validate(slice_str(name), "webhook", error);
     if (!lapse_is_ok(result))
         return result;
-    /* Never moved: secrets would stay behind. */
+    /* The array is never reallocated, because that would leave copies of the secrets behind. */
     if (config->hooks == NULL)
         config->hooks = mem_calloc(LIMIT_HOOKS, sizeof config->hooks[0]);
     struct hook_options *hook = *item = &config->hooks[config->n++];
@@ -188,16 +190,17 @@ static lapse_result get_hook(void *arg, const char *name, uint32_t line, void **
     return lapse_ok();
 }
 
-static bool can_tell(enum hook_kind kind, enum store_event_type type)
+static bool supports_event(enum hook_kind kind, enum store_event_type type)
 {
-    /* What ends somebody's session: hook_body.c has a token for each. An offboarding begins with a lock. */
+    /* These events end a subject's session, and hook_body.c builds a token for each. An offboarding starts with a
+     * lock. */
     if (kind == HOOK_CAEP)
         return type == STORE_EVENT_REVOKED || type == STORE_EVENT_EXPIRED || type == STORE_EVENT_COMPLETED ||
                type == STORE_EVENT_EXHAUSTED || type == STORE_EVENT_LOCKED;
     return kind == HOOK_JSON || hook_note_plural(type) != NULL;
 }
 
-/* What is told only to who asks for it: people needn't know, or nobody wants it one by one. */
+/* Returns whether the event is sent only if `events` lists it, because it is unimportant to people or too frequent. */
 static bool is_quiet(const struct hook_options *hook, enum store_event_type type)
 {
     if (hook_is_chat(hook))
@@ -206,7 +209,7 @@ static bool is_quiet(const struct hook_options *hook, enum store_event_type type
            type == STORE_EVENT_SESSION_ENDED || type == STORE_EVENT_USE_RECORDED;
 }
 
-/* What its kind needs and can't have. */
+/* Returns why the options are incomplete or invalid for their kind, or NULL. */
 static const char *fault_of(const struct hook_options *hook)
 {
     bool has_caep = hook->issuer[0] != '\0' || hook->audience[0] != '\0' || hook->signing_key != NULL;
@@ -220,26 +223,26 @@ static const char *fault_of(const struct hook_options *hook)
         return "secret-file is for kind = json; tokens of kind = caep are signed with signing-key-file";
     if (!hook_is_chat(hook) && hook->console[0] != '\0')
         return "console is for kind = slack and teams";
-    bool tells_all = true;
+    bool supports_all = true;
     for (enum store_event_type type = 1; type <= STORE_EVENT_LAST; type++)
-        tells_all &= !event_types_have(hook->types, type) || can_tell(hook->kind, type);
-    if (tells_all)
+        supports_all &= !event_types_have(hook->types, type) || supports_event(hook->kind, type);
+    if (supports_all)
         return NULL;
     return hook->kind == HOOK_CAEP ? "kind = caep tells REVOKED, EXPIRED, COMPLETED, EXHAUSTED and LOCKED"
                                    : "kind = slack and teams tell of requests, grants, locks and reviews; see "
                                      "docs/webhooks.md";
 }
 
-static lapse_result complete(const char *file, struct hook_options *hook, struct lapse_error *error)
+static lapse_result finish_options(const char *file, struct hook_options *hook, struct lapse_error *error)
 {
     const char *fault = fault_of(hook);
     if (fault != NULL)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: [%s]: %s", file, hook->name, fault);
     bool has_chosen = event_types_count(hook->types) > 0;
     for (enum store_event_type type = 1; !has_chosen && type <= STORE_EVENT_LAST; type++)
-        if (can_tell(hook->kind, type) && !is_quiet(hook, type))
+        if (supports_event(hook->kind, type) && !is_quiet(hook, type))
             event_types_add(&hook->types, type);
-    /* People are told of many revocations as of one. */
+    /* A chat reports a bulk revocation as one event. */
     if (hook_is_chat(hook) && event_types_have(hook->types, STORE_EVENT_REVOKED))
         event_types_add(&hook->types, STORE_EVENT_BULK_REVOCATION_COMPLETED);
     return lapse_ok();
@@ -251,7 +254,7 @@ lapse_result hooks_config_read(const char *file, struct hooks_config *config, st
     const struct settings_part hooks = {settings, &read, .prefix = "", .get = get_hook};
     lapse_result result = settings_read(file, &hooks, 1, error);
     for (uint32_t i = 0; lapse_is_ok(result) && i < read.n; i++)
-        result = complete(file, &read.hooks[i], error);
+        result = finish_options(file, &read.hooks[i], error);
     if (lapse_is_ok(result))
         *config = read;
     else

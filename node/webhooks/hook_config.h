@@ -1,18 +1,19 @@
-/* Webhooks as the operator sets them: one INI file, named by webhooks.file, the same on every node (the leader
- * delivers, and any node may come to lead). A section is a webhook:
+/* The configuration of webhooks is one INI file, named by webhooks.file. It must be the same on every node, because the
+ * leader delivers and any node may become the leader. Each section is a webhook:
  *
  *   [chat]
  *   url = https://chat.example.org/hooks/lapse
- *   kind = json                    # or caep: Security Event Tokens (RFC 8417), pushed as RFC 8935 says;
+ *   kind = json                    # or caep: Security Event Tokens (RFC 8417), pushed according to RFC 8935;
  *                                  # or slack, teams: messages for people
- *   events = REQUESTED,REVOKED     # json: otherwise all but RECEIPTS, SESSION_*, USED
+ *   events = REQUESTED,REVOKED     # default for json: all except RECEIPTS, USED, USE_RECORDED, SESSION_STARTED/ENDED
  *   secret-file = /etc/lapse/chat.secret    # json: signs each delivery (HMAC-SHA256), 24 to 512 bytes
  *   authorization-file = FILE      # the value of an Authorization header
- *   ca-file = FILE                 # authorities to trust for it, otherwise the system's
- *   timeout = 10s                  # of one attempt
- *   give-up-after = 24h            # an event that could not be delivered for this long is skipped, and logged
+ *   ca-file = FILE                 # CA certificates to trust instead of the system's
+ *   timeout = 10s                  # per attempt
+ *   give-up-after = 24h            # an event that could not be delivered for this long is skipped and logged
  *   issuer, audience, signing-key-file      # caep: required; an Ed25519 key in PEM
- *   console = https://lapse.example.org     # slack, teams: the target of links in messages */
+ *   console = https://lapse.example.org     # slack, teams: the target of links in messages
+ */
 #ifndef LAPSE_NODE_WEBHOOKS_HOOK_CONFIG_H
 #define LAPSE_NODE_WEBHOOKS_HOOK_CONFIG_H
 
@@ -33,17 +34,17 @@ struct hook_options {
     enum hook_kind kind;
     struct event_types types;
     uint8_t secret[512];
-    size_t secret_len; /* 0: unsigned */
+    size_t secret_len; /* 0 if deliveries are not signed. */
     char authorization[1024];
     char ca_file[CONFIG_PATH_SIZE];
     int64_t timeout_ms;
     int64_t give_up_ms;
     char issuer[256], audience[256];
     EVP_PKEY *signing_key;
-    char console[HOOK_URL_SIZE]; /* without a slash at the end; empty: none */
+    char console[HOOK_URL_SIZE]; /* Without a trailing slash. Empty if there is none. */
 };
 
-/* Whether the webhook is for people: waiting events are then sent as one message (hook_chat.h). */
+/* Returns whether the webhook is for people. Its waiting events are then sent as one message (hook_chat.h). */
 static inline bool hook_is_chat(const struct hook_options *hook)
 {
     return hook->kind == HOOK_SLACK || hook->kind == HOOK_TEAMS;
@@ -54,10 +55,10 @@ struct hooks_config {
     uint32_t n;
 };
 
-/* FAILED_PRECONDITION with "FILE:LINE: ..." or "FILE: [NAME]: ...". The secrets are read now: the files must not be
- * readable by others. */
+/* Reads the configuration and the secrets, whose files must not be readable by other users. Fails with
+ * FAILED_PRECONDITION and a message such as "FILE:LINE: ..." or "FILE: [NAME]: ...". */
 lapse_result hooks_config_read(const char *file, struct hooks_config *config, struct lapse_error *error) LAPSE_MUST_USE;
-/* Wipes the secrets. Accepts a zeroed one. */
+/* Wipes the secrets and frees the configuration. Accepts a zeroed struct. */
 void hooks_config_free(struct hooks_config *config);
 
 #endif

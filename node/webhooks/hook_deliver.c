@@ -9,7 +9,7 @@
 #include "base/thread.h"
 #include "net/http_client.h"
 
-/* The receiver's answer is discarded. If it is larger than this, headers included, the attempt is aborted. */
+/* The receiver's response is discarded. If it exceeds this size, including headers, the attempt is aborted. */
 #define ANSWER_BYTES_MAX (64u * 1024)
 
 struct hook_thread {
@@ -23,7 +23,7 @@ struct hook_thread {
     struct http_client client;
 };
 
-/* From lines to libcurl's list; "Expect:" takes out a header that costs a round trip. */
+/* Converts header lines to libcurl's list. "Expect:" suppresses a header that would cost a round trip. */
 static struct curl_slist *header_list(const struct buf *headers)
 {
     struct curl_slist *list = curl_slist_append(NULL, "Expect:");
@@ -38,9 +38,9 @@ static struct curl_slist *header_list(const struct buf *headers)
     return list;
 }
 
-/* The status is the receiver's word: a body that is endless, slow or cut off changes nothing of it, and to send again
- * what was taken would be no better. */
-static void judge(struct http_client *client, CURLcode code, struct hook_delivery *delivery)
+/* Only the status decides. An endless, slow or truncated body does not change it, and resending an accepted event would
+ * not help. */
+static void set_outcome(struct http_client *client, CURLcode code, struct hook_delivery *delivery)
 {
     delivery->taken = delivery->status >= 200 && delivery->status < 300;
     if (delivery->taken)
@@ -51,7 +51,7 @@ static void judge(struct http_client *client, CURLcode code, struct hook_deliver
         (void)snprintf(delivery->message, sizeof delivery->message, "the receiver answered %ld", delivery->status);
 }
 
-static struct hook_delivery *take(struct hook_thread *thread)
+static struct hook_delivery *wait_for_delivery(struct hook_thread *thread)
 {
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
     while (thread->next == NULL && !thread->stopping)
@@ -62,7 +62,7 @@ static struct hook_delivery *take(struct hook_thread *thread)
     return delivery;
 }
 
-static void *run(void *arg)
+static void *run_hook_thread(void *arg)
 {
     struct hook_thread *thread = arg;
     struct hook_delivery *delivery;
@@ -70,7 +70,7 @@ static void *run(void *arg)
     (void)snprintf(name, sizeof name, "hook-%s", thread->options->name);
     thread_set_name(name);
     http_client_open(&thread->client, thread->options->ca_file, ANSWER_BYTES_MAX, true);
-    while ((delivery = take(thread)) != NULL) {
+    while ((delivery = wait_for_delivery(thread)) != NULL) {
         struct http_request request = {.url = thread->options->url,
                                        .headers = header_list(&delivery->headers),
                                        .posts = true,
@@ -78,7 +78,7 @@ static void *run(void *arg)
                                        .timeout_ms = (uint32_t)thread->options->timeout_ms};
         delivery->message[0] = '\0';
         CURLcode code = http_client_ask(&thread->client, &request, &delivery->status);
-        judge(&thread->client, code, delivery);
+        set_outcome(&thread->client, code, delivery);
         delivery->retry_after_ms = http_client_retry_after_ms(&thread->client);
         curl_slist_free_all(request.headers);
         mailbox_answer(thread->reply_to, &delivery->mail);
@@ -93,7 +93,7 @@ struct hook_thread *hook_thread_start(const struct hook_options *options, struct
     thread->options = options;
     thread->reply_to = reply_to;
     CHECK(pthread_mutex_init(&thread->lock, NULL) == 0 && pthread_cond_init(&thread->wake, NULL) == 0);
-    CHECK(thread_start(&thread->thread, run, thread) == 0);
+    CHECK(thread_start(&thread->thread, run_hook_thread, thread) == 0);
     return thread;
 }
 

@@ -4,7 +4,8 @@
 
 #include "proto/api/json.h"
 
-/* For example "EVENT_REVOKED". A type that this build doesn't know appears as a number, and becomes 0 here. */
+/* Maps a name such as "EVENT_REVOKED" to its type. A type that is unknown to this build appears as a number, and gives
+ * 0. */
 static enum store_event_type type_of(const json_t *event)
 {
     const char *name = hook_text(event, "type");

@@ -8,17 +8,18 @@
 #include "store/store.h"
 
 struct hook_event {
-    json_t *value; /* in protobuf's JSON mapping */
+    json_t *value; /* The event in protobuf's JSON mapping. */
     enum store_event_type type;
-    int64_t time_ms; /* when it happened: an expiry while the cluster was down was recorded later */
+    int64_t time_ms; /* When the event happened. An expiry during a cluster outage is recorded later. */
 };
 
 /* Returns false if the bytes are not a lapse.v1.Event. */
 bool hook_event_read(struct slice bytes, struct hook_event *event);
-/* Accepts a zeroed one. */
+/* Accepts a zeroed struct. */
 void hook_event_free(struct hook_event *event);
 
-/* Members of an object; "" and 0 where there is none, or no object. The text lives as long as the event. */
+/* Return a member of an object, or "" and 0 if the member or the object is missing. The string lives as long as the
+ * event. */
 const char *hook_text(const json_t *object, const char *name);
 int64_t hook_number(const json_t *object, const char *name);
 

@@ -9,15 +9,15 @@
 #include "base/text.h"
 #include "proto/grant/lock.h"
 
-#define URL_SIZE 1200 /* a console's address, and a page of it */
+#define URL_SIZE 1200 /* Fits the console's address and the path of a page. */
 
-/* How each event is told. Grants: "WHO did WHOSE SUBJECT: ACTIONS on RESOURCE"; WHO is left out when a deadline caused
- * the event. */
+/* The wording of each event. A grant's sentence is "ACTOR did WHOSE SUBJECT: ACTIONS on RESOURCE". The actor is omitted
+ * if a deadline caused the event. */
 static const struct {
     const char *plural;
     const char *did, *whose;
     bool by_itself;
-} told[] = {
+} wordings[] = {
     [STORE_EVENT_REQUESTED] = {"requests", "asks for access", "for"},
     [STORE_EVENT_APPROVED] = {"approvals", "approved the request", "of"},
     [STORE_EVENT_EXPIRED] = {"grants that ran out", "Time ended the access", "of", .by_itself = true},
@@ -46,7 +46,7 @@ static const struct {
 
 const char *hook_note_plural(enum store_event_type type)
 {
-    return (size_t)type < ARRAY_LEN(told) ? told[type].plural : NULL;
+    return (size_t)type < ARRAY_LEN(wordings) ? wordings[type].plural : NULL;
 }
 
 bool hook_note_calls(enum store_event_type type)
@@ -55,10 +55,11 @@ bool hook_note_calls(enum store_event_type type)
            type == STORE_EVENT_HOLD_OPENED || type == STORE_EVENT_NOT_DISABLED || type == STORE_EVENT_TASK_STARTED;
 }
 
-/* --- runs --------------------------------------------------------------------------------------------------------- */
+/* --- Runs --------------------------------------------------------------------------------------------------------- */
 
-/* White space becomes one blank, what is hidden its number, nothing a question mark. The caller frees it. */
-static char *clean(const char *text)
+/* Returns a sanitized copy, which the caller frees. White space collapses to one space, a hidden character becomes its
+ * code point, and an empty string becomes a question mark. */
+static char *sanitize_text(const char *text)
 {
     struct slice rest = slice_str(text);
     struct buf out;
@@ -80,7 +81,7 @@ static char *clean(const char *text)
 
 void hook_note_add(struct hook_note *note, enum hook_run_kind kind, const char *text)
 {
-    bool theirs = kind == HOOK_RUN_NAME || kind == HOOK_RUN_PROSE;
+    bool is_untrusted = kind == HOOK_RUN_NAME || kind == HOOK_RUN_PROSE;
     struct hook_run *last = note->n == 0 ? NULL : &note->runs[note->n - 1];
     if (kind == HOOK_RUN_OURS && *text == '\0')
         return;
@@ -91,10 +92,11 @@ void hook_note_add(struct hook_note *note, enum hook_run_kind kind, const char *
         return;
     }
     ARRAY_GROW(note->runs, note->n, note->capacity);
-    note->runs[note->n++] = (struct hook_run){.kind = kind, .text = theirs ? clean(text) : mem_strdup(text)};
+    note->runs[note->n++] =
+        (struct hook_run){.kind = kind, .text = is_untrusted ? sanitize_text(text) : mem_strdup(text)};
 }
 
-static void say(struct hook_note *note, const char *text)
+static void add_words(struct hook_note *note, const char *text)
 {
     hook_note_add(note, HOOK_RUN_OURS, text);
 }
@@ -104,11 +106,11 @@ static void name(struct hook_note *note, const char *text)
     hook_note_add(note, HOOK_RUN_NAME, text);
 }
 
-static void say_actor(struct hook_note *note, const struct hook_event *event)
+static void add_actor(struct hook_note *note, const struct hook_event *event)
 {
     const char *actor = hook_text(event->value, "actor");
     if (*actor == '\0')
-        say(note, "The cluster");
+        add_words(note, "The cluster");
     else
         name(note, actor);
 }
@@ -117,10 +119,10 @@ static void begin_line(struct hook_note *note, const char *label)
 {
     hook_note_add(note, HOOK_RUN_BREAK, "");
     hook_note_add(note, HOOK_RUN_LABEL, label);
-    say(note, ": ");
+    add_words(note, ": ");
 }
 
-/* A line, if there is something to say. */
+/* Adds a labelled line, unless `text` is empty. */
 static void add_fact(struct hook_note *note, const char *label, const char *text)
 {
     if (*text == '\0')
@@ -129,14 +131,14 @@ static void add_fact(struct hook_note *note, const char *label, const char *text
     hook_note_add(note, HOOK_RUN_PROSE, text);
 }
 
-static void say_duration(struct hook_note *note, const char *before, int64_t ms)
+static void add_duration(struct hook_note *note, const char *before, int64_t ms)
 {
     char text[32];
     if (ms <= 0)
         return;
     duration_format(ms, text, sizeof text);
-    say(note, before);
-    say(note, text);
+    add_words(note, before);
+    add_words(note, text);
 }
 
 static void add_name(struct hook_note *note, const char *label, const char *text)
@@ -147,9 +149,9 @@ static void add_name(struct hook_note *note, const char *label, const char *text
     name(note, text);
 }
 
-/* The console's page about `id`; without a console the commands, of which the second may be NULL. */
-static void say_where(struct hook_note *note, const char *console, const char *page, const char *id, const char *label,
-                      const char *command, const char *other)
+/* Adds a link to the console's page about `id`. Without a console, adds `command` and, unless it is NULL, `other`. */
+static void add_link(struct hook_note *note, const char *console, const char *page, const char *id, const char *label,
+                     const char *command, const char *other)
 {
     char text[URL_SIZE];
     if (*console != '\0') {
@@ -163,23 +165,23 @@ static void say_where(struct hook_note *note, const char *console, const char *p
     name(note, text);
     if (other == NULL)
         return;
-    say(note, " or ");
+    add_words(note, " or ");
     (void)snprintf(text, sizeof text, "lapse %s %s", other, id);
     name(note, text);
 }
 
-/* --- grants ------------------------------------------------------------------------------------------------------- */
+/* --- Grants ------------------------------------------------------------------------------------------------------- */
 
 static void name_approvers(struct hook_note *note, const char *patterns)
 {
     if (*patterns == '\0')
-        say(note, "any approver");
+        add_words(note, "any approver");
     else
         name(note, patterns);
 }
 
-/* Of the step whose turn it is; the approvals of those before it come first. */
-static void say_approvers(struct hook_note *note, const json_t *grant)
+/* Adds the approvers of the current step. Existing approvals count towards the earlier steps first. */
+static void add_approvers(struct hook_note *note, const json_t *grant)
 {
     const json_t *steps = json_object_get(grant, "steps"), *step;
     int64_t there = (int64_t)json_array_size(json_object_get(grant, "approvals"));
@@ -193,24 +195,24 @@ static void say_approvers(struct hook_note *note, const json_t *grant)
             continue;
         }
         (void)snprintf(text, sizeof text, "%" PRId64 " of ", count - there);
-        say(note, count - there > 1 ? text : "");
+        add_words(note, count - there > 1 ? text : "");
         name_approvers(note, hook_text(step, "approvers"));
-        say(note, i + 1 < json_array_size(steps) ? ", then others" : "");
+        add_words(note, i + 1 < json_array_size(steps) ? ", then others" : "");
         return;
     }
     name_approvers(note, "");
 }
 
-/* "select, insert on db/prod/orders". */
-static void say_what(struct hook_note *note, const json_t *grant)
+/* Adds a phrase such as "select, insert on db/prod/orders". */
+static void add_access(struct hook_note *note, const json_t *grant)
 {
     const json_t *action;
     size_t i;
     json_array_foreach (json_object_get(grant, "actions"), i, action) {
-        say(note, i == 0 ? "" : ", ");
+        add_words(note, i == 0 ? "" : ", ");
         name(note, json_string_value(action));
     }
-    say(note, " on ");
+    add_words(note, " on ");
     name(note, hook_text(grant, "resource"));
 }
 
@@ -228,8 +230,8 @@ static bool is_automatic(const json_t *grant)
            !json_is_true(json_object_get(grant, "needs_manual_approval"));
 }
 
-/* How many approvals are missing. */
-static int64_t missing(const json_t *grant)
+/* Returns the number of approvals that are still needed. */
+static int64_t count_missing_approvals(const json_t *grant)
 {
     const json_t *steps = json_object_get(grant, "steps"), *step;
     int64_t needed = json_array_size(steps) > 0 || is_automatic(grant) ? 0 : 1;
@@ -239,37 +241,39 @@ static int64_t missing(const json_t *grant)
     return needed - (int64_t)json_array_size(json_object_get(grant, "approvals"));
 }
 
-/* An approval that is not the last one leaves it so. What has all of them may wait for its subject's first login. */
+/* Returns whether the request still needs approvals. A fully approved one may also be PENDING, until its subject's
+ * first login. */
 static bool is_undecided(const json_t *grant)
 {
-    return strcmp(hook_text(grant, "state"), "PENDING") == 0 && missing(grant) > 0;
+    return strcmp(hook_text(grant, "state"), "PENDING") == 0 && count_missing_approvals(grant) > 0;
 }
 
-static void say_sentence(struct hook_note *note, const struct hook_event *event, const json_t *grant)
+static void add_sentence(struct hook_note *note, const struct hook_event *event, const json_t *grant)
 {
     const char *actor = hook_text(event->value, "actor"), *subject = hook_text(grant, "subject");
     bool approved = event->type == STORE_EVENT_APPROVED, arrived = approved && *actor == '\0';
     if (json_is_true(json_object_get(grant, "break_glass")))
-        say(note, "Break-glass: ");
-    if (!told[event->type].by_itself && !arrived) {
-        say_actor(note, event);
-        say(note, " ");
+        add_words(note, "Break-glass: ");
+    if (!wordings[event->type].by_itself && !arrived) {
+        add_actor(note, event);
+        add_words(note, " ");
     }
-    say(note, arrived ? "The first login has begun the access"
-              : event->type == STORE_EVENT_TIMED_OUT && *hook_text(grant, "reason") != '\0' ? "Time ended the request"
-              : approved && is_automatic(grant)                                             ? "has access by the policy"
-              : approved && is_undecided(grant) ? "gave one of several approvals for the request"
-                                                : told[event->type].did);
-    if (told[event->type].by_itself || strcmp(actor, subject) != 0) {
-        say(note, " ");
-        say(note, told[event->type].whose);
-        say(note, " ");
+    add_words(note, arrived ? "The first login has begun the access"
+                    : event->type == STORE_EVENT_TIMED_OUT && *hook_text(grant, "reason") != '\0'
+                        ? "Time ended the request"
+                    : approved && is_automatic(grant) ? "has access by the policy"
+                    : approved && is_undecided(grant) ? "gave one of several approvals for the request"
+                                                      : wordings[event->type].did);
+    if (wordings[event->type].by_itself || strcmp(actor, subject) != 0) {
+        add_words(note, " ");
+        add_words(note, wordings[event->type].whose);
+        add_words(note, " ");
         name(note, subject);
     }
-    say(note, ": ");
-    say_what(note, grant);
+    add_words(note, ": ");
+    add_access(note, grant);
     if (approved || event->type == STORE_EVENT_REQUESTED)
-        say_duration(note, " for ", length_of(event, grant));
+        add_duration(note, " for ", length_of(event, grant));
 }
 
 static const char *last_comment(const json_t *grant)
@@ -279,7 +283,8 @@ static const char *last_comment(const json_t *grant)
     return n == 0 ? "" : hook_text(json_array_get(approvals, n - 1), "comment");
 }
 
-/* A revocation of many grants has an event of its own, and its barrier has the revision of its beginning. */
+/* Returns whether the event is part of a bulk revocation, which has its own event. Its barrier id is then the earlier
+ * revision at which that started. */
 static bool is_one_of_many(const struct hook_event *event)
 {
     int64_t barrier = hook_number(event->value, "barrier_id");
@@ -290,41 +295,42 @@ static bool write_grant(struct hook_note *note, const struct hook_event *event, 
 {
     const json_t *grant = json_object_get(event->value, "grant");
     const char *id = hook_text(grant, "id");
-    bool asks = is_undecided(grant);
-    /* A task is told once, not with each tool that its agent gets. */
+    bool needs_decision = is_undecided(grant);
+    /* A task is reported once, rather than for each tool that its AI agent gets. */
     bool in_task = event->type == STORE_EVENT_APPROVED && *hook_text(grant, "task_id") != '\0';
     if (is_one_of_many(event) || ((event->type == STORE_EVENT_REQUESTED || in_task) && is_automatic(grant)))
         return false;
-    say_sentence(note, event, grant);
+    add_sentence(note, event, grant);
     add_fact(note, "Why",
              *hook_text(grant, "reason") != '\0' ? hook_text(grant, "reason") : hook_text(grant, "justification"));
-    bool by_somebody = *hook_text(event->value, "actor") != '\0';
-    add_fact(note, "Comment", event->type == STORE_EVENT_APPROVED && by_somebody ? last_comment(grant) : "");
+    bool has_actor = *hook_text(event->value, "actor") != '\0';
+    add_fact(note, "Comment", event->type == STORE_EVENT_APPROVED && has_actor ? last_comment(grant) : "");
     add_fact(note, "Ticket", hook_text(grant, "ticket"));
     add_name(note, "Responsible", hook_text(grant, "responsible"));
-    add_fact(note, "Held", asks ? hook_text(grant, "manual_approval_reason") : "");
-    if (asks)
-        say_approvers(note, grant);
-    say_where(note, console, "request", id, asks ? "Decide" : "More", asks ? "approve" : "get", asks ? "deny" : NULL);
+    add_fact(note, "Held", needs_decision ? hook_text(grant, "manual_approval_reason") : "");
+    if (needs_decision)
+        add_approvers(note, grant);
+    add_link(note, console, "request", id, needs_decision ? "Decide" : "More", needs_decision ? "approve" : "get",
+             needs_decision ? "deny" : NULL);
     return true;
 }
 
-/* --- all else ----------------------------------------------------------------------------------------------------- */
+/* --- Other events ------------------------------------------------------------------------------------------------- */
 
-/* Logins end every day, and each leaves a lock behind. A leaver has a note for the event DISABLED. */
+/* Skips the locks of logins, which every terminated login leaves, and of leavers, whose DISABLED event has a note. */
 static bool write_lock(struct hook_note *note, const struct hook_event *event)
 {
     const json_t *lock = json_object_get(event->value, "lock");
     bool locked = event->type == STORE_EVENT_LOCKED;
     if (strcmp(hook_text(lock, "kind"), "LOCK_LOGIN") == 0 || lock_is_of_leaver(slice_str(hook_text(lock, "name"))))
         return false;
-    say_actor(note, event);
-    say(note, !locked                                             ? " lifted the lock on "
-              : json_is_true(json_object_get(lock, "offboarded")) ? " offboarded "
-                                                                  : " locked ");
+    add_actor(note, event);
+    add_words(note, !locked                                             ? " lifted the lock on "
+                    : json_is_true(json_object_get(lock, "offboarded")) ? " offboarded "
+                                                                        : " locked ");
     name(note, hook_text(lock, "target"));
     if (locked && hook_number(lock, "until_ms") > 0)
-        say_duration(note, " for ", hook_number(lock, "until_ms") - event->time_ms);
+        add_duration(note, " for ", hook_number(lock, "until_ms") - event->time_ms);
     add_fact(note, "Why", hook_text(lock, locked ? "reason" : "lifted"));
     return true;
 }
@@ -334,11 +340,11 @@ static bool write_bulk_revocation(struct hook_note *note, const struct hook_even
     const json_t *bulk = json_object_get(event->value, "bulk_revocation");
     int64_t grants = hook_number(bulk, "grants");
     char text[64];
-    if (grants == 0 || *hook_text(bulk, "task_id") != '\0') /* the task's end tells it */
+    if (grants == 0 || *hook_text(bulk, "task_id") != '\0') /* The end of the task reports it. */
         return false;
     name(note, hook_text(bulk, "by"));
     (void)snprintf(text, sizeof text, " revoked %" PRId64 " grant%s at once", grants, grants == 1 ? "" : "s");
-    say(note, text);
+    add_words(note, text);
     add_fact(note, "Why", hook_text(bulk, "reason"));
     return true;
 }
@@ -349,23 +355,24 @@ static bool write_review(struct hook_note *note, const struct hook_event *event,
     bool closed = event->type == STORE_EVENT_REVIEW_CLOSED;
     if (closed)
         name(note, hook_text(review, "closed_by"));
-    say(note, closed                                     ? " reviewed the break-glass access of "
-              : event->type == STORE_EVENT_REVIEW_OPENED ? "Break-glass access of "
-                                                         : "Overdue: nobody has reviewed the break-glass access of ");
+    add_words(note, closed ? " reviewed the break-glass access of "
+                    : event->type == STORE_EVENT_REVIEW_OPENED
+                        ? "Break-glass access of "
+                        : "Overdue: nobody has reviewed the break-glass access of ");
     name(note, hook_text(review, "subject"));
-    say(note, " to ");
+    add_words(note, " to ");
     name(note, hook_text(review, "resource"));
     if (closed) {
-        say(note, strcmp(hook_text(review, "verdict"), "REVIEW_MISUSED") == 0 ? ": misused" : ": justified");
+        add_words(note, strcmp(hook_text(review, "verdict"), "REVIEW_MISUSED") == 0 ? ": misused" : ": justified");
         add_fact(note, "Comment", hook_text(review, "comment"));
         return true;
     }
     if (event->type == STORE_EVENT_REVIEW_OPENED)
-        say_duration(note, ", to be reviewed within ", hook_number(review, "due_ms") - event->time_ms);
+        add_duration(note, ", to be reviewed within ", hook_number(review, "due_ms") - event->time_ms);
     add_fact(note, "Why", hook_text(review, "justification"));
     begin_line(note, "Who can review");
     name_approvers(note, hook_text(review, "reviewers"));
-    say_where(note, console, "request", hook_text(review, "name"), "Close it", "break-glass close", NULL);
+    add_link(note, console, "request", hook_text(review, "name"), "Close it", "break-glass close", NULL);
     return true;
 }
 
@@ -377,21 +384,21 @@ static bool write_hold(struct hook_note *note, const struct hook_event *event)
     if (event->type == STORE_EVENT_HOLD_OPENED) {
         (void)snprintf(text, sizeof text, "A change would hit %" PRId64 " or more people, and waits for an operator: ",
                        hook_number(hold, "people"));
-        say(note, text);
+        add_words(note, text);
     } else if (strcmp(ended, "RESOLVED") == 0) {
-        say(note, "Nobody is left in the hold ");
+        add_words(note, "Nobody is left in the hold ");
     } else {
-        say_actor(note, event);
-        say(note, strcmp(ended, "CONFIRMED") == 0 ? " confirmed the hold " : " dismissed the hold ");
+        add_actor(note, event);
+        add_words(note, strcmp(ended, "CONFIRMED") == 0 ? " confirmed the hold " : " dismissed the hold ");
     }
     name(note, hook_text(hold, "name"));
     add_fact(note, "Why", strcmp(ended, "RESOLVED") == 0 ? "" : hook_text(hold, "reason"));
     if (event->type == STORE_EVENT_HOLD_OPENED)
-        say_where(note, "", "", hook_text(hold, "name"), "Who", "lifecycle show", NULL);
+        add_link(note, "", "", hook_text(hold, "name"), "Who", "lifecycle show", NULL);
     return true;
 }
 
-/* Only where no operator has taken the roles away. */
+/* Reports only roles that have expired or were not certified, and not those that an operator has removed. */
 static bool write_lapsed_roles(struct hook_note *note, const struct hook_event *event)
 {
     const json_t *term = json_object_get(event->value, "role_expiry"), *role;
@@ -399,11 +406,11 @@ static bool write_lapsed_roles(struct hook_note *note, const struct hook_event *
     size_t i;
     if (!expired && strcmp(hook_text(term, "ended"), "NOT_CERTIFIED") != 0)
         return false;
-    say(note, expired ? "Time ended the roles of " : "Nobody certified the roles of ");
+    add_words(note, expired ? "Time ended the roles of " : "Nobody certified the roles of ");
     name(note, hook_text(term, "member"));
-    say(note, expired ? ": " : ", and they have ended: ");
+    add_words(note, expired ? ": " : ", and they have ended: ");
     json_array_foreach (json_object_get(term, "roles"), i, role) {
-        say(note, i == 0 ? "" : ", ");
+        add_words(note, i == 0 ? "" : ", ");
         name(note, json_string_value(role));
     }
     begin_line(note, "Owner");
@@ -411,22 +418,22 @@ static bool write_lapsed_roles(struct hook_note *note, const struct hook_event *
     return true;
 }
 
-/* Who has never logged in loses nothing, and who is held is told of with the hold. */
+/* Skips people who never logged in, because they lose nothing, and those in a hold, which is reported itself. */
 static bool write_leaver(struct hook_note *note, const struct hook_event *event)
 {
     const json_t *leaver = json_object_get(event->value, "leaver");
     bool disabled = event->type == STORE_EVENT_DISABLED;
     if (*hook_text(leaver, "person") == '\0' || strcmp(hook_text(leaver, "state"), "LEAVER_HELD") == 0)
         return false;
-    say(note, "The SCIM sender ");
+    add_words(note, "The SCIM sender ");
     name(note, hook_text(leaver, "scim_client"));
-    say(note, disabled ? " disabled " : " wants to disable ");
+    add_words(note, disabled ? " disabled " : " wants to disable ");
     name(note, hook_text(leaver, "person"));
-    say(note, disabled ? "" : ", who is the last operator and still gets in: bind another operator");
+    add_words(note, disabled ? "" : ", who is the last operator and still gets in: bind another operator");
     return true;
 }
 
-/* A denial or revocation in a task is told with its grant. */
+/* A denial or revocation in a task is reported with its grant. */
 static bool write_task(struct hook_note *note, const struct hook_event *event, const char *console)
 {
     const json_t *task = json_object_get(event->value, "task"), *refusals = json_object_get(task, "refusals");
@@ -434,29 +441,29 @@ static bool write_task(struct hook_note *note, const struct hook_event *event, c
     const char *id = hook_text(task, "id"), *by = hook_text(task, "ended_by");
     if (event->type == STORE_EVENT_TASK_STARTED) {
         name(note, hook_text(task, "agent"));
-        say(note, " begins a task on ");
+        add_words(note, " begins a task on ");
         name(note, hook_text(task, "scope"));
-        say_duration(note, " for at most ", hook_number(json_object_get(task, "budget"), "time_ms"));
+        add_duration(note, " for at most ", hook_number(json_object_get(task, "budget"), "time_ms"));
         add_fact(note, "What for", hook_text(task, "description"));
     } else if (event->type == STORE_EVENT_TASK_REFUSED) {
         if (*hook_text(refusal, "grant_id") != '\0')
             return false;
         name(note, hook_text(refusal, "subject"));
-        say(note, " was refused in its task: ");
+        add_words(note, " was refused in its task: ");
         name(note, hook_text(refusal, "resource"));
         add_fact(note, "Why", hook_text(refusal, "reason"));
     } else {
         hook_note_add(note, *by == '\0' ? HOOK_RUN_OURS : HOOK_RUN_NAME, *by == '\0' ? "Time" : by);
-        say(note, strcmp(hook_text(task, "state"), "TASK_COMPLETED") == 0 ? " completed the task of "
-                                                                          : " ended the task of ");
+        add_words(note, strcmp(hook_text(task, "state"), "TASK_COMPLETED") == 0 ? " completed the task of "
+                                                                                : " ended the task of ");
         name(note, hook_text(task, "agent"));
         add_fact(note, "Why", hook_text(task, "reason"));
     }
     add_name(note, "Responsible", hook_text(task, "responsible"));
     if (event->type == STORE_EVENT_TASK_ENDED)
-        say_where(note, console, "evidence", id, "Its story", "evidence", NULL);
+        add_link(note, console, "evidence", id, "Its story", "evidence", NULL);
     else
-        say_where(note, console, "agents", id, "Stop it", "revoke", NULL);
+        add_link(note, console, "agents", id, "Stop it", "revoke", NULL);
     return true;
 }
 

@@ -1,28 +1,28 @@
-/* What people in a chat are told of an event: one sentence, then why, who can approve, and where to go on.
+/* A note describes one event for people in a chat: one sentence, then the reason, the approvers and the next step.
  *
  *   user:dev1 asks for access: select on db/prod/orders for 1h
  *   Why: the nightly export failed
  *   Ticket: OPS-12
  *   Who can approve: group:dba
- *   Open in the console                          or, without one, the command to type
+ *   Open in the console                          or, without a console, the command to type
  *
- * A note is a sequence of runs, each marked with who wrote its text. So a chat can show what somebody else wrote
- * literally: it mentions nobody, and forges no link (hook_chat.h). Pure. */
+ * A note is a sequence of runs, each marked with the origin of its text. A chat can therefore show untrusted text
+ * literally, so that it mentions no user and forges no link (hook_chat.h). This module does no I/O. */
 #ifndef LAPSE_NODE_WEBHOOKS_HOOK_NOTE_H
 #define LAPSE_NODE_WEBHOOKS_HOOK_NOTE_H
 
 #include "node/webhooks/hook_event.h"
 
 enum hook_run_kind {
-    HOOK_RUN_OURS,  /* our own words: letters, digits and ",.:()" */
-    HOOK_RUN_LABEL, /* ours as well, at the beginning of a line */
-    HOOK_RUN_NAME,  /* a principal, a resource; a command to type */
-    HOOK_RUN_PROSE, /* what a person wrote */
-    HOOK_RUN_LINK,  /* an address in the console */
-    HOOK_RUN_BREAK, /* the next line begins */
+    HOOK_RUN_OURS,  /* Trusted wording: letters, digits and ",.:()". */
+    HOOK_RUN_LABEL, /* Trusted wording at the start of a line. */
+    HOOK_RUN_NAME,  /* A principal, a resource, or a command to type. */
+    HOOK_RUN_PROSE, /* Text that a person wrote. */
+    HOOK_RUN_LINK,  /* An address in the console. */
+    HOOK_RUN_BREAK, /* A line break. */
 };
 
-/* Names and prose are one line without hidden characters, at most HOOK_TEXT_MAX characters long. */
+/* Maximum length in characters of a name or prose. Each is also reduced to one line without hidden characters. */
 #define HOOK_TEXT_MAX 300u
 
 struct hook_run {
@@ -36,18 +36,18 @@ struct hook_note {
     enum store_event_type type;
 };
 
-/* `console`: its address, without a slash at the end; empty: there is none. Returns false, without a note, if people
- * needn't know about the event. */
+/* Writes the note for an event. `console` is the console's address without a trailing slash, or empty. Returns false,
+ * without a note, if the event is not reported in chats. */
 bool hook_note_write(const struct hook_event *event, const char *console, struct hook_note *note);
-/* Accepts a zeroed one. */
+/* Accepts a zeroed struct. */
 void hook_note_free(struct hook_note *note);
 
-/* Whether events of this type need somebody's action. */
+/* Returns whether events of this type require a person to act. */
 bool hook_note_calls(enum store_event_type type);
-/* "revocations": what several events of the type are called; NULL: people are never told of them. */
+/* Returns the plural noun for events of this type, such as "revocations", or NULL if chats never report them. */
 const char *hook_note_plural(enum store_event_type type);
 
-/* Adds a run. Text that somebody else wrote is sanitized and truncated. */
+/* Adds a run. Untrusted text is sanitized and truncated. */
 void hook_note_add(struct hook_note *note, enum hook_run_kind kind, const char *text);
 
 #endif
