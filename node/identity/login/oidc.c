@@ -12,17 +12,18 @@
 #include "node/identity/login/oidc_line.h"
 #include "node/identity/login/provider.h"
 
+/* One worker thread of a provider. */
 struct clerk {
     struct desk *desk;
     pthread_t thread;
     struct http_client client;
 };
 
-/* One provider's queue, and its threads: as many as there were questions at once. */
+/* One provider's queue and worker threads. There are as many threads as there have been concurrent requests. */
 struct desk {
-    char name[LIMIT_POLICY + 1]; /* the issuer's */
+    char name[LIMIT_POLICY + 1]; /* The issuer's name. */
     struct clerk clerks[LIMIT_OIDC_THREADS];
-    uint32_t n_clerks; /* these two under struct oidc's lock */
+    uint32_t n_clerks; /* struct oidc's lock protects this and `clerks`. */
     pthread_mutex_t lock;
     pthread_cond_t wake;
     struct oidc_line line;
@@ -39,9 +40,9 @@ struct oidc {
     struct desk *desks[LIMIT_ISSUERS];
 };
 
-/* ---- Its threads */
+/* --- Worker threads ----------------------------------------------------------------------------------------------- */
 
-static struct oidc_ask *take(struct desk *desk)
+static struct oidc_ask *wait_for_request(struct desk *desk)
 {
     CHECK(pthread_mutex_lock(&desk->lock) == 0);
     struct oidc_ask *ask;
@@ -51,7 +52,7 @@ static struct oidc_ask *take(struct desk *desk)
     return ask;
 }
 
-static void *run(void *arg)
+static void *run_worker(void *arg)
 {
     struct clerk *clerk = arg;
     struct desk *desk = clerk->desk;
@@ -60,7 +61,7 @@ static void *run(void *arg)
     (void)snprintf(name, sizeof name, "login-%s", desk->name);
     thread_set_name(name);
     http_client_open(&clerk->client, desk->provider.options->ca_file, LIMIT_OIDC_ANSWER, true);
-    while ((ask = take(desk)) != NULL) {
+    while ((ask = wait_for_request(desk)) != NULL) {
         if (ask->is_wanted == NULL || ask->is_wanted(ask)) {
             provider_answer(&desk->provider, &clerk->client, ask);
         } else {
@@ -68,12 +69,12 @@ static void *run(void *arg)
             lapse_result result = lapse_fail(&ask->error, LAPSE_CANCELLED, "the client has gone");
             (void)result;
         }
-        /* The asker may free it from now on. */
+        /* The caller may free the request once it is answered. */
         issuer_free(ask->issuer);
         ask->issuer = NULL;
         CHECK(pthread_mutex_lock(&desk->lock) == 0);
         oidc_line_done(&desk->line, ask, clock_boot_ms());
-        /* More than one may have waited for it. */
+        /* Several requests may have waited for this one. */
         CHECK(pthread_cond_signal(&desk->wake) == 0 && pthread_mutex_unlock(&desk->lock) == 0);
         mailbox_answer(ask->reply_to, &ask->mail);
     }
@@ -81,17 +82,17 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* ---- Desks */
+/* --- Providers ---------------------------------------------------------------------------------------------------- */
 
-static void hire(const struct oidc *oidc, struct desk *desk)
+static void start_worker(const struct oidc *oidc, struct desk *desk)
 {
     struct clerk *clerk = &desk->clerks[desk->n_clerks];
     clerk->desk = desk;
     if (oidc->ending)
         http_client_break_off(&clerk->client);
-    if (thread_start(&clerk->thread, run, clerk) == 0)
+    if (thread_start(&clerk->thread, run_worker, clerk) == 0)
         desk->n_clerks++;
-    else /* the others do its work */
+    else /* The existing threads do its work. */
         CHECK(desk->n_clerks > 0);
 }
 
@@ -102,11 +103,11 @@ static struct desk *desk_open(const struct oidc *oidc, struct slice name)
     oidc_line_init(&desk->line);
     provider_init(&desk->provider, oidc_options_of(oidc->config, name), oidc->trust_domain);
     CHECK(pthread_mutex_init(&desk->lock, NULL) == 0 && pthread_cond_init(&desk->wake, NULL) == 0);
-    hire(oidc, desk);
+    start_worker(oidc, desk);
     return desk;
 }
 
-/* Its threads end when all that wait have their answers. */
+/* Makes the threads exit once all queued requests are answered. */
 static void desk_stop(struct desk *desk)
 {
     CHECK(pthread_mutex_lock(&desk->lock) == 0);
@@ -124,8 +125,8 @@ static void desk_free(struct desk *desk)
     free(desk);
 }
 
-/* Of questions that have no answer. */
-static uint32_t count(struct desk *desk)
+/* Returns the number of unanswered requests. */
+static uint32_t count_pending(struct desk *desk)
 {
     CHECK(pthread_mutex_lock(&desk->lock) == 0);
     uint32_t n = oidc_line_length(&desk->line);
@@ -133,38 +134,38 @@ static uint32_t count(struct desk *desk)
     return n;
 }
 
-/* The issuer's desk; or a free place for one; or that of the issuer that nobody has asked for longest, which may have
- * left the cluster long ago. NULL: all are at work. */
-static struct desk **place_of(struct oidc *oidc, struct slice name)
+/* Returns the issuer's slot, or else a free one. If none is free, evicts the least recently used idle issuer, which may
+ * have been removed from the cluster long ago. Returns NULL if all are busy. */
+static struct desk **find_desk(struct oidc *oidc, struct slice name)
 {
-    struct desk **place = NULL;
+    struct desk **slot = NULL;
     for (uint32_t i = 0; i < LIMIT_ISSUERS; i++)
         if (oidc->desks[i] != NULL && slice_equal(slice_str(oidc->desks[i]->name), name))
             return &oidc->desks[i];
     for (uint32_t i = 0; i < LIMIT_ISSUERS; i++)
         if (oidc->desks[i] == NULL)
             return &oidc->desks[i];
-        else if (count(oidc->desks[i]) == 0 && (place == NULL || oidc->desks[i]->used_ms < (*place)->used_ms))
-            place = &oidc->desks[i];
-    if (place != NULL) {
-        desk_stop(*place);
-        desk_free(*place);
-        *place = NULL;
+        else if (count_pending(oidc->desks[i]) == 0 && (slot == NULL || oidc->desks[i]->used_ms < (*slot)->used_ms))
+            slot = &oidc->desks[i];
+    if (slot != NULL) {
+        desk_stop(*slot);
+        desk_free(*slot);
+        *slot = NULL;
     }
-    return place;
+    return slot;
 }
 
-static bool put(struct desk *desk, struct oidc_ask *ask)
+static bool enqueue_request(struct desk *desk, struct oidc_ask *ask)
 {
     CHECK(pthread_mutex_lock(&desk->lock) == 0);
-    bool room = oidc_line_put(&desk->line, ask);
-    if (room)
+    bool has_space = oidc_line_put(&desk->line, ask);
+    if (has_space)
         CHECK(pthread_cond_signal(&desk->wake) == 0);
     CHECK(pthread_mutex_unlock(&desk->lock) == 0);
-    return room;
+    return has_space;
 }
 
-/* ---- */
+/* --- Interface ---------------------------------------------------------------------------------------------------- */
 
 struct oidc *oidc_new(const struct oidc_config *config, const char *trust_domain)
 {
@@ -219,14 +220,14 @@ bool oidc_ask(struct oidc *oidc, const struct issuer *issuer, struct oidc_ask *a
     ask->issuer = copy_issuer(issuer);
     ask->asked_ms = clock_boot_ms();
     CHECK(pthread_mutex_lock(&oidc->lock) == 0);
-    struct desk **place = place_of(oidc, issuer->name);
-    if (place != NULL && *place == NULL)
-        *place = desk_open(oidc, issuer->name);
-    if (place != NULL)
-        (*place)->used_ms = ask->asked_ms;
-    bool taken = place != NULL && put(*place, ask);
-    if (taken && (*place)->n_clerks < LIMIT_OIDC_THREADS && count(*place) > (*place)->n_clerks)
-        hire(oidc, *place);
+    struct desk **slot = find_desk(oidc, issuer->name);
+    if (slot != NULL && *slot == NULL)
+        *slot = desk_open(oidc, issuer->name);
+    if (slot != NULL)
+        (*slot)->used_ms = ask->asked_ms;
+    bool taken = slot != NULL && enqueue_request(*slot, ask);
+    if (taken && (*slot)->n_clerks < LIMIT_OIDC_THREADS && count_pending(*slot) > (*slot)->n_clerks)
+        start_worker(oidc, *slot);
     CHECK(pthread_mutex_unlock(&oidc->lock) == 0);
     if (!taken) {
         issuer_free(ask->issuer);

@@ -1,10 +1,11 @@
-/* What a node asks OpenID providers: who is this? (docs/design/identity.md#identity-tokens)
+/* Requests from a node to OpenID providers, which establish a caller's identity
+ * (docs/design/identity.md#identity-tokens).
  *
  *   edge or core loop --oidc_ask()--> a thread of the provider: HTTPS, verify, map --mail--> that loop: ask->mail.run
  *
- * Each provider has threads, a queue and caches of its own: one that is silent holds up nobody else's logins, and each
- * question to it is answered within the provider's `timeout`, however many wait. In the queue owners take turns, and
- * renewals go first (oidc_line.h). */
+ * Each provider has its own threads, queue and caches, so an unresponsive one delays no logins through the others. Each
+ * request completes within the provider's `timeout`, however many are queued. The queue serves owners round-robin, and
+ * renewals have priority (oidc_line.h). */
 #ifndef LAPSE_NODE_IDENTITY_LOGIN_OIDC_H
 #define LAPSE_NODE_IDENTITY_LOGIN_OIDC_H
 
@@ -20,22 +21,25 @@
 #define OIDC_SHARES 256u
 
 enum oidc_op {
-    OIDC_DESCRIBE,     /* where browsers go: authorization_endpoint */
-    OIDC_BEGIN_DEVICE, /* RFC 8628: device */
-    OIDC_CODE,         /* the others: identity, refresh_token. An authorization code, with PKCE */
-    OIDC_DEVICE,       /* a device code */
-    OIDC_TOKEN,        /* a workload's identity token. Asks nobody while the keys are known */
-    OIDC_REFRESH,      /* a refresh token: who they are today */
-    OIDC_TRY           /* whether all of these would work. Nothing is taken from the caches */
+    OIDC_DESCRIBE,     /* -> authorization_endpoint, the address for browsers */
+    OIDC_BEGIN_DEVICE, /* -> device (RFC 8628) */
+    /* An authorization code with PKCE. This and the next three return `identity`, and perhaps a refresh token. */
+    OIDC_CODE,
+    OIDC_DEVICE,  /* A device code. */
+    OIDC_TOKEN,   /* A workload's identity token. Needs no network request while the keys are cached. */
+    OIDC_REFRESH, /* A refresh token. Returns the current identity. */
+    OIDC_TRY      /* Tests whether all of these would work, without using the caches. */
 };
 
-/* What a failure means for a login that is renewed. */
+/* The consequence of a failure for a login that is being renewed. */
 enum oidc_fault {
     OIDC_NO_FAULT,
-    OIDC_PENDING, /* DEVICE: nobody has typed the code in yet. RESOURCE_EXHAUSTED: ask 5 s less often from now on */
-    OIDC_SILENT,  /* no answer, a senseless one, or the provider doesn't know this cluster: the login stays valid */
-    OIDC_REFUSED, /* the provider refuses this person: the login ends */
-    OIDC_BAD      /* what was presented, or what it says about its owner, is not acceptable: the login ends */
+    /* DEVICE: the code was not entered yet. With RESOURCE_EXHAUSTED, increase the polling interval by 5 s. */
+    OIDC_PENDING,
+    /* There was no response or an invalid one, or the provider rejects this cluster. The login stays valid. */
+    OIDC_SILENT,
+    OIDC_REFUSED, /* The provider rejects this person. The login is terminated. */
+    OIDC_BAD      /* The credential or its claims are not acceptable. The login is terminated. */
 };
 
 struct oidc_device {
@@ -43,63 +47,64 @@ struct oidc_device {
     uint32_t interval_ms, expires_ms;
 };
 
-/* A question and its answer. The asker owns it before oidc_ask and from `mail.run` on; what the question's slices point
- * to must live as long. oidc_ask_clear() frees what the answer holds. Unused fields must be zero. */
+/* A request and its response. The caller owns it before oidc_ask, and again from `mail.run` on. The request's slices
+ * must stay valid in between. oidc_ask_clear() frees the response. Unused fields must be zero. */
 struct oidc_ask {
-    struct mail mail; /* `run` is the asker's: called on `reply_to`'s loop, exactly once */
+    struct mail mail; /* The caller sets `run`, which is called exactly once on the loop of `reply_to`. */
     struct mailbox *reply_to;
     enum oidc_op op;
-    int64_t now_ms;            /* cluster time, since the Unix epoch */
-    uint8_t key[SHA256_BYTES]; /* for people: SHA-256 of the client's public key, which `nonce` must name */
+    int64_t now_ms;            /* Cluster time, since the Unix epoch. */
+    uint8_t key[SHA256_BYTES]; /* For people: SHA-256 of the client's public key, which `nonce` must match. */
     struct slice code, code_verifier, redirect_uri;
     struct slice device_code;
     struct slice token;
     struct slice refresh_token;
-    struct slice sub; /* REFRESH: whose login it is; somebody else's token is BAD */
-    uint32_t owner;   /* the owner whose turns it uses: fair_queue_owner() of a principal, or a peer_network() */
-    /* Called on the provider's thread when the question has its turn; NULL: it is always wanted. False: nobody waits
-     * for the answer any more, so the provider isn't asked, no code or token is used up, and the answer is SILENT. */
+    struct slice sub; /* REFRESH: the login's subject. A token of another subject is OIDC_BAD. */
+    uint32_t owner;   /* The owner for fair queueing: fair_queue_owner() of a principal, or a peer_network(). */
+    /* Optional. Called on the provider's thread before the request is sent. If it returns false, the provider is not
+     * contacted, no code or token is consumed, and the fault is OIDC_SILENT. */
     bool (*is_wanted)(const struct oidc_ask *ask);
 
-    /* The answer: `error.code` LAPSE_OK, or why not, with a message for the user who logs in. */
+    /* The response. `error.code` is LAPSE_OK on success. Otherwise its message is meant for the user who logs in. */
     struct lapse_error error;
     enum oidc_fault fault;
     struct issuer_identity identity;
-    struct slice groups;    /* all of them, a space between each, when `identity` has no room for some; else empty */
-    int64_t token_until_ms; /* when the identity token ends */
-    uint8_t token_fingerprint[SHA256_BYTES]; /* TOKEN: the hash by which it is recognised again */
+    struct slice groups;    /* All groups, separated by spaces, if `identity` cannot hold them. Otherwise empty. */
+    int64_t token_until_ms; /* Expiry of the identity token. */
+    uint8_t token_fingerprint[SHA256_BYTES]; /* TOKEN: the hash that identifies the token. */
     struct slice
-        new_refresh_token; /* empty: none. After REFRESH the old one may be invalid, even if the result is SILENT */
+        /* Empty if there is none. After REFRESH the old token may be invalid, even with OIDC_SILENT. */
+        new_refresh_token;
     struct slice authorization_endpoint;
-    bool has_device; /* DESCRIBE: the provider knows the device flow */
+    bool has_device; /* DESCRIBE: the provider supports the device flow. */
     struct oidc_device device;
 
-    /* private */
+    /* Private. */
     struct issuer *issuer;
-    struct arena arena; /* the answer's texts */
+    struct arena arena; /* Holds the response's strings. */
     int64_t asked_ms;
-    struct fair_entry turn; /* oidc_line.c owns these */
+    struct fair_entry turn; /* This and the following members belong to oidc_line.c. */
     TAILQ_ENTRY(oidc_ask) under_way;
-    struct oidc_ask *behind;     /* renewals of the same login */
-    uint8_t shown[SHA256_BYTES]; /* REFRESH: hash of the client's token */
+    struct oidc_ask *behind;     /* Waiting renewals of the same login. */
+    uint8_t shown[SHA256_BYTES]; /* REFRESH: hash of the client's token. */
 };
 
 struct oidc;
 
-/* `config` (read from the node's file; may be empty) must outlive it, as must `trust_domain`, the workloads' domain.
- * Call it at the start, before there are threads: it also sets up libcurl. */
+/* Creates the module. `config` (which may be empty) and `trust_domain` (the domain of workloads) must outlive it. Call
+ * it at startup before any thread exists, because it also initializes libcurl. */
 struct oidc *oidc_new(const struct oidc_config *config, const char *trust_domain);
-/* The node is ending: running and later questions are answered CANCELLED within a second or so. Returns at once. Any
- * number of times; accepts NULL. */
+/* Cancels running and later requests at shutdown. They complete with CANCELLED within about a second. Returns at once,
+ * and may be called repeatedly. Accepts NULL. */
 void oidc_break_off(struct oidc *oidc);
-/* The same, and waits for the threads: all questions are answered then. The mailboxes must still take mail. Accepts
- * NULL. */
+/* Cancels all requests, joins the threads and frees the module. All responses are posted on return, so the mailboxes
+ * must still be open. Accepts NULL. */
 void oidc_free(struct oidc *oidc);
 
-/* Any thread; never waits. `issuer` is copied. False, and nothing will be called, when too many wait for this provider
- * already, or too many of this owner: RESOURCE_EXHAUSTED is the right answer. */
+/* Queues a request, and copies `issuer`. Never blocks. Any thread. Returns false, without a callback, if the provider's
+ * queue or the owner's share of it is full. Report that as RESOURCE_EXHAUSTED. */
 bool oidc_ask(struct oidc *oidc, const struct issuer *issuer, struct oidc_ask *ask) LAPSE_MUST_USE;
-/* Wipes secrets, and frees what the answer holds. */
+/* Wipes the secrets and frees the response. */
 void oidc_ask_clear(struct oidc_ask *ask);
 
 #endif

@@ -38,7 +38,7 @@ static const struct setting settings[] = {
 #undef MEMBER
 };
 
-static struct oidc_options *find(const struct oidc_config *config, struct slice name)
+static struct oidc_options *find_options(const struct oidc_config *config, struct slice name)
 {
     for (uint32_t i = 0; i < config->n; i++)
         if (slice_equal(slice_str(config->issuers[i].name), name))
@@ -49,7 +49,7 @@ static struct oidc_options *find(const struct oidc_config *config, struct slice 
 static lapse_result get_issuer(void *arg, const char *name, uint32_t line, void **item, struct lapse_error *error)
 {
     struct oidc_config *config = arg;
-    struct oidc_options *options = find(config, slice_str(name));
+    struct oidc_options *options = find_options(config, slice_str(name));
     (void)line;
     *item = options;
     if (options != NULL)
@@ -59,7 +59,7 @@ static lapse_result get_issuer(void *arg, const char *name, uint32_t line, void 
     lapse_result result = object_name_validate(slice_str(name), "issuer", error);
     if (!lapse_is_ok(result))
         return result;
-    /* Never moved: secrets would stay behind. */
+    /* The array is never reallocated, because that would leave copies of the secrets behind. */
     if (config->issuers == NULL)
         config->issuers = mem_calloc(LIMIT_ISSUERS, sizeof config->issuers[0]);
     *item = options = &config->issuers[config->n++];
@@ -91,6 +91,6 @@ void oidc_config_free(struct oidc_config *config)
 const struct oidc_options *oidc_options_of(const struct oidc_config *config, struct slice name)
 {
     static const struct oidc_options defaults = {.timeout_ms = TIMEOUT_MS_DEFAULT};
-    const struct oidc_options *options = find(config, name);
+    const struct oidc_options *options = find_options(config, name);
     return options != NULL ? options : &defaults;
 }

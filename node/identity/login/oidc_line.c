@@ -6,18 +6,19 @@
 #include "base/check.h"
 #include "node/identity/login/limits.h"
 
-/* Longer than a client keeps retrying, and than most certificates have left by then. */
+/* Retention of exchanged tokens. It exceeds a client's retry period, and the remaining validity of most
+ * certificates. */
 #define EXCHANGED_MS (3600LL * 1000)
 #define OTHERS_TURN 4u
 
-/* ---- Refresh tokens */
+/* --- Refresh tokens ----------------------------------------------------------------------------------------------- */
 
 static bool is_of(const struct oidc_exchanged *exchanged, const struct oidc_ask *ask)
 {
     return exchanged->token.len > 0 && memcmp(exchanged->key, ask->key, sizeof ask->key) == 0;
 }
 
-static void forget(struct oidc_exchanged *exchanged)
+static void wipe_exchanged(struct oidc_exchanged *exchanged)
 {
     if (exchanged->token.len > 0)
         OPENSSL_cleanse((void *)exchanged->token.data, exchanged->token.len);
@@ -25,28 +26,28 @@ static void forget(struct oidc_exchanged *exchanged)
     *exchanged = (struct oidc_exchanged){.at_ms = 0};
 }
 
-/* This login's, or the oldest. */
-static struct oidc_exchanged *place_for(struct oidc_line *line, const struct oidc_ask *ask)
+/* Returns this login's slot, or else the oldest. */
+static struct oidc_exchanged *find_slot(struct oidc_line *line, const struct oidc_ask *ask)
 {
-    struct oidc_exchanged *place = line->exchanged;
+    struct oidc_exchanged *slot = line->exchanged;
     for (uint32_t i = 0; i < LIMIT_OIDC_EXCHANGED; i++) {
         struct oidc_exchanged *at = &line->exchanged[i];
         if (is_of(at, ask))
             return at;
-        if (at->at_ms < place->at_ms)
-            place = at;
+        if (at->at_ms < slot->at_ms)
+            slot = at;
     }
-    return place;
+    return slot;
 }
 
-/* What the client has never got takes the place of what it shows. */
+/* Replaces the presented token with a newer one that the client never received. */
 static void take_newest_token(struct oidc_line *line, struct oidc_ask *ask, int64_t now_ms)
 {
     sha256_of(&ask->refresh_token, 1, ask->shown);
     for (uint32_t i = 0; line->exchanged != NULL && i < LIMIT_OIDC_EXCHANGED; i++) {
         struct oidc_exchanged *at = &line->exchanged[i];
         if (at->token.len > 0 && now_ms - at->at_ms > EXCHANGED_MS)
-            forget(at);
+            wipe_exchanged(at);
         else if (is_of(at, ask) && (memcmp(at->shown, ask->shown, sizeof at->shown) == 0 ||
                                     memcmp(at->spent, ask->shown, sizeof at->spent) == 0))
             ask->refresh_token = ask->new_refresh_token = arena_copy(&ask->arena, at->token);
@@ -57,18 +58,18 @@ static void keep_token(struct oidc_line *line, const struct oidc_ask *ask, int64
 {
     if (line->exchanged == NULL)
         line->exchanged = mem_calloc(LIMIT_OIDC_EXCHANGED, sizeof *line->exchanged);
-    struct oidc_exchanged *place = place_for(line, ask);
-    forget(place);
-    memcpy(place->key, ask->key, sizeof place->key);
-    memcpy(place->shown, ask->shown, sizeof place->shown);
-    sha256_of(&ask->refresh_token, 1, place->spent);
+    struct oidc_exchanged *slot = find_slot(line, ask);
+    wipe_exchanged(slot);
+    memcpy(slot->key, ask->key, sizeof slot->key);
+    memcpy(slot->shown, ask->shown, sizeof slot->shown);
+    sha256_of(&ask->refresh_token, 1, slot->spent);
     uint8_t *copy = mem_alloc(ask->new_refresh_token.len);
     memcpy(copy, ask->new_refresh_token.data, ask->new_refresh_token.len);
-    place->token = slice_of(copy, ask->new_refresh_token.len);
-    place->at_ms = now_ms;
+    slot->token = slice_of(copy, ask->new_refresh_token.len);
+    slot->at_ms = now_ms;
 }
 
-/* ---- The line */
+/* --- Queue -------------------------------------------------------------------------------------------------------- */
 
 static struct oidc_waiting *waiting_of(struct oidc_line *line, const struct oidc_ask *ask)
 {
@@ -86,7 +87,7 @@ void oidc_line_init(struct oidc_line *line)
 void oidc_line_free(struct oidc_line *line)
 {
     for (uint32_t i = 0; line->exchanged != NULL && i < LIMIT_OIDC_EXCHANGED; i++)
-        forget(&line->exchanged[i]);
+        wipe_exchanged(&line->exchanged[i]);
     free(line->exchanged);
     line->exchanged = NULL;
 }
@@ -94,7 +95,7 @@ void oidc_line_free(struct oidc_line *line)
 bool oidc_line_put(struct oidc_line *line, struct oidc_ask *ask)
 {
     struct oidc_waiting *waiting = waiting_of(line, ask);
-    /* However greedy an owner is, as many places stay free for others as they have. */
+    /* An owner may hold only as many entries as remain free for the others. */
     if (waiting->by_owner[ask->owner % OIDC_SHARES] >= LIMIT_OIDC_QUEUE - waiting->n)
         return false;
     waiting->by_owner[ask->owner % OIDC_SHARES]++;
@@ -105,7 +106,7 @@ bool oidc_line_put(struct oidc_line *line, struct oidc_ask *ask)
     return true;
 }
 
-/* Behind the renewal of the same login that is under way, if there is one. */
+/* If a renewal of the same login is in progress, queues the request after it and returns true. */
 static bool waits_for_same(struct oidc_line *line, struct oidc_ask *ask)
 {
     struct oidc_ask *other;
@@ -121,7 +122,7 @@ static bool waits_for_same(struct oidc_line *line, struct oidc_ask *ask)
 
 struct share {
     const struct oidc_waiting *waiting;
-    uint32_t left; /* threads that ask nobody */
+    uint32_t left; /* Number of idle threads. */
 };
 
 static bool has_share(void *arg, const struct fair_entry *first)

@@ -6,30 +6,31 @@
 #include "base/clock.h"
 #include "node/identity/login/limits.h"
 
-/* What a provider publishes seldom changes. While it is silent, the cached data stays in use. */
+/* Lifetime of cached metadata and keys, which rarely change. They stay in use while the provider is unreachable. */
 #define FRESH_MS (3600LL * 1000)
-/* Between two attempts because of tokens that no known key has signed. */
+/* Minimum interval between two fetches of the keys that are caused by tokens with an unknown key. */
 #define KEYS_AGAIN_MS (10LL * 1000)
 
-static void lock(struct provider *provider)
+static void lock_provider(struct provider *provider)
 {
     CHECK(pthread_mutex_lock(&provider->lock) == 0);
 }
 
-static void unlock(struct provider *provider)
+static void unlock_provider(struct provider *provider)
 {
     CHECK(pthread_mutex_unlock(&provider->lock) == 0);
 }
 
-/* Whether what was fetched is still about this provider: the issuer's document may have got another address. Locked. */
+/* Returns whether the cache belongs to this request's URL, which the issuer's document may have changed. The caller
+ * must hold the lock. */
 static bool is_current(const struct turn *turn)
 {
     return slice_equal(slice_str(turn->provider->url), turn->ask->issuer->url);
 }
 
-/* ---- Requests */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
-static lapse_result silent(struct turn *turn, const char *why)
+static lapse_result fail_unreachable(struct turn *turn, const char *why)
 {
     return TURN_FAIL(turn, OIDC_SILENT, LAPSE_UNAVAILABLE,
                      "issuer %.*s can't be asked from here: %s; try again, or tell an operator", ISSUER_NAME(turn),
@@ -53,13 +54,13 @@ lapse_result provider_fetch(struct turn *turn, const char *url, const struct buf
     else if (code == CURLE_ABORTED_BY_CALLBACK)
         result = TURN_FAIL(turn, OIDC_SILENT, LAPSE_CANCELLED, "this node is ending; log in at another one");
     else
-        result =
-            silent(turn, code == CURLE_WRITE_ERROR ? "its answer is too long" : http_client_fault(turn->client, code));
+        result = fail_unreachable(turn, code == CURLE_WRITE_ERROR ? "its answer is too long"
+                                                                  : http_client_fault(turn->client, code));
     buf_wipe(&answer);
     return result;
 }
 
-/* Something that anybody may read. */
+/* Fetches a public JSON document. */
 static lapse_result fetch_document(struct turn *turn, const char *url, json_t **json)
 {
     long status = 0;
@@ -68,7 +69,7 @@ static lapse_result fetch_document(struct turn *turn, const char *url, json_t **
     lapse_result result = provider_fetch(turn, url, NULL, NULL, &read, &status);
     if (lapse_is_ok(result) && (status != 200 || !json_is_object(read))) {
         (void)snprintf(why, sizeof why, status == 200 ? "its answer is not JSON" : "it answered with HTTP %ld", status);
-        result = silent(turn, why);
+        result = fail_unreachable(turn, why);
         json_decref(read);
     } else if (lapse_is_ok(result)) {
         *json = read;
@@ -76,7 +77,7 @@ static lapse_result fetch_document(struct turn *turn, const char *url, json_t **
     return result;
 }
 
-/* ---- Metadata */
+/* --- Metadata ----------------------------------------------------------------------------------------------------- */
 
 /* https://openid.net/specs/openid-connect-discovery-1_0.html#ProviderConfig */
 static lapse_result fetch_metadata(struct turn *turn, json_t **metadata)
@@ -102,16 +103,17 @@ static lapse_result fetch_metadata(struct turn *turn, json_t **metadata)
     return result;
 }
 
-/* True: there is some, and nobody has to fetch it now. Whoever is the first to find it old does, and the others go on with it. */
+/* Takes the cached metadata, and returns whether it is fresh. Only the first thread that finds it stale fetches it,
+ * while the others continue to use it. */
 static bool take_metadata(struct turn *turn)
 {
     struct provider *provider = turn->provider;
-    lock(provider);
+    lock_provider(provider);
     bool fresh = provider->metadata != NULL && clock_boot_ms() - provider->metadata_ms < FRESH_MS;
     provider->metadata_ms = fresh ? provider->metadata_ms : clock_boot_ms();
     json_decref(turn->metadata);
     turn->metadata = json_incref(provider->metadata);
-    unlock(provider);
+    unlock_provider(provider);
     return fresh;
 }
 
@@ -124,7 +126,7 @@ lapse_result provider_know(struct turn *turn)
     lapse_result result = fetch_metadata(turn, &metadata);
     if (!lapse_is_ok(result))
         return turn->metadata != NULL ? lapse_ok() : result;
-    lock(provider);
+    lock_provider(provider);
     json_decref(turn->metadata);
     turn->metadata = metadata;
     if (is_current(turn)) {
@@ -132,19 +134,19 @@ lapse_result provider_know(struct turn *turn)
         provider->metadata = json_incref(metadata);
         provider->metadata_ms = clock_boot_ms();
     }
-    unlock(provider);
+    unlock_provider(provider);
     return result;
 }
 
 void provider_leave(struct turn *turn)
 {
-    lock(turn->provider);
+    lock_provider(turn->provider);
     json_decref(turn->metadata);
-    unlock(turn->provider);
+    unlock_provider(turn->provider);
     turn->metadata = NULL;
 }
 
-/* A provider out there must not send us to this machine's own services. */
+/* A remote provider must not direct this node to services on the local machine. */
 static bool may_lead_to(struct slice issuer, struct slice url)
 {
     struct slice https = slice_str("https://");
@@ -163,72 +165,72 @@ const char *provider_endpoint(struct turn *turn, const char *member)
     return NULL;
 }
 
-/* ---- Keys */
+/* --- Keys --------------------------------------------------------------------------------------------------------- */
 
 static lapse_result load_keys(struct turn *turn, json_t **set)
 {
     const char *file = turn->provider->options->keys_file;
     if (file[0] != '\0') {
         *set = json_load_file(file, 0, NULL);
-        return *set != NULL ? lapse_ok() : silent(turn, "its keys-file can't be read, or is not JSON");
+        return *set != NULL ? lapse_ok() : fail_unreachable(turn, "its keys-file can't be read, or is not JSON");
     }
     lapse_result result = provider_know(turn);
     const char *url = lapse_is_ok(result) ? provider_endpoint(turn, "jwks_uri") : NULL;
     return url != NULL ? fetch_document(turn, url, set) : lapse_failed(turn->ask->error.code);
 }
 
-/* True when there are others than before. */
+/* Fetches the keys. Returns true on success. */
 static bool renew_keys(struct turn *turn)
 {
     struct provider *provider = turn->provider;
     struct token_keys *keys = NULL;
     struct lapse_error error;
     json_t *set = NULL;
-    lock(provider);
+    lock_provider(provider);
     provider->keys_ms = clock_boot_ms();
-    unlock(provider);
+    unlock_provider(provider);
     lapse_result result = load_keys(turn, &set);
     if (lapse_is_ok(result)) {
         result = token_keys_read(set, &keys, &error);
         json_decref(set);
         if (!lapse_is_ok(result))
-            result = silent(turn, error.message);
+            result = fail_unreachable(turn, error.message);
     }
     if (!lapse_is_ok(result))
         return false;
-    lock(provider);
+    lock_provider(provider);
     struct token_keys *old = is_current(turn) ? provider->keys : keys;
     provider->keys = is_current(turn) ? keys : provider->keys;
-    unlock(provider);
+    unlock_provider(provider);
     token_keys_free(old);
     return true;
 }
 
-/* Whether a token that no known key has signed is a reason to fetch the keys. A person's comes from the provider itself; a
- * workload's may be made up, and then another one, and another one. */
-static bool may_ask_again(const struct turn *turn)
+/* Returns whether a token with an unknown key justifies fetching the keys. A person's token comes from the provider
+ * itself. Workload tokens may be forged in any number, so their fetches are rate-limited. */
+static bool may_refetch_keys(const struct turn *turn)
 {
-    lock(turn->provider);
+    lock_provider(turn->provider);
     int64_t asked_ms = turn->provider->keys_ms;
-    unlock(turn->provider);
+    unlock_provider(turn->provider);
     return turn->ask->op != OIDC_TOKEN || clock_boot_ms() - asked_ms >= KEYS_AGAIN_MS;
 }
 
 bool provider_know_keys(struct turn *turn)
 {
     struct provider *provider = turn->provider;
-    lock(provider);
+    lock_provider(provider);
     bool any = provider->keys != NULL, fresh = any && clock_boot_ms() - provider->keys_ms < FRESH_MS;
-    unlock(provider);
+    unlock_provider(provider);
     return fresh || renew_keys(turn) || any;
 }
 
-static lapse_result verify(struct turn *turn, struct slice token, const struct token_terms *terms, json_t **claims,
-                           struct lapse_error *error)
+static lapse_result verify_locked(struct turn *turn, struct slice token, const struct token_terms *terms,
+                                  json_t **claims, struct lapse_error *error)
 {
-    lock(turn->provider);
+    lock_provider(turn->provider);
     lapse_result result = token_verify(token, turn->provider->keys, terms, claims, error);
-    unlock(turn->provider);
+    unlock_provider(turn->provider);
     return result;
 }
 
@@ -244,24 +246,25 @@ lapse_result provider_verify(struct turn *turn, struct slice token, enum token_n
     memcpy(terms.key, ask->key, sizeof terms.key);
     if (!provider_know_keys(turn))
         return lapse_failed(ask->error.code);
-    lapse_result result = verify(turn, token, &terms, claims, &error);
-    if (result.code == LAPSE_NOT_FOUND && may_ask_again(turn)) {
+    lapse_result result = verify_locked(turn, token, &terms, claims, &error);
+    if (result.code == LAPSE_NOT_FOUND && may_refetch_keys(turn)) {
         if (!renew_keys(turn))
             return lapse_failed(ask->error.code);
-        result = verify(turn, token, &terms, claims, &error);
+        result = verify_locked(turn, token, &terms, claims, &error);
     }
     if (lapse_is_ok(result))
         return result;
-    /* A renewed token comes from the issuer itself, a moment ago: no fault of its clock or of its keys is the person's. */
+    /* A renewed token has just come from the issuer itself, so a problem with its clock or keys must not terminate the
+     * login. */
     if (ask->op == OIDC_REFRESH && result.code != LAPSE_UNAUTHENTICATED)
-        return silent(turn, error.message);
+        return fail_unreachable(turn, error.message);
     return TURN_FAIL(turn, OIDC_BAD, LAPSE_UNAUTHENTICATED, "%s", error.message);
 }
 
-/* ---- */
+/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
-/* Locked. */
-static void forget(struct provider *provider)
+/* The caller must hold the lock. */
+static void clear_cache(struct provider *provider)
 {
     json_decref(provider->metadata);
     token_keys_free(provider->keys);
@@ -279,16 +282,16 @@ void provider_init(struct provider *provider, const struct oidc_options *options
 void provider_enter(struct turn *turn)
 {
     struct provider *provider = turn->provider;
-    lock(provider);
+    lock_provider(provider);
     if (!is_current(turn)) {
-        forget(provider);
+        clear_cache(provider);
         CHECK(slice_to_cstr(turn->ask->issuer->url, provider->url, sizeof provider->url));
     }
-    unlock(provider);
+    unlock_provider(provider);
 }
 
 void provider_free(struct provider *provider)
 {
-    forget(provider);
+    clear_cache(provider);
     CHECK(pthread_mutex_destroy(&provider->lock) == 0);
 }

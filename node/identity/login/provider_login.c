@@ -1,4 +1,4 @@
-/* One login: sends what the client presented to the provider, and gets the client's identity back. */
+/* Handles one login: sends the client's credential to the provider, and obtains the client's identity. */
 #include <openssl/crypto.h>
 #include <stdlib.h>
 
@@ -10,13 +10,13 @@
 #include "proto/api/claims.h"
 #include "proto/grant/identifiers.h"
 
-/* Each byte of what was shown may take three. */
+/* URL encoding may turn each byte of a credential into three. */
 #define FORM_BYTES_MAX (4u * LIMIT_IDENTITY_TOKEN)
 #define DEVICE_INTERVAL_S 5 /* RFC 8628, 3.2 */
 
-/* ---- Forms */
+/* --- Forms -------------------------------------------------------------------------------------------------------- */
 
-static void add(struct turn *turn, struct buf *form, const char *name, struct slice value)
+static void add_form_field(struct turn *turn, struct buf *form, const char *name, struct slice value)
 {
     if (value.len == 0 || value.len > LIMIT_IDENTITY_TOKEN)
         return;
@@ -35,7 +35,7 @@ static bool is_listed(const json_t *list, const char *text)
     return false;
 }
 
-/* RFC 6749, 2.3.1: both are escaped before they are put together. */
+/* The id and the secret are escaped before they are joined (RFC 6749, 2.3.1). */
 static struct curl_slist *basic_authorization(struct turn *turn)
 {
     struct buf text, header;
@@ -59,7 +59,7 @@ static struct curl_slist *basic_authorization(struct turn *turn)
     return headers;
 }
 
-/* Says who we are: in the form, or in a header that must be freed. */
+/* Adds the client's authentication to the form, or returns it as a header, which the caller frees. */
 static struct curl_slist *authenticate(struct turn *turn, struct buf *form)
 {
     const json_t *methods = json_object_get(turn->metadata, "token_endpoint_auth_methods_supported");
@@ -67,24 +67,24 @@ static struct curl_slist *authenticate(struct turn *turn, struct buf *form)
     bool in_form = is_listed(methods, "client_secret_post") && !is_listed(methods, "client_secret_basic");
     if (secret[0] != '\0' && !in_form)
         return basic_authorization(turn);
-    add(turn, form, "client_id", turn->ask->issuer->client_id);
-    add(turn, form, "client_secret", slice_str(secret));
+    add_form_field(turn, form, "client_id", turn->ask->issuer->client_id);
+    add_form_field(turn, form, "client_secret", slice_str(secret));
     return NULL;
 }
 
-/* ---- Refusals: RFC 6749, 5.2, and RFC 8628, 3.5 */
+/* --- Refusals (RFC 6749, 5.2, and RFC 8628, 3.5) ------------------------------------------------------------------ */
 
-static lapse_result refused(struct turn *turn, const json_t *answer, long status)
+static lapse_result report_refusal(struct turn *turn, const json_t *answer, long status)
 {
     static const char *const persons[] = {"invalid_grant",  "access_denied",        "expired_token",
                                           "login_required", "interaction_required", "consent_required"};
     const char *word = json_string_value(json_object_get(answer, "error"));
     const char *more = json_string_value(json_object_get(answer, "error_description"));
     bool of_client = word != NULL && (strcmp(word, "invalid_client") == 0 || strcmp(word, "unauthorized_client") == 0);
-    /* Some don't say why when they know this person no more, or in words of their own. 401 is for the client's own secret
-     * (RFC 6749, 5.2), so it needs a word that says otherwise. */
-    bool says_no = word == NULL ? status == 400 || status == 403 : (status == 401 || status == 403) && !of_client;
-    if (says_no && turn->ask->op == OIDC_REFRESH)
+    /* Some providers reject a removed person without an error code, or with a nonstandard one. 401 normally refers to
+     * the client's secret (RFC 6749, 5.2), so it counts only with a code that indicates otherwise. */
+    bool is_rejected = word == NULL ? status == 400 || status == 403 : (status == 401 || status == 403) && !of_client;
+    if (is_rejected && turn->ask->op == OIDC_REFRESH)
         return TURN_FAIL(turn, OIDC_REFUSED, LAPSE_UNAUTHENTICATED,
                          "issuer %.*s doesn't renew this login; log in again", ISSUER_NAME(turn));
     if (word == NULL || !lapse_is_ok(printable_validate(slice_str(word), LIMIT_CLAIM, "error", NULL)))
@@ -97,8 +97,8 @@ static lapse_result refused(struct turn *turn, const json_t *answer, long status
     if (strcmp(word, "slow_down") == 0)
         return TURN_FAIL(turn, OIDC_PENDING, LAPSE_RESOURCE_EXHAUSTED, "asked too often; wait 5 s longer each time");
     for (size_t i = 0; i < ARRAY_LEN(persons); i++)
-        says_no = says_no || strcmp(word, persons[i]) == 0;
-    if (says_no || (turn->ask->op == OIDC_TRY && !of_client))
+        is_rejected = is_rejected || strcmp(word, persons[i]) == 0;
+    if (is_rejected || (turn->ask->op == OIDC_TRY && !of_client))
         return TURN_FAIL(turn, OIDC_REFUSED, LAPSE_UNAUTHENTICATED,
                          "issuer %.*s refuses this login: %.160s; log in again", ISSUER_NAME(turn), more);
     return TURN_FAIL(
@@ -108,7 +108,7 @@ static lapse_result refused(struct turn *turn, const json_t *answer, long status
         ISSUER_NAME(turn), more);
 }
 
-static lapse_result post(struct turn *turn, const char *endpoint, struct buf *form, json_t **answer)
+static lapse_result post_form(struct turn *turn, const char *endpoint, struct buf *form, json_t **answer)
 {
     long status = 0;
     json_t *read = NULL;
@@ -119,7 +119,7 @@ static lapse_result post(struct turn *turn, const char *endpoint, struct buf *fo
     lapse_result result = provider_fetch(turn, url, form, headers, &read, &status);
     curl_slist_free_all(headers);
     if (lapse_is_ok(result) && (status != 200 || !json_is_object(read))) {
-        result = refused(turn, read, status);
+        result = report_refusal(turn, read, status);
         json_decref(read);
     } else if (lapse_is_ok(result)) {
         *answer = read;
@@ -127,7 +127,7 @@ static lapse_result post(struct turn *turn, const char *endpoint, struct buf *fo
     return result;
 }
 
-/* ---- Who it is */
+/* --- Identity ----------------------------------------------------------------------------------------------------- */
 
 static bool is_missing(const struct claims *claims, struct slice name)
 {
@@ -135,7 +135,8 @@ static bool is_missing(const struct claims *claims, struct slice name)
     return name.len > 0 && !claims->value(claims->source, name, 0, &claim);
 }
 
-/* Many providers keep their identity tokens short, and tell the rest to whoever has the access token. */
+/* Many providers keep their identity tokens short, and return the remaining claims to the holder of the access
+ * token. */
 static lapse_result add_userinfo(struct turn *turn, const char *access_token, json_t *claims)
 {
     static const char start[] = "Authorization: Bearer ";
@@ -165,25 +166,27 @@ static lapse_result add_userinfo(struct turn *turn, const char *access_token, js
     return result;
 }
 
-/* The node that is asked knows which of them matter. */
+/* Passes all groups on if they may exceed a login's limit, so that the core can select the relevant ones. */
 static void take_all_groups(struct oidc_ask *ask, const struct claims *claims)
 {
     struct buf joined;
     if (ask->identity.n_groups < LIMIT_LOGIN_GROUPS)
         return;
-    buf_init(&joined, 4 * LIMIT_OIDC_ANSWER); /* three bytes for each that is escaped, and "group:" */
+    /* Allows for escaping, which triples a byte, and for the prefix "group:". */
+    buf_init(&joined, 4 * LIMIT_OIDC_ANSWER);
     lapse_result result = issuer_groups(ask->issuer, claims, &joined);
-    (void)lapse_is_ok(result); /* those that fit */
+    (void)lapse_is_ok(result); /* Use the groups that fit. */
     ask->groups = arena_copy(&ask->arena, buf_slice(&joined));
     buf_free(&joined);
 }
 
-static lapse_result identify(struct turn *turn, const json_t *verified)
+static lapse_result identify_subject(struct turn *turn, const json_t *verified)
 {
     struct oidc_ask *ask = turn->ask;
     struct claims claims = claims_of_json(verified);
     struct slice name = ask->issuer->person.name;
-    /* A typo in the issuer's document must not log everybody out. A name that is there and no good is the person's own. */
+    /* A missing claim may be a typo in the issuer's document, which must not log all users out. An invalid value is
+     * specific to the person. */
     if (ask->op == OIDC_REFRESH && !is_missing(&claims, name))
         name = ask->issuer->person.id;
     if (ask->op == OIDC_REFRESH && is_missing(&claims, name))
@@ -204,7 +207,7 @@ static lapse_result identify(struct turn *turn, const json_t *verified)
     return result;
 }
 
-static lapse_result verify(struct turn *turn, struct slice token, json_t **claims)
+static lapse_result verify_token(struct turn *turn, struct slice token, json_t **claims)
 {
     struct oidc_ask *ask = turn->ask;
     enum token_nonce nonce = ask->op == OIDC_TOKEN  ? NONCE_IGNORED
@@ -216,7 +219,7 @@ static lapse_result verify(struct turn *turn, struct slice token, json_t **claim
     return result;
 }
 
-/* From the token endpoint's answer. A renewal may bring no identity token (OpenID Connect Core, 12.2). */
+/* Handles the token endpoint's response. A renewal may return no identity token (OpenID Connect Core, 12.2). */
 static lapse_result take_tokens(struct turn *turn, const json_t *answer)
 {
     struct oidc_ask *ask = turn->ask;
@@ -230,7 +233,7 @@ static lapse_result take_tokens(struct turn *turn, const json_t *answer)
     if (refresh_token != NULL)
         ask->new_refresh_token = arena_copy(&ask->arena, slice_str(refresh_token));
     if (token != NULL)
-        result = verify(turn, slice_str(token), &verified);
+        result = verify_token(turn, slice_str(token), &verified);
     else if (ask->op == OIDC_REFRESH && has_userinfo)
         verified = json_pack("{s:s%}", "sub", ask->sub.data, ask->sub.len);
     else
@@ -244,12 +247,12 @@ static lapse_result take_tokens(struct turn *turn, const json_t *answer)
         (is_missing(&claims, person->name) || is_missing(&claims, person->groups) || is_missing(&claims, person->id)))
         result = add_userinfo(turn, access_token, verified);
     if (lapse_is_ok(result))
-        result = identify(turn, verified);
+        result = identify_subject(turn, verified);
     json_decref(verified);
     return result;
 }
 
-static lapse_result exchange(struct turn *turn)
+static lapse_result exchange_grant(struct turn *turn)
 {
     static const char *const grants[] = {[OIDC_CODE] = "authorization_code",
                                          [OIDC_DEVICE] = "urn:ietf:params:oauth:grant-type:device_code",
@@ -258,13 +261,13 @@ static lapse_result exchange(struct turn *turn)
     struct buf form;
     json_t *answer = NULL;
     buf_init(&form, FORM_BYTES_MAX);
-    add(turn, &form, "grant_type", slice_str(grants[ask->op]));
-    add(turn, &form, "code", ask->code);
-    add(turn, &form, "code_verifier", ask->code_verifier);
-    add(turn, &form, "redirect_uri", ask->redirect_uri);
-    add(turn, &form, "device_code", ask->device_code);
-    add(turn, &form, "refresh_token", ask->refresh_token);
-    lapse_result result = post(turn, "token_endpoint", &form, &answer);
+    add_form_field(turn, &form, "grant_type", slice_str(grants[ask->op]));
+    add_form_field(turn, &form, "code", ask->code);
+    add_form_field(turn, &form, "code_verifier", ask->code_verifier);
+    add_form_field(turn, &form, "redirect_uri", ask->redirect_uri);
+    add_form_field(turn, &form, "device_code", ask->device_code);
+    add_form_field(turn, &form, "refresh_token", ask->refresh_token);
+    lapse_result result = post_form(turn, "token_endpoint", &form, &answer);
     if (lapse_is_ok(result))
         result = take_tokens(turn, answer);
     json_decref(answer);
@@ -275,21 +278,21 @@ static lapse_result exchange(struct turn *turn)
 static lapse_result identify_workload(struct turn *turn)
 {
     json_t *verified = NULL;
-    lapse_result result = verify(turn, turn->ask->token, &verified);
+    lapse_result result = verify_token(turn, turn->ask->token, &verified);
     if (lapse_is_ok(result))
-        result = identify(turn, verified);
+        result = identify_subject(turn, verified);
     json_decref(verified);
     return result;
 }
 
-/* ---- Before a login */
+/* --- Preparing a login -------------------------------------------------------------------------------------------- */
 
 static struct slice copy_text(struct turn *turn, const json_t *from, const char *member)
 {
     return arena_copy(&turn->ask->arena, slice_str(json_string_value(json_object_get(from, member))));
 }
 
-static lapse_result describe(struct turn *turn)
+static lapse_result describe_provider(struct turn *turn)
 {
     const char *url = provider_endpoint(turn, "authorization_endpoint");
     if (url == NULL)
@@ -314,8 +317,8 @@ static lapse_result begin_device(struct turn *turn)
     json_t *answer = NULL;
     buf_init(&form, FORM_BYTES_MAX);
     (void)snprintf(scope, sizeof scope, "openid %.*s", (int)scopes.len, (const char *)scopes.data);
-    add(turn, &form, "scope", slice_str(scope));
-    lapse_result result = post(turn, "device_authorization_endpoint", &form, &answer);
+    add_form_field(turn, &form, "scope", slice_str(scope));
+    lapse_result result = post_form(turn, "device_authorization_endpoint", &form, &answer);
     if (lapse_is_ok(result)) {
         device->device_code = copy_text(turn, answer, "device_code");
         device->user_code = copy_text(turn, answer, "user_code");
@@ -332,20 +335,20 @@ static lapse_result begin_device(struct turn *turn)
     return result;
 }
 
-/* ---- Before anybody logs in by it */
+/* --- Testing an issuer -------------------------------------------------------------------------------------------- */
 
-/* A code that it has never given. A provider that knows this cluster refuses the code, in whatever words, and not the
- * cluster. */
+/* Presents a code that the provider never issued. A provider that accepts this cluster rejects the code, with any
+ * error, rather than the client. */
 static lapse_result try_client(struct turn *turn)
 {
     struct buf form;
     json_t *answer = NULL;
     buf_init(&form, FORM_BYTES_MAX);
-    add(turn, &form, "grant_type", slice_str("authorization_code"));
-    add(turn, &form, "code", slice_str("lapse-issuer-apply"));
-    add(turn, &form, "code_verifier", slice_str("lapse-issuer-apply-tries-whether-this-works"));
-    add(turn, &form, "redirect_uri", slice_str("http://127.0.0.1:7404/"));
-    lapse_result result = post(turn, "token_endpoint", &form, &answer);
+    add_form_field(turn, &form, "grant_type", slice_str("authorization_code"));
+    add_form_field(turn, &form, "code", slice_str("lapse-issuer-apply"));
+    add_form_field(turn, &form, "code_verifier", slice_str("lapse-issuer-apply-tries-whether-this-works"));
+    add_form_field(turn, &form, "redirect_uri", slice_str("http://127.0.0.1:7404/"));
+    lapse_result result = post_form(turn, "token_endpoint", &form, &answer);
     json_decref(answer);
     buf_wipe(&form);
     return turn->ask->fault == OIDC_REFUSED ? lapse_ok() : result;
@@ -358,11 +361,11 @@ static lapse_result try_all(struct turn *turn)
         return lapse_failed(turn->ask->error.code);
     lapse_result result = person ? provider_know(turn) : lapse_ok();
     if (lapse_is_ok(result) && person)
-        result = describe(turn);
+        result = describe_provider(turn);
     return lapse_is_ok(result) && person ? try_client(turn) : result;
 }
 
-/* ---- */
+/* --- Dispatch ----------------------------------------------------------------------------------------------------- */
 
 static lapse_result check_kind(struct turn *turn)
 {
@@ -380,8 +383,8 @@ static lapse_result check_kind(struct turn *turn)
     return lapse_ok();
 }
 
-/* Attempts that failed on the way to success don't count as a failure. */
-static void end(struct turn *turn, lapse_result result)
+/* Finishes a turn. On success, clears the errors of any failed intermediate attempts. */
+static void finish_turn(struct turn *turn, lapse_result result)
 {
     provider_leave(turn);
     if (lapse_is_ok(result)) {
@@ -390,7 +393,7 @@ static void end(struct turn *turn, lapse_result result)
     }
 }
 
-/* The document isn't in place yet, so nothing that is known counts, and nothing is kept. */
+/* Tests an issuer whose document is not applied yet, without reading or updating the cache. */
 static void try_provider(const struct provider *known, struct http_client *client, struct oidc_ask *ask)
 {
     struct provider fresh;
@@ -398,7 +401,7 @@ static void try_provider(const struct provider *known, struct http_client *clien
         .provider = &fresh, .client = client, .ask = ask, .deadline_ms = ask->asked_ms + known->options->timeout_ms};
     provider_init(&fresh, known->options, known->trust_domain);
     provider_enter(&turn);
-    end(&turn, try_all(&turn));
+    finish_turn(&turn, try_all(&turn));
     provider_free(&fresh);
 }
 
@@ -419,10 +422,10 @@ void provider_answer(struct provider *provider, struct http_client *client, stru
     else if (lapse_is_ok(result))
         result = provider_know(&turn);
     if (lapse_is_ok(result) && ask->op == OIDC_DESCRIBE)
-        result = describe(&turn);
+        result = describe_provider(&turn);
     else if (lapse_is_ok(result) && ask->op == OIDC_BEGIN_DEVICE)
         result = begin_device(&turn);
     else if (lapse_is_ok(result) && ask->op != OIDC_TOKEN)
-        result = exchange(&turn);
-    end(&turn, result);
+        result = exchange_grant(&turn);
+    finish_turn(&turn, result);
 }

@@ -13,14 +13,14 @@
 
 #define REFUSE(error, ...) lapse_fail(error, LAPSE_UNAUTHENTICATED, __VA_ARGS__)
 #define RSA_BITS_MIN 2048u
-/* How far clocks of issuers and the cluster may be apart. */
+/* Maximum clock skew between an issuer and the cluster. */
 #define LEEWAY_S (TOKEN_LEEWAY_MS / 1000)
 
-/* ---- base64url, which libcjose 0.6.2 must not be given with a fault: it ends the process */
+/* --- base64url: validated first, because libcjose 0.6.2 aborts the process on invalid input ----------------------- */
 
 /* Returns true if the token has three parts. The signature may be empty. It must be canonical, because otherwise one
  * signature could be written in several ways. */
-static bool has_form(struct slice token)
+static bool is_well_formed(struct slice token)
 {
     uint32_t parts = 1;
     for (const uint8_t *dot; (dot = memchr(token.data, '.', token.len)) != NULL; parts++) {
@@ -38,11 +38,11 @@ static struct slice signature_of(struct slice token)
     return slice_of(dot + 1, token.len - (size_t)(dot + 1 - token.data));
 }
 
-/* ---- Keys */
+/* --- Keys --------------------------------------------------------------------------------------------------------- */
 
 struct token_key {
     cjose_jwk_t *jwk;
-    char *algorithm; /* the only one that it is for; NULL: not said */
+    char *algorithm; /* The key's only permitted algorithm, or NULL if unspecified. */
 };
 
 struct token_keys {
@@ -61,7 +61,7 @@ static const struct {
     {"ES384", CJOSE_JWK_KTY_EC, 384, 384},
 };
 
-/* Its place in the table, or -1. */
+/* Returns the algorithm's index in the table, or -1. */
 static int algorithm_named(const char *name)
 {
     for (size_t i = 0; name != NULL && i < ARRAY_LEN(algorithms); i++)
@@ -70,7 +70,7 @@ static int algorithm_named(const char *name)
     return -1;
 }
 
-static bool fits(const struct token_key *key, int algorithm)
+static bool fits_algorithm(const struct token_key *key, int algorithm)
 {
     size_t bits = cjose_jwk_get_keysize(key->jwk, NULL);
     return cjose_jwk_get_kty(key->jwk, NULL) == algorithms[algorithm].type && bits >= algorithms[algorithm].bits_min &&
@@ -81,7 +81,7 @@ static bool fits(const struct token_key *key, int algorithm)
 static bool fits_any(const struct token_key *key)
 {
     for (int i = 0; i < (int)ARRAY_LEN(algorithms); i++)
-        if (fits(key, i))
+        if (fits_algorithm(key, i))
             return true;
     return false;
 }
@@ -92,15 +92,15 @@ static void key_free(struct token_key *key)
     free(key->algorithm);
 }
 
-/* What is public in a key, for libcjose; NULL when its numbers are none. */
+/* Imports the public part of a key into libcjose. Returns NULL if its numbers are invalid. */
 static cjose_jwk_t *import_key(const json_t *value)
 {
-    static const char *const texts[] = {"kty", "kid", "crv"}, *const numbers[] = {"n", "e", "x", "y"};
+    static const char *const strings[] = {"kty", "kid", "crv"}, *const numbers[] = {"n", "e", "x", "y"};
     json_t *public = json_object();
     bool good = true;
-    for (size_t i = 0; i < ARRAY_LEN(texts); i++)
-        if (json_is_string(json_object_get(value, texts[i])))
-            CHECK(json_object_set(public, texts[i], json_object_get(value, texts[i])) == 0);
+    for (size_t i = 0; i < ARRAY_LEN(strings); i++)
+        if (json_is_string(json_object_get(value, strings[i])))
+            CHECK(json_object_set(public, strings[i], json_object_get(value, strings[i])) == 0);
     for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
         json_t *number = json_object_get(value, numbers[i]);
         good = good && (number == NULL || (json_is_string(number) && json_string_length(number) > 0 &&
@@ -156,7 +156,7 @@ void token_keys_free(struct token_keys *keys)
     free(keys);
 }
 
-/* ---- The signature */
+/* --- Signature ---------------------------------------------------------------------------------------------------- */
 
 static bool has_id(const struct token_key *key, const char *id)
 {
@@ -164,7 +164,7 @@ static bool has_id(const struct token_key *key, const char *id)
     return id == NULL || (own != NULL && strcmp(own, id) == 0);
 }
 
-/* libcjose also takes an ECDSA signature whose numbers begin with zeros. */
+/* The length is checked here because libcjose also accepts an ECDSA signature whose numbers have leading zeros. */
 static bool has_length_of(struct slice signature, const struct token_key *key)
 {
     size_t number = (cjose_jwk_get_keysize(key->jwk, NULL) + 7) / 8;
@@ -175,13 +175,13 @@ static bool is_signed(cjose_jws_t *jws, struct slice signature, const struct tok
 {
     const char *id = cjose_header_get(cjose_jws_get_protected(jws), CJOSE_HDR_KID, NULL);
     for (size_t i = 0; keys != NULL && i < keys->n; i++)
-        if (has_id(&keys->items[i], id) && fits(&keys->items[i], algorithm) &&
+        if (has_id(&keys->items[i], id) && fits_algorithm(&keys->items[i], algorithm) &&
             has_length_of(signature, &keys->items[i]) && cjose_jws_verify(jws, keys->items[i].jwk, NULL))
             return true;
     return false;
 }
 
-/* Of the header alone, before any key is tried. */
+/* Checks the header, before any key is tried. */
 static lapse_result check_header(const json_t *header, int *algorithm, struct lapse_error *error)
 {
     const char *type = json_string_value(json_object_get(header, "typ"));
@@ -198,8 +198,8 @@ static lapse_result check_header(const json_t *header, int *algorithm, struct la
     return lapse_ok();
 }
 
-/* libcjose refuses what it can't verify when it takes the token apart: so that whoever shows it learns why, its header is
- * read before that. */
+/* Reads the header separately, so that the caller gets a specific error. libcjose rejects unsupported tokens while it
+ * parses them. */
 static json_t *read_header(struct slice token)
 {
     const uint8_t *dot = memchr(token.data, '.', token.len);
@@ -233,7 +233,7 @@ static lapse_result verify_signature(struct slice token, const struct token_keys
     return result;
 }
 
-/* ---- What it says */
+/* --- Claims ------------------------------------------------------------------------------------------------------- */
 
 static bool is_for(const json_t *audience, const char *client_id)
 {
@@ -263,7 +263,7 @@ static lapse_result check_parties(const json_t *claims, const struct token_terms
     return lapse_ok();
 }
 
-/* A moment in seconds. False when it isn't one. */
+/* Reads a time in seconds. Returns false if the claim is missing or invalid. */
 static bool read_time(const json_t *claims, const char *name, int64_t *time_s)
 {
     const json_t *value = json_object_get(claims, name);
@@ -275,15 +275,15 @@ static bool read_time(const json_t *claims, const char *name, int64_t *time_s)
 
 static lapse_result check_times(const json_t *claims, int64_t now_ms, struct lapse_error *error)
 {
-    int64_t now_s = now_ms / 1000, until_s, made_s, from_s = 0;
-    if (!read_time(claims, "exp", &until_s) || !read_time(claims, "iat", &made_s) ||
+    int64_t now_s = now_ms / 1000, until_s, issued_s, from_s = 0;
+    if (!read_time(claims, "exp", &until_s) || !read_time(claims, "iat", &issued_s) ||
         (json_object_get(claims, "nbf") != NULL && !read_time(claims, "nbf", &from_s)))
         return REFUSE(error, "the token doesn't say from when to when it is good (exp, iat, nbf); its issuer is not an "
                              "OpenID provider");
     if (now_s >= until_s + LEEWAY_S)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "the token has ended %lld s ago; get a new one, or log in again",
                           (long long)(now_s - until_s));
-    from_s = from_s > made_s ? from_s : made_s;
+    from_s = from_s > issued_s ? from_s : issued_s;
     if (from_s > now_s + LEEWAY_S)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE,
                           "the token is good only in %lld s; the clock of the issuer or of this cluster is wrong",
@@ -311,7 +311,7 @@ lapse_result token_verify(struct slice token, const struct token_keys *keys, con
     if (token.len == 0 || token.len > LIMIT_IDENTITY_TOKEN)
         return REFUSE(error, "the token has %zu bytes; an identity token has from 1 to %u", token.len,
                       LIMIT_IDENTITY_TOKEN);
-    if (!has_form(token))
+    if (!is_well_formed(token))
         return REFUSE(error, "not a signed token (JWT): three parts in canonical base64url, a dot between each");
     header = read_header(token);
     lapse_result result = json_is_object(header)
@@ -333,7 +333,7 @@ lapse_result token_verify(struct slice token, const struct token_keys *keys, con
     return result;
 }
 
-/* ---- Which token it is */
+/* --- Fingerprint -------------------------------------------------------------------------------------------------- */
 
 void token_fingerprint(struct slice token, uint8_t hash[SHA256_BYTES])
 {

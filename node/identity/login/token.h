@@ -1,8 +1,9 @@
-/* Identity tokens: signed by one of the issuer's keys, for us, now, for this key. libcjose handles signatures and keys
- * (docs/design/identity.md#identity-tokens); no I/O, no clock.
+/* Verifies identity tokens: the signature by one of the issuer's keys, the audience, the validity period, and the
+ * binding to the client's key. libcjose handles signatures and keys (docs/design/identity.md#identity-tokens). This
+ * module does no I/O and reads no clock.
  *
- * RS256, PS256, ES256 and ES384 are accepted. A token signed with a secret that both sides have ("HS256"), or not
- * signed at all ("none"), proves nothing. */
+ * RS256, PS256, ES256 and ES384 are accepted. A token that is signed with a shared secret ("HS256") or unsigned
+ * ("none") proves nothing. */
 #ifndef LAPSE_NODE_IDENTITY_LOGIN_TOKEN_H
 #define LAPSE_NODE_IDENTITY_LOGIN_TOKEN_H
 
@@ -14,32 +15,35 @@
 /* The public keys of an issuer (RFC 7517). */
 struct token_keys;
 
-/* Keys that can't sign tokens for us are skipped. INVALID_ARGUMENT: not a set of keys, or none is left. */
+/* Reads a key set, skipping the keys that cannot sign acceptable tokens. Returns INVALID_ARGUMENT if it is malformed or
+ * no key remains. */
 lapse_result token_keys_read(const json_t *set, struct token_keys **keys, struct lapse_error *error) LAPSE_MUST_USE;
 /* Accepts NULL. */
 void token_keys_free(struct token_keys *keys);
 
 enum token_nonce {
-    NONCE_IGNORED,    /* workloads get their tokens without asking us for anything */
-    NONCE_IF_PRESENT, /* a renewed token may have none */
+    NONCE_IGNORED,    /* Workloads obtain their tokens without involving Lapse. */
+    NONCE_IF_PRESENT, /* A renewed token may have none. */
     NONCE_REQUIRED
 };
 
 struct token_terms {
     struct slice issuer, client_id;
     int64_t now_ms;
-    bool person; /* and not a workload, whose `azp` is whoever asked for the token */
+    bool person; /* False for a workload, whose `azp` is any party that requested the token. */
     enum token_nonce nonce;
-    uint8_t key[SHA256_BYTES]; /* `nonce` is its base64url, without padding */
+    uint8_t key[SHA256_BYTES]; /* `nonce` must be its base64url, without padding. */
 };
 
-/* Checks everything in a token except the identity. On success the caller owns `*claims`. NOT_FOUND: signed by a key
- * that is not (or not any more, or not yet) among `keys`, which may be NULL; OUT_OF_RANGE: it has expired, or isn't
- * valid yet; UNAUTHENTICATED: anything else that is wrong. */
+/* Checks everything in a token except the identity. On success the caller owns `*claims`. `keys` may be NULL. The
+ * errors are:
+ * - NOT_FOUND if no key among `keys` has signed it.
+ * - OUT_OF_RANGE if it has expired or is not valid yet.
+ * - UNAUTHENTICATED for any other defect. */
 lapse_result token_verify(struct slice token, const struct token_keys *keys, const struct token_terms *terms,
                           json_t **claims, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* How long after its expiry a token is still accepted. */
+/* Time after its expiry for which a token is still accepted. */
 #define TOKEN_LEEWAY_MS 60000
 
 /* Computes the hash by which a verified token is recognised again: SHA-256 of the signed part. The signature is left

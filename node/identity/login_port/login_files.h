@@ -1,5 +1,5 @@
-/* What the login port signs with, shows and hands out, as its files have it: all of them can be used together, or none is
- * taken. */
+/* The login port's signer, its server certificate, and the CA certificates that it hands out. They are loaded together,
+ * and none is used unless all are valid. */
 #ifndef LAPSE_NODE_IDENTITY_LOGIN_PORT_LOGIN_FILES_H
 #define LAPSE_NODE_IDENTITY_LOGIN_PORT_LOGIN_FILES_H
 
@@ -11,13 +11,14 @@
 struct login_files {
     struct login_signer *signer;
     struct buf authorities;         /* PEM */
-    struct https_certificate shown; /* until the server takes it over */
+    struct https_certificate shown; /* Owned here until the server takes it over. */
 };
 
-/* The files that `config` names, to be watched; they borrow it. */
+/* Return the files to watch. The results point into `config`. */
 struct tls_files login_files_shown(const struct config *config);
 struct tls_files login_files_signing(const struct config *config);
-/* INVALID_ARGUMENT or UNAUTHENTICATED, with the file's name. Whatever the result, _free is for what was read. */
+/* Reads the files. Fails with INVALID_ARGUMENT or UNAUTHENTICATED and the file's name. Call login_files_free even after
+ * a failure. */
 lapse_result login_files_read(const struct config *config, struct login_files *files,
                               struct lapse_error *error) LAPSE_MUST_USE;
 void login_files_free(struct login_files *files);

@@ -13,14 +13,14 @@
 #include "proto/api/codec.h"
 #include "proto/api/json_call.h"
 
-#define DOUBT_MS (3600LL * 1000)
+#define SUSPECT_MS (3600LL * 1000)
 /* The first shares of an issuer are for clients whose number is unbounded: device logins and suspect networks. */
 #define DEVICE_SHARES 16u
-#define IN_DOUBT 0u
+#define SUSPECT_SHARE 0u
 
-/* --- asking others ------------------------------------------------------------------------------------------------ */
+/* --- Requests to the core and to issuers -------------------------------------------------------------------------- */
 
-/* On the core loop; the visit is the HTTPS thread's again from here on. */
+/* Runs on the core loop, and returns the visit to the HTTPS thread. */
 static void on_answered(struct core_call *call)
 {
     MHD_resume_connection(((struct login_visit *)call->owner)->connection);
@@ -39,7 +39,7 @@ lapse_result login_ask_core(struct login_visit *visit, struct core_call *call, l
     call->owner = visit;
     call->answered = on_answered;
     visit->next = next;
-    /* First: the answer may be there before this returns. */
+    /* Suspend first, because the response may arrive before core_ask returns. */
     MHD_suspend_connection(visit->connection);
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     bool taken = !port->closed && core_ask(port->core, call);
@@ -56,30 +56,32 @@ static bool has_client(const struct oidc_ask *ask)
     return visitor_is_there(http1_visitor(CONTAINER_OF(ask, struct login_visit, ask)->connection));
 }
 
-/* Made-up codes take an issuer as long as real ones, and who has hundreds of addresses would have hundreds of shares of its
- * time. So networks that have shown what is no good share one, all together, for an hour or until somebody of theirs logs in
- * or renews. Codes to type in elsewhere are given to anybody, so these logins have few shares, too. */
+/* Returns the request's owner for fair queueing. Forged codes take an issuer as long as real ones, and an attacker with
+ * hundreds of addresses would get hundreds of shares of its time. All networks that have presented an invalid
+ * credential therefore share one, for an hour or until one of their users logs in or renews. Device codes are issued to
+ * any caller, so device logins also get only a few shares. */
 static uint32_t owner_of(const struct login_visit *visit)
 {
     uint32_t network = visitor_network(http1_visitor(visit->connection));
-    const struct login_doubt *doubt = &visit->port->doubts[network % LOGIN_DOUBTS];
-    if (doubt->network == network && clock_boot_ms() < doubt->until_ms)
-        return IN_DOUBT;
+    const struct login_doubt *suspect = &visit->port->doubts[network % LOGIN_DOUBTS];
+    if (suspect->network == network && clock_boot_ms() < suspect->until_ms)
+        return SUSPECT_SHARE;
     if (visit->ask.op == OIDC_BEGIN_DEVICE || visit->ask.op == OIDC_DEVICE)
         return 1 + network % (DEVICE_SHARES - 1);
     return DEVICE_SHARES + network % (OIDC_SHARES - DEVICE_SHARES);
 }
 
-/* When the visit is over, since a client may go while the issuer is asked. */
-static void judge(const struct login_visit *visit)
+/* Marks or clears the visit's network as suspect. This runs when the visit is over, because a client may disconnect
+ * while the issuer is contacted. */
+static void update_suspicion(const struct login_visit *visit)
 {
     const struct oidc_ask *ask = &visit->ask;
     uint32_t network = visitor_network(http1_visitor(visit->connection));
-    struct login_doubt *doubt = &visit->port->doubts[network % LOGIN_DOUBTS];
+    struct login_doubt *suspect = &visit->port->doubts[network % LOGIN_DOUBTS];
     if (ask->op != OIDC_REFRESH && (ask->fault == OIDC_REFUSED || ask->fault == OIDC_BAD))
-        *doubt = (struct login_doubt){.network = network, .until_ms = clock_boot_ms() + DOUBT_MS};
-    else if (ask->identity.subject[0] != '\0' && ask->error.code == LAPSE_OK && doubt->network == network)
-        *doubt = (struct login_doubt){.until_ms = 0};
+        *suspect = (struct login_doubt){.network = network, .until_ms = clock_boot_ms() + SUSPECT_MS};
+    else if (ask->identity.subject[0] != '\0' && ask->error.code == LAPSE_OK && suspect->network == network)
+        *suspect = (struct login_doubt){.until_ms = 0};
 }
 
 lapse_result login_ask_issuer(struct login_visit *visit, login_step next)
@@ -105,7 +107,7 @@ lapse_result login_ask_issuer(struct login_visit *visit, login_step next)
                       (const char *)visit->issuer->name.data);
 }
 
-/* --- an issuer that isn't in place yet ---------------------------------------------------------------------------- */
+/* --- Testing an issuer -------------------------------------------------------------------------------------------- */
 
 struct trial {
     struct oidc_ask ask;
@@ -125,7 +127,7 @@ static void on_tried(struct mail *mail)
     end_trial(trial, trial->ask.error.code == LAPSE_OK ? "" : trial->ask.error.message);
 }
 
-/* On the core loop, where the port is closed, too. */
+/* Runs on the core loop, as does login_port_close. */
 static void try_issuer(void *arg, const struct issuer *issuer, struct core_call *call)
 {
     struct login_port *port = arg;
@@ -137,10 +139,10 @@ static void try_issuer(void *arg, const struct issuer *issuer, struct core_call 
         end_trial(trial, "too many wait for it already: try again in a moment");
 }
 
-/* --- answers ------------------------------------------------------------------------------------------------------ */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-/* Secrets go out here. */
-static enum MHD_Result tell(struct MHD_Connection *connection, unsigned status, const struct buf *body)
+/* These responses contain secrets. */
+static enum MHD_Result send_json(struct MHD_Connection *connection, unsigned status, const struct buf *body)
 {
     const char *const headers[][2] = {
         {"Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'"},
@@ -149,36 +151,38 @@ static enum MHD_Result tell(struct MHD_Connection *connection, unsigned status, 
     return http1_answer(connection, status, HTTP1_JSON, headers, ARRAY_LEN(headers), buf_slice(body));
 }
 
-static enum MHD_Result refuse(struct MHD_Connection *connection, unsigned status, enum lapse_code code, const char *why)
+static enum MHD_Result send_error(struct MHD_Connection *connection, unsigned status, enum lapse_code code,
+                                  const char *why)
 {
     struct buf body;
     buf_init(&body, LIMIT_HTTP_BODY);
     CHECK(lapse_is_ok(json_call_status(code, why, &body)));
-    enum MHD_Result done = tell(connection, status, &body);
+    enum MHD_Result done = send_json(connection, status, &body);
     buf_free(&body);
     return done;
 }
 
 static enum MHD_Result refuse_visit(struct login_visit *visit)
 {
-    return refuse(visit->connection, json_call_http_status(visit->error.code), visit->error.code, visit->error.message);
+    return send_error(visit->connection, json_call_http_status(visit->error.code), visit->error.code,
+                      visit->error.message);
 }
 
-static enum MHD_Result answer(struct login_visit *visit)
+static enum MHD_Result send_response(struct login_visit *visit)
 {
     struct buf body;
     buf_init(&body, LIMIT_MESSAGE_OUT);
     lapse_result result = json_call_write(visit->schema, buf_slice(&visit->answer), &body);
-    enum MHD_Result done = lapse_is_ok(result) ? tell(visit->connection, MHD_HTTP_OK, &body)
-                                               : refuse(visit->connection, MHD_HTTP_INTERNAL_SERVER_ERROR,
-                                                        LAPSE_INTERNAL, "the answer can't be written");
+    enum MHD_Result done = lapse_is_ok(result) ? send_json(visit->connection, MHD_HTTP_OK, &body)
+                                               : send_error(visit->connection, MHD_HTTP_INTERNAL_SERVER_ERROR,
+                                                            LAPSE_INTERNAL, "the answer can't be written");
     buf_free(&body);
     return done;
 }
 
-/* --- a request ---------------------------------------------------------------------------------------------------- */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
-static lapse_result decode(struct login_visit *visit)
+static lapse_result decode_request(struct login_visit *visit)
 {
     const struct login_method *method = visit->method;
     if (visit->oversize)
@@ -190,30 +194,30 @@ static lapse_result decode(struct login_visit *visit)
     return result;
 }
 
-/* Until it waits for somebody, or is done. */
-static enum MHD_Result go_on(struct login_visit *visit)
+/* Runs the next step, which either suspends the visit or completes it. */
+static enum MHD_Result run_next_step(struct login_visit *visit)
 {
     login_step step = visit->next;
     visit->next = NULL;
     lapse_result result = step(visit);
     if (!lapse_is_ok(result))
         return refuse_visit(visit);
-    return visit->next != NULL ? MHD_YES : answer(visit);
+    return visit->next != NULL ? MHD_YES : send_response(visit);
 }
 
-static enum MHD_Result begin(struct login_visit *visit)
+static enum MHD_Result begin_visit(struct login_visit *visit)
 {
     visit->begun = true;
     if (!visitors_work(&visit->port->https.http.visitors, http1_visitor(visit->connection)))
-        return refuse(visit->connection, MHD_HTTP_TOO_MANY_REQUESTS, LAPSE_RESOURCE_EXHAUSTED,
-                      "too many wait for an answer here already: try again in a moment");
+        return send_error(visit->connection, MHD_HTTP_TOO_MANY_REQUESTS, LAPSE_RESOURCE_EXHAUSTED,
+                          "too many wait for an answer here already: try again in a moment");
     if (!authzen_is_json(MHD_lookup_connection_value(visit->connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_CONTENT_TYPE)))
-        return refuse(visit->connection, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE, LAPSE_INVALID_ARGUMENT,
-                      "the Content-Type must be application/json");
-    if (!lapse_is_ok(decode(visit)))
+        return send_error(visit->connection, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE, LAPSE_INVALID_ARGUMENT,
+                          "the Content-Type must be application/json");
+    if (!lapse_is_ok(decode_request(visit)))
         return refuse_visit(visit);
     visit->next = visit->method->begin;
-    return go_on(visit);
+    return run_next_step(visit);
 }
 
 static struct login_visit *visit_new(struct login_port *port, struct MHD_Connection *connection,
@@ -254,34 +258,34 @@ static const struct login_method *method_of(const char *path)
     return NULL;
 }
 
-static enum MHD_Result enter(struct login_port *port, struct MHD_Connection *connection, const char *path,
-                             const char *method, void **state)
+static enum MHD_Result accept_request(struct login_port *port, struct MHD_Connection *connection, const char *path,
+                                      const char *method, void **state)
 {
     const struct login_method *found = method_of(path);
     visitors_heard(&port->https.http.visitors, http1_visitor(connection));
     if (found == NULL)
-        return refuse(connection, MHD_HTTP_NOT_FOUND, LAPSE_UNIMPLEMENTED,
-                      "this is a Lapse cluster's login port: use `lapse login` with this address");
+        return send_error(connection, MHD_HTTP_NOT_FOUND, LAPSE_UNIMPLEMENTED,
+                          "this is a Lapse cluster's login port: use `lapse login` with this address");
     if (strcmp(method, MHD_HTTP_METHOD_POST) != 0)
-        return refuse(connection, MHD_HTTP_METHOD_NOT_ALLOWED, LAPSE_UNIMPLEMENTED, "POST a request in JSON");
+        return send_error(connection, MHD_HTTP_METHOD_NOT_ALLOWED, LAPSE_UNIMPLEMENTED, "POST a request in JSON");
     *state = visit_new(port, connection, found);
     return MHD_YES;
 }
 
-/* Called when the headers are there, for each part of the body, when the request is whole, and after a resumption. */
+/* Called after the headers, for each part of the body, after the whole request, and after each resumption. */
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
                                   const char *version, const char *upload, size_t *upload_size, void **state)
 {
     struct login_visit *visit = *state;
     (void)version;
     if (visit == NULL)
-        return enter(arg, connection, url, method, state);
+        return accept_request(arg, connection, url, method, state);
     if (*upload_size > 0) {
         visit->oversize = visit->oversize || !lapse_is_ok(buf_append(&visit->body, upload, *upload_size));
         *upload_size = 0;
         return MHD_YES;
     }
-    return visit->begun ? go_on(visit) : begin(visit);
+    return visit->begun ? run_next_step(visit) : begin_visit(visit);
 }
 
 static void on_completed(void *arg, struct MHD_Connection *connection, void **state,
@@ -291,13 +295,13 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **st
     (void)why;
     visitors_heard(&port->https.http.visitors, http1_visitor(connection));
     if (*state != NULL) {
-        judge(*state);
+        update_suspicion(*state);
         visit_free(*state);
     }
     *state = NULL;
 }
 
-/* --- the server --------------------------------------------------------------------------------------------------- */
+/* --- Server ------------------------------------------------------------------------------------------------------- */
 
 static lapse_result read_issuers(const struct config *config, struct oidc_config *issuers, struct lapse_error *error)
 {
@@ -335,7 +339,7 @@ static lapse_result renew_files(struct login_port *port, struct lapse_error *err
     return result;
 }
 
-static bool read_anew(void *arg, bool again)
+static bool on_files_changed(void *arg, bool again)
 {
     struct lapse_error error;
     bool usable = lapse_is_ok(renew_files(arg, &error));
@@ -353,7 +357,7 @@ void login_port_reload(struct login_port *port)
         return;
     const struct tls_files shown = login_files_shown(port->config);
     tls_watch_set_files(&port->shown, &shown);
-    (void)read_anew(port, false);
+    (void)on_files_changed(port, false);
 }
 
 static lapse_result listen_for_visitors(struct login_port *port, struct lapse_error *error)
@@ -385,13 +389,13 @@ lapse_result login_port_start(uv_loop_t *loop, const struct config *config, stru
     CHECK(pthread_mutex_init(&port->lock, NULL) == 0);
     https_init(&port->https);
     const struct tls_files shown = login_files_shown(port->config), signing = login_files_signing(port->config);
-    tls_watch_start(&port->shown, loop, &shown, read_anew, port);
-    tls_watch_start(&port->signing, loop, &signing, read_anew, port);
+    tls_watch_start(&port->shown, loop, &shown, on_files_changed, port);
+    tls_watch_start(&port->signing, loop, &signing, on_files_changed, port);
     lapse_result result = renew_files(port, error);
     if (lapse_is_ok(result))
         result = read_issuers(config, &port->oidc_config, error);
     if (!lapse_is_ok(result))
-        return result; /* as in node_start: the process ends */
+        return result; /* No cleanup, because the process exits (see node_start). */
     port->oidc = oidc_new(&port->oidc_config, port->trust_domain);
     result = listen_for_visitors(port, error);
     core_on_try_issuer(core, try_issuer, port);

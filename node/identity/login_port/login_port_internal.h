@@ -1,4 +1,4 @@
-/* What the two halves of the login port share: the server (login_port.c) and what one login takes (login_steps.c). */
+/* Private declarations shared by the login port's server (login_port.c) and the steps of a login (login_steps.c). */
 #ifndef LAPSE_NODE_IDENTITY_LOGIN_PORT_LOGIN_PORT_INTERNAL_H
 #define LAPSE_NODE_IDENTITY_LOGIN_PORT_LOGIN_PORT_INTERNAL_H
 
@@ -12,12 +12,12 @@
 #include "proto/api/schema_index.h"
 #include "proto/lapse/v1/login.pb.h"
 
-/* Networks that are in doubt at once: of more, the latest. */
+/* Size of the table of suspect networks. On a collision, the latest one is kept. */
 #define LOGIN_DOUBTS 4096u
 
 struct login_doubt {
     uint32_t network;
-    int64_t until_ms; /* boot time */
+    int64_t until_ms; /* Boot time. */
 };
 
 struct login_port {
@@ -26,21 +26,21 @@ struct login_port {
     char trust_domain[LIMIT_PRINCIPAL + 1];
     struct oidc_config oidc_config;
     struct oidc *oidc;
-    struct own_domains own;          /* a copy of the core's, the HTTPS thread's */
-    struct tls_watch shown, signing; /* the core loop's */
+    struct own_domains own;          /* The HTTPS thread's copy of the core's list. */
+    struct tls_watch shown, signing; /* Used on the core loop. */
     struct https_server https;
-    struct login_doubt doubts[LOGIN_DOUBTS]; /* by the network's number; the HTTPS thread's */
+    struct login_doubt doubts[LOGIN_DOUBTS]; /* Indexed by network number. Used on the HTTPS thread. */
     uint16_t number;
-    pthread_mutex_t lock;     /* guards the next two */
-    struct login_files files; /* the core loop renews them, the HTTPS thread uses them */
-    bool closed;              /* neither the core nor an issuer is asked any more */
+    pthread_mutex_t lock;     /* Protects the next two members. */
+    struct login_files files; /* Replaced on the core loop, and used on the HTTPS thread. */
+    bool closed;              /* No further requests are sent to the core or to issuers. */
 };
 
 struct login_visit;
-/* What comes next; a failure is the answer. */
+/* One step of a request. If it fails, its error is the response. */
 typedef lapse_result (*login_step)(struct login_visit *visit);
 
-/* One request. The HTTPS thread's, but while it waits. */
+/* One request. The HTTPS thread owns it, except while it is suspended. */
 struct login_visit {
     struct login_port *port;
     struct MHD_Connection *connection;
@@ -48,16 +48,16 @@ struct login_visit {
     const struct schema_method *schema;
     struct buf body;
     bool oversize, begun;
-    login_step next;    /* when what it waits for is there; NULL: `answer` is complete */
-    struct buf message; /* the request in protobuf, then */
-    void *request;      /* as the generated struct */
+    login_step next;    /* The step to run after the resumption. NULL if `answer` is complete. */
+    struct buf message; /* The request in protobuf. */
+    void *request;      /* The request as the generated struct. */
     struct core_call *call;
     struct oidc_ask ask;
     struct issuer *issuer;
     uint8_t key[LOGIN_KEY_BYTES];
     struct slice certificate_request;
-    struct buf login;  /* the lapse.v1.Login that there is */
-    struct buf answer; /* the method's answer, in protobuf */
+    struct buf login;  /* The existing lapse.v1.Login. */
+    struct buf answer; /* The response in protobuf. */
     struct lapse_error error;
 };
 
@@ -70,7 +70,7 @@ struct login_method {
 extern const struct login_method login_methods[];
 extern const size_t n_login_methods;
 
-/* Suspends the visit until the core, or the issuer, has answered; `next` is then called, whatever the answer. */
+/* Suspend the visit until the core or the issuer has responded. `next` is then called, even after an error. */
 lapse_result login_ask_core(struct login_visit *visit, struct core_call *call, login_step next) LAPSE_MUST_USE;
 lapse_result login_ask_issuer(struct login_visit *visit, login_step next) LAPSE_MUST_USE;
 

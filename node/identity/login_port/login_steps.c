@@ -1,11 +1,12 @@
-/* What one login takes, step by step. Each step asks one other and names the next.
+/* The steps of each login method. A step sends one request, to the core or to the issuer, and names the next step.
  *
- *   LogIn        the issuer's document --> the issuer: who is it? --> LOG_IN --> certificate
- *   Renew        the login --> the issuer's document --> the issuer: still? --> RENEW_LOGIN --> certificate
- *                                                          | silent, or no quorum: as before ^
- *                                                          ' no: LOG_OUT
- *   BeginDevice  the issuer's document --> the issuer: a code to type in
- *   Describe     the issuers' documents (--> one issuer: where do browsers go?) */
+ *   LogIn        issuer's document --> issuer: identify the caller --> LOG_IN --> certificate
+ *   Renew        login --> issuer's document --> issuer: confirm the identity --> RENEW_LOGIN --> certificate
+ *                                                  | no response, or no quorum: unchanged login ---^
+ *                                                  ' rejected: LOG_OUT
+ *   BeginDevice  issuer's document --> issuer: a code to enter
+ *   Describe     all issuers' documents (--> one issuer: the address for browsers)
+ */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -27,9 +28,9 @@ static struct slice bytes_of(const pb_byte_t *bytes, size_t len)
     return slice_of(bytes, len);
 }
 
-/* --- the issuer's document ---------------------------------------------------------------------------------------- */
+/* --- The issuer's document ---------------------------------------------------------------------------------------- */
 
-static lapse_result ask_for_issuers(struct login_visit *visit, const char *name, login_step next)
+static lapse_result request_issuers(struct login_visit *visit, const char *name, login_step next)
 {
     struct core_call *call = core_call_new(CORE_ISSUERS, "", TIMEOUT_MS);
     call->method = visit->method->path;
@@ -44,7 +45,7 @@ static lapse_result core_answered(struct login_visit *visit)
     return lapse_failed(visit->error.code);
 }
 
-/* The next issuer in the core's answer; NULL when there is none left. The caller frees it. */
+/* Returns the next issuer in the core's response, or NULL at the end. The caller frees it. */
 static struct issuer *next_issuer(struct wire_reader *reader)
 {
     struct wire_field field;
@@ -72,9 +73,9 @@ static lapse_result find_issuer(struct login_visit *visit, struct slice name)
                       (int)name.len, (const char *)name.data);
 }
 
-/* --- the certificate ---------------------------------------------------------------------------------------------- */
+/* --- Certificate -------------------------------------------------------------------------------------------------- */
 
-static lapse_result sign(struct login_visit *visit, const struct login *login, struct buf *chain)
+static lapse_result sign_certificate(struct login_visit *visit, const struct login *login, struct buf *chain)
 {
     int64_t lasts_ms = visit->issuer->certificate_ms > 0 ? visit->issuer->certificate_ms : HOUR_MS;
     const struct login_terms terms = {.request = visit->certificate_request,
@@ -87,14 +88,14 @@ static lapse_result sign(struct login_visit *visit, const struct login *login, s
     return result;
 }
 
-/* A LogInResponse. The client keeps the token that it has if there is no new one. */
+/* Writes a LogInResponse. If it has no new refresh token, the client keeps its current one. */
 static lapse_result answer_with_certificate(struct login_visit *visit, struct slice login_bytes, bool unconfirmed)
 {
     struct login login;
     struct buf chain;
     CHECK(lapse_is_ok(login_decode(login_bytes, true, &login, NULL)));
     buf_init(&chain, LIMIT_LOGIN_PEM);
-    lapse_result result = sign(visit, &login, &chain);
+    lapse_result result = sign_certificate(visit, &login, &chain);
     if (lapse_is_ok(result))
         result = PROTO_ENCODE(&visit->answer, log_in_response, .certificate = buf_slice(&chain), .login = login_bytes,
                               .refresh_token = visit->ask.new_refresh_token,
@@ -109,10 +110,10 @@ static lapse_result on_committed(struct login_visit *visit)
     return lapse_is_ok(result) ? answer_with_certificate(visit, buf_slice(&visit->call->response), false) : result;
 }
 
-/* --- the word of the issuer, for the log -------------------------------------------------------------------------- */
+/* --- Committing the issuer's assertion ---------------------------------------------------------------------------- */
 
-/* The record of whose its token is stays for as long as any node takes it: their clocks differ a little, too. The login
- * ends with the token, or before. */
+/* The record of the token's owner is kept for as long as any node accepts the token, with an allowance for their clock
+ * skew. Unless the issuer's rule lets it outlive the token, the login expires with the token at the latest. */
 static void set_workload(const struct login_visit *visit, struct login *login)
 {
     const struct oidc_ask *ask = &visit->ask;
@@ -151,7 +152,7 @@ static struct login login_of(struct login_visit *visit, struct slice subject)
     return login;
 }
 
-static lapse_result commit(struct login_visit *visit, struct command *command, login_step next)
+static lapse_result commit_command(struct login_visit *visit, struct command *command, login_step next)
 {
     struct core_call *call = core_call_new(CORE_LOG_IN, "", TIMEOUT_MS);
     call->method = visit->method->path;
@@ -162,8 +163,8 @@ static lapse_result commit(struct login_visit *visit, struct command *command, l
     return login_ask_core(visit, call, next);
 }
 
-/* The subject gets its one form by the list of own domains that the command names. */
-static lapse_result commit_word(struct login_visit *visit, enum command_type type, login_step next)
+/* Commits the login. Its subject is canonicalized with the list of local domains that the command names. */
+static lapse_result commit_login(struct login_visit *visit, enum command_type type, login_step next)
 {
     struct own_domains *own = &visit->port->own;
     struct buf value;
@@ -178,7 +179,7 @@ static lapse_result commit_word(struct login_visit *visit, enum command_type typ
     CHECK(lapse_is_ok(login_encode(&login, &value)));
     struct command command = {.type = type, .domains_revision = own->revision};
     command_set_object(&command, buf_slice(&value));
-    result = commit(visit, &command, next);
+    result = commit_command(visit, &command, next);
     buf_free(&value);
     return result;
 }
@@ -194,10 +195,10 @@ static lapse_result issuer_answered(struct login_visit *visit)
 static lapse_result on_identified(struct login_visit *visit)
 {
     lapse_result result = issuer_answered(visit);
-    return lapse_is_ok(result) ? commit_word(visit, COMMAND_LOG_IN, on_committed) : result;
+    return lapse_is_ok(result) ? commit_login(visit, COMMAND_LOG_IN, on_committed) : result;
 }
 
-static lapse_result ask_who(struct login_visit *visit)
+static lapse_result request_identity(struct login_visit *visit)
 {
     const lapse_v1_LogInRequest *request = visit->request;
     lapse_result result = find_issuer(visit, slice_str(request->issuer));
@@ -224,7 +225,7 @@ static lapse_result begin_log_in(struct login_visit *visit)
     lapse_result result = take_request(visit, bytes_of(request->request.bytes, request->request.size));
     if (lapse_is_ok(result) && request->code[0] == '\0' && request->device_code[0] == '\0' && request->token[0] == '\0')
         return lapse_fail(&visit->error, LAPSE_INVALID_ARGUMENT, "give a code, a device code or a token of the issuer");
-    return lapse_is_ok(result) ? ask_for_issuers(visit, request->issuer, ask_who) : result;
+    return lapse_is_ok(result) ? request_issuers(visit, request->issuer, request_identity) : result;
 }
 
 /* --- Renew -------------------------------------------------------------------------------------------------------- */
@@ -234,8 +235,8 @@ static lapse_result on_logged_out(struct login_visit *visit)
     return lapse_fail(&visit->error, LAPSE_UNAUTHENTICATED, "%s", LOGIN_HAS_ENDED);
 }
 
-/* The issuer may have taken the client's refresh token for a new one. If that didn't reach the client, the next renewal would
- * end the login: so without a quorum the client gets it with the login as it was. */
+/* The issuer may have exchanged the client's refresh token. If the new one did not reach the client, the next renewal
+ * would terminate the login. Without a quorum, the client therefore gets the new token with the unchanged login. */
 static lapse_result unless_unavailable(struct login_visit *visit, lapse_result result)
 {
     if (result.code != LAPSE_UNAVAILABLE && result.code != LAPSE_UNKNOWN && result.code != LAPSE_RESOURCE_EXHAUSTED)
@@ -263,22 +264,22 @@ static lapse_result on_confirmed(struct login_visit *visit)
     struct login login;
     CHECK(lapse_is_ok(login_decode(buf_slice(&visit->login), true, &login, NULL)));
     if (visit->ask.error.code == LAPSE_OK)
-        return unless_unavailable(visit, commit_word(visit, COMMAND_RENEW_LOGIN, on_renewed));
+        return unless_unavailable(visit, commit_login(visit, COMMAND_RENEW_LOGIN, on_renewed));
     if (visit->ask.fault == OIDC_SILENT)
         return answer_with_certificate(visit, buf_slice(&visit->login), true);
     if (visit->ask.fault == OIDC_REFUSED && may_be_duplicate(visit))
         return lapse_fail(&visit->error, LAPSE_ABORTED,
                           "the provider rejected the refresh token, which an earlier request may have used; log in "
                           "again (lapse login)");
-    /* The issuer doesn't know them any more, or somebody shows another's token. */
+    /* The issuer no longer accepts the person, or the token belongs to another login. */
     char why[LIMIT_REASON / 2];
     (void)snprintf(why, sizeof why, "%.*s: %.200s", (int)login.issuer.len, (const char *)login.issuer.data,
                    visit->ask.error.message);
     struct command command = {.type = COMMAND_LOG_OUT, .log_out = {.name = login.name, .reason = slice_str(why)}};
-    return commit(visit, &command, on_logged_out);
+    return commit_command(visit, &command, on_logged_out);
 }
 
-static lapse_result ask_whether_still(struct login_visit *visit)
+static lapse_result request_refresh(struct login_visit *visit)
 {
     const lapse_v1_RenewLoginRequest *request = visit->request;
     struct login login;
@@ -305,7 +306,7 @@ static lapse_result on_login(struct login_visit *visit)
     CHECK(slice_to_cstr(login.issuer, issuer, sizeof issuer));
     if (!slice_equal(login.key, slice_of(visit->key, sizeof visit->key)))
         return lapse_fail(&visit->error, LAPSE_PERMISSION_DENIED, "this login has another key");
-    return ask_for_issuers(visit, issuer, ask_whether_still);
+    return request_issuers(visit, issuer, request_refresh);
 }
 
 static lapse_result begin_renew(struct login_visit *visit)
@@ -337,7 +338,7 @@ static lapse_result on_device(struct login_visit *visit)
                : result;
 }
 
-static lapse_result ask_for_code(struct login_visit *visit)
+static lapse_result request_device_code(struct login_visit *visit)
 {
     const lapse_v1_BeginDeviceRequest *request = visit->request;
     lapse_result result = find_issuer(visit, slice_str(request->issuer));
@@ -354,12 +355,12 @@ static lapse_result begin_device(struct login_visit *visit)
 {
     const lapse_v1_BeginDeviceRequest *request = visit->request;
     lapse_result result = take_request(visit, bytes_of(request->request.bytes, request->request.size));
-    return lapse_is_ok(result) ? ask_for_issuers(visit, request->issuer, ask_for_code) : result;
+    return lapse_is_ok(result) ? request_issuers(visit, request->issuer, request_device_code) : result;
 }
 
 /* --- Describe ----------------------------------------------------------------------------------------------------- */
 
-static lapse_result describe(struct login_visit *visit, const struct issuer *issuer, struct slice endpoint)
+static lapse_result describe_issuer(struct login_visit *visit, const struct issuer *issuer, struct slice endpoint)
 {
     char scopes[LIMIT_REASON + sizeof "openid "];
     struct slice more = issuer_scopes(issuer);
@@ -391,11 +392,11 @@ static lapse_result on_described(struct login_visit *visit)
 {
     lapse_result result = issuer_answered(visit);
     if (lapse_is_ok(result))
-        result = describe(visit, visit->issuer, visit->ask.authorization_endpoint);
+        result = describe_issuer(visit, visit->issuer, visit->ask.authorization_endpoint);
     return lapse_is_ok(result) ? describe_cluster(visit) : result;
 }
 
-static lapse_result ask_where(struct login_visit *visit)
+static lapse_result request_endpoint(struct login_visit *visit)
 {
     const lapse_v1_DescribeLoginRequest *request = visit->request;
     lapse_result result = find_issuer(visit, slice_str(request->issuer));
@@ -411,14 +412,14 @@ static lapse_result describe_all(struct login_visit *visit)
     struct wire_reader reader = wire_reader(buf_slice(&visit->call->response));
     for (struct issuer *issuer; (issuer = next_issuer(&reader)) != NULL; issuer_free(issuer))
         if (lapse_is_ok(result))
-            result = describe(visit, issuer, (struct slice){0});
+            result = describe_issuer(visit, issuer, (struct slice){0});
     return lapse_is_ok(result) ? describe_cluster(visit) : result;
 }
 
 static lapse_result begin_describe(struct login_visit *visit)
 {
     const lapse_v1_DescribeLoginRequest *request = visit->request;
-    return ask_for_issuers(visit, request->issuer, request->issuer[0] != '\0' ? ask_where : describe_all);
+    return request_issuers(visit, request->issuer, request->issuer[0] != '\0' ? request_endpoint : describe_all);
 }
 
 const struct login_method login_methods[] = {

@@ -1,16 +1,17 @@
-/* A request's body becomes JSON. People write some of what is in it, and must not be able to make it unreadable. */
+/* Parses a request's body as JSON. Users control some of its strings, and must not be able to make it unparsable. */
 #include <stdlib.h>
 
 #include "node/limits.h"
 #include "node/identity/scim/scim_message.h"
 
-/* Objects, lists and commas in a body. Each takes up to 300 bytes when it is parsed; a member of a group has three. */
-#define SIGNS_MAX (LIMIT_SCIM_GROUP_BODY / 24)
-/* A control character that JSON allows: no name may have it, and attributes that have it aren't kept. */
+/* Maximum number of objects, lists and commas in a body. Each takes up to 300 bytes when parsed, and a group member has
+ * three. */
+#define DELIMITERS_MAX (LIMIT_SCIM_GROUP_BODY / 24)
+/* A control character that JSON allows. No name may contain it, and attributes that contain it are not stored. */
 #define UNREADABLE 0x7F
 #define ESCAPE_LEN 6
 
-/* The number in \uXXXX; -1: something else is there. */
+/* Returns the number in a \uXXXX escape at `at`, or -1 if there is none. */
 static long escape_at(const uint8_t *at, const uint8_t *end)
 {
     char digits[5] = "";
@@ -20,8 +21,8 @@ static long escape_at(const uint8_t *at, const uint8_t *end)
     return strspn(digits, "0123456789abcdefABCDEF") == 4 ? strtol(digits, NULL, 16) : -1;
 }
 
-/* Replaces the character of a string at `at`, if jansson would refuse it, and returns its length. */
-static size_t mend(uint8_t *at, const uint8_t *end)
+/* Replaces the string's character at `at` if jansson would reject it, and returns its length. */
+static size_t fix_character(uint8_t *at, const uint8_t *end)
 {
     uint32_t code = 0;
     if (*at != '\\') {
@@ -44,14 +45,15 @@ static size_t mend(uint8_t *at, const uint8_t *end)
 json_t *scim_body_parse(uint8_t *body, size_t len, struct scim_error *error)
 {
     json_error_t why = {0};
-    size_t signs = 0;
+    size_t delimiters = 0;
     bool in_string = false;
-    for (size_t i = 0; i < len; i += in_string && body[i] != '"' ? mend(body + i, body + len) : 1) {
+    for (size_t i = 0; i < len; i += in_string && body[i] != '"' ? fix_character(body + i, body + len) : 1) {
         in_string ^= body[i] == '"';
-        signs += !in_string && (body[i] == '{' || body[i] == '[' || body[i] == ',');
+        delimiters += !in_string && (body[i] == '{' || body[i] == '[' || body[i] == ',');
     }
-    if (signs > SIGNS_MAX) {
-        scim_fail(error, 413, NULL, "a body has at most %u values: send the members in several requests", SIGNS_MAX);
+    if (delimiters > DELIMITERS_MAX) {
+        scim_fail(error, 413, NULL, "a body has at most %u values: send the members in several requests",
+                  DELIMITERS_MAX);
         return NULL;
     }
     json_t *json = len == 0 ? NULL : json_loadb((const char *)body, len, JSON_DECODE_INT_AS_REAL, &why);

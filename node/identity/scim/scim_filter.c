@@ -1,11 +1,12 @@
-/* Filters and paths (RFC 7644, 3.4.2.2 and 3.5.2), by recursive descent into a fixed number of nodes.
+/* Parses filters and paths (RFC 7644, 3.4.2.2 and 3.5.2) by recursive descent, into a fixed number of nodes.
  *
  *   any   = all *("or" all)
  *   all   = term *("and" term)
  *   term  = ["not"] "(" any ")" / name test / name "[" any "]" ["." name test]
  *   test  = "pr" / operator value
  *
- * Two things go beyond the RFC, since Entra sends them: a test behind the brackets, and a value without quotes. */
+ * Two extensions of the RFC are accepted because Entra sends them: a test after the brackets, and a value without
+ * quotes. */
 #include <stdlib.h>
 #include <strings.h>
 
@@ -18,9 +19,9 @@ static const char *const operators[] = {"eq", "ne", "co", "sw", "ew", "gt", "ge"
 
 struct node {
     enum op op;
-    const struct node *left, *right;               /* NOT and WITHIN have a left one only */
-    const struct scim_attribute *attribute, *part; /* as in struct scim_path */
-    json_t *value;                                 /* a text, or null */
+    const struct node *left, *right;               /* NOT and WITHIN use only `left`. */
+    const struct scim_attribute *attribute, *part; /* See struct scim_path. */
+    json_t *value;                                 /* A string or null. */
 };
 
 struct scim_filter {
@@ -29,7 +30,7 @@ struct scim_filter {
     struct node nodes[LIMIT_SCIM_FILTER_NODES];
 };
 
-/* --- parsing ------------------------------------------------------------------------------------------------------ */
+/* --- Parsing ------------------------------------------------------------------------------------------------------ */
 
 struct parser {
     struct scim_filter *filter;
@@ -38,7 +39,7 @@ struct parser {
     uint32_t depth;
 };
 
-static struct node *add(struct parser *parser, struct node node)
+static struct node *add_node(struct parser *parser, struct node node)
 {
     struct scim_filter *filter = parser->filter;
     if (filter->n == LIMIT_SCIM_FILTER_NODES) {
@@ -49,12 +50,12 @@ static struct node *add(struct parser *parser, struct node node)
     return &filter->nodes[filter->n++];
 }
 
-static struct node *join(struct parser *parser, enum op op, const struct node *left, const struct node *right)
+static struct node *join_nodes(struct parser *parser, enum op op, const struct node *left, const struct node *right)
 {
-    return left == NULL || right == NULL ? NULL : add(parser, (struct node){op, left, right});
+    return left == NULL || right == NULL ? NULL : add_node(parser, (struct node){op, left, right});
 }
 
-static bool take(struct parser *parser, char sign)
+static bool take_char(struct parser *parser, char sign)
 {
     parser->at += strspn(parser->at, " ");
     return *parser->at == sign && (sign == '\0' || parser->at++ != NULL);
@@ -77,7 +78,7 @@ static bool take_keyword(struct parser *parser, const char *keyword)
     return false;
 }
 
-/* NAME or NAME.PART, perhaps behind the schema's URN. False: there is no name. */
+/* Parses NAME or NAME.PART, optionally after the schema's URN. Returns false if there is no name. */
 static bool take_name(struct parser *parser, const struct scim_attribute *among, struct node *node)
 {
     const char *urn = scim_schema_urn(parser->type);
@@ -96,19 +97,19 @@ static bool take_name(struct parser *parser, const struct scim_attribute *among,
     return len > 0;
 }
 
-/* Booleans and numbers are compared as the texts that spell them. */
+/* Booleans and numbers are compared as strings. */
 static json_t *take_value(struct parser *parser)
 {
     if (take_keyword(parser, "null"))
         return json_null();
-    if (!take(parser, '"')) {
+    if (!take_char(parser, '"')) {
         const struct slice word = take_word(parser);
         return word.len == 0 ? NULL : json_stringn((const char *)word.data, word.len);
     }
     const char *begin = parser->at - 1;
     while (*parser->at != '"' && *parser->at != '\0')
         parser->at += parser->at[0] == '\\' && parser->at[1] != '\0' ? 2 : 1;
-    return take(parser, '"') ? json_loadb(begin, (size_t)(parser->at - begin), JSON_DECODE_ANY, NULL) : NULL;
+    return take_char(parser, '"') ? json_loadb(begin, (size_t)(parser->at - begin), JSON_DECODE_ANY, NULL) : NULL;
 }
 
 static struct node *take_test(struct parser *parser, struct node node)
@@ -117,9 +118,9 @@ static struct node *take_test(struct parser *parser, struct node node)
         node.op++;
     if (node.op > OP_PR || (node.op != OP_PR && (node.value = take_value(parser)) == NULL))
         return NULL;
-    if (node.attribute != NULL && node.part == NULL) /* "emails eq" means their values */
+    if (node.attribute != NULL && node.part == NULL) /* "emails eq" compares the values of the emails. */
         node.part = scim_attribute_find(node.attribute->parts, slice_str("value"));
-    return add(parser, node);
+    return add_node(parser, node);
 }
 
 static struct node *take_any(struct parser *parser, const struct scim_attribute *among, char end);
@@ -128,23 +129,24 @@ static struct node *take_term(struct parser *parser, const struct scim_attribute
 {
     struct node node = {0}, inner = {0};
     bool negates = take_keyword(parser, "not");
-    if (take(parser, '(')) {
+    if (take_char(parser, '(')) {
         struct node *any = take_any(parser, among, ')');
-        return negates && any != NULL ? add(parser, (struct node){OP_NOT, any}) : any;
+        return negates && any != NULL ? add_node(parser, (struct node){OP_NOT, any}) : any;
     }
     if (negates || !take_name(parser, among, &node))
         return NULL;
-    if (!take(parser, '['))
+    if (!take_char(parser, '['))
         return take_test(parser, node);
     const struct scim_attribute *parts = node.attribute == NULL ? NULL : node.attribute->parts;
     node.op = OP_WITHIN;
     node.left = take_any(parser, parts, ']');
-    if (node.left != NULL && take(parser, '.'))
-        node.left = join(parser, OP_AND, node.left, take_name(parser, parts, &inner) ? take_test(parser, inner) : NULL);
-    return node.left == NULL ? NULL : add(parser, node);
+    if (node.left != NULL && take_char(parser, '.'))
+        node.left =
+            join_nodes(parser, OP_AND, node.left, take_name(parser, parts, &inner) ? take_test(parser, inner) : NULL);
+    return node.left == NULL ? NULL : add_node(parser, node);
 }
 
-/* Up to and with the sign `end`. */
+/* Parses up to and including the character `end`. */
 static struct node *take_any(struct parser *parser, const struct scim_attribute *among, char end)
 {
     struct node *any = NULL;
@@ -153,11 +155,11 @@ static struct node *take_any(struct parser *parser, const struct scim_attribute 
     do {
         struct node *all = take_term(parser, among);
         while (all != NULL && take_keyword(parser, "and"))
-            all = join(parser, OP_AND, all, take_term(parser, among));
-        any = any == NULL ? all : join(parser, OP_OR, any, all);
+            all = join_nodes(parser, OP_AND, all, take_term(parser, among));
+        any = any == NULL ? all : join_nodes(parser, OP_OR, any, all);
     } while (any != NULL && take_keyword(parser, "or"));
     parser->depth--;
-    return any != NULL && take(parser, end) ? any : NULL;
+    return any != NULL && take_char(parser, end) ? any : NULL;
 }
 
 void scim_filter_free(struct scim_filter *filter)
@@ -184,18 +186,18 @@ bool scim_path_parse(enum scim_type type, const char *text, struct scim_path *pa
     struct parser parser = {NULL, type, text};
     struct node node = {0}, inner = {0};
     bool good = strlen(text) <= LIMIT_SCIM_FILTER && take_name(&parser, scim_attributes(type), &node);
-    if (good && take(&parser, '[')) {
+    if (good && take_char(&parser, '[')) {
         const struct scim_attribute *parts = node.attribute == NULL ? NULL : node.attribute->parts;
         parser.filter = mem_calloc(1, sizeof *parser.filter);
         parser.filter->root = take_any(&parser, parts, ']');
         good = parser.filter->root != NULL && node.part == NULL && (node.attribute == NULL || node.attribute->is_list);
-        if (good && take(&parser, '.')) {
+        if (good && take_char(&parser, '.')) {
             good = take_name(&parser, parts, &inner);
             node.part = inner.attribute;
             node.attribute = node.part == NULL ? NULL : node.attribute;
         }
     }
-    if (!good || !take(&parser, '\0')) {
+    if (!good || !take_char(&parser, '\0')) {
         scim_filter_free(parser.filter);
         return scim_fail(error, 400, "invalidPath", "this path is malformed or too long: %.100s", text);
     }
@@ -203,9 +205,9 @@ bool scim_path_parse(enum scim_type type, const char *text, struct scim_path *pa
     return true;
 }
 
-/* --- matching ----------------------------------------------------------------------------------------------------- */
+/* --- Matching ----------------------------------------------------------------------------------------------------- */
 
-static bool compare(const struct node *node, const json_t *value)
+static bool compare_value(const struct node *node, const json_t *value)
 {
     const char *have = json_is_boolean(value) ? (json_is_true(value) ? "true" : "false") : json_string_value(value);
     const char *want = json_string_value(node->value);
@@ -231,20 +233,21 @@ static bool compare(const struct node *node, const json_t *value)
     }
 }
 
-static bool matches(const struct node *node, const json_t *object)
+static bool node_matches(const struct node *node, const json_t *object)
 {
     if (node->op == OP_AND)
-        return matches(node->left, object) && matches(node->right, object);
+        return node_matches(node->left, object) && node_matches(node->right, object);
     if (node->op == OP_OR)
-        return matches(node->left, object) || matches(node->right, object);
+        return node_matches(node->left, object) || node_matches(node->right, object);
     if (node->op == OP_NOT)
-        return !matches(node->left, object);
+        return !node_matches(node->left, object);
     const json_t *value = node->attribute == NULL ? NULL : json_object_get(object, node->attribute->name);
-    /* Of a list, one element is enough. */
+    /* A list matches if one of its elements does. */
     for (size_t i = 0; i < (json_is_array(value) ? json_array_size(value) : 1); i++) {
         const json_t *one = json_is_array(value) ? json_array_get(value, i) : value;
-        if (node->op == OP_WITHIN ? one != NULL && matches(node->left, one)
-                                  : compare(node, node->part == NULL ? one : json_object_get(one, node->part->name)))
+        if (node->op == OP_WITHIN
+                ? one != NULL && node_matches(node->left, one)
+                : compare_value(node, node->part == NULL ? one : json_object_get(one, node->part->name)))
             return true;
     }
     return false;
@@ -252,14 +255,14 @@ static bool matches(const struct node *node, const json_t *object)
 
 bool scim_filter_matches(const struct scim_filter *filter, const json_t *value)
 {
-    return matches(filter->root, value);
+    return node_matches(filter->root, value);
 }
 
-static const char *required(const struct node *node, const char *attribute)
+static const char *find_required(const struct node *node, const char *attribute)
 {
     if (node->op == OP_AND) {
-        const char *text = required(node->left, attribute);
-        return text != NULL ? text : required(node->right, attribute);
+        const char *text = find_required(node->left, attribute);
+        return text != NULL ? text : find_required(node->right, attribute);
     }
     bool is_it = node->op == OP_EQ && node->attribute != NULL && strcmp(node->attribute->name, attribute) == 0;
     return is_it ? json_string_value(node->value) : NULL;
@@ -267,7 +270,7 @@ static const char *required(const struct node *node, const char *attribute)
 
 const char *scim_filter_requires(const struct scim_filter *filter, const char *attribute)
 {
-    return required(filter->root, attribute);
+    return find_required(filter->root, attribute);
 }
 
 bool scim_filter_mentions(const struct scim_filter *filter, const char *attribute)
@@ -278,11 +281,11 @@ bool scim_filter_mentions(const struct scim_filter *filter, const char *attribut
     return false;
 }
 
-bool scim_filter_values(const struct scim_filter *filter, json_t *texts)
+bool scim_filter_values(const struct scim_filter *filter, json_t *strings)
 {
     for (const struct node *node = filter->nodes; node < ARRAY_END(filter->nodes, filter->n); node++)
-        if (node->op == OP_EQ && required(node, "value") != NULL)
-            json_array_append(texts, node->value);
+        if (node->op == OP_EQ && find_required(node, "value") != NULL)
+            json_array_append(strings, node->value);
         else if (node->op != OP_OR)
             return false;
     return true;

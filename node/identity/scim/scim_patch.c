@@ -1,12 +1,12 @@
-/* What POST, PUT and PATCH (RFC 7644, 3.3 and 3.5) make of a user or a group. All of them come down to operations on one
- * attribute each: a PUT replaces each attribute that it has, as a PATCH without a path does. */
+/* Applies POST, PUT and PATCH (RFC 7644, 3.3 and 3.5) to a user or a group. All of them reduce to operations on one
+ * attribute each. A PUT replaces each attribute that it contains, like a PATCH without a path. */
 #include <strings.h>
 
 #include "base/check.h"
 #include "node/identity/scim/limits.h"
 #include "node/identity/scim/scim_message.h"
 
-/* Elements of a list that is kept, which is emails; more are passed over. */
+/* Maximum number of elements in a stored list, of which emails is the only one. Further elements are ignored. */
 #define LIST_MAX 16u
 
 enum verb { VERB_ADD, VERB_REPLACE, VERB_REMOVE };
@@ -52,10 +52,10 @@ void scim_draft_resource(const struct scim_draft *draft, struct scim_resource *r
     json_decref(others);
 }
 
-/* --- values ------------------------------------------------------------------------------------------------------- */
+/* --- Values ------------------------------------------------------------------------------------------------------- */
 
-/* The value of an attribute that has no parts, as it is kept; NULL: it has another type. Entra sends booleans as "False",
- * and from older applications each value as [{"value": ...}]. */
+/* Returns the value of a simple attribute in its stored form, or NULL if it has the wrong type. Entra sends booleans as
+ * "False" and, from older applications, each value as [{"value": ...}]. */
 static json_t *simple_value(const struct scim_attribute *attribute, const json_t *value)
 {
     if (json_array_size(value) == 1)
@@ -68,7 +68,8 @@ static json_t *simple_value(const struct scim_attribute *attribute, const json_t
     return json_is_false(value) || (text != NULL && strcasecmp(text, "false") == 0) ? json_false() : NULL;
 }
 
-/* `value` NULL removes it. False: the value has another type, and nothing has changed. */
+/* Sets an attribute, or removes it if `value` is NULL. Returns false, without a change, if the value has the wrong
+ * type. */
 static bool set_simple(json_t *object, const struct scim_attribute *attribute, const json_t *value)
 {
     if (value != NULL && !json_is_null(value))
@@ -87,7 +88,7 @@ static void set_parts(json_t *object, const struct scim_path *path, const json_t
             (void)set_simple(object, part, scim_member(value, part->name));
 }
 
-/* A value that isn't a list counts as a list of one. */
+/* A value that is not a list counts as a list of one element. */
 static size_t count_of(const json_t *value)
 {
     return json_is_array(value) ? json_array_size(value) : value != NULL && !json_is_null(value);
@@ -98,10 +99,10 @@ static const json_t *element_of(const json_t *value, size_t i)
     return json_is_array(value) ? json_array_get(value, i) : value;
 }
 
-/* --- one attribute ------------------------------------------------------------------------------------------------ */
+/* --- One attribute ------------------------------------------------------------------------------------------------ */
 
-/* Takes `element` over. */
-static void append(json_t *list, json_t *element)
+/* Takes ownership of `element`. */
+static void append_element(json_t *list, json_t *element)
 {
     bool is_new = json_object_size(element) > 0 && json_array_size(list) < LIST_MAX;
     for (size_t i = 0; is_new && i < json_array_size(list); i++)
@@ -111,7 +112,8 @@ static void append(json_t *list, json_t *element)
     json_decref(element);
 }
 
-/* The elements that a filter selects, or all. If there is none, Entra expects that emails[type eq "work"].value makes one. */
+/* Changes the elements that the filter selects, or all without a filter. If there is none, creates one, which Entra
+ * expects for emails[type eq "work"].value. */
 static void change_elements(json_t *list, const struct scim_path *path, const json_t *value)
 {
     bool found = false;
@@ -131,7 +133,7 @@ static void change_elements(json_t *list, const struct scim_path *path, const js
     if (type != NULL)
         json_object_set_new(element, "type", json_string(type));
     set_parts(element, path, value);
-    append(list, element);
+    append_element(list, element);
 }
 
 static void change_complex(json_t *attributes, enum verb verb, const struct scim_path *path, const json_t *value)
@@ -150,14 +152,14 @@ static void change_complex(json_t *attributes, enum verb verb, const struct scim
         for (size_t i = 0; i < count_of(value) && i < LIST_MAX; i++) {
             json_t *element = json_object();
             set_parts(element, path, element_of(value, i));
-            append(kept, element);
+            append_element(kept, element);
         }
     }
     if (json_array_size(kept) + json_object_size(kept) == 0)
         json_object_del(attributes, attribute->name);
 }
 
-/* What is not an id of ours can't be a member, and is passed over. */
+/* A value that is not a valid id of this service cannot be a member, and is ignored. */
 static bool name_members(struct scim_draft *draft, const json_t *members, bool joins, struct scim_error *error)
 {
     for (size_t i = 0; i < count_of(members); i++) {
@@ -189,8 +191,8 @@ static bool change_members(struct scim_draft *draft, enum verb verb, const struc
     return name_members(draft, value, verb != VERB_REMOVE, error);
 }
 
-static bool change(struct scim_draft *draft, enum verb verb, const struct scim_path *path, const json_t *value,
-                   struct scim_error *error)
+static bool change_attribute(struct scim_draft *draft, enum verb verb, const struct scim_path *path,
+                             const json_t *value, struct scim_error *error)
 {
     const struct scim_attribute *attribute = path->attribute;
     if (attribute == NULL || attribute->is_read_only)
@@ -204,7 +206,7 @@ static bool change(struct scim_draft *draft, enum verb verb, const struct scim_p
         return true;
     }
     bool is_active = strcmp(attribute->name, "active") == 0;
-    if (value == NULL && is_active) /* it takes a clear word to enable somebody */
+    if (value == NULL && is_active) /* Enabling a user requires an explicit value. */
         return true;
     if (!set_simple(draft->attributes, attribute, value))
         return !attribute->is_strict || scim_fail(error, 400, "invalidValue", "%s must be %s", attribute->name,
@@ -214,9 +216,10 @@ static bool change(struct scim_draft *draft, enum verb verb, const struct scim_p
     return true;
 }
 
-/* --- requests ----------------------------------------------------------------------------------------------------- */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
-/* Each member of `values` names an attribute; Entra writes "name.givenName" there. With `skips_null` a null says nothing. */
+/* Applies each member of `values`, whose key is an attribute's path. Entra uses keys such as "name.givenName". With
+ * `skips_null`, null values are ignored. */
 static bool change_each(struct scim_draft *draft, enum verb verb, const json_t *values, bool skips_null,
                         struct scim_error *error)
 {
@@ -230,7 +233,7 @@ static bool change_each(struct scim_draft *draft, enum verb verb, const json_t *
         struct scim_path path;
         if ((skips_null && json_is_null(value)) || !scim_path_parse(draft->type, key, &path, &ignored))
             continue;
-        good &= change(draft, verb, &path, value, good ? error : &ignored);
+        good &= change_attribute(draft, verb, &path, value, good ? error : &ignored);
         scim_filter_free(path.filter);
     }
     return good;
@@ -251,7 +254,7 @@ bool scim_draft_replace(struct scim_draft *draft, const json_t *body, struct sci
     return change_each(draft, VERB_REPLACE, body, true, error) && has_name(draft, error);
 }
 
-static bool operate(struct scim_draft *draft, const json_t *operation, struct scim_error *error)
+static bool apply_operation(struct scim_draft *draft, const json_t *operation, struct scim_error *error)
 {
     static const char *const verbs[] = {"add", "replace", "remove"};
     const char *op = json_string_value(scim_member(operation, "op"));
@@ -271,7 +274,7 @@ static bool operate(struct scim_draft *draft, const json_t *operation, struct sc
         return false;
     bool good = value == NULL && verb != VERB_REMOVE && path.attribute != NULL && path.attribute->is_strict
                     ? scim_fail(error, 400, "invalidValue", "%s needs a value", verbs[verb])
-                    : change(draft, verb, &path, value, error);
+                    : change_attribute(draft, verb, &path, value, error);
     scim_filter_free(path.filter);
     return good;
 }
@@ -286,6 +289,6 @@ bool scim_draft_patch(struct scim_draft *draft, const json_t *body, struct scim_
     if (json_array_size(operations) > LIMIT_SCIM_OPERATIONS)
         return scim_fail(error, 413, NULL, "a PATCH has at most %u operations", LIMIT_SCIM_OPERATIONS);
     for (size_t i = 0; i < json_array_size(operations); i++)
-        good &= operate(draft, json_array_get(operations, i), good ? error : &ignored);
+        good &= apply_operation(draft, json_array_get(operations, i), good ? error : &ignored);
     return good && has_name(draft, error);
 }

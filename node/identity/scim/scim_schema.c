@@ -1,5 +1,5 @@
-/* The attributes that are kept, and what the service says about itself (RFC 7643, 5 to 7). Kept is what providers look
- * people up by and read back; telephone numbers, addresses, managers and passwords are not. */
+/* Defines the stored attributes and the service's description of itself (RFC 7643, 5 to 7). Only the attributes that
+ * providers search by and read back are stored. Telephone numbers, addresses, managers and passwords are not. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <strings.h>
@@ -67,7 +67,7 @@ json_t *scim_member(const json_t *object, const char *name)
 {
     const char *key;
     json_t *value;
-    /* jansson's iterators take no const object. */
+    /* jansson's iterators do not accept a const object. */
     json_object_foreach ((json_t *)(uintptr_t)object, key, value) {
         if (strcasecmp(key, name) == 0)
             return value;
@@ -75,7 +75,7 @@ json_t *scim_member(const json_t *object, const char *name)
     return NULL;
 }
 
-/* --- messages ----------------------------------------------------------------------------------------------------- */
+/* --- Messages ----------------------------------------------------------------------------------------------------- */
 
 bool scim_fail(struct scim_error *error, unsigned status, const char *type, const char *format, ...)
 {
@@ -83,7 +83,7 @@ bool scim_fail(struct scim_error *error, unsigned status, const char *type, cons
     va_start(args, format);
     (void)vsnprintf(error->detail, sizeof error->detail, format, args);
     va_end(args);
-    /* It may quote a request, cut in the middle of a character. */
+    /* The detail may quote a request and be truncated within a character, so reduce it to ASCII. */
     for (char *at = error->detail; *at != '\0'; at++)
         *at = *at < ' ' || *at > '~' ? '?' : *at;
     error->status = status;
@@ -106,7 +106,7 @@ json_t *scim_list_json(json_t *resources, size_t total, size_t start_index)
                      (json_int_t)json_array_size(resources), "Resources", resources);
 }
 
-/* --- about the service -------------------------------------------------------------------------------------------- */
+/* --- Service description ------------------------------------------------------------------------------------------ */
 
 static json_t *describe_attributes(const struct scim_attribute *attribute, const char *required)
 {

@@ -1,5 +1,5 @@
-/* A request's questions to the core. Okta doesn't repeat a request that has failed, but waits a minute for its answer: so
- * while there is no leader, the question is asked again here. */
+/* A request's calls to the core. Okta does not retry a failed request, but waits a minute for its response, so calls
+ * are retried here while there is no leader. */
 #include <errno.h>
 #include <semaphore.h>
 #include <unistd.h>
@@ -10,13 +10,13 @@
 #include "node/identity/scim_port/scim_port_internal.h"
 
 #define CALL_MS 5000
-#define AGAIN_US (100 * 1000)
+#define RETRY_US (100 * 1000)
 
 struct question {
     struct scim_visit *visit;
     scim_look_cb look;
     void *arg;
-    const struct command *command; /* NULL: it looks */
+    const struct command *command; /* NULL for a read. */
     sem_t answered;
 };
 
@@ -25,8 +25,8 @@ static void on_answered(struct core_call *call)
     CHECK(sem_post(&((struct question *)call->owner)->answered) == 0);
 }
 
-/* The port's copy of the tokens may be behind: the store decides. */
-static void look_as_sender(struct core_call *call, const struct store *store)
+/* Checks the token against the store, because the port's copy of the tokens may be stale. */
+static void read_as_client(struct core_call *call, const struct store *store)
 {
     const struct question *question = call->owner;
     const struct object *object = store_object(store, OBJECT_SCIM_CLIENT, slice_str(question->visit->sender));
@@ -38,14 +38,14 @@ static void look_as_sender(struct core_call *call, const struct store *store)
         (void)lapse_fail(&call->error, LAPSE_UNAUTHENTICATED, "this token is no longer good");
 }
 
-/* Returns whether it is worth asking again. */
-static bool ask_once(struct question *question, struct lapse_error *error)
+/* Makes one attempt. Returns whether a retry may succeed. */
+static bool submit_once(struct question *question, struct lapse_error *error)
 {
     struct scim_port *port = question->visit->port;
     struct core_call *call = core_call_new(question->command == NULL ? CORE_LOOK : CORE_OWN_WRITE, "", CALL_MS);
     call->owner = question;
     call->answered = on_answered;
-    call->look = look_as_sender;
+    call->look = read_as_client;
     CHECK(question->command == NULL || lapse_is_ok(command_encode(question->command, &call->command)));
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     bool closed = port->closed, taken = !closed && core_ask(port->core, call);
@@ -60,7 +60,7 @@ static bool ask_once(struct question *question, struct lapse_error *error)
            (error->code == LAPSE_UNAVAILABLE || error->code == LAPSE_UNKNOWN || error->code == LAPSE_DEADLINE_EXCEEDED);
 }
 
-static bool ask(struct question *question)
+static bool submit_with_retries(struct question *question)
 {
     static const struct {
         enum lapse_code code;
@@ -75,8 +75,8 @@ static bool ask(struct question *question)
     struct scim_visit *visit = question->visit;
     struct lapse_error error;
     CHECK(sem_init(&question->answered, 0, 0) == 0);
-    while (ask_once(question, &error) && clock_boot_ms() < visit->until_ms)
-        (void)usleep(AGAIN_US);
+    while (submit_once(question, &error) && clock_boot_ms() < visit->until_ms)
+        (void)usleep(RETRY_US);
     CHECK(sem_destroy(&question->answered) == 0);
     for (size_t i = 0; i < ARRAY_LEN(refusals); i++)
         if (error.code == refusals[i].code)
@@ -86,13 +86,13 @@ static bool ask(struct question *question)
 
 bool scim_look(struct scim_visit *visit, scim_look_cb look, void *arg)
 {
-    return ask(&(struct question){.visit = visit, .look = look, .arg = arg});
+    return submit_with_retries(&(struct question){.visit = visit, .look = look, .arg = arg});
 }
 
-/* With a request key, so that it takes effect once however often it is sent. */
+/* Sets a request key, so that the command takes effect only once, however often it is retried. */
 bool scim_commit(struct scim_visit *visit, const struct command *command)
 {
     struct command once = *command;
     random_bytes(once.key.bytes, sizeof once.key.bytes);
-    return ask(&(struct question){.visit = visit, .command = &once});
+    return submit_with_retries(&(struct question){.visit = visit, .command = &once});
 }

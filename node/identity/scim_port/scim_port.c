@@ -14,14 +14,14 @@
 #include "node/identity/login_port/login_files.h"
 #include "node/shared/metrics.h"
 
-/* For so long a request waits for a leader: less than the minute that Okta waits for its answer. */
-#define PATIENCE_MS 20000
+/* Maximum time that a request waits for a leader. It is less than the minute that Okta waits for a response. */
+#define LEADER_TIMEOUT_MS 20000
 #define CREDENTIALS_MAX 512
 
-/* --- who sends ---------------------------------------------------------------------------------------------------- */
+/* --- Authentication ----------------------------------------------------------------------------------------------- */
 
-/* On the core loop. */
-static void copy_senders(void *arg, const struct store *store)
+/* Runs on the core loop. */
+static void copy_clients(void *arg, const struct store *store)
 {
     struct scim_port *port = arg;
     CHECK(pthread_mutex_lock(&port->lock) == 0);
@@ -33,8 +33,9 @@ static void copy_senders(void *arg, const struct store *store)
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
 }
 
-/* The token of "Bearer TOKEN", or the password of "Basic BASE64" (RFC 7617), which is then in `room`. Empty: neither. */
-static struct slice token_of(const char *header, uint8_t room[CREDENTIALS_MAX + 1])
+/* Returns the token of "Bearer TOKEN", or the password of "Basic BASE64" (RFC 7617), which then points into `decoded`.
+ * Returns an empty slice for any other header. */
+static struct slice token_of(const char *header, uint8_t decoded[CREDENTIALS_MAX + 1])
 {
     const char *blank = header == NULL || strlen(header) > CREDENTIALS_MAX ? NULL : strchr(header, ' ');
     if (blank == NULL)
@@ -43,22 +44,22 @@ static struct slice token_of(const char *header, uint8_t room[CREDENTIALS_MAX + 
     if (strncasecmp(header, "Bearer ", 7) == 0)
         return credentials;
     size_t len;
-    if (strncasecmp(header, "Basic ", 6) != 0 || !base64_decode(credentials, room, &len))
+    if (strncasecmp(header, "Basic ", 6) != 0 || !base64_decode(credentials, decoded, &len))
         return (struct slice){0};
-    room[len] = '\0';
-    const char *colon = strchr((const char *)room, ':');
+    decoded[len] = '\0';
+    const char *colon = strchr((const char *)decoded, ':');
     return slice_str(colon == NULL ? NULL : colon + 1);
 }
 
-/* Hashes are compared, so the time that it takes tells nothing about a token. */
+/* Only hashes are compared, so the timing reveals nothing about a token. */
 static bool authenticate(struct scim_visit *visit)
 {
     struct scim_port *port = visit->port;
     struct scim_client sender;
-    uint8_t room[CREDENTIALS_MAX + 1];
-    const struct slice token = token_of(http1_header(visit->connection, MHD_HTTP_HEADER_AUTHORIZATION), room);
+    uint8_t decoded[CREDENTIALS_MAX + 1];
+    const struct slice token = token_of(http1_header(visit->connection, MHD_HTTP_HEADER_AUTHORIZATION), decoded);
     sha256_of(&token, 1, visit->token);
-    explicit_bzero(room, sizeof room);
+    explicit_bzero(decoded, sizeof decoded);
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     for (uint32_t i = 0; i < LIMIT_SCIM_CLIENTS && token.len > 0; i++)
         if (port->senders[i].len > 0 &&
@@ -69,21 +70,23 @@ static bool authenticate(struct scim_visit *visit)
     if (visit->sender[0] != '\0')
         return true;
     metric_add(METRIC_SCIM_UNAUTHENTICATED, 1);
-    /* A node that has just started, or is cut off, may not know a good token yet. After a 401 Entra pauses for hours. */
+    /* A node that has just started or is disconnected may not have a valid token yet. It returns 503, because Entra
+     * pauses for hours after a 401. */
     if (metric_get(METRIC_READY) == 0)
         return scim_fail(&visit->error, 503, NULL, "this node is not ready: ask again, or ask another one");
     return scim_fail(&visit->error, 401, NULL, "send a good token: an operator draws one with `lapse scim add`");
 }
 
-/* --- the headers -------------------------------------------------------------------------------------------------- */
+/* --- Headers ------------------------------------------------------------------------------------------------------ */
 
 static bool is_about_resources(const struct scim_visit *visit)
 {
     return strcmp(visit->endpoint, scim_type_name(visit->type)) == 0;
 }
 
-/* "/scim/v2/ENDPOINT" or "/scim/v2/ENDPOINT/ID". Providers add it to an address that may end with a slash. */
-static bool route(struct scim_visit *visit, const char *path)
+/* Parses "/scim/v2/ENDPOINT" or "/scim/v2/ENDPOINT/ID". Providers append the endpoint to a URL that may end with a
+ * slash. */
+static bool route_request(struct scim_visit *visit, const char *path)
 {
     bool is_ours = strncmp(path, SCIM_ROOT "/", strlen(SCIM_ROOT "/")) == 0;
     path += is_ours ? strlen(SCIM_ROOT) + strspn(path + strlen(SCIM_ROOT), "/") : 0;
@@ -104,12 +107,13 @@ static bool route(struct scim_visit *visit, const char *path)
            scim_fail(&visit->error, 405, NULL, "%.20s is not for this path", method);
 }
 
-/* Takes one of its token's places, and room for its body. A thief's requests may outlast the rotation that shuts them out. */
-static bool admit(struct scim_visit *visit)
+/* Charges the request and its body to its token's quota. The quota is per token, because requests with a stolen token
+ * may outlast its rotation. */
+static bool admit_request(struct scim_visit *visit)
 {
     struct scim_port *port = visit->port;
     const char *length = http1_header(visit->connection, MHD_HTTP_HEADER_CONTENT_LENGTH);
-    /* A user may have written a lot about themselves. Who doesn't say how much gets the usual room. */
+    /* A user's attributes may be large. A request without Content-Length gets the usual limit. */
     size_t most = visit->type == SCIM_GROUPS || length != NULL ? LIMIT_SCIM_GROUP_BODY : LIMIT_SCIM_USER_BODY;
     uint64_t announced = length != NULL                            ? strtoull(length, NULL, 10)
                          : http1_announces_body(visit->connection) ? most
@@ -123,14 +127,14 @@ static bool admit(struct scim_visit *visit)
         n += is_own;
         bytes += is_own ? other->body_max : 0;
     }
-    /* Small bodies have no share in the room: however many groups are sent, a user can be disabled. */
+    /* Small bodies are exempt from the total, so that a user can be disabled however many groups are being sent. */
     if (n >= LIMIT_SCIM_REQUESTS || (announced > LIMIT_SCIM_USER_BODY && bytes > LIMIT_SCIM_BODIES) ||
         !visitors_work(&port->https.http.visitors, http1_visitor(visit->connection)))
         return scim_fail(&visit->error, 429, NULL, "this sender has too many requests here at once: send it again");
     return true;
 }
 
-static const char *argument(const struct scim_visit *visit, const char *name)
+static const char *get_argument(const struct scim_visit *visit, const char *name)
 {
     const char *value = MHD_lookup_connection_value(visit->connection, MHD_GET_ARGUMENT_KIND, name);
     return value != NULL && *value != '\0' ? value : NULL;
@@ -142,17 +146,17 @@ static void read_address(struct scim_visit *visit)
     const char *host = http1_header(visit->connection, MHD_HTTP_HEADER_HOST);
     bool is_host = host != NULL && host[0] != '\0' && host[strspn(host, plain)] == '\0' && strlen(host) < 270;
     (void)snprintf(visit->base, sizeof visit->base, "%s%s" SCIM_ROOT, is_host ? "https://" : "", is_host ? host : "");
-    visit->filter = argument(visit, "filter");
-    visit->start_index = argument(visit, "startIndex");
-    visit->count = argument(visit, "count");
-    visit->attributes = argument(visit, "attributes");
-    visit->excluded = argument(visit, "excludedAttributes");
-    visit->external_id = argument(visit, "externalId");
+    visit->filter = get_argument(visit, "filter");
+    visit->start_index = get_argument(visit, "startIndex");
+    visit->count = get_argument(visit, "count");
+    visit->attributes = get_argument(visit, "attributes");
+    visit->excluded = get_argument(visit, "excludedAttributes");
+    visit->external_id = get_argument(visit, "externalId");
 }
 
-/* --- the answer --------------------------------------------------------------------------------------------------- */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-/* Takes `json` over; NULL: the visit's error is the answer. */
+/* Takes ownership of `json`. If it is NULL, the response is the visit's error. */
 static void set_answer(struct scim_visit *visit, json_t *json)
 {
     if (json == NULL) {
@@ -164,20 +168,21 @@ static void set_answer(struct scim_visit *visit, json_t *json)
     json_decref(json);
 }
 
-static enum MHD_Result answer(struct scim_visit *visit)
+static enum MHD_Result send_response(struct scim_visit *visit)
 {
-    bool is_passing = visit->status == 429 || visit->status == 503;
+    bool is_transient = visit->status == 429 || visit->status == 503;
     const char *const headers[][2] = {
         {visit->location[0] != '\0' ? MHD_HTTP_HEADER_LOCATION : NULL, visit->location},
         {visit->link[0] != '\0' ? MHD_HTTP_HEADER_LINK : NULL, visit->link},
-        {is_passing ? MHD_HTTP_HEADER_RETRY_AFTER : NULL, "1"},
+        {is_transient ? MHD_HTTP_HEADER_RETRY_AFTER : NULL, "1"},
         {visit->status == 401 ? MHD_HTTP_HEADER_WWW_AUTHENTICATE : NULL,
          "Bearer realm=\"lapse\", Basic realm=\"lapse\""},
         {visit->status == 405 ? MHD_HTTP_HEADER_ALLOW : NULL, !is_about_resources(visit) ? "GET"
                                                               : visit->id == NULL        ? "GET, POST"
                                                                                          : "GET, PUT, PATCH, DELETE"},
     };
-    /* A change that a sender wanted and didn't get may be a leaver who still gets in. A 409 is how senders search. */
+    /* Log failed changes, because one may leave a leaver with access. A 409 is normal, because SCIM clients search that
+     * way. */
     if (visit->sender[0] != '\0' && visit->status >= 400 && visit->status != 409 && strcmp(visit->method, "GET") != 0) {
         metric_add(METRIC_SCIM_FAILED, 1);
         log_warn("a SCIM sender's change has failed", LOG_STR("sender", visit->sender),
@@ -190,15 +195,15 @@ static enum MHD_Result answer(struct scim_visit *visit)
     return done;
 }
 
-static enum MHD_Result refuse(struct scim_visit *visit)
+static enum MHD_Result send_error(struct scim_visit *visit)
 {
     set_answer(visit, NULL);
-    return answer(visit);
+    return send_response(visit);
 }
 
-/* --- a request ---------------------------------------------------------------------------------------------------- */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
-static json_t *serve(struct scim_visit *visit)
+static json_t *serve_request(struct scim_visit *visit)
 {
     if (strcmp(visit->method, "GET") != 0)
         return scim_write(visit);
@@ -212,17 +217,17 @@ static json_t *serve(struct scim_visit *visit)
     return json;
 }
 
-static void *run(void *arg)
+static void *run_request_thread(void *arg)
 {
     struct scim_visit *visit = arg;
     struct scim_port *port = visit->port;
     thread_set_name("scim request");
     visit->status = 200;
-    visit->until_ms = clock_boot_ms() + PATIENCE_MS;
-    set_answer(visit, serve(visit));
+    visit->until_ms = clock_boot_ms() + LEADER_TIMEOUT_MS;
+    set_answer(visit, serve_request(visit));
     if (visit->members > SCIM_MANY_MEMBERS)
         CHECK(pthread_mutex_unlock(&port->large) == 0);
-    MHD_resume_connection(visit->connection); /* the visit is the HTTPS thread's again */
+    MHD_resume_connection(visit->connection); /* This returns the visit to the HTTPS thread. */
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     if (--port->threads == 0)
         CHECK(pthread_cond_signal(&port->idle) == 0);
@@ -230,21 +235,21 @@ static void *run(void *arg)
     return NULL;
 }
 
-static enum MHD_Result begin(struct scim_visit *visit)
+static enum MHD_Result begin_visit(struct scim_visit *visit)
 {
     struct scim_port *port = visit->port;
     pthread_t thread;
     visit->begun = true;
     if (visit->oversize) {
         scim_fail(&visit->error, 413, NULL, "a body here has at most %zu bytes", visit->body_max);
-        return refuse(visit);
+        return send_error(visit);
     }
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     bool is_open = !port->closed, runs = false;
     if (is_open) {
         MHD_suspend_connection(
-            visit->connection); /* first: the answer may be there before the thread's start returns */
-        runs = thread_start(&thread, run, visit) == 0;
+            visit->connection); /* Suspend first, because the thread may finish before thread_start returns. */
+        runs = thread_start(&thread, run_request_thread, visit) == 0;
         port->threads += runs;
     }
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
@@ -255,19 +260,19 @@ static enum MHD_Result begin(struct scim_visit *visit)
     if (is_open)
         MHD_resume_connection(visit->connection);
     scim_fail(&visit->error, 503, NULL, "this node has too much to do, or is stopping: ask another one");
-    return refuse(visit);
+    return send_error(visit);
 }
 
-/* An answer from here ends the connection, and its body is not read. */
-static enum MHD_Result enter(struct scim_port *port, struct MHD_Connection *connection, const char *path,
-                             const char *method, void **state)
+/* Handles the headers. A response from here closes the connection without reading the body. */
+static enum MHD_Result accept_request(struct scim_port *port, struct MHD_Connection *connection, const char *path,
+                                      const char *method, void **state)
 {
     struct scim_visit first = {.port = port, .connection = connection, .method = method};
     if (!authenticate(&first))
-        return refuse(&first);
+        return send_error(&first);
     metric_add(METRIC_SCIM_REQUESTS, 1);
-    if (!route(&first, path) || !admit(&first))
-        return refuse(&first);
+    if (!route_request(&first, path) || !admit_request(&first))
+        return send_error(&first);
     struct scim_visit *visit = memcpy(mem_alloc(sizeof first), &first, sizeof first);
     read_address(visit);
     buf_init(&visit->body, visit->body_max);
@@ -276,16 +281,17 @@ static enum MHD_Result enter(struct scim_port *port, struct MHD_Connection *conn
     return MHD_YES;
 }
 
-/* Called when the headers are there, for each part of the body, when the request is whole, and after its thread. */
+/* Called after the headers, for each part of the body, after the whole request, and after the request's thread has
+ * finished. */
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
                                   const char *version, const char *upload, size_t *upload_size, void **state)
 {
     struct scim_visit *visit = *state;
     (void)version;
     if (visit == NULL)
-        return enter(arg, connection, url, method, state);
+        return accept_request(arg, connection, url, method, state);
     if (*upload_size == 0)
-        return visit->begun ? answer(visit) : begin(visit);
+        return visit->begun ? send_response(visit) : begin_visit(visit);
     visit->oversize = visit->oversize || !lapse_is_ok(buf_append(&visit->body, upload, *upload_size));
     *upload_size = 0;
     return MHD_YES;
@@ -307,7 +313,7 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **st
     *state = NULL;
 }
 
-/* --- the server --------------------------------------------------------------------------------------------------- */
+/* --- Server ------------------------------------------------------------------------------------------------------- */
 
 static struct tls_files files_of(const struct config *config)
 {
@@ -339,7 +345,7 @@ static lapse_result renew_certificate(struct scim_port *port, struct lapse_error
     return result;
 }
 
-static bool read_anew(void *arg, bool again)
+static bool on_files_changed(void *arg, bool again)
 {
     struct lapse_error error;
     bool usable = lapse_is_ok(renew_certificate(arg, &error));
@@ -357,7 +363,7 @@ void scim_port_reload(struct scim_port *port)
         return;
     const struct tls_files files = files_of(port->config);
     tls_watch_set_files(&port->watch, &files);
-    (void)read_anew(port, false);
+    (void)on_files_changed(port, false);
 }
 
 lapse_result scim_port_start(uv_loop_t *loop, const struct config *config, struct core *core, struct scim_port **out,
@@ -365,7 +371,7 @@ lapse_result scim_port_start(uv_loop_t *loop, const struct config *config, struc
 {
     struct scim_port *port = mem_calloc(1, sizeof *port);
     const struct tls_files files = files_of(config);
-    /* A network gets half of the places for work at most, and all senders may be in one. */
+    /* One network gets at most half of the `working` slots, and all SCIM clients may be in one network. */
     const struct http1_options options = {.thread = "scim",
                                           .on_request = on_request,
                                           .on_completed = on_completed,
@@ -382,13 +388,13 @@ lapse_result scim_port_start(uv_loop_t *loop, const struct config *config, struc
     for (uint32_t i = 0; i < LIMIT_SCIM_CLIENTS; i++)
         buf_init(&port->senders[i], LIMIT_OBJECT_BYTES);
     https_init(&port->https);
-    core_on_senders(core, copy_senders, port);
-    tls_watch_start(&port->watch, loop, &files, read_anew, port);
+    core_on_senders(core, copy_clients, port);
+    tls_watch_start(&port->watch, loop, &files, on_files_changed, port);
     lapse_result result = renew_certificate(port, error);
     if (lapse_is_ok(result))
         result = listen_open_host("listen.scim", config->scim.host, config->scim.port, &fd, error);
     if (!lapse_is_ok(result))
-        return result; /* as in node_start: the process ends */
+        return result; /* No cleanup, because the process exits (see node_start). */
     port->number = listen_port(fd);
     result = https_start(&port->https, fd, &options, error);
     if (lapse_is_ok(result))

@@ -1,4 +1,5 @@
-/* GET. The core loop only copies bytes, a page at a time; they are parsed and compared on the request's thread. */
+/* Handles GET. The core loop only copies bytes, one page at a time. They are parsed and filtered on the request's
+ * thread. */
 #include <stdlib.h>
 #include <time.h>
 
@@ -9,34 +10,34 @@
 #include "node/identity/scim_port/scim_port_internal.h"
 #include "proto/model.h"
 
-/* What one look at the store copies. */
-#define RESOURCES_PER_LOOK 256u
-#define MEMBERS_PER_LOOK 8192u
+/* Maximum number of items that one read of the store copies. */
+#define RESOURCES_PER_READ 256u
+#define MEMBERS_PER_READ 8192u
 #define RECEIPTS_SHOWN 1000u
 
-/* --- out of the store --------------------------------------------------------------------------------------------- */
+/* --- Reading the store -------------------------------------------------------------------------------------------- */
 
-/* The objects of a kind whose names begin with `start`, from one look to the next. */
+/* Iterates, across several reads, over the objects of a kind whose names start with `start`. */
 struct walk {
     enum object_kind kind;
     enum scim_type type;
     struct slice start;
-    size_t skip;  /* so many of the first ones are passed over */
-    uint32_t max; /* of one look */
+    size_t skip;  /* Number of leading objects to skip. */
+    uint32_t max; /* Maximum number of objects per read. */
     char last[SCIM_NAME_SIZE];
-    size_t last_len; /* 0: none has been taken yet */
+    size_t last_len; /* 0 before the first object. */
     uint32_t total;
     bool more;
-    struct buf *out; /* members: their ids. Resources, also those that keys lead to: each as field 1 */
+    struct buf *out; /* For members, their ids. For resources, including those found by a key, each one as field 1. */
 };
 
-static void walk_on(const struct store *store, const struct scim_client *sender, void *arg)
+static void continue_walk(const struct store *store, const struct scim_client *sender, void *arg)
 {
     struct walk *walk = arg;
     struct wire_writer writer = wire_writer(walk->out);
     const struct slice last = slice_of(walk->last, walk->last_len);
     const struct object *object;
-    char room[SCIM_NAME_SIZE];
+    char name_buffer[SCIM_NAME_SIZE];
     if (walk->start.data[walk->start.len - 1] == ' ')
         walk->total = store_objects_count(store, walk->kind, walk->start);
     uint32_t i = last.len == 0
@@ -52,7 +53,7 @@ static void walk_on(const struct store *store, const struct scim_client *sender,
         walk->last_len = object->name.len;
         const struct scim_place place = {sender->name, walk->type, scim_id_of(object->name)};
         if (walk->kind == OBJECT_SCIM_KEY)
-            object = store_object(store, OBJECT_SCIM_RESOURCE, scim_resource_name(&place, room));
+            object = store_object(store, OBJECT_SCIM_RESOURCE, scim_resource_name(&place, name_buffer));
         if (walk->kind == OBJECT_SCIM_MEMBER)
             CHECK(lapse_is_ok(buf_append(walk->out, place.id.data, place.id.len)));
         else if (object != NULL)
@@ -69,12 +70,12 @@ static bool take_resource(struct slice *list, struct scim_resource *resource)
 
 bool scim_fetch(struct scim_visit *visit, struct slice id, struct buf *bytes, struct scim_resource *resource)
 {
-    char room[SCIM_NAME_SIZE];
+    char name_buffer[SCIM_NAME_SIZE];
     struct walk walk = {OBJECT_SCIM_RESOURCE, visit->type, .max = 1, .out = bytes};
     buf_init(bytes, LIMIT_OBJECT_BYTES);
     if (scim_id_is_valid(id)) {
-        walk.start = scim_resource_name(&(struct scim_place){slice_str(visit->sender), visit->type, id}, room);
-        if (!scim_look(visit, walk_on, &walk))
+        walk.start = scim_resource_name(&(struct scim_place){slice_str(visit->sender), visit->type, id}, name_buffer);
+        if (!scim_look(visit, continue_walk, &walk))
             return false;
     }
     return take_resource(&(struct slice){bytes->data, bytes->len}, resource) ||
@@ -83,16 +84,16 @@ bool scim_fetch(struct scim_visit *visit, struct slice id, struct buf *bytes, st
 
 bool scim_fetch_members(struct scim_visit *visit, struct slice group, struct buf *ids)
 {
-    char room[SCIM_NAME_SIZE];
-    struct walk walk = {OBJECT_SCIM_MEMBER, .max = MEMBERS_PER_LOOK, .more = true, .out = ids,
-                        .start = scim_member_name(slice_str(visit->sender), group, (struct slice){0}, room)};
+    char name_buffer[SCIM_NAME_SIZE];
+    struct walk walk = {OBJECT_SCIM_MEMBER, .max = MEMBERS_PER_READ, .more = true, .out = ids,
+                        .start = scim_member_name(slice_str(visit->sender), group, (struct slice){0}, name_buffer)};
     while (walk.more)
-        if (!scim_look(visit, walk_on, &walk))
+        if (!scim_look(visit, continue_walk, &walk))
             return false;
     return true;
 }
 
-/* --- as JSON ------------------------------------------------------------------------------------------------------ */
+/* --- JSON --------------------------------------------------------------------------------------------------------- */
 
 static json_t *time_json(int64_t time_ms)
 {
@@ -102,8 +103,8 @@ static json_t *time_json(int64_t time_ms)
     return json_stringn(text, strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&seconds, &utc)));
 }
 
-/* Whether a list of attributes, with commas between, has this one; with `or_part` one of its parts will do. */
-static bool names(const struct scim_visit *visit, const char *list, const char *attribute, bool or_part)
+/* Returns whether a comma-separated list contains this attribute. With `or_part`, one of its parts also counts. */
+static bool lists_attribute(const struct scim_visit *visit, const char *list, const char *attribute, bool or_part)
 {
     char *copy = mem_strdup(list), *rest = copy, *name;
     bool found = false;
@@ -118,17 +119,17 @@ static bool names(const struct scim_visit *visit, const char *list, const char *
     return found;
 }
 
-/* RFC 7644, 3.9, by whole attributes. */
+/* Implements RFC 7644, 3.9, for whole attributes only. */
 static bool is_wanted(const struct scim_visit *visit, const char *attribute)
 {
     if (strcmp(attribute, "id") == 0)
         return true;
     if (visit->attributes != NULL)
-        return names(visit, visit->attributes, attribute, true);
-    return visit->excluded == NULL || !names(visit, visit->excluded, attribute, false);
+        return lists_attribute(visit, visit->attributes, attribute, true);
+    return visit->excluded == NULL || !lists_attribute(visit, visit->excluded, attribute, false);
 }
 
-/* Without members. */
+/* Returns a resource as JSON, without its members. */
 static json_t *resource_json(const struct scim_visit *visit, const struct scim_resource *resource)
 {
     const struct slice id = scim_id_of(resource->name);
@@ -163,8 +164,8 @@ static bool add_members(struct scim_visit *visit, json_t *group)
     return good;
 }
 
-/* Gives a resource the attributes that the request asks for, and no others. */
-static bool project(struct scim_visit *visit, json_t *json)
+/* Reduces a resource to the attributes that the request selects, and adds the members if they are among them. */
+static bool project_attributes(struct scim_visit *visit, json_t *json)
 {
     for (const struct scim_attribute *attribute = scim_attributes(visit->type); attribute->name != NULL; attribute++)
         if (!is_wanted(visit, attribute->name))
@@ -178,22 +179,22 @@ json_t *scim_get(struct scim_visit *visit, struct slice id)
     struct buf bytes;
     json_t *json = scim_fetch(visit, id, &bytes, &resource) ? resource_json(visit, &resource) : NULL;
     buf_free(&bytes);
-    if (json == NULL || project(visit, json))
+    if (json == NULL || project_attributes(visit, json))
         return json;
     json_decref(json);
     return NULL;
 }
 
-/* --- lists -------------------------------------------------------------------------------------------------------- */
+/* --- Lists -------------------------------------------------------------------------------------------------------- */
 
 struct listing {
-    struct scim_filter *filter; /* NULL: all */
-    size_t first, count;        /* from 0 on */
+    struct scim_filter *filter; /* NULL matches all. */
+    size_t first, count;        /* `first` is zero-based. */
     size_t matches;
     json_t *resources;
 };
 
-/* Out of its range it counts as the nearest number that is within (RFC 7644, 3.4.2.4). */
+/* A value out of range is clamped (RFC 7644, 3.4.2.4). */
 static bool parse_number(struct scim_visit *visit, const char *text, int64_t least, int64_t most, size_t *number)
 {
     char *end = NULL;
@@ -203,9 +204,9 @@ static bool parse_number(struct scim_visit *visit, const char *text, int64_t lea
            scim_fail(&visit->error, 400, "invalidValue", "startIndex and count must be whole numbers");
 }
 
-/* Where a filter asks for one id, name or externalId, only what has it is looked at. */
-static void narrow(const struct scim_visit *visit, const struct scim_filter *filter, struct walk *walk,
-                   char room[SCIM_NAME_SIZE])
+/* If the filter requires one id, name or externalId, restricts the walk to the resources that have it. */
+static void narrow_walk(const struct scim_visit *visit, const struct scim_filter *filter, struct walk *walk,
+                        char name_buffer[SCIM_NAME_SIZE])
 {
     struct scim_place place = {slice_str(visit->sender), visit->type};
     const struct slice id = slice_str(scim_filter_requires(filter, "id"));
@@ -213,21 +214,21 @@ static void narrow(const struct scim_visit *visit, const struct scim_filter *fil
     const struct slice key = name.len > 0 ? name : slice_str(scim_filter_requires(filter, "externalId"));
     if (scim_id_is_valid(id)) {
         place.id = id;
-        walk->start = scim_resource_name(&place, room);
+        walk->start = scim_resource_name(&place, name_buffer);
     } else if (key.len > 0 && key.len <= LIMIT_SCIM_NAME) {
         walk->kind = OBJECT_SCIM_KEY;
-        walk->start = scim_key_name(&place, name.len > 0 ? SCIM_BY_NAME : SCIM_BY_EXTERNAL_ID, key, room);
+        walk->start = scim_key_name(&place, name.len > 0 ? SCIM_BY_NAME : SCIM_BY_EXTERNAL_ID, key, name_buffer);
     }
 }
 
-static bool consider(struct scim_visit *visit, struct listing *listing, const struct scim_resource *resource)
+static bool consider_resource(struct scim_visit *visit, struct listing *listing, const struct scim_resource *resource)
 {
     const struct scim_filter *filter = listing->filter;
     json_t *json = resource_json(visit, resource);
     bool good = filter == NULL || !scim_filter_mentions(filter, "members") || add_members(visit, json);
     if (good && (filter == NULL || scim_filter_matches(filter, json)) && listing->matches++ >= listing->first &&
         json_array_size(listing->resources) < listing->count) {
-        good = project(visit, json);
+        good = project_attributes(visit, json);
         json_array_append(listing->resources, json);
     }
     json_decref(json);
@@ -239,19 +240,19 @@ json_t *scim_list(struct scim_visit *visit)
     struct listing listing = {.count = LIMIT_SCIM_PAGE};
     struct scim_resource resource;
     struct buf page;
-    char room[SCIM_NAME_SIZE];
+    char name_buffer[SCIM_NAME_SIZE];
     size_t start_index = 1;
     if (!parse_number(visit, visit->start_index, 1, INT32_MAX, &start_index) ||
         !parse_number(visit, visit->count, 0, LIMIT_SCIM_PAGE, &listing.count) ||
         (visit->filter != NULL && !(listing.filter = scim_filter_parse(visit->type, visit->filter, &visit->error))))
         return NULL;
     struct walk walk = {OBJECT_SCIM_RESOURCE, visit->type,
-                        scim_resource_name(&(struct scim_place){slice_str(visit->sender), visit->type}, room),
-                        .max = RESOURCES_PER_LOOK, .out = &page};
+                        scim_resource_name(&(struct scim_place){slice_str(visit->sender), visit->type}, name_buffer),
+                        .max = RESOURCES_PER_READ, .out = &page};
     listing.first = start_index - 1;
     if (listing.filter != NULL) {
-        narrow(visit, listing.filter, &walk, room);
-    } else { /* one look is the page */
+        narrow_walk(visit, listing.filter, &walk, name_buffer);
+    } else { /* One read returns the whole page. */
         walk.skip = listing.matches = listing.first;
         walk.max = (uint32_t)listing.count;
     }
@@ -260,9 +261,9 @@ json_t *scim_list(struct scim_visit *visit)
     bool good;
     do {
         buf_clear(&page);
-        good = scim_look(visit, walk_on, &walk);
+        good = scim_look(visit, continue_walk, &walk);
         for (struct slice rest = buf_slice(&page); good && take_resource(&rest, &resource);)
-            good = consider(visit, &listing, &resource);
+            good = consider_resource(visit, &listing, &resource);
     } while (good && walk.more && listing.filter != NULL);
     json_t *list =
         scim_list_json(listing.resources, listing.filter != NULL ? listing.matches : walk.total, start_index);
@@ -274,11 +275,11 @@ json_t *scim_list(struct scim_visit *visit)
     return NULL;
 }
 
-/* --- receipts ----------------------------------------------------------------------------------------------------- */
+/* --- Receipts ----------------------------------------------------------------------------------------------------- */
 
 struct receipts {
     struct slice id;
-    json_t *json; /* NULL: this sender hasn't disabled that account */
+    json_t *json; /* NULL if this SCIM client has not disabled that account. */
 };
 
 static void add_receipt(void *arg, const struct receipt *receipt, struct slice point)
@@ -302,7 +303,7 @@ static const char *access_by(const struct barrier *barrier)
                                                    : "ended";
 }
 
-static void look_at_receipts(const struct store *store, const struct scim_client *sender, void *arg)
+static void read_receipts(const struct store *store, const struct scim_client *sender, void *arg)
 {
     static const char *const states[] = {"", "held", "last operator", "disabled", "retired", "returning"};
     struct receipts *receipts = arg;
@@ -331,7 +332,7 @@ json_t *scim_receipts(struct scim_visit *visit)
     struct receipts receipts = {slice_str(visit->external_id)};
     if (receipts.id.len == 0 || receipts.id.len > LIMIT_PRINCIPAL)
         scim_fail(&visit->error, 400, "invalidValue", "say whose: Receipts?externalId=ID");
-    else if (scim_look(visit, look_at_receipts, &receipts) && receipts.json == NULL)
+    else if (scim_look(visit, read_receipts, &receipts) && receipts.json == NULL)
         scim_fail(&visit->error, 404, NULL, "this sender has not disabled an account with this externalId");
     return receipts.json;
 }

@@ -1,11 +1,12 @@
-/* POST, PUT, PATCH and DELETE.
+/* Handles POST, PUT, PATCH and DELETE.
  *
- *   read the resource --> the request changes a draft --> members leave --> the resource is put --> members join
+ *   read the resource --> apply the request to a draft --> remove members --> put the resource --> add members
  *
- * Nothing is committed before the whole request is understood. Then a user takes one command, and a group one for each
- * LIMIT_SCIM_MEMBERS_PER_COMMAND members. What takes access away comes first. If the cluster fails in between, the answer
- * is 503, and sending the request again completes it. The exception: a request that disables a user does so, whatever
- * else is wrong with it. */
+ * Nothing is committed until the whole request is validated. A user then needs one command, and a group needs one per
+ * LIMIT_SCIM_MEMBERS_PER_COMMAND members. Changes that remove access come first. If the cluster fails in between, the
+ * response is 503, and a retry completes the request.
+ *
+ * As an exception, a request that disables a user does so even if it is otherwise invalid. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -15,23 +16,24 @@
 #include "node/identity/scim_port/scim_port_internal.h"
 #include "proto/model.h"
 
-/* How often a request begins again because another one has changed its resource. Each time one of them gets through. */
+/* Maximum number of restarts of a request because another one has changed its resource. In each conflict, one of them
+ * succeeds. */
 #define ATTEMPTS (2 * LIMIT_SCIM_REQUESTS)
 
-static bool is(const struct scim_visit *visit, const char *method)
+static bool is_method(const struct scim_visit *visit, const char *method)
 {
     return strcmp(visit->method, method) == 0;
 }
 
-/* --- members ------------------------------------------------------------------------------------------------------ */
+/* --- Members ------------------------------------------------------------------------------------------------------ */
 
 static int compare_ids(const void *a, const void *b)
 {
     return memcmp(a, b, SCIM_ID_LEN);
 }
 
-/* `changes[0]` gets those who leave, `changes[1]` those who join. Who is named as leaving does so also if the sender has
- * never said that they joined: the issuer may have. */
+/* Appends the members to remove to `changes[0]`, and those to add to `changes[1]`. A member is removed even if the SCIM
+ * client never added it, because the issuer may have. */
 static bool plan_members(struct scim_visit *visit, const struct scim_draft *draft, struct slice group,
                          struct buf changes[2])
 {
@@ -65,9 +67,10 @@ static bool commit_members(struct scim_visit *visit, struct slice group, const s
     return true;
 }
 
-/* --- one attempt -------------------------------------------------------------------------------------------------- */
+/* --- One attempt -------------------------------------------------------------------------------------------------- */
 
-/* Where the sender finds out whether this account's access has ended (RFC 8288). */
+/* Sets the Link header (RFC 8288) to the URL at which the SCIM client can check whether this account's access has
+ * ended. */
 static void link_receipts(struct scim_visit *visit, struct slice external_id)
 {
     if (external_id.len == 0)
@@ -81,15 +84,16 @@ static void link_receipts(struct scim_visit *visit, struct slice external_id)
     strcpy(at, ">; rel=\"monitor\"");
 }
 
-/* The command that puts the draft, in `value`; empty if nothing changes, as when authentik sends everything each hour. */
+/* Encodes the draft into `value`. Leaves it empty if nothing changes, as when authentik resends everything each
+ * hour. */
 static bool plan_put(struct scim_visit *visit, const struct scim_draft *draft, const struct scim_resource *was,
                      struct buf *value)
 {
     struct scim_resource now = {.name = was->name}, checked;
     struct wire_writer writer = wire_writer(value);
     struct lapse_error error;
-    char room[LIMIT_SCIM_ATTRIBUTES];
-    scim_draft_resource(draft, &now, room);
+    char buffer[LIMIT_SCIM_ATTRIBUTES];
+    scim_draft_resource(draft, &now, buffer);
     scim_resource_write(&writer, &now);
     if (!lapse_is_ok(scim_resource_decode(buf_slice(value), false, &checked, &error)))
         return scim_fail(&visit->error, 400, "invalidValue", "%s", error.message);
@@ -109,7 +113,7 @@ static bool commit_put(struct scim_visit *visit, const struct buf *value, const 
     return value->len == 0 || scim_commit(visit, &put);
 }
 
-/* Of a request that was refused, only `active` and a good externalId count. People may choose a userName that is taken or
+/* Applies only `active` and a valid externalId from a refused request. Users may choose a userName that is taken or
  * malformed, and some providers send it with each change. */
 static bool only_disable(struct scim_visit *visit, const struct scim_draft *refused, const struct scim_resource *was,
                          struct buf *value)
@@ -127,19 +131,20 @@ static bool only_disable(struct scim_visit *visit, const struct scim_draft *refu
     return good;
 }
 
-/* `was` has only a name if it is new. Members leave under the name that the group had. */
-static bool change(struct scim_visit *visit, const json_t *body, const struct scim_resource *was)
+/* `was` has only a name if the resource is new. Members are removed under the group's previous name. */
+static bool change_resource(struct scim_visit *visit, const json_t *body, const struct scim_resource *was)
 {
     struct scim_draft draft;
     struct buf value, members[2];
-    bool deletes = is(visit, "DELETE");
+    bool deletes = is_method(visit, "DELETE");
     buf_init(&value, SIZE_MAX);
     buf_init(&members[0], SIZE_MAX);
     buf_init(&members[1], SIZE_MAX);
     scim_draft_init(&draft, visit->type, was->revision == 0 ? NULL : was);
     draft.replaces_members = deletes && visit->type == SCIM_GROUPS;
-    bool good = deletes || ((is(visit, "PATCH") ? scim_draft_patch : scim_draft_replace)(&draft, body, &visit->error) &&
-                            plan_put(visit, &draft, was, &value));
+    bool good =
+        deletes || ((is_method(visit, "PATCH") ? scim_draft_patch : scim_draft_replace)(&draft, body, &visit->error) &&
+                    plan_put(visit, &draft, was, &value));
     good = good && plan_members(visit, &draft, scim_id_of(was->name), members) &&
            (was->revision == 0 || commit_members(visit, was->name, &members[0], false));
     good = good && (deletes ? scim_commit(visit, &(struct command){.type = COMMAND_DELETE_SCIM_RESOURCE,
@@ -157,36 +162,36 @@ static bool change(struct scim_visit *visit, const json_t *body, const struct sc
     return good;
 }
 
-/* --- the methods -------------------------------------------------------------------------------------------------- */
+/* --- Methods ------------------------------------------------------------------------------------------------------ */
 
-static void look_at_nothing(const struct store *store, const struct scim_client *sender, void *arg)
+static void read_nothing(const struct store *store, const struct scim_client *sender, void *arg)
 {
     (void)store, (void)sender, (void)arg;
 }
 
-static json_t *create(struct scim_visit *visit, const json_t *body)
+static json_t *create_resource(struct scim_visit *visit, const json_t *body)
 {
     uint8_t drawn[SCIM_ID_LEN / 2];
-    char id[SCIM_ID_LEN + 1], room[SCIM_NAME_SIZE];
+    char id[SCIM_ID_LEN + 1], buffer[SCIM_NAME_SIZE];
     random_bytes(drawn, sizeof drawn);
     slice_to_hex(slice_of(drawn, sizeof drawn), id);
     const struct scim_place place = {slice_str(visit->sender), visit->type, slice_str(id)};
-    /* The look checks the token. */
-    if (!scim_look(visit, look_at_nothing, NULL) ||
-        !change(visit, body, &(struct scim_resource){.name = scim_resource_name(&place, room)}))
+    /* The read checks the token. */
+    if (!scim_look(visit, read_nothing, NULL) ||
+        !change_resource(visit, body, &(struct scim_resource){.name = scim_resource_name(&place, buffer)}))
         return NULL;
     visit->status = 201;
     (void)snprintf(visit->location, sizeof visit->location, "%s/%s/%s", visit->base, scim_type_name(visit->type), id);
     return scim_get(visit, place.id);
 }
 
-static json_t *update(struct scim_visit *visit, const json_t *body)
+static json_t *update_resource(struct scim_visit *visit, const json_t *body)
 {
     bool good = false;
     for (uint32_t attempt = 0; !good; attempt++) {
         struct scim_resource was;
         struct buf bytes;
-        good = scim_fetch(visit, slice_str(visit->id), &bytes, &was) && change(visit, body, &was);
+        good = scim_fetch(visit, slice_str(visit->id), &bytes, &was) && change_resource(visit, body, &was);
         buf_free(&bytes);
         if (!good && visit->error.status != SCIM_CHANGED_MEANWHILE)
             return NULL;
@@ -195,8 +200,9 @@ static json_t *update(struct scim_visit *visit, const json_t *body)
             return NULL;
         }
     }
-    /* Nobody wants all members back for each one that changes. */
-    if (!is(visit, "DELETE") && !(is(visit, "PATCH") && visit->type == SCIM_GROUPS && visit->attributes == NULL))
+    /* Do not return all members of a group for each change of one. */
+    if (!is_method(visit, "DELETE") &&
+        !(is_method(visit, "PATCH") && visit->type == SCIM_GROUPS && visit->attributes == NULL))
         return scim_get(visit, slice_str(visit->id));
     visit->status = 204;
     return json_null();
@@ -204,11 +210,12 @@ static json_t *update(struct scim_visit *visit, const json_t *body)
 
 json_t *scim_write(struct scim_visit *visit)
 {
-    json_t *body = is(visit, "DELETE") ? NULL : scim_body_parse(visit->body.data, visit->body.len, &visit->error);
+    json_t *body =
+        is_method(visit, "DELETE") ? NULL : scim_body_parse(visit->body.data, visit->body.len, &visit->error);
     json_t *answer = NULL;
-    buf_wipe(&visit->body); /* Okta sends a password */
-    if (body != NULL || is(visit, "DELETE"))
-        answer = is(visit, "POST") ? create(visit, body) : update(visit, body);
+    buf_wipe(&visit->body); /* Okta sends a password. */
+    if (body != NULL || is_method(visit, "DELETE"))
+        answer = is_method(visit, "POST") ? create_resource(visit, body) : update_resource(visit, body);
     json_decref(body);
     return answer;
 }
