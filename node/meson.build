@@ -1,7 +1,7 @@
-# The node: everything between its configuration and its end. The program's own files are in `lapsed` alone.
+# The node, as a library. Only the `lapsed` executable contains the files of the program itself.
 version_args = ['-DLAPSE_VERSION="@0@"'.format(meson.project_version())]
 
-# What nodes tell each other inside of the replica's frames.
+# The messages that nodes exchange inside the replica's frames.
 node_protos = ['lapse/peer/v1/lease.proto', 'lapse/peer/v1/audit.proto']
 node_descriptors = custom_target('node descriptors',
   input: files('../proto/lapse/peer/v1/lease.proto', '../proto/lapse/peer/v1/audit.proto'), output: 'codecs.binpb',

@@ -179,7 +179,7 @@ struct core_call {
     uint64_t barrier;        /* Output of a revocation, and input of FOLLOW and BARRIER. */
     uint64_t version;        /* CORE_FOLLOW: version of the last progress seen, or 0. */
     uint32_t wait;           /* lapse.v1.WaitLevel; revocations only */
-    int64_t wait_until_us;   /* Boot time at which the wait times out. Also used by END_SESSION. */
+    int64_t wait_until_us;   /* Deadline of the wait, in boot time. Also used by END_SESSION. */
     bool open_ended;         /* The caller has set no deadline. */
     uint8_t *place;          /* SCAN_LOCKS: the buffer that holds `after`. */
     struct core_text *texts; /* Strings owned by the call. The filter, the query and other members point into them. */
