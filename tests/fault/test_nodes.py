@@ -381,7 +381,7 @@ class MemoryShort(unittest.TestCase):
         with Cluster(places=[("127.0.0.1", ()), ("127.0.0.1", ()), ("127.0.0.1", self.small_place())]) as cluster:
             small = cluster.nodes[2]
             keep = cluster.request_active(resource="memory/keep")
-            self.assertIn(f"node 3 (it may use {self.MIB} MiB)", self.fill(cluster))
+            self.assertIn(f"node 3 is running low on memory (it may use {self.MIB} MiB)", self.fill(cluster))
             self.assertTrue(all(node.is_ready() for node in cluster.nodes))
             eventually("others can ask: on a busy machine dev1's last calls took more than dev1's part, until the node has given it back",
                        lambda: self.is_accepted(cluster, "dev2"))
