@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "proto/grant/identifiers.h"
+#include "proto/policy/login.h"
 #include "proto/policy/power.h"
 
 /* The location that is being checked. */
@@ -177,10 +178,12 @@ static bool named_before(struct slice pattern, const struct slice *persons, uint
     return false;
 }
 
+/* Returns true if the step accepts an unknown number of approvers: it lists none, a pattern or a group. */
 static bool is_open(const struct policy_step *step)
 {
     for (uint32_t i = 0; i < step->approvers.n; i++)
-        if (step->approvers.items[i].data[step->approvers.items[i].len - 1] == '*')
+        if (step->approvers.items[i].data[step->approvers.items[i].len - 1] == '*' ||
+            principal_is_group(step->approvers.items[i]))
             return true;
     return step->approvers.n == 0;
 }

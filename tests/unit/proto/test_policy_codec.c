@@ -398,6 +398,18 @@ Test(policy_validate, a_step_must_list_enough_persons)
                 "steps", 0, "never the requester");
 }
 
+Test(policy_validate, a_group_may_provide_several_approvers_and_the_requester)
+{
+    struct policy policy = simple();
+    struct policy_rule *rule = &policy.rules[0];
+    rule->n_steps = 1;
+    rule->steps[0] = (struct policy_step){2, LIST(S("group:dba"))};
+    expect(lapse_is_ok(policy_validate(&policy, NULL, NULL)));
+    rule->requesters = PATTERNS(S("group:dba"));
+    rule->steps[0].count = 1;
+    expect(lapse_is_ok(policy_validate(&policy, NULL, NULL)));
+}
+
 Test(policy_validate, a_step_with_a_pattern_may_have_anybody)
 {
     struct policy policy = simple();
