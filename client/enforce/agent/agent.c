@@ -26,10 +26,10 @@ struct agent {
     const char *file;
     struct agent_config *config;
     struct agent_decider *decider;
-    struct worker_pool *pool; /* for decisions that wait for the cluster */
+    struct worker_pool *pool; /* Runs decisions that wait for the cluster. */
     struct agent_http *http;
     struct ext_authz *ext_authz;
-    struct closer *closer; /* until `connections` has it; NULL: connections are not closed */
+    struct closer *closer; /* Owned here until `connections` takes it over. NULL if connections are not closed. */
     /* An agent has at most one of these three kinds of work. Other threads may read them before they are set. */
     _Atomic(struct agent_local *) local;
     _Atomic(struct connections *) connections;
@@ -39,12 +39,12 @@ struct agent {
     char directory[AGENT_PATH_SIZE + sizeof "/connections"];
     int directory_lock; /* an agent that closes connections holds it until the process exits; otherwise -1 */
     bool stopping;
-    bool closer_died; /* so what the cluster was promised can't be kept */
+    bool closer_died; /* The agent can no longer close connections, although it registered as able to. */
 };
 
-/* ---- What the point calls back */
+/* --- Callbacks of the point --------------------------------------------------------------------------------------- */
 
-/* On the guard's thread. An agent has sessions of one kind. */
+/* Runs on the guard's thread. An agent has only one kind of session. */
 static void on_terminate_session(void *point, struct lapse_guard_session *session,
                                  const struct lapse_guard_termination *ending)
 {
@@ -81,8 +81,8 @@ static void on_scan(void *point)
     start_scan(agent);
 }
 
-/* Maps are always taken over: whether they differ nobody needs to know. */
-static lapse_result reload(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
+/* Reloads the configuration. The maps are always replaced, without checking whether they changed. */
+static lapse_result reload_config(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
 {
     struct agent *agent = CONTAINER_OF(point, struct agent, point);
     struct agent_config *fresh = mem_calloc(1, sizeof *fresh);
@@ -109,8 +109,8 @@ static void on_stop(struct point *point, int signal)
     uv_stop(&point->loop);
 }
 
-/* When another agent has taken its id, this one ends: then whoever supervises it notices, and proxies get no more "no"
- * from it. An agent with sessions stays, to end them in time. */
+/* Exits when another agent has taken over the ID, so that the service manager notices and proxies stop receiving
+ * denials from this process. An agent with sessions keeps running to terminate them on time. */
 static void on_tick(struct point *point)
 {
     struct agent *agent = CONTAINER_OF(point, struct agent, point);
@@ -133,7 +133,7 @@ static void write_metrics(void *point, struct exposition *page)
                       "Connections that programs have to end, and have not said that they did", programs.unconfirmed);
 }
 
-/* ---- Beginning */
+/* --- Startup ------------------------------------------------------------------------------------------------------ */
 
 static void name_directory(struct agent *agent, const char *kind)
 {
@@ -181,10 +181,10 @@ static lapse_result locate_work(struct agent *agent, char name[POINT_LOCATION_SI
     return point_location("", detail, name, error);
 }
 
-static lapse_result begin(struct agent *agent, bool accept_new_history, struct lapse_error *error)
+static lapse_result start_point(struct agent *agent, bool accept_new_history, struct lapse_error *error)
 {
     const struct agent_config *config = agent->config;
-    /* Only sessions on this machine have a terminal, where people can be told something. */
+    /* Only sessions on this machine have a terminal on which the user can be notified. */
     bool has_terminals = config->local[0] != '\0';
     uint32_t most_ms = config->point.lease_ms * 5 / 6;
     uint32_t end_ms = LOCAL_SESSION_END_MS < most_ms ? LOCAL_SESSION_END_MS : most_ms;
@@ -208,12 +208,12 @@ static lapse_result begin(struct agent *agent, bool accept_new_history, struct l
                   .termination = agent->closer != NULL ? LAPSE_TERMINATION_WHILE_RUNNING : config->ends,
                   .use_share = config->use_share,
                   .terminate_timeout_ms = end_ms + end_ms / 10,
-                  /* so that our own reason comes first */},
+                  /* The margin lets the agent report its own reason first. */},
         .callbacks = {.guard = {.on_terminate_session = on_terminate_session,
                                 .on_scan = on_scan,
                                 .on_move_session = has_terminals ? agent_local_on_move_session : NULL,
                                 .on_warn_session = has_terminals ? agent_local_on_warn_session : NULL},
-                      .reload = reload,
+                      .reload = reload_config,
                       .stop = on_stop,
                       .tick = on_tick,
                       .tick_ms = 500,
@@ -277,10 +277,11 @@ static lapse_result start_listeners(struct agent *agent, struct lapse_error *err
     return result;
 }
 
-/* ---- From beginning to end */
+/* --- Running and stopping ----------------------------------------------------------------------------------------- */
 
-/* Listeners first, then what waits, then connections; the point last, so that its goodbye speaks for all of them. */
-static void stop(struct agent *agent)
+/* Stops the listeners, then waiting checks, then connections. The point stops last, so that its deregistration covers
+ * all of them. */
+static void stop_agent(struct agent *agent)
 {
     agent_http_quiesce(agent->http);
     ext_authz_shutdown(agent->ext_authz);
@@ -306,15 +307,15 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
     struct agent agent = {.file = file, .config = config, .directory_lock = -1};
     log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
-    (void)umask(0117); /* sockets: their owner and its group */
-    /* Before there are threads, and before anything is read from outside. Without the capability the agent works all
-     * the same, and tells the cluster what it doesn't end. */
+    (void)umask(0117); /* Sockets are accessible to their owner and group only. */
+    /* Fork before any thread starts and before any external input is read. Without the capability the agent still runs,
+     * and registers as a point that does not terminate sessions. */
     const struct closer_ports *ports = &agent.config->ports;
     if (ports->n > 0 && !lapse_is_ok(closer_start(ports, &agent.closer, error)))
         log_warn("connections stay open when access ends", LOG_STR("reason", error->message));
     lapse_result result = closer_renounce(error);
     if (lapse_is_ok(result))
-        result = begin(&agent, accept_new_history, error);
+        result = start_point(&agent, accept_new_history, error);
     if (!lapse_is_ok(result)) {
         closer_stop(agent.closer);
         return result;
@@ -330,7 +331,7 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
         start_scan(&agent);
         result = point_serve(&agent.point, error);
     }
-    stop(&agent);
+    stop_agent(&agent);
     if (agent.closer_died)
         return lapse_fail(error, LAPSE_INTERNAL,
                           "the process that closes connections has ended: start the agent again");

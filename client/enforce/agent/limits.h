@@ -14,7 +14,8 @@
 #define LIMIT_AGENT_ACTIONS 16u
 /* Maximum length of a mapping's template. It fits on one configuration line. */
 #define LIMIT_AGENT_TEMPLATE 512u
-/* A request's path, decoded. A longer one can't become a resource, but still has to be matched. */
+/* Maximum length of a request's decoded path. It exceeds the limit of a resource, because a path that is too long to
+ * become a resource must still be matched. */
 #define LIMIT_AGENT_PATH 4096u
 /* Timeout of a check that waits for the cluster. */
 #define LIMIT_AGENT_WAIT_MS 5000u
@@ -27,14 +28,15 @@
 #define LIMIT_LOCAL_IDLE_MS 10000u
 /* Maximum number of sessions that are reported on the agent's local socket. A search scans all of them. */
 #define LIMIT_LOCAL_SESSIONS 4096u
-/* Sessions of one subject. Programs left running count long after their grant, and must not keep others out. */
+/* Maximum number of sessions of one subject. Leftover programs count long after their grant, and must not lock other
+ * users out. */
 #define LIMIT_LOCAL_SESSIONS_PER_SUBJECT 512u
 /* Maximum number of user ids that may be configured as callers of the agent. */
 #define LIMIT_LOCAL_UIDS 8u
-/* Ports on which the agent may close connections: those of one proxy. */
+/* Maximum number of ports on which the agent may close connections. They belong to one proxy. */
 #define LIMIT_AGENT_PORTS 16u
-/* Grants in use on one connection at the same time (HTTP/2). A browser has a few; further requests count as requests
- * without a known connection. */
+/* Maximum number of grants in use on one HTTP/2 connection at a time. A browser needs a few. Further requests count as
+ * requests without a known connection. */
 #define LIMIT_AGENT_TIES 256u
 /* Maximum number of programs on one machine that report their connections to the agent. */
 #define LIMIT_AGENT_PROGRAMS 64u

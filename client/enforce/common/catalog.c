@@ -6,9 +6,9 @@
 #include "client/limits.h"
 #include "client/enforce/common/point.h"
 
-#define AGAIN_MS 2000
+#define RETRY_MS 2000
 /* Retry interval after a refusal that only an operator can fix. */
-#define AGAIN_LATER_MS 60000
+#define SLOW_RETRY_MS 60000
 
 _Static_assert(LIMIT_PROXY_DATABASES <= LIMIT_CATALOG_ENTRIES && LIMIT_PROVISIONER_DATABASES <= LIMIT_CATALOG_ENTRIES &&
                    LIMIT_DATABASE_ROLES <= LIMIT_CATALOG_ACTIONS,
@@ -27,7 +27,7 @@ void point_catalog_add(struct point_catalog *catalog, const char *resource, cons
     catalog->catalog.n_entries++;
 }
 
-static void on_answer(void *arg, const struct lapse_roles_change *result, const struct lapse_error *error)
+static void on_response(void *arg, const struct lapse_roles_change *result, const struct lapse_error *error)
 {
     struct catalog_sender *sender = arg;
     (void)result;
@@ -35,10 +35,10 @@ static void on_answer(void *arg, const struct lapse_roles_change *result, const 
     atomic_store(&sender->answered, true);
 }
 
-static void take_outcome(struct catalog_sender *sender)
+static void handle_outcome(struct catalog_sender *sender)
 {
     const enum lapse_code code = sender->outcome.code;
-    const bool passes = code == LAPSE_UNAVAILABLE || code == LAPSE_UNKNOWN || code == LAPSE_DEADLINE_EXCEEDED;
+    const bool is_transient = code == LAPSE_UNAVAILABLE || code == LAPSE_UNKNOWN || code == LAPSE_DEADLINE_EXCEEDED;
     lapse_client_free(sender->client);
     sender->client = NULL;
     if (code != LAPSE_OK && code != sender->logged)
@@ -47,15 +47,15 @@ static void take_outcome(struct catalog_sender *sender)
     if (code == LAPSE_OK)
         return;
     sender->told = false;
-    sender->again_ms = clock_boot_ms() + (passes ? AGAIN_MS : AGAIN_LATER_MS);
+    sender->again_ms = clock_boot_ms() + (is_transient ? RETRY_MS : SLOW_RETRY_MS);
 }
 
 void catalog_sender_tick(struct point *point, bool deciding)
 {
     struct catalog_sender *sender = &point->catalog;
     if (atomic_exchange(&sender->answered, false))
-        take_outcome(sender);
-    /* The cluster that comes back may have been restored from before it was told. */
+        handle_outcome(sender);
+    /* Send the catalog again after an outage, because the cluster may have been restored from an older backup. */
     sender->told = sender->told && deciding;
     if (sender->told || !deciding || sender->client != NULL || clock_boot_ms() < sender->again_ms)
         return;
@@ -67,7 +67,7 @@ void catalog_sender_tick(struct point *point, bool deciding)
     lapse_result result = lapse_client_new(&options, &sender->client, &error);
     if (lapse_is_ok(result))
         result = lapse_set_catalog_async(sender->client, &(struct lapse_set_catalog_args){.catalog = served.catalog}, 0,
-                                         on_answer, sender, NULL, &error);
+                                         on_response, sender, NULL, &error);
     if (!lapse_is_ok(result))
-        on_answer(sender, NULL, &error);
+        on_response(sender, NULL, &error);
 }

@@ -1,10 +1,10 @@
-/* Tells the cluster what a proxy or a provisioner serves (docs/design/enforcement.md#catalogs). Nothing waits for that:
- * a point decides without it.
+/* Sends the cluster the catalog of resources that a proxy or provisioner serves (docs/design/enforcement.md#catalogs).
+ * Access decisions never wait for it.
  *
- *   due --the guard decides--> sent --accepted--> told --a reload, or the guard stops deciding--> due
- *    ^----------refused, and a pause----'
+ *   due --the guard is deciding--> sent --accepted--> stored --a reload, or the guard stops deciding--> due
+ *    ^------rejected, then a delay---'
  *
- * All on the point's loop. */
+ * All functions run on the point's loop. */
 #ifndef LAPSE_CLIENT_ENFORCE_COMMON_CATALOG_H
 #define LAPSE_CLIENT_ENFORCE_COMMON_CATALOG_H
 
@@ -13,7 +13,7 @@
 #include "client/enforce/common/databases.h"
 #include "client/rpc.h"
 
-/* A catalog that is being put together; it borrows all texts, and must not be copied. */
+/* A catalog under construction. It borrows all strings and must not be copied. */
 struct point_catalog {
     struct lapse_catalog catalog;
     struct lapse_catalog_entry entries[LIMIT_CATALOG_ENTRIES];
@@ -22,18 +22,18 @@ struct point_catalog {
 void point_catalog_add(struct point_catalog *catalog, const char *resource, const struct database_role *roles,
                        uint32_t n_roles);
 
-/* All zero at first. */
+/* Zero-initialize it. */
 struct catalog_sender {
-    bool told;                   /* or is being told; clear it when the catalog may have changed */
-    int64_t again_ms;            /* not before; boot time */
-    struct lapse_client *client; /* while a call is under way */
-    atomic_bool answered;        /* by the client's thread, when it has written `outcome` */
+    bool told;        /* The catalog has been or is being sent. Clear this when the catalog may have changed. */
+    int64_t again_ms; /* Boot time before which no retry starts. */
+    struct lapse_client *client; /* Set while a request is in flight. */
+    atomic_bool answered;        /* Set by the client's thread after it has written `outcome`. */
     struct lapse_error outcome;
-    enum lapse_code logged; /* the same failure is logged once */
+    enum lapse_code logged; /* The last result, so that a recurring failure is logged once. */
 };
 
 struct point;
-/* To be called a few times a second. */
+/* Sends the catalog if it is due. Call it a few times per second. */
 void catalog_sender_tick(struct point *point, bool deciding);
 
 #endif

@@ -8,16 +8,16 @@
 
 const char *cgroup_root(void)
 {
-    static const char *const places[] = {"/sys/fs/cgroup", "/sys/fs/cgroup/unified"};
+    static const char *const mount_points[] = {"/sys/fs/cgroup", "/sys/fs/cgroup/unified"};
     struct statfs about;
-    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++)
-        if (statfs(places[i], &about) == 0 && about.f_type == CGROUP2_SUPER_MAGIC)
-            return places[i];
+    for (size_t i = 0; i < sizeof mount_points / sizeof mount_points[0]; i++)
+        if (statfs(mount_points[i], &about) == 0 && about.f_type == CGROUP2_SUPER_MAGIC)
+            return mount_points[i];
     return NULL;
 }
 
-/* The line is "0::/PATH". One outside of our own namespace begins with "/..". */
-static bool take_path(char *line, const char *root, char out[CGROUP_PATH_SIZE])
+/* Parses a line of the form "0::/PATH". A path outside this process's cgroup namespace starts with "/..". */
+static bool parse_path(char *line, const char *root, char out[CGROUP_PATH_SIZE])
 {
     line[strcspn(line, "\n")] = '\0';
     if (strncmp(line, "0::/", 4) != 0 || strncmp(line, "0::/..", 6) == 0)
@@ -35,7 +35,7 @@ bool cgroup_find(pid_t pid, char out[CGROUP_PATH_SIZE])
     (void)snprintf(file_name, sizeof file_name, "/proc/%d/cgroup", (int)pid);
     FILE *file = root == NULL ? NULL : fopen(file_name, "re");
     while (file != NULL && !found && getline(&line, &size, file) > 0)
-        found = take_path(line, root, out);
+        found = parse_path(line, root, out);
     free(line);
     if (file != NULL)
         (void)fclose(file);

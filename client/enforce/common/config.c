@@ -1,4 +1,4 @@
-/* The settings that agent, proxy and provisioner have in common. */
+/* Settings that the agent, the proxy and the provisioner share. */
 #include "client/enforce/common/config.h"
 
 #include <arpa/inet.h>
@@ -15,7 +15,6 @@
 
 /* ---- Values */
 
-/* "unix:/PATH", "IPV4:PORT" or "[IPV6]:PORT"; `local`: only this machine can connect. */
 bool point_address_parse(const char *text, bool *local)
 {
     char host[64];
@@ -64,7 +63,7 @@ static lapse_result set_max_work(const struct setting *setting, const char *valu
                : setting_number(setting, value, config, error);
 }
 
-/* One file may serve many machines, or copies of one. */
+/* Expands ${hostname}, so that many machines, or clones of one machine, can share a file. */
 static lapse_result set_id(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
     static const char variable[] = "${hostname}";
@@ -156,26 +155,26 @@ lapse_result point_config_resolve_stale(const char *file, struct point_config *c
                       file);
 }
 
-static lapse_result load(const char *file, const struct setting *table, const struct settings_part *others, size_t n,
-                         struct point_config *config, struct lapse_error *error)
+static lapse_result load_with_table(const char *file, const struct setting *table, const struct settings_part *others,
+                                    size_t n, struct point_config *config, struct lapse_error *error)
 {
-    struct point_config made = {.endpoints = ""};
-    struct settings_part parts[4] = {{table, &made}};
+    struct point_config loaded = {.endpoints = ""};
+    struct settings_part parts[4] = {{table, &loaded}};
     CHECK(n < ARRAY_LEN(parts));
     memcpy(parts + 1, others, n * sizeof *others);
-    settings_set_defaults(table, &made);
+    settings_set_defaults(table, &loaded);
     lapse_result result = settings_read(file, parts, n + 1, error);
     if (lapse_is_ok(result))
-        result = point_config_finish(file, &made, error);
+        result = point_config_finish(file, &loaded, error);
     if (lapse_is_ok(result))
-        *config = made;
+        *config = loaded;
     return result;
 }
 
 lapse_result point_config_load(const char *file, const struct settings_part *others, size_t n,
                                struct point_config *config, struct lapse_error *error)
 {
-    return load(file, point_settings, others, n, config, error);
+    return load_with_table(file, point_settings, others, n, config, error);
 }
 
 lapse_result point_config_load_client(const char *file, const struct settings_part *others, size_t n,
@@ -186,7 +185,7 @@ lapse_result point_config_load_client(const char *file, const struct settings_pa
     for (size_t i = 0; i < ARRAY_LEN(point_settings); i++)
         if (point_settings[i].key == NULL || strcmp(point_settings[i].section, "point") != 0)
             table[n_kept++] = point_settings[i];
-    return load(file, table, others, n, config, error);
+    return load_with_table(file, table, others, n, config, error);
 }
 
 lapse_result point_config_check(const struct point_config *config, struct lapse_error *error)
@@ -199,7 +198,7 @@ lapse_result point_config_check(const struct point_config *config, struct lapse_
     tls_identity_unref(identity);
     if (lapse_is_ok(result))
         return result;
-    /* One that has expired is renewed some day, and then another start helps. */
+    /* Keep an expired certificate distinct, because a later start succeeds once it has been renewed. */
     return lapse_fail(error, result.code == LAPSE_UNAUTHENTICATED ? LAPSE_UNAUTHENTICATED : LAPSE_FAILED_PRECONDITION,
                       "[cluster] %s", inner.message);
 }

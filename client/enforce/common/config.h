@@ -1,5 +1,5 @@
-/* The settings that agent, proxy and provisioner have in common: how the cluster is reached, what the enforcement point
- * is called, its metrics and its log. Each program reads them from its own file, beside its own settings. */
+/* Settings that the agent, the proxy and the provisioner share: the cluster connection, the enforcement point's ID,
+ * metrics and logging. Each program reads them from its own file, together with its own settings. */
 #ifndef LAPSE_CLIENT_ENFORCE_COMMON_CONFIG_H
 #define LAPSE_CLIENT_ENFORCE_COMMON_CONFIG_H
 
@@ -24,11 +24,11 @@ struct point_config {
     enum end_when_stale end_when_stale; /* YES or NO after point_config_resolve_stale */
     uint32_t max_stale_ms;
     uint32_t grants_max;
-    char state_directory[AGENT_PATH_SIZE]; /* "": what must be remembered is, as long as this process lives */
+    char state_directory[AGENT_PATH_SIZE]; /* "": state is kept in memory only */
     /* Files in that directory, or "". The guard has its own, because it stores only a confirmed membership. */
     char guard_membership_file[AGENT_PATH_SIZE + 32], client_membership_file[AGENT_PATH_SIZE + 32];
-    /* [metrics] "127.0.0.1:7482", "[::1]:7482", "unix:/run/lapse/metrics.sock"; "": nobody reads them. Loopback only,
-     * unless `readers` says who may come. */
+    /* [metrics] "127.0.0.1:7482", "[::1]:7482" or "unix:/run/lapse/metrics.sock"; "" disables the port. The address
+     * must be local unless `readers` lists the allowed networks. */
     char metrics[AGENT_PATH_SIZE];
     struct agent_readers readers;
     /* [log] */
@@ -38,23 +38,25 @@ struct point_config {
 
 extern const struct setting point_settings[];
 
-/* Reads `file`, of which `others` are the program's own parts, three at most. FAILED_PRECONDITION with "FILE:LINE:
- * ..."; `config` is untouched then. */
+/* Reads `file`. `others` are up to three parts with the program's own settings. On failure, returns FAILED_PRECONDITION
+ * with "FILE:LINE: ..." and leaves `config` unchanged. */
 lapse_result point_config_load(const char *file, const struct settings_part *others, size_t n,
                                struct point_config *config, struct lapse_error *error) LAPSE_MUST_USE;
-/* The same for a program that is no enforcement point: the file has no section [point]. */
+/* Like point_config_load, for a program that is not an enforcement point. Its file has no [point] section. */
 lapse_result point_config_load_client(const char *file, const struct settings_part *others, size_t n,
                                       struct point_config *config, struct lapse_error *error) LAPSE_MUST_USE;
-/* For a program that reads the file by itself: what these settings must be to one another. FAILED_PRECONDITION. */
+/* Derives the remaining members and checks that the settings are consistent, for a program that reads the file itself.
+ * Fails with FAILED_PRECONDITION. */
 lapse_result point_config_finish(const char *file, struct point_config *config,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 /* Applies the program's default to point.terminate-when-stale. FAILED_PRECONDITION if point.max-stale-ms would have no effect. */
 lapse_result point_config_resolve_stale(const char *file, struct point_config *config, enum end_when_stale fallback,
                                         struct lapse_error *error) LAPSE_MUST_USE;
-/* Whether the certificate, its key and the authorities can be used. FAILED_PRECONDITION with the file and what is
- * wrong; UNAUTHENTICATED: the certificate has expired. */
+/* Checks that the certificate, its key and the CA certificates are usable. Returns UNAUTHENTICATED if the certificate
+ * has expired, and FAILED_PRECONDITION with the file and the cause for other failures. */
 lapse_result point_config_check(const struct point_config *config, struct lapse_error *error) LAPSE_MUST_USE;
-/* "unix:/PATH", "IPV4:PORT" or "[IPV6]:PORT"; `local`: only this machine can connect. False: none of these. */
+/* Returns true if `text` is "unix:/PATH", "IPV4:PORT" or "[IPV6]:PORT". Sets `*local` if only this machine can
+ * connect. */
 bool point_address_parse(const char *text, bool *local);
 
 #endif

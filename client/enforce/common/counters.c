@@ -7,7 +7,7 @@
 
 #define LOG_WINDOW_US 10000000
 
-/* Every reason that there is; the last one stands for those of a newer guard. */
+/* All decision reasons. The last entry counts reasons that only a newer guard returns. */
 static const char *const names[] = {
     "ALLOWS",       "NO_GRANT",        "STARTING",      "STALE",       "FENCED",         "FAILED",
     "NOT_ACTIVE",   "NOT_YET",         "PAST_DEADLINE", "USED_UP",     "OTHER_SUBJECT",  "OTHER_RESOURCE",

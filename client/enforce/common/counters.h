@@ -1,5 +1,4 @@
-/* What was decided and how long it took: counters by reason, a histogram, and the denials that the log gets. Any
- * thread. */
+/* Decision statistics: counters by reason, a latency histogram, and the rate limit for logging denials. Thread-safe. */
 #ifndef LAPSE_CLIENT_ENFORCE_COMMON_COUNTERS_H
 #define LAPSE_CLIENT_ENFORCE_COMMON_COUNTERS_H
 
@@ -12,13 +11,14 @@
 struct counters {
     struct {
         _Atomic(uint64_t) decisions;
-        _Atomic(int64_t) window; /* of LOG_WINDOW_US, by number */
+        _Atomic(int64_t) window; /* Number of the current logging window of LOG_WINDOW_US. */
         _Atomic(uint32_t) logged;
     } reasons[COUNTERS_REASONS];
     struct histogram took;
 };
 
-/* Whether a denial with this reason is to be logged: LIMIT_AGENT_DENIALS_LOGGED in ten seconds for each. */
+/* Counts a decision. Returns true for a denial that should be logged, at most LIMIT_AGENT_DENIALS_LOGGED times per
+ * reason in ten seconds. */
 bool counters_count(struct counters *counters, const char *reason, int64_t took_us, int64_t now_us);
 void counters_write(struct counters *counters, struct exposition *page);
 

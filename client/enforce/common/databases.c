@@ -7,7 +7,7 @@
 #include "proto/grant/grant.h"
 #include "proto/grant/identifiers.h"
 
-static void *find(const struct databases *databases, const char *name)
+static void *find_database(const struct databases *databases, const char *name)
 {
     char *database = databases->first;
     for (uint32_t i = 0; i < *databases->n; i++, database += databases->size)
@@ -18,7 +18,7 @@ static void *find(const struct databases *databases, const char *name)
 
 lapse_result databases_get(const struct databases *databases, const char *name, void **item, struct lapse_error *error)
 {
-    *item = find(databases, name);
+    *item = find_database(databases, name);
     if (*item != NULL)
         return lapse_ok();
     if (*databases->n == databases->n_max)
@@ -52,7 +52,7 @@ lapse_result databases_add_role(struct database_role *roles, uint32_t *n, size_t
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u roles", LIMIT_DATABASE_ROLES);
     result = setting_take_text(value, roles[*n].name, name_max + 1, error);
     if (lapse_is_ok(result))
-        CHECK(slice_to_cstr(slice_str(action), roles[(*n)++].action, sizeof roles->action)); /* it is valid */
+        CHECK(slice_to_cstr(slice_str(action), roles[(*n)++].action, sizeof roles->action)); /* validated above */
     return result;
 }
 
@@ -77,7 +77,7 @@ void databases_take_live(const struct databases *config, const struct databases 
 {
     char section[LIMIT_RESOURCE];
     for (uint32_t i = 0; i < *config->n; i++) {
-        char *database = (char *)config->first + i * config->size, *other = find(fresh, database);
+        char *database = (char *)config->first + i * config->size, *other = find_database(fresh, database);
         (void)snprintf(section, sizeof section, "database %s", database);
         if (other != NULL)
             settings_take_live(config->table, section, database, other, changed, held);
@@ -87,7 +87,7 @@ void databases_take_live(const struct databases *config, const struct databases 
     for (uint32_t i = 0; i < *fresh->n; i++) {
         const char *database = (char *)fresh->first + i * fresh->size;
         (void)snprintf(section, sizeof section, "database %s", database);
-        if (find(config, database) == NULL)
+        if (find_database(config, database) == NULL)
             settings_append_name(held, section, "*");
     }
 }

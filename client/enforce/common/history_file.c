@@ -24,19 +24,19 @@
 /* The member "version" of the history file. Releases 0.1 to 0.4 wrote none. */
 #define HISTORY_VERSION 1
 
-/* One of the files, and the newest text for it. */
+/* One of the files, and its newest content. */
 struct kept {
     char path[PATH_SIZE];
     char text[TEXT_SIZE];
-    bool changed; /* since it was written */
+    bool changed; /* The content has changed since it was last written. */
 };
 
 struct history_file {
     uint8_t head[LAPSE_GUARD_HEAD_MAX];
     size_t head_len;
-    struct lapse_guard_history known; /* epoch 0: none */
-    pthread_t writer;                 /* so that nobody else waits for the disk */
-    pthread_mutex_t lock;             /* guards the rest */
+    struct lapse_guard_history known; /* Epoch 0 means none. */
+    pthread_t writer;                 /* Writes the files, so that no other thread waits for the disk. */
+    pthread_mutex_t lock;             /* Protects the members below. */
     pthread_cond_t news;
     struct kept head_text, known_text;
     bool ends;
@@ -44,7 +44,8 @@ struct history_file {
 
 /* ---- The files */
 
-/* `text` becomes what is there; empty: nothing. With `aside` it is put aside first, under a name with the time. */
+/* Reads the file into `text`, which is empty if the file does not exist. With `aside`, first renames the file to a name
+ * with a timestamp. */
 static lapse_result read_kept(struct kept *kept, const char *directory, const char *name, bool aside,
                               char text[TEXT_SIZE], struct lapse_error *error)
 {
@@ -67,8 +68,8 @@ static lapse_result read_kept(struct kept *kept, const char *directory, const ch
     return lapse_ok();
 }
 
-/* A thread: writes what is newest, and ends when all is written. */
-static void *write_news(void *arg)
+/* The writer thread. It writes the newest content, and exits on request once nothing is pending. */
+static void *run_writer(void *arg)
 {
     struct history_file *file = arg;
     char line[TEXT_SIZE + 1];
@@ -94,8 +95,8 @@ static void *write_news(void *arg)
     return NULL;
 }
 
-/* Takes `json` over; NULL: there was no memory for it. */
-static void keep(struct history_file *file, struct kept *kept, json_t *json)
+/* Schedules `json` for writing and takes ownership of it. NULL means that its allocation failed. */
+static void schedule_write(struct history_file *file, struct kept *kept, json_t *json)
 {
     char *text = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
     json_decref(json);
@@ -144,11 +145,11 @@ void history_file_keep_head(struct history_file *file, struct lapse_bytes bytes)
         log_error("a malformed head of the audit log was not kept");
         return;
     }
-    keep(file, &file->head_text, audit_head_line(&head));
+    schedule_write(file, &file->head_text, audit_head_line(&head));
     codec_release(&schema_signed_head, &head);
 }
 
-/* ---- What is known */
+/* --- The known history -------------------------------------------------------------------------------------------- */
 
 static bool read_number(const json_t *json, const char *name, uint64_t *value)
 {
@@ -194,14 +195,14 @@ void history_file_keep_known(struct history_file *file, const struct lapse_guard
     (void)snprintf(revision, sizeof revision, "%" PRIu64, known->revision);
     slice_to_hex(slice_of(known->hash, sizeof known->hash), hash);
     slice_to_hex(slice_of(known->recovery_key, sizeof known->recovery_key), key);
-    keep(file, &file->known_text,
-         json_pack("{s:i, s:s, s:s, s:s, s:s}", "version", HISTORY_VERSION, "epoch", epoch, "revision", revision,
-                   "hash", hash, "recoveryKey", key));
+    schedule_write(file, &file->known_text,
+                   json_pack("{s:i, s:s, s:s, s:s, s:s}", "version", HISTORY_VERSION, "epoch", epoch, "revision",
+                             revision, "hash", hash, "recoveryKey", key));
 }
 
-/* ---- Its life */
+/* --- Opening and closing ------------------------------------------------------------------------------------------ */
 
-lapse_result history_file_open(const char *directory, bool accept_new, struct history_file **made,
+lapse_result history_file_open(const char *directory, bool accept_new, struct history_file **out,
                                struct lapse_error *error)
 {
     char text[TEXT_SIZE];
@@ -227,8 +228,8 @@ lapse_result history_file_open(const char *directory, bool accept_new, struct hi
     }
     CHECK(pthread_mutex_init(&file->lock, NULL) == 0);
     CHECK(pthread_cond_init(&file->news, NULL) == 0);
-    CHECK(thread_start(&file->writer, write_news, file) == 0);
-    *made = file;
+    CHECK(thread_start(&file->writer, run_writer, file) == 0);
+    *out = file;
     return result;
 }
 

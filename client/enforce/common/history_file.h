@@ -1,9 +1,10 @@
-/* A point saves what it knows of the cluster's history, so that its next process, too, detects a cluster that has lost
- * or changed that history. Two files of one line:
+/* Persists an enforcement point's view of the cluster's history, so that its next process also detects a cluster that
+ * has lost or changed that history. There are two files of one line each:
  *
- *   audit-head.json   the newest signed head of the audit log that it was told, as an export has it (client/lib/text/audit_line.h):
- *                     it can be given to `lapse audit verify --head`
- *   history.json      how far it has seen the history, and the cluster's recovery key */
+ *   audit-head.json   the newest signed audit log head received, in export format (client/lib/text/audit_line.h);
+ *                     it can be passed to `lapse audit verify --head`
+ *   history.json      the latest position seen in the history, and the cluster's recovery key
+ */
 #ifndef LAPSE_CLIENT_ENFORCE_COMMON_HISTORY_FILE_H
 #define LAPSE_CLIENT_ENFORCE_COMMON_HISTORY_FILE_H
 
@@ -15,18 +16,21 @@
 
 struct history_file;
 
-/* `directory` is made when it is not there; "": nothing is kept, and `*file` stays NULL. With `accept_new` what is kept
- * there is put aside, under names with the time. FAILED_PRECONDITION: what is there was not written here, or nothing is kept
- * that could be put aside; UNAVAILABLE: can't be read or made. */
+/* Reads the files in `directory`, and creates the directory if necessary. If it is "", nothing is stored and `*file`
+ * stays NULL. With `accept_new`, existing files are first renamed to names with a timestamp.
+ *
+ * Returns FAILED_PRECONDITION if a file's content is invalid, or if `accept_new` is set without a directory. Returns
+ * UNAVAILABLE if a file cannot be read or the directory cannot be created. */
 lapse_result history_file_open(const char *directory, bool accept_new, struct history_file **file,
                                struct lapse_error *error) LAPSE_MUST_USE;
-/* For lapse_guard_options, as they were when the file was opened; empty, or NULL: nothing was kept. Accept NULL. */
+/* Return the values for lapse_guard_options as they were read at open, or empty or NULL if none was stored. Both accept
+ * NULL. */
 struct lapse_bytes history_file_head(const struct history_file *file);
 const struct lapse_guard_history *history_file_known(const struct history_file *file);
-/* Newer ones: copied, and written soon. Any thread; don't block. Accept NULL. */
+/* Copy a newer value and schedule it for writing. Both are thread-safe, do not block, and accept NULL. */
 void history_file_keep_head(struct history_file *file, struct lapse_bytes head);
 void history_file_keep_known(struct history_file *file, const struct lapse_guard_history *known);
-/* Returns when the newest are written. Accepts NULL. */
+/* Waits until the newest values are written, and frees `file`. Accepts NULL. */
 void history_file_free(struct history_file *file);
 
 #endif

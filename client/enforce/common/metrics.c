@@ -1,4 +1,4 @@
-/* What a point tells Prometheus: see point.h. */
+/* An enforcement point's Prometheus metrics. See point.h. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -10,7 +10,7 @@
 
 /* ---- The page */
 
-/* Read anew each time: it may have been renewed, or damaged, since. */
+/* Reads the certificate on every call, because it may have been renewed or damaged in the meantime. */
 static double certificate_left_s(const struct point_config *config)
 {
     struct tls_identity *identity = NULL;
@@ -24,12 +24,12 @@ static double certificate_left_s(const struct point_config *config)
     return left_s;
 }
 
-static double seconds(int64_t ms)
+static double to_seconds(int64_t ms)
 {
     return ms < 0 ? -1 : (double)ms / 1000;
 }
 
-static lapse_result render(void *arg, struct buf *out)
+static lapse_result render_metrics(void *arg, struct buf *out)
 {
     struct point *point = arg;
     struct lapse_guard_status status;
@@ -45,9 +45,9 @@ static lapse_result render(void *arg, struct buf *out)
          "1 while everything is denied since the cluster's history isn't the one that this point knows",
          status.history_rejected},
         {"lapse_guard_staleness_seconds", "gauge", "Since the cluster was last heard; -1: never",
-         seconds(status.staleness_ms)},
+         to_seconds(status.staleness_ms)},
         {"lapse_guard_lease_remaining_seconds", "gauge", "How long the guard may still decide",
-         seconds(status.valid_for_ms)},
+         to_seconds(status.valid_for_ms)},
         {"lapse_guard_revision", "gauge", "Revision of the cache", (double)status.revision},
         {"lapse_guard_grants", "gauge", "Grants in the cache", (double)status.grants},
         {"lapse_guard_sessions", "gauge", "Open sessions", (double)status.sessions},
@@ -96,6 +96,6 @@ static bool is_ready(void *arg, char line[METRICS_READINESS_SIZE])
 lapse_result point_metrics_start(struct point *point, struct lapse_error *error)
 {
     point->metrics =
-        (struct metrics_port){.config = point->config, .render = render, .is_ready = is_ready, .arg = point};
+        (struct metrics_port){.config = point->config, .render = render_metrics, .is_ready = is_ready, .arg = point};
     return metrics_port_start(&point->metrics, error);
 }

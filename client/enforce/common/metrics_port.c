@@ -9,8 +9,8 @@
 #include "client/limits.h"
 #include "net/listen.h"
 
-/* The first call comes when only the headers are there. An answer then makes libmicrohttpd close the connection: just right
- * for a body that nobody will read. */
+/* The first call happens when only the headers have arrived. Responding then makes libmicrohttpd close the connection,
+ * which is intended for a request whose body will not be read. */
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
                                   const char *version, const char *upload, size_t *upload_size, void **state)
 {
@@ -48,7 +48,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     return queued;
 }
 
-/* The port may be reached from elsewhere, by those whom the configuration names. */
+/* Accepts a remote client only if the configuration allows its network. */
 static enum MHD_Result may_connect(void *arg, const struct sockaddr *address, socklen_t len)
 {
     const struct metrics_port *port = arg;

@@ -1,6 +1,7 @@
-/* Where Prometheus reads a program's metrics: HTTP/1.1 with a thread of its own.
+/* Serves a program's metrics to Prometheus over HTTP/1.1, on a separate thread.
  *
- *   GET /metrics   GET /healthz   GET /readyz, which is 503 unless the program is ready */
+ *   GET /metrics   GET /healthz   GET /readyz, which returns 503 unless the program is ready
+ */
 #ifndef LAPSE_CLIENT_ENFORCE_COMMON_METRICS_PORT_H
 #define LAPSE_CLIENT_ENFORCE_COMMON_METRICS_PORT_H
 
@@ -10,18 +11,19 @@
 #define METRICS_READINESS_SIZE 256
 
 struct metrics_port {
-    const struct point_config *config; /* where it listens, and who may read; borrowed until the end */
-    /* On the port's thread. `line` says whether it is ready, and why it isn't. */
+    const struct point_config *config; /* Address and allowed networks. Borrowed until the port is stopped. */
+    /* Both run on the port's thread. `line` receives the readiness, with the reason if the program is not ready. */
     lapse_result (*render)(void *arg, struct buf *out);
     bool (*is_ready)(void *arg, char line[METRICS_READINESS_SIZE]);
     void *arg;
-    struct http1_server http; /* without a daemon: nobody reads them */
-    uint16_t port;            /* 0: a Unix socket */
+    struct http1_server http; /* Its daemon is NULL if the port is disabled. */
+    uint16_t port;            /* 0 for a Unix socket. */
 };
 
-/* With the first four members set. Does nothing if the configuration has no address for it. UNAVAILABLE. */
+/* Starts listening. Set the first four members beforehand. Does nothing if no address is configured. Fails with
+ * UNAVAILABLE. */
 lapse_result metrics_port_start(struct metrics_port *port, struct lapse_error *error) LAPSE_MUST_USE;
-/* Also when it was not started. */
+/* Stops listening. Accepts a port that was never started. */
 void metrics_port_stop(struct metrics_port *port);
 
 #endif

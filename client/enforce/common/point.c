@@ -10,7 +10,7 @@
 #include "base/notify.h"
 #include "net/resolver.h"
 
-/* Names of all settings and databases. */
+/* Buffer limit for the names of all settings and databases. */
 #define NAMES_MAX (16u * 1024)
 #define STARTING_LOG_INTERVAL_MS 10000
 /* How often host names are looked up again, so that a failover finds recent addresses in the DNS cache. */
@@ -32,7 +32,7 @@ static void on_state(void *arg, enum lapse_guard_state state, const char *messag
         point->callbacks.guard.on_state(arg, state, message);
 }
 
-/* With the revision at which access under it has ended. */
+/* Logs each grant that was active and has become terminal, with the revision of that change. */
 static void on_grant(void *arg, const struct lapse_grant *grant)
 {
     const struct point *point = arg;
@@ -158,7 +158,7 @@ static void on_timer(uv_timer_t *timer)
     int64_t paused_ms = clock_paused_news_ms();
     if (paused_ms > 0)
         log_warn("this machine was paused, and its clock with it", LOG_I64("ms", paused_ms));
-    notify_watchdog(); /* one that hangs ends nothing */
+    notify_watchdog(); /* A hung process terminates no sessions, so systemd must detect it. */
     lapse_guard_get_status(point->guard, &status);
     if (status.state == LAPSE_GUARD_STARTING && status.message[0] != '\0' &&
         clock_boot_ms() >= point->starting_log_ms) {
@@ -172,7 +172,7 @@ static void on_timer(uv_timer_t *timer)
     point->callbacks.tick(point);
 }
 
-/* ---- From beginning to end */
+/* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
 
 lapse_result point_begin(struct point *point, const struct point_options *options, struct lapse_error *error)
 {
@@ -183,7 +183,7 @@ lapse_result point_begin(struct point *point, const struct point_options *option
     *point = (struct point){.config = config, .callbacks = options->callbacks};
     log_queue_start();
     CHECK(uv_loop_init(&point->loop) == 0);
-    /* First, so that a point that is stopped while it starts says goodbye to the cluster, too. */
+    /* Handle signals first, so that a point that is stopped during startup also deregisters. */
     for (size_t i = 0; i < ARRAY_LEN(signals); i++) {
         CHECK(uv_signal_init(&point->loop, &point->signals[i]) == 0);
         CHECK(uv_signal_start(&point->signals[i], on_signal, signals[i]) == 0);

@@ -1,10 +1,10 @@
-/* The life of an enforcement point: agent, proxy and provisioner all live like this.
+/* The life cycle of an enforcement point, shared by the agent, the proxy and the provisioner.
  *
- *   point_begin          the program starts    point_serve       the program ends    point_end
- *   signals, history, -> what is its own:   -> runs the loop  -> what is its own  -> the guard says goodbye
- *   guard, metrics       ports, databases      until uv_stop                         to the cluster
+ *   point_begin          the program starts    point_serve       the program stops    point_end
+ *   signals, history, -> its own parts:     -> runs the loop  -> its own parts     -> the guard deregisters
+ *   guard, metrics       ports, databases      until uv_stop                          from the cluster
  *
- * The main thread runs the loop. The guard has a thread of its own, which calls back from point_begin until point_end
+ * The main thread runs the loop. The guard has its own thread, which invokes callbacks from point_begin until point_end
  * returns. */
 #ifndef LAPSE_CLIENT_ENFORCE_COMMON_POINT_H
 #define LAPSE_CLIENT_ENFORCE_COMMON_POINT_H
@@ -21,41 +21,43 @@
 
 struct point;
 
-/* What each program does in its own way. */
+/* Program-specific behavior. */
 struct point_callbacks {
-    /* They get the point as `arg`. The point itself logs states and ended grants, and keeps the history. */
+    /* These receive the point as `arg`. The point itself logs state changes and terminal grants, and saves the
+     * history. */
     struct lapse_guard_callbacks guard;
-    /* SIGHUP: reads the configuration again. Appends the names of the settings that have changed to `changed`, and of
-     * those that take a restart to `held`. A failure has changed nothing. */
+    /* Reloads the configuration on SIGHUP. Appends the names of changed settings to `changed`, and of settings that
+     * require a restart to `held`. On failure, nothing has changed. */
     lapse_result (*reload)(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error);
-    /* The guard has read the certificate's files again, and so should others who use them. NULL: there are none. */
+    /* Called after the guard has reloaded the certificate files, so that their other users can reload too. May be
+     * NULL. */
     void (*renewed)(struct point *point);
-    /* SIGTERM or SIGINT came, perhaps not for the first time. */
+    /* Called on every SIGTERM or SIGINT. */
     void (*stop)(struct point *point, int signal);
     void (*tick)(struct point *point);
     uint32_t tick_ms;
-    /* Adds all that it serves, as its settings are now. NULL: it can't say. */
+    /* Adds all resources that the program serves under its current settings. NULL if the program has no catalog. */
     void (*catalog)(struct point *point, struct point_catalog *catalog);
-    /* Writes metrics that only this program has, on a thread of its own. NULL: there are none. */
+    /* Writes program-specific metrics, on the metrics thread. May be NULL. */
     void (*metrics)(void *point, struct exposition *page);
 };
 
 struct point_options {
-    const struct point_config *config; /* borrowed until the end */
-    bool accept_new_history;           /* puts aside what is kept of the cluster's history */
-    /* Scope, address, locations, and all about sessions; `max_work_ms` is the default of the setting. The rest comes from
-     * `config`. */
+    const struct point_config *config; /* Borrowed until point_end. */
+    bool accept_new_history;           /* Set the saved cluster history aside. */
+    /* Scope, address, locations and session options. `max_work_ms` is the default of the setting. The other options
+     * come from `config`. */
     struct lapse_guard_options guard;
     struct point_callbacks callbacks;
 };
 
-/* A member of the program's own struct. */
+/* Embed this in the program's own struct. */
 struct point {
     const struct point_config *config;
     struct point_callbacks callbacks;
     struct lapse_guard *guard;
-    struct history_file *history; /* NULL: nothing is kept */
-    struct counters counters;     /* of decisions, for the program to count */
+    struct history_file *history; /* NULL if there is no state directory. */
+    struct counters counters;     /* Decision counters, which the program updates. */
     struct metrics_port metrics;
     struct catalog_sender catalog;
     struct tls_watch certificate;
@@ -63,24 +65,25 @@ struct point {
     uv_signal_t signals[3];
     uv_timer_t timer;
     int64_t starting_log_ms; /* Boot time at which to log why the guard is still starting. */
-    bool put_out;            /* another process has taken the point's id: this one denies everything for good */
+    bool put_out; /* The guard is fenced (its ID was taken over or locked) and denies all access permanently. */
 };
 
-/* Starts threads, so the program forks before. After a failure there is nothing to end. */
+/* Starts the point. This starts threads, so the program must fork beforehand. Do not call point_end after a failure. */
 lapse_result point_begin(struct point *point, const struct point_options *options,
                          struct lapse_error *error) LAPSE_MUST_USE;
-/* Runs the loop until a callback calls uv_stop. FAILED_PRECONDITION: `put_out`. */
+/* Runs the loop until a callback calls uv_stop. Returns FAILED_PRECONDITION if `put_out` is set. */
 lapse_result point_serve(struct point *point, struct lapse_error *error) LAPSE_MUST_USE;
-/* The program has called uv_close for its own handles. It frees what the guard's callbacks use afterwards. */
+/* Shuts the point down. Call uv_close on the program's own handles first. Free the data that the guard's callbacks use
+ * only afterwards. */
 void point_end(struct point *point);
 
-/* Whether the guard decides; `line` says it for /readyz, with the reason if it doesn't. */
+/* Returns true if the guard is deciding. Writes the response for /readyz to `line`, with the reason if it is not. */
 bool point_is_ready(struct lapse_guard *guard, char line[METRICS_READINESS_SIZE]);
 
-/* For point_begin: the port for Prometheus; ready is who decides. */
+/* Starts the metrics port, which reports readiness while the guard is deciding. point_begin calls this. */
 lapse_result point_metrics_start(struct point *point, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* How to reach the cluster; points into `config`. */
+/* Returns the options for connecting to the cluster. They point into `config`. */
 struct lapse_client_options point_client_options(const struct point_config *config);
 
 #endif

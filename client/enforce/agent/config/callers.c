@@ -4,7 +4,7 @@
 
 #include "net/peer_user.h"
 
-/* Where people's accounts begin: UID_MIN in login.defs(5) of Debian, Ubuntu and Red Hat. */
+/* The first user ID of human accounts: UID_MIN in login.defs(5) on Debian, Ubuntu and Red Hat. */
 #define FIRST_PERSON 1000
 
 bool agent_callers_have(const struct agent_callers *callers, uid_t uid)

@@ -1,4 +1,5 @@
-/* Who may ask at a port of this machine, which everybody here reaches: users, by what the kernel says. */
+/* Restricts which local users may send checks to a TCP port, which every user of the machine can reach. The kernel
+ * identifies the user. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_CONFIG_CALLERS_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_CONFIG_CALLERS_H
 
@@ -12,12 +13,12 @@
 struct agent_callers {
     uint32_t uids[LIMIT_LOCAL_UIDS];
     uint32_t n;
-    bool system; /* also all system accounts: services run as these, and people don't */
+    bool system; /* Also allow all system accounts, which services use and people do not. */
 };
 
 bool agent_callers_have(const struct agent_callers *callers, uid_t uid);
-/* Whoever connected on TCP. Root and our own user always may: they could do as they like with this process.
- * PERMISSION_DENIED with who it was, and what to do. */
+/* Checks the user at the other end of the TCP connection `fd`. Root and this process's own user are always allowed,
+ * because they control this process anyway. Returns PERMISSION_DENIED with the user ID and the next step. */
 lapse_result agent_callers_check(const struct agent_callers *callers, int fd, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -13,7 +13,7 @@
 
 /* ---- Values */
 
-/* Nobody who connects is authenticated, so only this machine may. */
+/* Accepts only local addresses, because clients are not authenticated. */
 static lapse_result set_local_address(const struct setting *setting, const char *value, void *config,
                                       struct lapse_error *error)
 {
@@ -48,7 +48,7 @@ static lapse_result add_scope(const struct setting *setting, const char *value, 
     return setting_take_text(value, config->scope[config->n_scope++], sizeof config->scope[0], error);
 }
 
-/* "1, 2, 3"; false when one is not accepted. */
+/* Parses a list such as "1, 2, 3". Returns false if a number is invalid or there are too many. */
 static bool parse_list(const char *value, uint32_t max, uint32_t *numbers, uint32_t n_max, uint32_t *n)
 {
     char text[12];
@@ -95,11 +95,11 @@ static lapse_result set_ports(const struct setting *setting, const char *value, 
     return lapse_ok();
 }
 
-/* ---- All of them */
+/* --- The table of settings ---------------------------------------------------------------------------------------- */
 
 static const char *const ends[] = {"none", "sessions", NULL};
 
-/* Those that only have a name here are every point's (client/enforce/common/config.c). */
+/* Rows with only a name are shared by all enforcement points (client/enforce/common/config.c). */
 static const struct setting rows[] = {
 #define MEMBER(name) SETTING_MEMBER(struct agent_config, name)
 #define LOCAL(name)                                                                                                    \
@@ -164,9 +164,9 @@ static const struct setting *settings(void)
 {
     static struct setting all[ARRAY_LEN(rows)];
     for (size_t i = 0; all[0].key == NULL && i < ARRAY_LEN(rows); i++) {
-        size_t place = ARRAY_LEN(rows) - 1 - i; /* the first one last: it says that all are there */
-        bool is_own = rows[place].parse != NULL || rows[place].key == NULL;
-        all[place] = is_own ? rows[place] : *settings_find(point_settings, rows[place].section, rows[place].key);
+        size_t row = ARRAY_LEN(rows) - 1 - i; /* Fill the first row last, because it marks the table as complete. */
+        bool is_own = rows[row].parse != NULL || rows[row].key == NULL;
+        all[row] = is_own ? rows[row] : *settings_find(point_settings, rows[row].section, rows[row].key);
     }
     return all;
 }
@@ -185,8 +185,9 @@ static lapse_result get_map(void *config, const char *name, uint32_t line, void 
     return lapse_ok();
 }
 
-/* Whoever is let in has a session that ends: PAM's, or a connection of a program that has opened a stream. */
-static lapse_result check_ends(const char *file, const struct agent_config *config, struct lapse_error *error)
+/* Checks that every admitted client has a session that can be terminated: a PAM session, or a connection of a program
+ * that has opened a stream. */
+static lapse_result check_termination(const char *file, const struct agent_config *config, struct lapse_error *error)
 {
     if (config->ext_authz[0] != '\0' || config->ports.n > 0)
         return lapse_fail(
@@ -209,7 +210,7 @@ static lapse_result check_ends(const char *file, const struct agent_config *conf
     return lapse_ok();
 }
 
-/* What settings must be to one another. */
+/* Checks that the settings are consistent with each other. */
 static lapse_result check_agent(const char *file, const struct agent_config *config, struct lapse_error *error)
 {
     struct lapse_error inner;
@@ -228,28 +229,28 @@ static lapse_result check_agent(const char *file, const struct agent_config *con
             file);
     if (config->local[0] != '\0' && *config->local != 'u')
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: local.listen must be unix:/PATH", file);
-    return config->ends == LAPSE_TERMINATION_NONE ? lapse_ok() : check_ends(file, config, error);
+    return config->ends == LAPSE_TERMINATION_NONE ? lapse_ok() : check_termination(file, config, error);
 }
 
 lapse_result agent_config_load(const char *file, struct agent_config *config, struct lapse_error *error)
 {
-    struct agent_config *made = mem_calloc(1, sizeof *made);
+    struct agent_config *loaded = mem_calloc(1, sizeof *loaded);
     const struct settings_part parts[] = {
-        {settings(), made}, {agent_map_settings, made, .prefix = "map ", .get = get_map, .last_counts = true}};
-    settings_set_defaults(settings(), made);
+        {settings(), loaded}, {agent_map_settings, loaded, .prefix = "map ", .get = get_map, .last_counts = true}};
+    settings_set_defaults(settings(), loaded);
     lapse_result result = settings_read(file, parts, ARRAY_LEN(parts), error);
     if (lapse_is_ok(result))
-        result = point_config_finish(file, &made->point, error);
+        result = point_config_finish(file, &loaded->point, error);
     if (lapse_is_ok(result))
         result = point_config_resolve_stale(
-            file, &made->point, agent_config_has_programs(made) ? END_WHEN_STALE_YES : END_WHEN_STALE_NO, error);
+            file, &loaded->point, agent_config_has_programs(loaded) ? END_WHEN_STALE_YES : END_WHEN_STALE_NO, error);
     if (lapse_is_ok(result))
-        result = check_agent(file, made, error);
+        result = check_agent(file, loaded, error);
     if (lapse_is_ok(result))
-        *config = *made;
+        *config = *loaded;
     else
-        agent_maps_free(&made->maps);
-    free(made);
+        agent_maps_free(&loaded->maps);
+    free(loaded);
     return result;
 }
 
@@ -281,7 +282,8 @@ lapse_result agent_config_example(struct buf *out)
     lapse_result result = buf_printf(out, "# lapse agent --config FILE; see lapse-agent(5).\n");
     for (const struct setting *setting = settings(); setting->key != NULL && lapse_is_ok(result); setting++) {
         const char *example = setting->example;
-        /* Those who let people in with PAM run an agent of its own, as root. */
+        /* An example that starts with '#' is printed as a comment. PAM, for instance, needs a separate agent that runs
+         * as root. */
         bool optional = example == NULL || *example == '#';
         if (strcmp(section, setting->section) != 0)
             result = buf_printf(out, "\n[%s]\n", setting->section);

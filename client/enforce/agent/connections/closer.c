@@ -26,9 +26,9 @@ struct order {
     uint64_t cookie;
 };
 
-/* ---- Capabilities: those of the calling thread */
+/* --- Capabilities of the calling thread --------------------------------------------------------------------------- */
 
-/* Gives up those that are not in `kept`. */
+/* Drops all capabilities that are not in `kept`. */
 static bool keep_capabilities(uint64_t kept)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
@@ -43,7 +43,8 @@ static bool keep_capabilities(uint64_t kept)
         sets[i].effective &= these;
         sets[i].inheritable &= these;
     }
-    return !has_others || syscall(SYS_capset, &header, sets) == 0; /* not allowed everywhere, nor needed */
+    /* Some environments forbid capset, so call it only if needed. */
+    return !has_others || syscall(SYS_capset, &header, sets) == 0;
 }
 
 lapse_result closer_renounce(struct lapse_error *error)
@@ -54,9 +55,9 @@ lapse_result closer_renounce(struct lapse_error *error)
                       strerror(errno));
 }
 
-/* ---- The closer's own process */
+/* --- The helper process ------------------------------------------------------------------------------------------- */
 
-/* A listener of our own, which nobody else knows of: 0 when it could be closed, or an errno. */
+/* Tests the permission by destroying a private listener. Returns 0 on success, or an errno. */
 static int try_closing(struct sockets *sockets)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -74,15 +75,15 @@ static int try_closing(struct sockets *sockets)
     return failed;
 }
 
-/* From here on nothing but reading, writing and ending. */
-static bool confine(void)
+/* Restricts the process to the system calls read, write and exit_group. */
+static bool confine_process(void)
 {
     static const int calls[] = {SCMP_SYS(read), SCMP_SYS(write), SCMP_SYS(exit_group)};
     scmp_filter_ctx filter = seccomp_init(SCMP_ACT_KILL_PROCESS);
     bool good = filter != NULL && keep_capabilities(1ULL << CAP_NET_ADMIN) && prctl(PR_SET_DUMPABLE, 0) == 0;
     for (size_t i = 0; i < ARRAY_LEN(calls) && good; i++)
         good = seccomp_rule_add(filter, SCMP_ACT_ALLOW, calls[i], 0) == 0;
-    return good && seccomp_load(filter) == 0; /* which sets no_new_privs */
+    return good && seccomp_load(filter) == 0; /* This also sets no_new_privs. */
 }
 
 bool closer_has_port(const struct closer_ports *ports, uint16_t port)
@@ -93,8 +94,9 @@ bool closer_has_port(const struct closer_ports *ports, uint16_t port)
     return false;
 }
 
-/* 0: it is gone. Otherwise an errno. Nothing that the agent says is believed: it may not be ours any more. */
-static int carry_out(struct sockets *sockets, const struct closer_ports *ports, const struct order *order)
+/* Closes a connection. Returns 0 if it is gone, or an errno. The request is not trusted, because the agent may be
+ * compromised. */
+static int execute_order(struct sockets *sockets, const struct closer_ports *ports, const struct order *order)
 {
     const struct agent_connection *connection = &order->connection;
     struct socket_found found;
@@ -110,38 +112,38 @@ static int carry_out(struct sockets *sockets, const struct closer_ports *ports, 
     return sockets_is_gone(sockets, connection, order->cookie) ? 0 : EBUSY;
 }
 
-/* The socket's other end is the agent's alone, so its end is the end of this process. */
-static _Noreturn void run(int fd, const struct closer_ports *ports)
+/* Runs the helper. Only the agent holds the other end of the socket, so the helper exits when the agent does. */
+static _Noreturn void run_helper(int fd, const struct closer_ports *ports)
 {
     struct sockets sockets;
     struct order order;
-    (void)signal(SIGTERM, SIG_IGN); /* systemd tells all processes; the agent still has to end connections */
+    (void)signal(SIGTERM, SIG_IGN); /* systemd signals all processes, but the agent still has connections to close. */
     (void)signal(SIGINT, SIG_IGN);
-    int said = !sockets_open(&sockets) ? errno : try_closing(&sockets);
-    if (said == 0 && !confine())
-        said = ENOSYS;
-    bool heard = write(fd, &said, sizeof said) == (ssize_t)sizeof said && said == 0;
-    while (heard && read(fd, &order, sizeof order) == (ssize_t)sizeof order) {
-        said = carry_out(&sockets, ports, &order);
-        heard = write(fd, &said, sizeof said) == (ssize_t)sizeof said;
+    int status = !sockets_open(&sockets) ? errno : try_closing(&sockets);
+    if (status == 0 && !confine_process())
+        status = ENOSYS;
+    bool is_sent = write(fd, &status, sizeof status) == (ssize_t)sizeof status && status == 0;
+    while (is_sent && read(fd, &order, sizeof order) == (ssize_t)sizeof order) {
+        status = execute_order(&sockets, ports, &order);
+        is_sent = write(fd, &status, sizeof status) == (ssize_t)sizeof status;
     }
     _exit(0);
 }
 
 /* ---- The agent's side */
 
-/* What the closer says; an errno when it is gone. */
-static int listen_to(const struct closer *closer)
+/* Reads the helper's status. Returns ESRCH if the helper has exited. */
+static int read_status(const struct closer *closer)
 {
-    int said = 0;
+    int status = 0;
     ssize_t n;
     do
-        n = read(closer->fd, &said, sizeof said);
+        n = read(closer->fd, &status, sizeof status);
     while (n < 0 && errno == EINTR);
-    return n == (ssize_t)sizeof said ? said : ESRCH;
+    return n == (ssize_t)sizeof status ? status : ESRCH;
 }
 
-static const char *what_is_missing(int fault)
+static const char *describe_fault(int fault)
 {
     switch (fault) {
     case EPERM:
@@ -167,18 +169,18 @@ lapse_result closer_start(const struct closer_ports *ports, struct closer **out,
     pid_t pid = fork();
     if (pid == 0) {
         (void)close(pair[0]);
-        run(pair[1], ports);
+        run_helper(pair[1], ports);
     }
     (void)close(pair[1]);
     struct closer *closer = mem_calloc(1, sizeof *closer);
     *closer = (struct closer){.fd = pair[0], .pid = pid};
-    int fault = pid < 0 ? errno : listen_to(closer);
+    int fault = pid < 0 ? errno : read_status(closer);
     if (fault == 0) {
         *out = closer;
         return lapse_ok();
     }
     closer_stop(closer);
-    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s", what_is_missing(fault));
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s", describe_fault(fault));
 }
 
 void closer_stop(struct closer *closer)
@@ -200,10 +202,10 @@ lapse_result closer_end(struct closer *closer, const struct agent_connection *co
                         struct lapse_error *error)
 {
     const struct order order = {*connection, cookie};
-    int fault = send(closer->fd, &order, sizeof order, MSG_NOSIGNAL) < 0 ? errno : listen_to(closer);
+    int fault = send(closer->fd, &order, sizeof order, MSG_NOSIGNAL) < 0 ? errno : read_status(closer);
     if (fault == 0)
         return lapse_ok();
     return lapse_fail(error, LAPSE_UNAVAILABLE, "the client's connection could not be closed: %s",
                       fault == ESRCH || fault == EPIPE ? "the process that closes connections is gone"
-                                                       : what_is_missing(fault));
+                                                       : describe_fault(fault));
 }

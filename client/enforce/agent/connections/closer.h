@@ -1,11 +1,11 @@
-/* The closer: a small process that may close TCP connections, which the agent may not.
+/* The closer is a small privileged helper process that closes TCP connections for the unprivileged agent.
  *
- *   agent (no capability) --socketpair: "close this one"--> closer (CAP_NET_ADMIN, read, write and exit) --> kernel
- *          '<----------------- it is gone, or why not -------------'
+ *   agent (no capability) --socketpair: request to close--> closer (CAP_NET_ADMIN; read, write and exit) --> kernel
+ *          '<------------------ success or an errno -----------'
  *
- * It is forked before the agent reads anything from outside, closes connections on the ports that it was started for and
- * no listener, checks that itself, and ends with the agent. So who takes the agent over can do no more with it than cut
- * connections of the proxy that the agent lets people through. */
+ * It is forked before the agent reads any external input, and exits with the agent. It verifies each request itself: it
+ * closes only connections on the ports that it was started with, and never a listener. An attacker who controls the
+ * agent can therefore use it only to close connections of the proxy that the agent guards. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_CONNECTIONS_CLOSER_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_CONNECTIONS_CLOSER_H
 
@@ -21,15 +21,17 @@ struct closer_ports {
 };
 bool closer_has_port(const struct closer_ports *ports, uint16_t port);
 
-/* In a process that has one thread. It tries whether it can close a socket. FAILED_PRECONDITION with what is missing. */
+/* Forks the helper, which tests that it can close a socket. The caller must be single-threaded. Returns
+ * FAILED_PRECONDITION with the missing prerequisite. */
 lapse_result closer_start(const struct closer_ports *ports, struct closer **closer,
                           struct lapse_error *error) LAPSE_MUST_USE;
 void closer_stop(struct closer *closer); /* accepts NULL */
 bool closer_is_there(const struct closer *closer);
-/* The calling process, still with one thread, gives up the capability, if it has it. FAILED_PRECONDITION. */
+/* Drops CAP_NET_ADMIN in the calling process, which must still be single-threaded. Fails with FAILED_PRECONDITION. */
 lapse_result closer_renounce(struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Blocks, for some ten microseconds. OK: it is gone. UNAVAILABLE: it may still be there, and why. One thread. */
+/* Closes a connection, and blocks for some tens of microseconds. Returns OK if the connection is gone, and UNAVAILABLE
+ * with the cause if it may still be open. Use it from one thread. */
 lapse_result closer_end(struct closer *closer, const struct agent_connection *connection, uint64_t cookie,
                         struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -15,13 +15,14 @@
 #include "proto/grant/hash.h"
 
 #define BUCKETS 16384u
-/* With two looked at for each that comes, there are never more dead ones than living and a second's. */
-#define LOOKED_AT 2
+/* Number of old connections checked for each new one. With two, closed connections never outnumber the open ones plus
+ * one second's arrivals. */
+#define CHECKED_PER_INSERT 2
 #define OLD_US 1000000
 /* Interval between attempts to verify that a connection is closed. */
 #define RETRY_MS 500
 
-#define SEVERAL 0 /* questions */
+#define SEVERAL 0 /* Value of `asked` for a tie that covers several different requests. */
 #define LAST_USE "the grant's last use may still be under way"
 #define NOT_KNOWN "let in by a request whose connection the agent can't know"
 
@@ -34,8 +35,8 @@ struct tie {
     struct connection *connection;
     struct lapse_guard_session *session;
     char grant[27];
-    uint64_t asked; /* the question's hash, or SEVERAL */
-    /* Under `ending_lock`. */
+    uint64_t asked; /* Hash of the request, or SEVERAL. */
+    /* Protected by `ending_lock`. */
     struct tie_queue *queue; /* `ending`, `retrying`, or NULL */
     bool is_used_up;
     bool has_failed; /* under `lock`: an attempt to close its connection has failed */
@@ -43,9 +44,9 @@ struct tie {
 };
 
 struct connection {
-    struct connection *next; /* in its bucket */
+    struct connection *next; /* Next in its bucket. */
     TAILQ_ENTRY(connection) by_age;
-    struct agent_connection where; /* no family: not known; then there is one for each grant */
+    struct agent_connection where; /* Family 0 means that the connection is unknown. Each grant has one such entry. */
     uint64_t cookie;
     int64_t looked_us;
     uint32_t n_ties;
@@ -55,12 +56,12 @@ struct connection {
 struct connections {
     struct lapse_guard *guard;
     struct closer *closer;
-    pthread_mutex_t lock;  /* the four below, and all that they lead to */
+    pthread_mutex_t lock;  /* Protects the next four members and everything reachable from them. */
     const char *directory; /* of the location; "" if there is none, or if it has been discarded */
     struct sockets sockets;
     struct connection *buckets[BUCKETS];
-    TAILQ_HEAD(, connection) by_age; /* known ones; what was looked at longest ago comes first */
-    /* Taken last, and never while the guard is called: its callback takes it, too. */
+    TAILQ_HEAD(, connection) by_age; /* Known connections, least recently checked first. */
+    /* Acquired last, and never held during a call into the guard, whose callback acquires it too. */
     pthread_mutex_t ending_lock;
     pthread_cond_t wake;
     struct tie_queue ending, retrying;
@@ -119,12 +120,12 @@ static struct tie *find_tie(const struct connection *connection, const char *gra
 
 /* ---- Connections */
 
-static struct connection **place_of(struct connections *connections, int family, uint64_t cookie)
+static struct connection **find_slot(struct connections *connections, int family, uint64_t cookie)
 {
-    struct connection **place = &connections->buckets[hash_chain(0, &cookie, sizeof cookie) % BUCKETS];
-    while (*place != NULL && ((*place)->cookie != cookie || (*place)->where.family != family))
-        place = &(*place)->next;
-    return place;
+    struct connection **slot = &connections->buckets[hash_chain(0, &cookie, sizeof cookie) % BUCKETS];
+    while (*slot != NULL && ((*slot)->cookie != cookie || (*slot)->where.family != family))
+        slot = &(*slot)->next;
+    return slot;
 }
 
 static bool is_known(const struct connection *connection)
@@ -138,7 +139,7 @@ static void drop_if_unused(struct connections *connections, struct connection *c
         return;
     if (is_known(connection))
         TAILQ_REMOVE(&connections->by_age, connection, by_age);
-    *place_of(connections, connection->where.family, connection->cookie) = connection->next;
+    *find_slot(connections, connection->where.family, connection->cookie) = connection->next;
     free(connection);
 }
 
@@ -150,39 +151,40 @@ static void drop_all(struct connections *connections, struct connection *connect
     drop_if_unused(connections, connection);
 }
 
-static void was_looked_at(struct connections *connections, struct connection *connection)
+static void mark_checked(struct connections *connections, struct connection *connection)
 {
     connection->looked_us = clock_boot_us();
     TAILQ_REMOVE(&connections->by_age, connection, by_age);
     TAILQ_INSERT_TAIL(&connections->by_age, connection, by_age);
 }
 
-static void look_at_oldest(struct connections *connections)
+static void check_oldest(struct connections *connections)
 {
     struct connection *oldest;
-    for (int i = 0; i < LOOKED_AT && (oldest = TAILQ_FIRST(&connections->by_age)) != NULL; i++) {
+    for (int i = 0; i < CHECKED_PER_INSERT && (oldest = TAILQ_FIRST(&connections->by_age)) != NULL; i++) {
         if (oldest->looked_us + OLD_US > clock_boot_us())
             return;
         if (sockets_is_gone(&connections->sockets, &oldest->where, oldest->cookie))
             drop_all(connections, oldest);
         else
-            was_looked_at(connections, oldest);
+            mark_checked(connections, oldest);
     }
 }
 
-static struct connection *get(struct connections *connections, const struct agent_connection *where, uint64_t cookie)
+static struct connection *get_connection(struct connections *connections, const struct agent_connection *where,
+                                         uint64_t cookie)
 {
-    struct connection *connection = *place_of(connections, where->family, cookie);
+    struct connection *connection = *find_slot(connections, where->family, cookie);
     if (connection != NULL) {
         if (is_known(connection))
-            was_looked_at(connections, connection);
+            mark_checked(connections, connection);
         return connection;
     }
-    look_at_oldest(connections);
+    check_oldest(connections);
     connection = mem_calloc(1, sizeof *connection);
     *connection = (struct connection){.where = *where, .cookie = cookie, .looked_us = clock_boot_us()};
     LIST_INIT(&connection->ties);
-    *place_of(connections, where->family, cookie) = connection; /* the end of its bucket */
+    *find_slot(connections, where->family, cookie) = connection; /* Append to its bucket. */
     if (is_known(connection))
         TAILQ_INSERT_TAIL(&connections->by_age, connection, by_age);
     return connection;
@@ -198,12 +200,13 @@ static struct connection *get_unknown(struct connections *connections, const cha
         return NULL;
     }
     connections->directory = "";
-    return get(connections, &unknown, hash_chain_text(0, slice_str(grant)));
+    return get_connection(connections, &unknown, hash_chain_text(0, slice_str(grant)));
 }
 
-/* Where it will flow; NULL: nowhere. `*others_over`: nothing that was let in there before flows any more. */
-static struct connection *find(struct connections *connections, const struct agent_connection *told, const char *grant,
-                               bool *others_over)
+/* Returns the connection that will carry the request, or NULL if there is none. Sets `*others_over` if all earlier
+ * requests on it are complete. */
+static struct connection *find_connection(struct connections *connections, const struct agent_connection *told,
+                                          const char *grant, bool *others_over)
 {
     struct socket_found found;
     *others_over = false;
@@ -216,13 +219,14 @@ static struct connection *find(struct connections *connections, const struct age
     default:
         return get_unknown(connections, grant);
     }
-    struct connection *connection = get(connections, told, found.cookie);
+    struct connection *connection = get_connection(connections, told, found.cookie);
     return connection->n_ties < LIMIT_AGENT_TIES || *others_over ? connection : get_unknown(connections, grant);
 }
 
-/* ---- Letting in */
+/* --- Admission ---------------------------------------------------------------------------------------------------- */
 
-/* `only`: the grant under which it stays; NULL: the guard may move it to another that allows the same. */
+/* Begins the tie's session. `only` pins it to a grant. If that is NULL, the guard may move the session to another grant
+ * that allows the same access. */
 static bool tie_begin(struct connections *connections, struct connection *connection,
                       const struct lapse_guard_query *query, const char *only, struct tie *tie,
                       struct lapse_guard_decision *decision)
@@ -230,7 +234,7 @@ static bool tie_begin(struct connections *connections, struct connection *connec
     struct lapse_error error;
     struct lapse_guard_session_options options = {
         .query = *query, .grant = only, .data = tie, .pinned = only != NULL, .unrecorded = true};
-    options.query.dry_run = true; /* the check before it was the use */
+    options.query.dry_run = true; /* The preceding check has already counted as the use. */
     if (!lapse_is_ok(lapse_guard_session_begin(connections->guard, &options, decision, &tie->session, &error))) {
         decision->permit = false;
         decision->verdict = "BUSY";
@@ -246,20 +250,20 @@ static bool tie_begin(struct connections *connections, struct connection *connec
     return true;
 }
 
-static bool ends_for(const struct tie *tie, const char *grant, uint64_t asked)
+static bool tie_covers(const struct tie *tie, const char *grant, uint64_t asked)
 {
     return strcmp(tie->grant, grant) == 0 && (tie->asked == asked || tie->asked == SEVERAL);
 }
 
-/* What was asked under one grant before may still flow, too, and another grant may allow one of both only: then the
- * connection stays with this one. */
+/* Ties the request to its grant. If a different request under that grant may still be in progress, the tie is pinned to
+ * the grant, because another grant might allow only one of the two requests. */
 static bool tie_up(struct connections *connections, struct connection *connection, uint64_t asked,
                    const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision)
 {
     char grant[sizeof decision->grant];
     memcpy(grant, decision->grant, sizeof grant);
     struct tie *old = find_tie(connection, grant);
-    if (old != NULL && ends_for(old, grant, asked))
+    if (old != NULL && tie_covers(old, grant, asked))
         return true;
     bool stays = counted || old != NULL || !is_known(connection);
     struct tie *tie = mem_calloc(1, sizeof *tie);
@@ -270,12 +274,12 @@ static bool tie_up(struct connections *connections, struct connection *connectio
     return permit;
 }
 
-static bool let_in(struct connections *connections, const struct agent_question *question,
-                   const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision)
+static bool admit_request(struct connections *connections, const struct agent_question *question,
+                          const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision)
 {
     bool others_over;
     uint64_t asked = hash_chain(0, question, offsetof(struct agent_question, connection));
-    struct connection *connection = find(connections, &question->connection, decision->grant, &others_over);
+    struct connection *connection = find_connection(connections, &question->connection, decision->grant, &others_over);
     if (connection == NULL) {
         decision->permit = false;
         decision->verdict = "NO_CONNECTION";
@@ -285,7 +289,7 @@ static bool let_in(struct connections *connections, const struct agent_question 
         struct tie *tie = LIST_FIRST(&connection->ties), *next;
         for (; tie != NULL; tie = next) {
             next = LIST_NEXT(tie, in_connection);
-            if (!ends_for(tie, decision->grant, asked))
+            if (!tie_covers(tie, decision->grant, asked))
                 tie_drop(tie, NULL);
         }
     }
@@ -298,12 +302,12 @@ bool connections_let_in(struct connections *connections, const struct agent_ques
                         const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision)
 {
     pthread_mutex_lock(&connections->lock);
-    bool permit = let_in(connections, question, query, counted, decision);
+    bool permit = admit_request(connections, question, query, counted, decision);
     pthread_mutex_unlock(&connections->lock);
     return permit;
 }
 
-/* ---- Ending */
+/* --- Termination -------------------------------------------------------------------------------------------------- */
 
 void connections_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending)
 {
@@ -355,7 +359,7 @@ static bool must_close(struct tie *tie)
     return false;
 }
 
-/* Copied: requests come and go while it is closed. */
+/* A copy of the connection's identity, because requests start and finish while it is being closed. */
 struct target {
     struct agent_connection where;
     uint64_t cookie;
@@ -367,7 +371,7 @@ static void close_target(struct connections *connections, const struct target *t
     struct lapse_error error;
     bool closed = lapse_is_ok(closer_end(connections->closer, &target->where, target->cookie, &error));
     pthread_mutex_lock(&connections->lock);
-    struct connection *connection = *place_of(connections, target->where.family, target->cookie);
+    struct connection *connection = *find_slot(connections, target->where.family, target->cookie);
     struct tie *tie = connection == NULL ? NULL : find_tie(connection, target->grant);
     if (closed && connection != NULL) {
         drop_all(connections, connection);
@@ -380,14 +384,14 @@ static void close_target(struct connections *connections, const struct target *t
     pthread_mutex_unlock(&connections->lock);
 }
 
-static void *run(void *arg)
+static void *run_closing_thread(void *arg)
 {
     struct connections *connections = arg;
     struct target target;
     thread_set_name("connections");
     while (wait_for_ending(connections)) {
         pthread_mutex_lock(&connections->lock);
-        /* There may be none: its request was over in time. */
+        /* The queue may be empty if the request has completed in the meantime. */
         pthread_mutex_lock(&connections->ending_lock);
         struct tie *tie = TAILQ_FIRST(&connections->ending);
         if (tie != NULL)
@@ -405,7 +409,7 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* ---- Beginning and end */
+/* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
 
 struct left_behind {
     const struct closer_ports *ports;
@@ -452,7 +456,7 @@ lapse_result connections_open(struct closer *closer, const struct closer_ports *
     TAILQ_INIT(&connections->ending);
     TAILQ_INIT(&connections->retrying);
     CHECK(sockets_open(&connections->sockets));
-    CHECK(pthread_create(&connections->thread, NULL, run, connections) == 0);
+    CHECK(pthread_create(&connections->thread, NULL, run_closing_thread, connections) == 0);
     lapse_result result = close_left_behind(connections, ports, error);
     if (lapse_is_ok(result)) {
         *out = connections;
@@ -495,7 +499,7 @@ void connections_free(struct connections *connections)
         while (connections->buckets[i] != NULL) {
             struct connection *connection = connections->buckets[i];
             connections->buckets[i] = connection->next;
-            /* The guard's end has freed the sessions. */
+            /* Closing the guard has already freed the sessions. */
             while (!LIST_EMPTY(&connection->ties)) {
                 struct tie *tie = LIST_FIRST(&connection->ties);
                 LIST_REMOVE(tie, in_connection);

@@ -1,16 +1,18 @@
-/* The TCP connections on which a proxy has let people in, so that they end when access does.
+/* Tracks the TCP connections on which a proxy has admitted requests, and closes them when access is revoked or expires.
  *
- *   permitted --> which socket is it? --> tied to the grant (a session at the guard) --> 200
- *   the grant ends --> on_terminate_session --> the closer closes the socket --> ended, and the cluster is told so
+ *   permitted --> find the socket --> tie it to the grant (a session at the guard) --> 200
+ *   access is lost --> on_terminate_session --> the closer closes the socket --> the guard reports to the cluster
  *
- * HTTP/1 has one request at a time: when the next one begins and the client has confirmed every byte, the last one is
- * over, and so is its tie. Elsewhere (HTTP/2) all requests may still flow, so ties add up: one for each grant.
+ * HTTP/1 carries one request at a time. When the next request starts and the client has acknowledged every byte, the
+ * previous request is complete and its tie is dropped. With HTTP/2, every request may still be in progress, so ties
+ * accumulate, one per grant.
  *
- * A request whose connection can't be known (nobody tells of it, HTTP/3, a proxy in another network namespace) is tied as
- * well. When its grant ends, the session is abandoned. A connection that cannot be closed is an exposure until a retry succeeds.
+ * A request is also tied if its connection cannot be identified (the proxy does not report it, HTTP/3, or a proxy in
+ * another network namespace). Its session is abandoned when it loses access. A connection that cannot be closed is an
+ * exposure until a retry succeeds.
  *
- * Ties are looked for by the kernel's cookie, so a later connection from the same port is never taken for an earlier one.
- * Those whose connections are gone are found when new ones come. Any thread. */
+ * Ties are indexed by the kernel's socket cookie, so a later connection from the same port is never mistaken for an
+ * earlier one. Ties of closed connections are removed as new connections arrive. Thread-safe. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_CONNECTIONS_CONNECTIONS_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_CONNECTIONS_CONNECTIONS_H
 
@@ -19,26 +21,32 @@
 
 struct connections;
 
-/* Takes the closer over. First it closes the connections that there are on its ports: an agent before this one may have
- * admitted them, and their grants are unknown. Borrows `directory`, which was passed to point_location, or
- * is "". UNAVAILABLE. */
+/* Takes ownership of `closer`. First closes all existing connections on the ports, because a previous agent may have
+ * admitted them under unknown grants. Borrows `directory`, which was passed to point_location, or is "". Fails with
+ * UNAVAILABLE. */
 lapse_result connections_open(struct closer *closer, const struct closer_ports *ports, const char *directory,
                               struct lapse_guard *guard, struct connections **connections,
                               struct lapse_error *error) LAPSE_MUST_USE;
-/* False: the closer has died, and no connection can be ended any more. */
+/* Returns false if the closer has died, so that no connection can be closed any more. */
 bool connections_can_close(const struct connections *connections);
-/* Closes those that are open, since nobody would look after them. Nobody is let in any more. Accepts NULL. */
+/* Closes all open connections, because nothing would supervise them afterwards. Admission must have stopped. Accepts
+ * NULL. */
 void connections_stop(struct connections *connections);
-/* After the guard's end. Accepts NULL. */
+/* Call it after the guard has been closed. Accepts NULL. */
 void connections_free(struct connections *connections);
 
-/* Before a permit leaves. False: it must not, and `decision` says why: the grant has ended since it was decided,
- * NO_CONNECTION (the client is gone, or the proxy tells of another one), BUSY (too many are open). `counted`: its grant
- * counts uses, and this is called before one is spent, too, so that no end comes in between. */
+/* Ties a permitted request to its connection. Call it before sending the permit. Returns false if the request must be
+ * denied, with the reason in `decision`:
+ * - The grant has become inactive since the decision.
+ * - NO_CONNECTION: the client has disconnected, or the proxy reported the wrong connection.
+ * - BUSY: too many sessions are open.
+ *
+ * Set `counted` if the grant counts uses. In that case, also call this before spending the use, so that no termination
+ * in between is missed. */
 bool connections_let_in(struct connections *connections, const struct agent_question *question,
                         const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision);
 
-/* The guard's callback, for sessions that were begun here. */
+/* The guard's termination callback for sessions of this module. */
 void connections_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
 
 #endif

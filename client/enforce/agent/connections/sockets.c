@@ -17,7 +17,7 @@ struct question {
     struct inet_diag_req_v2 about;
 };
 
-/* What comes of one read; a list comes in several. */
+/* Buffer for one read. A listing takes several reads. */
 union answer {
     struct nlmsghdr header;
     char bytes[16384];
@@ -36,11 +36,11 @@ void sockets_close(struct sockets *sockets)
     sockets->fd = -1;
 }
 
-/* ---- Asking */
+/* --- Netlink requests --------------------------------------------------------------------------------------------- */
 
-/* In the kernel's words the near end is the source. */
-static struct question question_about(struct sockets *sockets, uint16_t type, uint16_t flags,
-                                      const struct agent_connection *connection, uint64_t cookie)
+/* Builds a request. The kernel calls the local end the source. */
+static struct question build_request(struct sockets *sockets, uint16_t type, uint16_t flags,
+                                     const struct agent_connection *connection, uint64_t cookie)
 {
     struct question question = {
         .header = {sizeof question, type, (uint16_t)(NLM_F_REQUEST | flags), ++sockets->asked, 0},
@@ -55,8 +55,8 @@ static struct question question_about(struct sockets *sockets, uint16_t type, ui
     return question;
 }
 
-/* The next part of the answer to what was asked last; an errno. */
-static int receive(struct sockets *sockets, union answer *answer, ssize_t *len)
+/* Reads the next part of the response to the latest request. Returns 0 or an errno. */
+static int receive_part(struct sockets *sockets, union answer *answer, ssize_t *len)
 {
     do {
         *len = read(sockets->fd, answer, sizeof *answer);
@@ -66,15 +66,16 @@ static int receive(struct sockets *sockets, union answer *answer, ssize_t *len)
     return 0;
 }
 
-/* One question, one answer, which is there when write returns. 0 and `message`, or an errno. */
-static int ask(struct sockets *sockets, const struct question *question, struct inet_diag_msg *message)
+/* Sends a request whose single response is ready when write returns. Returns 0 and fills `message`, or returns an
+ * errno. */
+static int query_kernel(struct sockets *sockets, const struct question *question, struct inet_diag_msg *message)
 {
     union answer answer;
     ssize_t len;
     struct nlmsgerr fault;
     if (write(sockets->fd, question, sizeof *question) < 0)
         return errno;
-    int failed = receive(sockets, &answer, &len);
+    int failed = receive_part(sockets, &answer, &len);
     if (failed != 0)
         return failed;
     if (answer.header.nlmsg_type != NLMSG_ERROR) {
@@ -98,8 +99,8 @@ enum socket_presence sockets_look(struct sockets *sockets, const struct agent_co
                                   struct socket_found *found)
 {
     struct inet_diag_msg message;
-    struct question question = question_about(sockets, SOCK_DIAG_BY_FAMILY, 0, connection, ANY_COOKIE);
-    int failed = ask(sockets, &question, &message);
+    struct question question = build_request(sockets, SOCK_DIAG_BY_FAMILY, 0, connection, ANY_COOKIE);
+    int failed = query_kernel(sockets, &question, &message);
     if (failed != 0)
         return failed == ENOENT ? SOCKET_ELSEWHERE : SOCKET_UNCLEAR;
     if (message.idiag_state == TCP_LISTEN || message.idiag_state == TCP_TIME_WAIT || message.idiag_state == TCP_CLOSE)
@@ -118,22 +119,22 @@ bool sockets_is_gone(struct sockets *sockets, const struct agent_connection *con
 int sockets_destroy(struct sockets *sockets, const struct agent_connection *connection, uint64_t cookie)
 {
     struct inet_diag_msg unused;
-    struct question question = question_about(sockets, SOCK_DESTROY, NLM_F_ACK, connection, cookie);
-    return cookie == ANY_COOKIE ? ENOENT : ask(sockets, &question, &unused);
+    struct question question = build_request(sockets, SOCK_DESTROY, NLM_F_ACK, connection, cookie);
+    return cookie == ANY_COOKIE ? ENOENT : query_kernel(sockets, &question, &unused);
 }
 
-/* ---- All of them */
+/* --- All connections ---------------------------------------------------------------------------------------------- */
 
-/* True when the list is at its end. */
-static bool take_part(struct nlmsghdr *header, uint32_t len,
-                      void (*each)(void *arg, const struct agent_connection *connection, uint64_t cookie), void *arg)
+/* Processes one part of a listing. Returns true at the end of the listing. */
+static bool process_part(struct nlmsghdr *header, uint32_t len,
+                         void (*each)(void *arg, const struct agent_connection *connection, uint64_t cookie), void *arg)
 {
     struct inet_diag_msg message;
     for (; NLMSG_OK(header, len); header = NLMSG_NEXT(header, len)) {
         if (header->nlmsg_type == NLMSG_DONE || header->nlmsg_type == NLMSG_ERROR)
             return true;
         memcpy(&message, NLMSG_DATA(header), sizeof message);
-        /* Dual-stack sockets show IPv4 in IPv6. */
+        /* Dual-stack sockets report IPv4 addresses mapped into IPv6. */
         struct agent_connection connection = {.family = message.idiag_family,
                                               .client_port = ntohs(message.id.idiag_dport),
                                               .server_port = ntohs(message.id.idiag_sport)};
@@ -153,12 +154,12 @@ int sockets_each(struct sockets *sockets,
     int failed = 0;
     for (size_t i = 0; i < ARRAY_LEN(families) && failed == 0; i++) {
         const struct agent_connection any = {.family = families[i]};
-        struct question question = question_about(sockets, SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, &any, 0);
+        struct question question = build_request(sockets, SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, &any, 0);
         question.about.idiag_states =
             1u << TCP_ESTABLISHED | 1u << TCP_FIN_WAIT1 | 1u << TCP_CLOSE_WAIT | 1u << TCP_CLOSING | 1u << TCP_LAST_ACK;
-        failed = write(sockets->fd, &question, sizeof question) < 0 ? errno : receive(sockets, &answer, &len);
-        while (failed == 0 && !take_part(&answer.header, (uint32_t)len, each, arg))
-            failed = receive(sockets, &answer, &len);
+        failed = write(sockets->fd, &question, sizeof question) < 0 ? errno : receive_part(sockets, &answer, &len);
+        while (failed == 0 && !process_part(&answer.header, (uint32_t)len, each, arg))
+            failed = receive_part(sockets, &answer, &len);
     }
     return failed;
 }

@@ -11,10 +11,10 @@
 
 struct agent_decider {
     struct lapse_guard *guard;
-    pthread_rwlock_t lock; /* guards `maps` */
+    pthread_rwlock_t lock; /* Protects `maps`. */
     struct agent_maps maps;
-    struct connections *connections; /* NULL: what is let in goes on until it ends by itself */
-    struct programs *programs;       /* NULL: there are none */
+    struct connections *connections; /* NULL if admitted requests are never terminated. */
+    struct programs *programs;       /* NULL if the agent has no programs. */
     struct counters *counters;
 };
 
@@ -68,10 +68,10 @@ struct lapse_guard *agent_decider_guard(const struct agent_decider *decider)
     return decider->guard;
 }
 
-/* ---- Answers */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-/* Who has to show another credential hears which one: RFC 6750 for tokens. NULL: nothing would help but another grant.
- */
+/* Returns the challenge for a client that must present another credential (RFC 6750 for tokens), or NULL if only
+ * another grant would help. */
 static const char *challenge_of(const struct agent_question *question, const char *reason)
 {
     bool bad = strcmp(reason, "BAD_TOKEN") == 0 || strcmp(reason, "UNKNOWN_TOKEN") == 0 ||
@@ -83,9 +83,9 @@ static const char *challenge_of(const struct agent_question *question, const cha
     return question->takes_token ? "Bearer realm=\"lapse\"" : "Lapse realm=\"lapse\"";
 }
 
-/* The one place where an answer becomes final. */
-static void settle(struct agent_decider *decider, const struct agent_question *question, struct agent_answer *answer,
-                   bool permit, const char *reason)
+/* Finalizes, counts and logs a response. Every decision passes through this function. */
+static void finalize_response(struct agent_decider *decider, const struct agent_question *question,
+                              struct agent_answer *answer, bool permit, const char *reason)
 {
     int64_t now_us = clock_boot_us();
     answer->permit = answer->decision.permit = permit;
@@ -111,7 +111,7 @@ static void settle(struct agent_decider *decider, const struct agent_question *q
                  LOG_STR("action", question->action), LOG_STR("grant", answer->decision.grant));
 }
 
-static void begin(struct agent_answer *answer)
+static void init_response(struct agent_answer *answer)
 {
     *answer = (struct agent_answer){.reason = "OTHER", .status = 403, .began_us = clock_boot_us()};
     answer->decision.staleness_ms = -1;
@@ -145,9 +145,9 @@ struct lapse_guard_query agent_query_of(const struct agent_question *question)
     return query;
 }
 
-/* Nobody hears of a permit before the connection on which it will flow is tied to the grant. */
-static bool let_in(struct agent_decider *decider, const struct agent_question *question,
-                   const struct lapse_guard_query *query, bool counted, struct agent_answer *answer)
+/* Ties the request's connection to the grant. No permit is sent before this has succeeded. */
+static bool admit_request(struct agent_decider *decider, const struct agent_question *question,
+                          const struct lapse_guard_query *query, bool counted, struct agent_answer *answer)
 {
     if (decider->programs != NULL || question->program[0] != '\0')
         return programs_let_in(decider->programs, question, query, &answer->decision, answer->detail);
@@ -160,11 +160,13 @@ static bool let_in(struct agent_decider *decider, const struct agent_question *q
     return false;
 }
 
-/* `question` was checked. */
-static void check(struct agent_decider *decider, const struct agent_question *question, struct agent_answer *answer)
+/* Decides a request that has already been validated. */
+static void check_with_guard(struct agent_decider *decider, const struct agent_question *question,
+                             struct agent_answer *answer)
 {
     struct lapse_guard_query query = agent_query_of(question);
-    /* A cache that is behind decides again later, and only that is a use. */
+    /* If the cache is behind the required revision, the request is decided again later, and only that counts as a
+     * use. */
     query.dry_run = query.dry_run || question->revision > 0;
     bool permit = lapse_guard_check(decider->guard, &query, &answer->decision);
     bool behind = answer->decision.revision < question->revision;
@@ -180,44 +182,44 @@ static void check(struct agent_decider *decider, const struct agent_question *qu
                        "the agent's settings");
     if (answer->waits)
         return;
-    permit = permit && let_in(decider, question, &query, false, answer);
-    settle(decider, question, answer, permit, answer->decision.verdict);
+    permit = permit && admit_request(decider, question, &query, false, answer);
+    finalize_response(decider, question, answer, permit, answer->decision.verdict);
 }
 
 void agent_decide(struct agent_decider *decider, const struct agent_request *request, struct agent_question *question,
                   struct agent_answer *answer)
 {
-    begin(answer);
+    init_response(answer);
     CHECK(pthread_rwlock_rdlock(&decider->lock) == 0);
     enum agent_refusal refusal = agent_maps_ask(&decider->maps, request, question, answer->detail);
     CHECK(pthread_rwlock_unlock(&decider->lock) == 0);
     if (refusal == AGENT_ASKS)
-        check(decider, question, answer);
+        check_with_guard(decider, question, answer);
     else
-        settle(decider, question, answer, refusal == AGENT_PUBLIC, refusal_name(refusal));
+        finalize_response(decider, question, answer, refusal == AGENT_PUBLIC, refusal_name(refusal));
 }
 
 void agent_decide_question(struct agent_decider *decider, const struct agent_question *question,
                            struct agent_answer *answer)
 {
-    begin(answer);
+    init_response(answer);
     enum agent_refusal refusal = agent_question_check(question, answer->detail);
     if (refusal == AGENT_ASKS)
-        check(decider, question, answer);
+        check_with_guard(decider, question, answer);
     else
-        settle(decider, question, answer, false, refusal_name(refusal));
+        finalize_response(decider, question, answer, false, refusal_name(refusal));
 }
 
-static void deny(struct agent_decider *decider, const struct agent_question *question, struct agent_answer *answer,
-                 const char *reason, const struct lapse_error *why)
+static void deny_request(struct agent_decider *decider, const struct agent_question *question,
+                         struct agent_answer *answer, const char *reason, const struct lapse_error *why)
 {
     (void)snprintf(answer->detail, sizeof answer->detail, "%.*s", AGENT_DETAIL_SIZE - 1, why->message);
-    settle(decider, question, answer, false, reason);
+    finalize_response(decider, question, answer, false, reason);
 }
 
-/* A use can't be given back, so it is spent when its connection is tied already. */
-static lapse_result use(struct agent_decider *decider, const struct agent_question *question,
-                        struct agent_answer *answer, struct lapse_error *error)
+/* Spends a use only after the connection has been tied, because a use cannot be refunded. */
+static lapse_result spend_use(struct agent_decider *decider, const struct agent_question *question,
+                              struct agent_answer *answer, struct lapse_error *error)
 {
     struct lapse_guard_query query = agent_query_of(question);
     struct lapse_guard_decision *decision = &answer->decision;
@@ -227,12 +229,12 @@ static lapse_result use(struct agent_decider *decider, const struct agent_questi
     if (decider->connections != NULL && !lapse_guard_check(decider->guard, &ahead, decision) &&
         strcmp(decision->verdict, "USE_REQUIRED") == 0) {
         memcpy(tied, decision->grant, sizeof tied);
-        if (!let_in(decider, question, &query, true, answer))
+        if (!admit_request(decider, question, &query, true, answer))
             return lapse_ok();
     }
     lapse_result result = lapse_guard_use(decider->guard, &query, LIMIT_AGENT_WAIT_MS, decision, error);
     if (lapse_is_ok(result) && decision->permit && strcmp(tied, decision->grant) != 0)
-        decision->permit = let_in(decider, question, &query, *tied != '\0', answer);
+        decision->permit = admit_request(decider, question, &query, *tied != '\0', answer);
     return result;
 }
 
@@ -242,24 +244,24 @@ void agent_decide_waiting(struct agent_decider *decider, const struct agent_ques
     struct lapse_error error;
     if (question->revision > 0 &&
         !lapse_is_ok(lapse_guard_wait_revision(decider->guard, question->revision, LIMIT_AGENT_WAIT_MS, &error))) {
-        deny(decider, question, answer, "BEHIND", &error);
+        deny_request(decider, question, answer, "BEHIND", &error);
         return;
     }
-    if (lapse_is_ok(use(decider, question, answer, &error)))
-        settle(decider, question, answer, answer->decision.permit, answer->decision.verdict);
+    if (lapse_is_ok(spend_use(decider, question, answer, &error)))
+        finalize_response(decider, question, answer, answer->decision.permit, answer->decision.verdict);
     else
-        deny(decider, question, answer, "CLUSTER_TIMEOUT", &error);
+        deny_request(decider, question, answer, "CLUSTER_TIMEOUT", &error);
 }
 
 void agent_decide_busy(struct agent_decider *decider, const struct agent_question *question,
                        struct agent_answer *answer)
 {
-    settle(decider, question, answer, false, "BUSY");
+    finalize_response(decider, question, answer, false, "BUSY");
 }
 
 void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *why, struct agent_answer *answer)
 {
     const struct agent_question none = {.revision = 0};
-    begin(answer);
-    deny(decider, &none, answer, "FOREIGN_CALLER", why);
+    init_response(answer);
+    deny_request(decider, &none, answer, "FOREIGN_CALLER", why);
 }

@@ -1,10 +1,11 @@
-/* Deciding: request --> map --> guard --> answer; counted, timed, and when denied, logged. Every front asks here.
+/* Makes decisions for all listeners: request --> map --> guard --> response. Decisions are counted and timed, and
+ * denials are logged.
  *
- *   agent_decide ------------------------------------------------> answer
- *        \-- answer->waits (a use to be counted, a revision) --> agent_decide_waiting, on a worker --> answer
+ *   agent_decide --------------------------------------------------------------> response
+ *        \-- answer->waits (a use, a revision) --> agent_decide_waiting, on a worker --^
  *
- * Any thread, any number of them; the maps may be replaced at any time. It fails closed: an answer permits only when
- * the guard said so for exactly this question, or a map says that everybody may. */
+ * Thread-safe, and the maps may be replaced at any time. It fails closed: a request is permitted only if the guard
+ * permits exactly this query, or if a map declares it public. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_HTTP_DECIDE_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_HTTP_DECIDE_H
 
@@ -15,46 +16,48 @@
 
 struct agent_answer {
     bool permit;
-    bool waits;            /* not an answer yet: agent_decide_waiting */
+    bool waits;            /* Not final yet. Call agent_decide_waiting. */
     unsigned status;       /* HTTP: 200, 401, 403 */
-    const char *challenge; /* 401: for WWW-Authenticate; static */
+    const char *challenge; /* Static value of WWW-Authenticate for status 401. */
     const char *reason;    /* the guard's verdict, or the agent's own: "NO_MAP", "NO_SUBJECT", "BUSY", ...; static */
-    char detail[AGENT_DETAIL_SIZE];    /* "", or a line for people */
-    char message[REASON_MESSAGE_SIZE]; /* for who was refused: why, and what to do. Without `detail`; "" for a permit */
-    struct lapse_guard_decision decision; /* `subject` filled, whoever named it */
+    char detail[AGENT_DETAIL_SIZE]; /* Human-readable detail, or "". */
+    /* Reason and next step for the denied user, without `detail`. "" for a permit. */
+    char message[REASON_MESSAGE_SIZE];
+    struct lapse_guard_decision decision; /* `subject` is filled, whether it came from the request or from a token. */
     int64_t began_us;
 };
 
 struct agent_decider;
 
-/* As the guard takes it; points into `question`. */
+/* Converts `question` to a guard query, which points into it. */
 struct lapse_guard_query agent_query_of(const struct agent_question *question);
 
-/* Borrows guard and counters, takes the maps over. */
+/* Borrows `guard` and `counters`, and takes ownership of the maps. */
 struct agent_decider *agent_decider_new(struct lapse_guard *guard, struct counters *counters, struct agent_maps *maps);
 void agent_decider_free(struct agent_decider *decider);                              /* accepts NULL */
-void agent_decider_set_maps(struct agent_decider *decider, struct agent_maps *maps); /* takes them over */
-/* Permits are for these connections from now on, and end with them. Borrows; before anybody asks. */
+void agent_decider_set_maps(struct agent_decider *decider, struct agent_maps *maps); /* Takes ownership of the maps. */
+/* Ties all later permits to TCP connections. Borrows `connections`. Call it before the first request. */
 void agent_decider_set_connections(struct agent_decider *decider, struct connections *connections);
-/* Permits are for connections of these programs from now on, and for nothing else. Likewise. */
+/* Restricts all later permits to connections of these programs. Borrows `programs`. Call it before the first
+ * request. */
 void agent_decider_set_programs(struct agent_decider *decider, struct programs *programs);
-struct programs *agent_decider_programs(const struct agent_decider *decider); /* NULL: there are none */
+struct programs *agent_decider_programs(const struct agent_decider *decider); /* NULL if there are none. */
 struct lapse_guard *agent_decider_guard(const struct agent_decider *decider);
 
-/* Does not block. `question` is filled for agent_decide_waiting. */
+/* Maps and decides a request without blocking. Fills `question` for agent_decide_waiting. */
 void agent_decide(struct agent_decider *decider, const struct agent_request *request, struct agent_question *question,
                   struct agent_answer *answer);
-/* The same for a program that asks the question itself. */
+/* Like agent_decide, for a program that supplies the query directly. */
 void agent_decide_question(struct agent_decider *decider, const struct agent_question *question,
                            struct agent_answer *answer);
-/* Blocks, LIMIT_AGENT_WAIT_MS at most for each thing to wait for. */
+/* Completes a decision that must wait. Blocks for at most LIMIT_AGENT_WAIT_MS each for the revision and for the use. */
 void agent_decide_waiting(struct agent_decider *decider, const struct agent_question *question,
                           struct agent_answer *answer);
-/* A denial, since too many wait already. */
+/* Denies a request because too many checks are already waiting. */
 void agent_decide_busy(struct agent_decider *decider, const struct agent_question *question,
                        struct agent_answer *answer);
 
-/* A denial before anybody looked at the question: FOREIGN_CALLER. */
+/* Denies a request with FOREIGN_CALLER, without examining it. */
 void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *why, struct agent_answer *answer);
 
 #endif

@@ -1,9 +1,9 @@
 /* See ext_authz.h.
  *
- *   call --> decoded --> decided ------------------------------------> answered
+ *   call --> decoded --> decided ------------------------------------> response
  *                           \-- worker --> done list --> loop (async) ---'
  *
- * A call that waits may end before its worker is done: then the worker's outcome is dropped. */
+ * If a waiting call is closed before its worker finishes, the worker's result is discarded. */
 #include "client/enforce/agent/http/ext_authz.h"
 
 #include <stdlib.h>
@@ -26,10 +26,10 @@ struct connection {
 struct waiting {
     struct worker_job job;
     struct ext_authz *owner;
-    struct grpc_call *call; /* NULL: it ended meanwhile */
+    struct grpc_call *call; /* NULL if the call has been closed. */
     struct agent_question question;
     struct agent_answer answer;
-    struct waiting *next; /* in the done list */
+    struct waiting *next; /* Next in the done list. */
 };
 
 struct ext_authz {
@@ -41,13 +41,13 @@ struct ext_authz {
     struct connection *connections;
     uint32_t n_connections;
     uv_async_t done;
-    uv_mutex_t lock; /* guards done_first */
+    uv_mutex_t lock; /* Protects done_first. */
     struct waiting *done_first;
 };
 
 /* ---- Calls */
 
-static void reply(struct grpc_call *call, const struct agent_answer *answer)
+static void send_response(struct grpc_call *call, const struct agent_answer *answer)
 {
     struct buf out;
     buf_init(&out, ANSWER_MAX);
@@ -58,7 +58,7 @@ static void reply(struct grpc_call *call, const struct agent_answer *answer)
     buf_free(&out);
 }
 
-/* On a worker. */
+/* Runs on a worker. */
 static void run_waiting(struct worker_job *job)
 {
     struct waiting *waiting = CONTAINER_OF(job, struct waiting, job);
@@ -82,7 +82,7 @@ static void on_done(uv_async_t *async)
         struct waiting *next = waiting->next;
         if (waiting->call != NULL) {
             grpc_call_set_data(waiting->call, NULL);
-            reply(waiting->call, &waiting->answer);
+            send_response(waiting->call, &waiting->answer);
         }
         free(waiting);
         waiting = next;
@@ -104,16 +104,16 @@ static void on_message(struct grpc_call *call, struct slice message)
         struct waiting *waiting = mem_calloc(1, sizeof *waiting);
         *waiting = (struct waiting){
             .job = {.run = run_waiting}, .owner = owner, .call = call, .question = question, .answer = answer};
-        /* The worker looks neither at the call nor at its data. */
+        /* The worker accesses neither the call nor its data. */
         grpc_call_set_data(call, waiting);
         if (!worker_pool_submit(owner->pool, &waiting->job)) {
             grpc_call_set_data(call, NULL);
             free(waiting);
             agent_decide_busy(owner->decider, &question, &answer);
-            reply(call, &answer);
+            send_response(call, &answer);
         }
     } else {
-        reply(call, &answer);
+        send_response(call, &answer);
     }
 }
 
@@ -138,11 +138,11 @@ static void on_connection_closed(struct grpc_connection *grpc, const struct laps
 }
 
 static const struct grpc_server_handler handler = {.on_close = on_connection_closed};
-/* Whoever connects is on this machine, and a proxy sends all its requests through a few connections. */
+/* The limits are high because clients are local, and a proxy sends all its requests over a few connections. */
 static const struct grpc_server_limits limits = {.streams_max = 1024, .frames_per_second = 100000};
 
-/* A caller that may not ask is told nothing, but the refusal is logged. */
-static bool may_ask(struct ext_authz *owner, const struct stream *stream)
+/* Returns true if the caller is allowed. A rejected caller gets no response, but the rejection is logged. */
+static bool is_caller_allowed(struct ext_authz *owner, const struct stream *stream)
 {
     struct lapse_error error;
     struct agent_answer refused;
@@ -156,7 +156,7 @@ static bool may_ask(struct ext_authz *owner, const struct stream *stream)
 static bool on_accept(void *arg, struct stream *stream)
 {
     struct ext_authz *owner = arg;
-    if (owner->n_connections == LIMIT_AGENT_CONNECTIONS || !may_ask(owner, stream))
+    if (owner->n_connections == LIMIT_AGENT_CONNECTIONS || !is_caller_allowed(owner, stream))
         return false;
     struct connection *connection = mem_calloc(1, sizeof *connection);
     connection->owner = owner;
@@ -230,6 +230,6 @@ void ext_authz_free(struct ext_authz *ext_authz)
     if (ext_authz == NULL)
         return;
     CHECK(ext_authz->n_connections == 0);
-    on_done(&ext_authz->done); /* what the workers had not handed over yet */
+    on_done(&ext_authz->done); /* Collect the results that the workers left behind. */
     uv_close((uv_handle_t *)&ext_authz->done, on_async_closed);
 }

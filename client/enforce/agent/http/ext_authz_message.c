@@ -22,7 +22,7 @@ static bool each_field(struct slice message,
 }
 
 /* map<string, string> entry: key = 1, value = 2. HeaderValue: key = 1, value = 2, raw_value = 3. */
-static bool take_header(struct slice message, struct agent_request *request)
+static bool parse_header(struct slice message, struct agent_request *request)
 {
     struct wire_reader reader = wire_reader(message);
     struct wire_field field;
@@ -41,7 +41,7 @@ static bool take_header(struct slice message, struct agent_request *request)
 static void on_header_map(const struct wire_field *field, struct agent_request *request, bool *good)
 {
     if (field->number == 1)
-        *good = take_header(field->bytes, request);
+        *good = parse_header(field->bytes, request);
 }
 
 /* AttributeContext.HttpRequest: method = 2, headers = 3, path = 4, host = 5, protocol = 10, header_map = 13. */
@@ -50,7 +50,7 @@ static void on_http(const struct wire_field *field, struct agent_request *reques
     if (field->number == 2)
         request->method = field->bytes;
     else if (field->number == 3)
-        *good = take_header(field->bytes, request);
+        *good = parse_header(field->bytes, request);
     else if (field->number == 4)
         request->target = field->bytes;
     else if (field->number == 5)
@@ -69,7 +69,7 @@ static void on_request(const struct wire_field *field, struct agent_request *req
 }
 
 /* SocketAddress: address = 2, port_value = 3. */
-static bool take_socket_address(struct slice message, struct agent_told_end *end)
+static bool parse_socket_address(struct slice message, struct agent_told_end *end)
 {
     struct wire_reader reader = wire_reader(message);
     struct wire_field field;
@@ -83,14 +83,14 @@ static bool take_socket_address(struct slice message, struct agent_told_end *end
 }
 
 /* Address: socket_address = 1. */
-static bool take_address(struct slice message, struct agent_told_end *end)
+static bool parse_address(struct slice message, struct agent_told_end *end)
 {
     struct wire_reader reader = wire_reader(message);
     struct wire_field field;
     bool good = true;
     while (good && wire_next(&reader, &field))
         if (field.type == WIRE_BYTES && field.number == 1)
-            good = take_socket_address(field.bytes, end);
+            good = parse_socket_address(field.bytes, end);
     return good && !reader.failed;
 }
 
@@ -98,7 +98,7 @@ static bool take_address(struct slice message, struct agent_told_end *end)
 static void on_source(const struct wire_field *field, struct agent_request *request, bool *good)
 {
     if (field->number == 1)
-        *good = take_address(field->bytes, &request->connection.client);
+        *good = parse_address(field->bytes, &request->connection.client);
     else if (field->number == 4)
         request->principal = field->bytes;
     else if (field->number == 5)
@@ -108,7 +108,7 @@ static void on_source(const struct wire_field *field, struct agent_request *requ
 static void on_destination(const struct wire_field *field, struct agent_request *request, bool *good)
 {
     if (field->number == 1)
-        *good = take_address(field->bytes, &request->connection.server);
+        *good = parse_address(field->bytes, &request->connection.server);
 }
 
 /* AttributeContext: source = 1, destination = 2, request = 4. */
@@ -146,8 +146,8 @@ bool ext_authz_decode(struct slice message, struct agent_request *request)
 
 /* google.rpc.Code. */
 enum { RPC_PERMISSION_DENIED = 7, RPC_UNAUTHENTICATED = 16 };
-/* HeaderValueOption.HeaderAppendAction: what stands there under the name is replaced, so that nobody can bring it
- * along. */
+/* HeaderValueOption.HeaderAppendAction that replaces an existing header, so that a client cannot supply its own
+ * value. */
 #define OVERWRITE_IF_EXISTS_OR_ADD 2
 
 /* HeaderValueOption: header = 1 {key = 1, value = 2}, append_action = 3. Older Envoys overwrite by themselves. */
@@ -182,7 +182,7 @@ static void put_decision(struct wire_writer *writer, uint32_t field, const struc
     put_number(writer, field, "x-lapse-revision", (long long)answer->decision.revision);
 }
 
-/* Some applications answer the path that stands there instead of the one that was judged. */
+/* Some applications serve the path in these headers instead of the path that was checked. */
 static const char *const other_paths[] = {"x-original-url", "x-rewrite-url"};
 
 /* CheckResponse: status = 1 {code = 1, message = 2}, denied_response = 2, ok_response = 3. */

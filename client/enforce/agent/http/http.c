@@ -1,9 +1,9 @@
-/* See http.h. What is asked is recognised here and answered by http_answer.c.
+/* See http.h. This file routes requests, and http_answer.c writes the responses.
  *
- *   headers read --> [body read] --> decided --------------------------> answered
+ *   headers read --> [body read] --> decided --------------------------> response
  *                                       \-- suspended --> worker --> resumed --'
  *
- * A request without a body needs no memory of its own until it has to wait. */
+ * A request without a body allocates no memory unless it has to wait. */
 #include "client/enforce/agent/http/http.h"
 
 #include <stdlib.h>
@@ -24,7 +24,7 @@ struct agent_http {
     char address[AGENT_PATH_SIZE];
     uint16_t port;
     bool on_unix;
-    int quiesced; /* the listening socket, given back; -1 */
+    int quiesced; /* The listening socket that MHD_quiesce_daemon returned, or -1. */
 };
 
 /* A request that has a body or waits. */
@@ -42,12 +42,15 @@ struct exchange {
 
 static char seen; /* the state of a request that needs no exchange */
 
-/* ---- Who asks */
+/* --- Callers ------------------------------------------------------------------------------------------------------ */
 
-/* Whether a program asks, of a user who may (callers.h), and not a web page (local_http.h); otherwise `*sent` is the
- * refusal. Proxies may hand the client's own Origin to /auth: there a page can't ask anyway, since the question is in
- * headers that it can't set. */
-static bool may_ask(struct agent_http *http, struct MHD_Connection *connection, bool by_proxy, enum MHD_Result *sent)
+/* Returns true if the caller is a program of an allowed user (callers.h) and not a web page (local_http.h). Otherwise
+ * it queues a denial and stores the result in `*sent`.
+ *
+ * Proxies may forward the client's Origin header to /auth. That is safe, because /auth takes its query from headers
+ * that a web page cannot set. */
+static bool is_caller_allowed(struct agent_http *http, struct MHD_Connection *connection, bool by_proxy,
+                              enum MHD_Result *sent)
 {
     struct lapse_error error;
     struct agent_answer refused;
@@ -89,7 +92,7 @@ static enum MHD_Result answer(const struct exchange *exchange)
     }
 }
 
-/* On a worker. The connection, and with it the exchange, is the HTTP thread's again from the last line on. */
+/* Runs on a worker. The last line returns the connection and the exchange to the HTTP thread. */
 static void run_waiting(struct worker_job *job)
 {
     struct exchange *exchange = CONTAINER_OF(job, struct exchange, job);
@@ -98,11 +101,11 @@ static void run_waiting(struct worker_job *job)
     MHD_resume_connection(exchange->connection);
 }
 
-static enum MHD_Result wait_or_answer(struct exchange *exchange)
+static enum MHD_Result wait_or_respond(struct exchange *exchange)
 {
     if (!exchange->answer.waits)
         return answer(exchange);
-    /* First: the worker may be done before this returns. */
+    /* Suspend first, because the worker may finish before the submission returns. */
     MHD_suspend_connection(exchange->connection);
     if (worker_pool_submit(exchange->http->options.pool, &exchange->job))
         return MHD_YES;
@@ -128,7 +131,7 @@ static enum MHD_Result serve_auth(struct agent_http *http, struct MHD_Connection
     struct agent_question question;
     struct agent_answer decided;
     enum MHD_Result refused = MHD_NO;
-    if (!may_ask(http, connection, true, &refused))
+    if (!is_caller_allowed(http, connection, true, &refused))
         return refused;
     const struct agent_config *config = http->options.config;
     request.n_headers = 0;
@@ -148,17 +151,17 @@ static enum MHD_Result serve_auth(struct agent_http *http, struct MHD_Connection
     exchange->question = question;
     exchange->answer = decided;
     *state = exchange;
-    return wait_or_answer(exchange);
+    return wait_or_respond(exchange);
 }
 
-/* The question that the body asks. */
+/* Serves a request whose query is in the body. */
 static enum MHD_Result serve_body(struct exchange *exchange)
 {
     struct lapse_error error;
     struct slice body = buf_slice(&exchange->body);
     bool evaluates = exchange->kind == QUESTION_EVALUATION;
     enum MHD_Result refused = MHD_NO;
-    if (!may_ask(exchange->http, exchange->connection, false, &refused))
+    if (!is_caller_allowed(exchange->http, exchange->connection, false, &refused))
         return refused;
     if (exchange->oversize)
         return http_answer_text(exchange->connection, MHD_HTTP_CONTENT_TOO_LARGE, "the question is too long");
@@ -172,7 +175,7 @@ static enum MHD_Result serve_body(struct exchange *exchange)
                                : http_question_parse(body, &exchange->question, &error)))
         return http_answer_text(exchange->connection, MHD_HTTP_BAD_REQUEST, error.message);
     agent_decide_question(exchange->http->options.decider, &exchange->question, &exchange->answer);
-    return wait_or_answer(exchange);
+    return wait_or_respond(exchange);
 }
 
 /* ---- Routes */
@@ -188,7 +191,7 @@ static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connecti
         return http_answer_wrong_method(connection, "GET, HEAD");
     if (strcmp(path, PROGRAM_EVENTS_PATH) == 0 && strcmp(method, MHD_HTTP_METHOD_GET) == 0) {
         enum MHD_Result refused = MHD_NO;
-        if (!may_ask(http, connection, false, &refused))
+        if (!is_caller_allowed(http, connection, false, &refused))
             return refused;
         return program_events_serve(connection, agent_decider_programs(http->options.decider), &http->http.visitors,
                                     http1_visitor(connection));
@@ -202,7 +205,7 @@ static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connecti
                             ", /healthz and /readyz");
 }
 
-/* QUESTION_AUTH: none that comes in a body. */
+/* Returns the kind of query in the body, or QUESTION_AUTH if the route has no body. */
 static enum http_question body_question(const char *path, const char *method)
 {
     if (strcmp(method, MHD_HTTP_METHOD_POST) != 0)
@@ -214,15 +217,16 @@ static enum http_question body_question(const char *path, const char *method)
     return strcmp(path, "/v1/check") == 0 ? QUESTION_CHECK : QUESTION_AUTH;
 }
 
-/* A body's next part. What is too long is read to its end, since no answer can be given before. */
-static enum MHD_Result take_body(struct exchange *exchange, const char *bytes, size_t *len)
+/* Appends the next part of a body. An oversized body is read to its end, because no response can be sent earlier. */
+static enum MHD_Result append_body(struct exchange *exchange, const char *bytes, size_t *len)
 {
     exchange->oversize = exchange->oversize || !lapse_is_ok(buf_append(&exchange->body, bytes, *len));
     *len = 0;
     return MHD_YES;
 }
 
-/* Called when the headers are there, for each part of a body, when the request is whole, and after a resumption. */
+/* Called when the headers have arrived, for each part of a body, when the request is complete, and after a
+ * resumption. */
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
                                   const char *version, const char *upload, size_t *upload_size, void **state)
 {
@@ -237,7 +241,8 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
         *state = exchange;
         return MHD_YES;
     }
-    /* An answer right now makes libmicrohttpd close the connection: just right for a body that nobody will read. */
+    /* Responding in the first call makes libmicrohttpd close the connection. Do that only if a body will not be
+     * read. */
     if (*state == NULL && !http1_announces_body(connection)) {
         *state = &seen;
         return MHD_YES;
@@ -247,7 +252,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     struct exchange *exchange = *state;
     if (exchange->waited)
         return answer(exchange);
-    return *upload_size > 0 ? take_body(exchange, upload, upload_size) : serve_body(exchange);
+    return *upload_size > 0 ? append_body(exchange, upload, upload_size) : serve_body(exchange);
 }
 
 static void on_completed(void *arg, struct MHD_Connection *connection, void **state,

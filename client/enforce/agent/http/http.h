@@ -1,12 +1,12 @@
-/* The agent's door over HTTP/1.1, with one thread of libmicrohttpd:
+/* The agent's HTTP/1.1 listener, which runs on one libmicrohttpd thread:
  *
- *   any /auth        nginx' auth_request, HAProxy: the original request in headers; 200, 401 or 403
- *   POST /v1/check   a question in JSON, its answer in JSON
- *   POST /access/v1/evaluation   the same as the OpenID Authorization API (AuthZEN) has it
+ *   any /auth        nginx's auth_request, HAProxy: headers describe the original request; 200, 401 or 403
+ *   POST /v1/check   a check request and its response, in JSON
+ *   POST /access/v1/evaluation   the same in the format of the OpenID Authorization API (AuthZEN)
  *   /v1/connections  for programs that hold connections: program_events.h
  *   GET /healthz /readyz
  *
- * /readyz is 503 unless the guard decides. A denial's reason is in X-Lapse-Reason. */
+ * /readyz returns 503 unless the guard is deciding. The header X-Lapse-Reason holds the reason for a denial. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_HTTP_HTTP_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_HTTP_HTTP_H
 
@@ -18,18 +18,19 @@ struct agent_http;
 
 struct agent_http_options {
     const char *address;               /* see listen.h */
-    const struct agent_config *config; /* the headers' names */
+    const struct agent_config *config; /* Header names, allowed hosts and allowed callers. */
     struct agent_decider *decider;
     struct worker_pool *pool;
 };
 
-/* Borrows everything in `options`. UNAVAILABLE. */
+/* Starts listening, and borrows everything in `options`. Fails with UNAVAILABLE. */
 lapse_result agent_http_start(const struct agent_http_options *options, struct agent_http **http,
                               struct lapse_error *error) LAPSE_MUST_USE;
 uint16_t agent_http_port(const struct agent_http *http);
-/* Takes no new connections any more. Accepts NULL. */
+/* Stops accepting connections. Accepts NULL. */
 void agent_http_quiesce(struct agent_http *http);
-/* Ends all connections, joins the thread, frees. The pool must have ended, so that nothing waits. Accepts NULL. */
+/* Closes all connections, joins the thread and frees `http`. Stop the pool first, so that no request is waiting.
+ * Accepts NULL. */
 void agent_http_stop(struct agent_http *http);
 
 #endif
