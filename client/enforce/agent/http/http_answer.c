@@ -16,7 +16,7 @@
 
 #define EVENTS_BLOCK 4096
 
-/* ---- Plain answers */
+/* --- Plain responses ---------------------------------------------------------------------------------------------- */
 
 enum MHD_Result http_answer_text(struct MHD_Connection *connection, unsigned status, const char *text)
 {
@@ -55,7 +55,7 @@ enum MHD_Result http_answer_readiness(struct MHD_Connection *connection, struct 
 enum MHD_Result http_answer_auth(struct MHD_Connection *connection, const struct agent_answer *answer)
 {
     const struct lapse_guard_decision *decision = &answer->decision;
-    const bool who = answer->permit && decision->subject[0] != '\0';
+    const bool has_subject = answer->permit && decision->subject[0] != '\0';
     char line[REASON_MESSAGE_SIZE + AGENT_DETAIL_SIZE + 2], valid_for_ms[24], revision[24];
     int len = snprintf(line, sizeof line, "%s%s%s\n", answer->permit ? answer->reason : answer->message,
                        answer->detail[0] == '\0' ? "" : "\n", answer->detail);
@@ -66,8 +66,8 @@ enum MHD_Result http_answer_auth(struct MHD_Connection *connection, const struct
         {"X-Lapse-Reason", answer->reason},
         {answer->message[0] != '\0' ? "X-Lapse-Message" : NULL, answer->message},
         {decision->grant[0] != '\0' ? "X-Lapse-Grant" : NULL, decision->grant},
-        {who ? "X-Lapse-Subject" : NULL, decision->subject},
-        {who ? "X-Lapse-Valid-For-Ms" : NULL, valid_for_ms},
+        {has_subject ? "X-Lapse-Subject" : NULL, decision->subject},
+        {has_subject ? "X-Lapse-Valid-For-Ms" : NULL, valid_for_ms},
         {"X-Lapse-Revision", revision},
         {answer->challenge != NULL ? MHD_HTTP_HEADER_WWW_AUTHENTICATE : NULL, answer->challenge},
     };
@@ -95,7 +95,7 @@ enum MHD_Result http_answer_json(struct MHD_Connection *connection, const struct
 {
     json_t *json = http_answer_members(answer);
     char *text = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
-    /* MHD_NO closes the connection, which no proxy takes for a permit. */
+    /* MHD_NO closes the connection, which no proxy treats as a permit. */
     enum MHD_Result sent =
         text == NULL ? MHD_NO : http1_answer(connection, MHD_HTTP_OK, HTTP1_JSON, NULL, 0, slice_str(text));
     free(text);
@@ -103,17 +103,17 @@ enum MHD_Result http_answer_json(struct MHD_Connection *connection, const struct
     return sent;
 }
 
-/* ---- The question */
+/* --- The check request -------------------------------------------------------------------------------------------- */
 
-/* jansson has refused \\u0000. */
-static lapse_result take_text(const json_t *value, const char *key, char *out, size_t size, struct lapse_error *error)
+/* Copies a string member. jansson has already rejected embedded NUL characters. */
+static lapse_result parse_text(const json_t *value, const char *key, char *out, size_t size, struct lapse_error *error)
 {
     if (!json_is_string(value) || !slice_to_cstr(slice_str(json_string_value(value)), out, size))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s must be a string of at most %zu bytes", key, size - 1);
     return lapse_ok();
 }
 
-static lapse_result take_thumbprint(const json_t *value, struct agent_question *question, struct lapse_error *error)
+static lapse_result parse_thumbprint(const json_t *value, struct agent_question *question, struct lapse_error *error)
 {
     if (!json_is_string(value) ||
         !value_parse_hex(json_string_value(value), question->certificate_sha256, sizeof question->certificate_sha256))
@@ -122,8 +122,8 @@ static lapse_result take_thumbprint(const json_t *value, struct agent_question *
     return lapse_ok();
 }
 
-/* One in PEM: it says who that is, and what grants and logins are known by. */
-static lapse_result take_certificate(const json_t *value, struct agent_question *question, struct lapse_error *error)
+/* Parses a PEM certificate. It supplies the client's identity and the hashes that grants and logins are bound to. */
+static lapse_result parse_certificate(const json_t *value, struct agent_question *question, struct lapse_error *error)
 {
     struct request_attributes shown = {.spiffe_id = ""};
     if (!json_is_string(value) || !agent_certificate_read(slice_str(json_string_value(value)), &shown))
@@ -136,7 +136,7 @@ static lapse_result take_certificate(const json_t *value, struct agent_question 
     return lapse_ok();
 }
 
-static lapse_result take_key(const json_t *value, struct agent_question *question, struct lapse_error *error)
+static lapse_result parse_key(const json_t *value, struct agent_question *question, struct lapse_error *error)
 {
     if (!json_is_string(value) ||
         !value_parse_hex(json_string_value(value), question->key_sha256, sizeof question->key_sha256))
@@ -145,7 +145,7 @@ static lapse_result take_key(const json_t *value, struct agent_question *questio
     return lapse_ok();
 }
 
-static lapse_result take_revision(const json_t *value, struct agent_question *question, struct lapse_error *error)
+static lapse_result parse_revision(const json_t *value, struct agent_question *question, struct lapse_error *error)
 {
     if (!json_is_integer(value) || json_integer_value(value) < 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "revision must be a whole number from 0");
@@ -153,30 +153,30 @@ static lapse_result take_revision(const json_t *value, struct agent_question *qu
     return lapse_ok();
 }
 
-static lapse_result take_address(const json_t *value, struct agent_question *question, struct lapse_error *error)
+static lapse_result parse_address(const json_t *value, struct agent_question *question, struct lapse_error *error)
 {
     struct network parsed;
-    lapse_result result = take_text(value, "address", question->address, sizeof question->address, error);
+    lapse_result result = parse_text(value, "address", question->address, sizeof question->address, error);
     if (lapse_is_ok(result) && question->address[0] != '\0' && !address_parse(slice_str(question->address), &parsed))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "address must be an IP address");
     return result;
 }
 
-static lapse_result take_program(const json_t *value, struct agent_question *question, struct lapse_error *error)
+static lapse_result parse_program(const json_t *value, struct agent_question *question, struct lapse_error *error)
 {
     lapse_result result =
-        value == NULL ? lapse_ok() : take_text(value, "program", question->program, sizeof question->program, error);
+        value == NULL ? lapse_ok() : parse_text(value, "program", question->program, sizeof question->program, error);
     if (lapse_is_ok(result) && value != NULL && question->program[0] == '\0')
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "program must be the id from /v1/connections");
     return result;
 }
 
-static lapse_result take_connection(const json_t *value, struct agent_question *question, struct lapse_error *error)
+static lapse_result parse_connection(const json_t *value, struct agent_question *question, struct lapse_error *error)
 {
     struct agent_told_connection told = {.protocol.len = 0};
     if (question->program[0] != '\0') {
         char *name = question->program_connection;
-        lapse_result result = take_text(value, "connection", name, sizeof question->program_connection, error);
+        lapse_result result = parse_text(value, "connection", name, sizeof question->program_connection, error);
         if (lapse_is_ok(result))
             result = printable_validate(slice_str(name), LIMIT_PROGRAM_CONNECTION_NAME, "connection", error);
         return result;
@@ -190,7 +190,7 @@ static lapse_result take_connection(const json_t *value, struct agent_question *
     return lapse_ok();
 }
 
-static lapse_result take_token(const json_t *value, struct agent_question *question, struct lapse_error *error)
+static lapse_result parse_token(const json_t *value, struct agent_question *question, struct lapse_error *error)
 {
     if (!json_is_string(value) || !token_hash(slice_str(json_string_value(value)), question->token_sha256))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "token must be " TOKEN_PREFIX " and 43 characters");
@@ -198,33 +198,33 @@ static lapse_result take_token(const json_t *value, struct agent_question *quest
     return lapse_ok();
 }
 
-static lapse_result take_member(const char *key, const json_t *value, struct agent_question *question,
-                                struct lapse_error *error)
+static lapse_result parse_member(const char *key, const json_t *value, struct agent_question *question,
+                                 struct lapse_error *error)
 {
     if (strcmp(key, "subject") == 0)
-        return take_text(value, key, question->subject, sizeof question->subject, error);
+        return parse_text(value, key, question->subject, sizeof question->subject, error);
     if (strcmp(key, "resource") == 0)
-        return take_text(value, key, question->resource, sizeof question->resource, error);
+        return parse_text(value, key, question->resource, sizeof question->resource, error);
     if (strcmp(key, "action") == 0)
-        return take_text(value, key, question->action, sizeof question->action, error);
+        return parse_text(value, key, question->action, sizeof question->action, error);
     if (strcmp(key, "spiffe_id") == 0)
-        return take_text(value, key, question->spiffe_id, sizeof question->spiffe_id, error);
+        return parse_text(value, key, question->spiffe_id, sizeof question->spiffe_id, error);
     if (strcmp(key, "address") == 0)
-        return take_address(value, question, error);
+        return parse_address(value, question, error);
     if (strcmp(key, "certificate_sha256") == 0)
-        return take_thumbprint(value, question, error);
+        return parse_thumbprint(value, question, error);
     if (strcmp(key, "certificate") == 0)
-        return take_certificate(value, question, error);
+        return parse_certificate(value, question, error);
     if (strcmp(key, "key_sha256") == 0)
-        return take_key(value, question, error);
+        return parse_key(value, question, error);
     if (strcmp(key, "token") == 0)
-        return take_token(value, question, error);
+        return parse_token(value, question, error);
     if (strcmp(key, "revision") == 0)
-        return take_revision(value, question, error);
+        return parse_revision(value, question, error);
     if (strcmp(key, "program") == 0)
-        return lapse_ok(); /* was taken first */
+        return lapse_ok(); /* already parsed */
     if (strcmp(key, "connection") == 0)
-        return take_connection(value, question, error);
+        return parse_connection(value, question, error);
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                       "there is no member \"%.40s\"; accepted: subject, resource, action, certificate, spiffe_id, "
                       "certificate_sha256, key_sha256, address, token, revision, program, connection",
@@ -236,11 +236,11 @@ lapse_result http_question_take(json_t *object, struct agent_question *question,
     const char *key;
     json_t *value;
     struct agent_question taken = {.revision = 0};
-    /* What a connection's name may be depends on it. */
-    lapse_result result = take_program(json_object_get(object, "program"), &taken, error);
+    /* Parse "program" first, because it determines the format of "connection". */
+    lapse_result result = parse_program(json_object_get(object, "program"), &taken, error);
     json_object_foreach (object, key, value)
         if (lapse_is_ok(result))
-            result = take_member(key, value, &taken, error);
+            result = parse_member(key, value, &taken, error);
     if (taken.subject[0] == '\0' && json_object_get(object, "certificate") != NULL)
         memcpy(taken.subject, taken.spiffe_id, sizeof taken.spiffe_id);
     if (lapse_is_ok(result) && (taken.program[0] == '\0') != (taken.program_connection[0] == '\0'))
@@ -264,7 +264,7 @@ lapse_result http_question_parse(struct slice json, struct agent_question *quest
     return result;
 }
 
-/* ---- AuthZEN: a question of proto/api/authzen.h as one to the guard, and the answer */
+/* --- AuthZEN: converts requests and responses of proto/api/authzen.h ---------------------------------------------- */
 
 lapse_result evaluation_parse(struct slice json, struct agent_question *question, struct lapse_error *error)
 {

@@ -15,26 +15,26 @@ struct events {
     struct MHD_Connection *connection;
     struct visitors *visitors;
     struct visitor *visitor;
-    char *event; /* NULL: none is under way */
+    char *event; /* The event being sent, or NULL. */
     size_t sent;
 };
 
 /* ---- The stream */
 
-/* While it is suspended libmicrohttpd doesn't look at the connection: that it is gone shows when something is written. */
-static void rest(void *arg)
+/* libmicrohttpd does not poll a suspended connection, so a disconnect is detected only by the next write. */
+static void suspend_stream(void *arg)
 {
     const struct events *events = arg;
     MHD_suspend_connection(events->connection);
 }
 
-static void resume(void *arg)
+static void resume_stream(void *arg)
 {
     const struct events *events = arg;
     MHD_resume_connection(events->connection);
 }
 
-/* On the HTTP thread, whenever there is room. */
+/* Called on the HTTP thread whenever the connection can take more data. */
 static ssize_t read_events(void *arg, uint64_t at, char *out, size_t size)
 {
     struct events *events = arg;
@@ -55,7 +55,7 @@ static ssize_t read_events(void *arg, uint64_t at, char *out, size_t size)
     return (ssize_t)n;
 }
 
-static void release(void *arg)
+static void release_stream(void *arg)
 {
     struct events *events = arg;
     programs_leave(events->programs, &events->stream);
@@ -89,19 +89,19 @@ enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct p
         return http_answer_text(connection, MHD_HTTP_BAD_REQUEST,
                                 "say which program this is: GET " PROGRAM_EVENTS_PATH "?program=NAME");
     struct events *events = mem_calloc(1, sizeof *events);
-    *events = (struct events){.stream = {.rest = rest, .wake = resume, .arg = events},
+    *events = (struct events){.stream = {.rest = suspend_stream, .wake = resume_stream, .arg = events},
                               .programs = programs,
                               .connection = connection,
                               .visitors = visitors,
                               .visitor = visitor};
     lapse_result result = programs_enter(programs, name, id, &events->stream, &error);
     if (lapse_is_ok(result))
-        return http_answer_events(connection, read_events, events, release);
+        return http_answer_events(connection, read_events, events, release_stream);
     free(events);
     return http_answer_text(connection, status_of(result), error.message);
 }
 
-/* ---- What is over */
+/* --- Confirmations of closed connections -------------------------------------------------------------------------- */
 
 enum MHD_Result program_events_ended(struct MHD_Connection *connection, struct programs *programs, struct slice body)
 {

@@ -1,4 +1,5 @@
-/* The client's certificate as a proxy hands it on: PEM, percent-encoded (nginx $ssl_client_escaped_cert, Envoy). */
+/* Parses the client's certificate as a proxy forwards it: percent-encoded PEM (nginx's $ssl_client_escaped_cert,
+ * Envoy). */
 #include "client/enforce/agent/map/request_attributes.h"
 
 #include <openssl/evp.h>
@@ -11,7 +12,7 @@
 
 #define PEM_MAX (24u * 1024)
 
-/* Only the first certificate counts: the leaf. */
+/* Reads only the first certificate, which is the leaf. */
 static X509 *read_pem(struct slice escaped)
 {
     char pem[PEM_MAX];
@@ -24,7 +25,8 @@ static X509 *read_pem(struct slice escaped)
     return certificate;
 }
 
-/* Or how a login's certificate names somebody whom no SPIFFE ID can. */
+/* Returns true for a SPIFFE ID, or for the URI with which a login certificate names a person that no SPIFFE ID can
+ * express. */
 static bool is_principal(const ASN1_STRING *text)
 {
     struct slice domain, path;
@@ -41,7 +43,7 @@ bool agent_certificate_read(struct slice escaped, struct request_attributes *att
                 len == sizeof attributes->certificate_hash;
     if (good) {
         slice_to_hex(slice_of(attributes->certificate_hash, len), attributes->certificate_sha256);
-        /* SPIFFE: exactly one URI SAN. A second one would leave the choice to whoever reads it. */
+        /* SPIFFE requires exactly one URI SAN. With a second one, the identity would be ambiguous. */
         const ASN1_STRING *uri = NULL;
         int n = 0;
         GENERAL_NAMES *names = X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL);

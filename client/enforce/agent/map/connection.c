@@ -4,7 +4,7 @@
 
 #include "proto/grant/network.h"
 
-/* ---- The text */
+/* --- Splitting ---------------------------------------------------------------------------------------------------- */
 
 static struct slice next_word(struct slice *text)
 {
@@ -38,7 +38,7 @@ void agent_connection_split(struct slice text, struct agent_told_connection *tol
     told->protocol = text;
 }
 
-/* ---- What it says */
+/* --- Validation --------------------------------------------------------------------------------------------------- */
 
 static bool begins_with(struct slice text, const char *begin)
 {
@@ -56,7 +56,7 @@ bool agent_connection_take(const struct agent_told_connection *told, struct agen
     if (!address_parse(told->client.address, &client) || !address_parse(told->server.address, &server) ||
         client.family != server.family || told->client.port - 1 >= UINT16_MAX || told->server.port - 1 >= UINT16_MAX)
         return false;
-    /* The kernel finds link-local addresses only by their interface, which no proxy tells. */
+    /* The kernel can look up a link-local address only with its interface, which proxies do not report. */
     if (client.family == AF_INET6 && client.bytes[0] == 0xFE && (client.bytes[1] & 0xC0) == 0x80)
         return true;
     connection->family = client.family;

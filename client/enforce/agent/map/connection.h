@@ -1,19 +1,19 @@
-/* The client's TCP connection, as its proxy tells of it: both ends as the proxy's own socket has them, and what is
- * spoken on it, with a blank between each.
+/* Parses the proxy's description of the client's TCP connection. It consists of both ends, as seen by the proxy's own
+ * socket, and the protocol, separated by spaces.
  *
  *   10.2.0.7 51123 10.0.0.1 443 HTTP/1.1
  *   nginx: $realip_remote_addr $realip_remote_port $server_addr $server_port $server_protocol
  *
- * Pure. */
+ * These functions are pure. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_MAP_CONNECTION_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_MAP_CONNECTION_H
 
 #include "base/bytes.h"
 
-/* As the proxy wrote it; borrowed. */
+/* One end of a connection as the proxy wrote it. The address is borrowed. */
 struct agent_told_end {
     struct slice address;
-    uint32_t port; /* 0: none, or not a port */
+    uint32_t port; /* 0 if it is missing or not a number. */
 };
 struct agent_told_connection {
     struct agent_told_end client, server;
@@ -21,15 +21,16 @@ struct agent_told_connection {
 };
 
 struct agent_connection {
-    int family; /* AF_INET, AF_INET6; 0: not known */
+    int family; /* AF_INET, AF_INET6, or 0 if the connection is unknown. */
     uint8_t client[16], server[16];
     uint16_t client_port, server_port;
-    bool in_turn; /* HTTP/1: a request begins when the one before it has been answered */
+    bool in_turn; /* HTTP/1: a request starts only after the response to the previous one. */
 };
 
 void agent_connection_split(struct slice text, struct agent_told_connection *told);
-/* False when it is malformed. A client on a Unix socket (nginx: "unix:") and one that speaks HTTP/3 have no TCP
- * connection; one at a link-local address has none that can be found. */
+/* Validates a connection. Returns false if it is malformed. The connection is unknown for a client on a Unix socket
+ * ("unix:" in nginx) or on HTTP/3, which has no TCP connection, and for a link-local address, which cannot be looked
+ * up. */
 bool agent_connection_take(const struct agent_told_connection *told, struct agent_connection *connection);
 
 #endif

@@ -1,4 +1,4 @@
-/* Asking by the map. How a map is made from its section: map_config.c. */
+/* Applies maps to requests. map_config.c builds a map from its section. */
 #include "client/enforce/agent/map/map.h"
 
 #include <openssl/crypto.h>
@@ -29,7 +29,8 @@ static bool method_matches(const struct agent_map *map, const char *method)
     return found;
 }
 
-/* "reports/" and an asterisk is "reports" and everything below it; an asterisk alone is everything. */
+/* The pattern "reports/" plus an asterisk matches "reports" and everything below it. An asterisk alone matches every
+ * path. */
 static bool path_matches(const char *pattern, const char *path)
 {
     size_t len = strlen(pattern);
@@ -40,7 +41,7 @@ static bool path_matches(const char *pattern, const char *path)
     return strncmp(pattern, path, len - 2) == 0 && (path[len - 2] == '/' || path[len - 2] == '\0');
 }
 
-static bool matches(const struct agent_map *map, const struct request_attributes *attributes)
+static bool map_matches(const struct agent_map *map, const struct request_attributes *attributes)
 {
     if (map->has_path && !path_matches(map->path, attributes->target.path))
         return false;
@@ -48,62 +49,65 @@ static bool matches(const struct agent_map *map, const struct request_attributes
            method_matches(map, attributes->method);
 }
 
-static const struct agent_map *find(const struct agent_maps *maps, const struct request_attributes *attributes)
+static const struct agent_map *find_map(const struct agent_maps *maps, const struct request_attributes *attributes)
 {
     for (uint32_t i = 0; i < maps->n; i++)
-        if (matches(maps->maps[i], attributes))
+        if (map_matches(maps->maps[i], attributes))
             return maps->maps[i];
     return NULL;
 }
 
-/* ---- Drawing */
+/* --- Expanding templates ------------------------------------------------------------------------------------------ */
 
-static enum agent_refusal refuse(enum agent_refusal refusal, char *detail, const char *part, struct slice what,
-                                 const char *why)
+static enum agent_refusal refuse_value(enum agent_refusal refusal, char *detail, const char *part, struct slice what,
+                                       const char *why)
 {
     size_t len = what.len > 80 ? 80 : what.len;
     (void)snprintf(detail, AGENT_DETAIL_SIZE, "%s: %.*s %s", part, (int)len, (const char *)what.data, why);
     return refusal;
 }
 
-static enum agent_refusal draw(const char *part, const struct agent_template *template,
-                               const struct request_attributes *attributes, char *out, size_t size, char *detail)
+static enum agent_refusal expand_template(const char *part, const struct agent_template *template,
+                                          const struct request_attributes *attributes, char *out, size_t size,
+                                          char *detail)
 {
     struct slice what = {NULL, 0};
     enum agent_drawn drawn = agent_template_draw(template, attributes, out, size, &what);
     if (drawn != AGENT_DRAWN)
-        *out = '\0'; /* no half a name in the log */
+        *out = '\0'; /* Keep a partial name out of the log. */
     switch (drawn) {
     case AGENT_DRAWN:
         return AGENT_ASKS;
     case AGENT_MISSING:
-        return refuse(AGENT_NO_VALUE, detail, part, what, "is missing");
+        return refuse_value(AGENT_NO_VALUE, detail, part, what, "is missing");
     case AGENT_UNCLEAR:
-        return refuse(AGENT_AMBIGUOUS_VALUE, detail, part, what, "stands there twice, or could be read in two ways");
+        return refuse_value(AGENT_AMBIGUOUS_VALUE, detail, part, what,
+                            "stands there twice, or could be read in two ways");
     default:
-        return refuse(AGENT_BAD_VALUE, detail, part, what, "is too long");
+        return refuse_value(AGENT_BAD_VALUE, detail, part, what, "is too long");
     }
 }
 
-static enum agent_refusal draw_action(const struct agent_map *map, const struct request_attributes *attributes,
-                                      struct agent_question *question, char *detail)
+static enum agent_refusal expand_action(const struct agent_map *map, const struct request_attributes *attributes,
+                                        struct agent_question *question, char *detail)
 {
     const struct agent_action *found = NULL;
     if (map->action.n_pieces > 0)
-        return draw("action", &map->action, attributes, question->action, sizeof question->action, detail);
+        return expand_template("action", &map->action, attributes, question->action, sizeof question->action, detail);
     for (uint32_t i = 0; i < map->n_actions; i++)
         if (strcmp(map->actions[i].method, attributes->method) == 0 ||
             (found == NULL && strcmp(map->actions[i].method, "*") == 0))
             found = &map->actions[i];
     if (found == NULL)
-        return refuse(AGENT_NO_ACTION, detail, "action", slice_str(attributes->method), "has none in this map");
+        return refuse_value(AGENT_NO_ACTION, detail, "action", slice_str(attributes->method), "has none in this map");
     memcpy(question->action, found->action, sizeof question->action);
     return AGENT_ASKS;
 }
 
-/* The text may be another kind of credential, which the subject's template handles. It is never repeated anywhere. */
-static enum agent_refusal take_token(const struct agent_map *map, const char *text, struct agent_question *question,
-                                     char *detail)
+/* Hashes a bearer token. The string may be another kind of credential, which the subject's template handles. It is
+ * never logged or echoed. */
+static enum agent_refusal parse_token(const struct agent_map *map, const char *text, struct agent_question *question,
+                                      char *detail)
 {
     static const char bearer[] = "Bearer ";
     size_t len = sizeof bearer - 1;
@@ -111,11 +115,11 @@ static enum agent_refusal take_token(const struct agent_map *map, const char *te
     question->has_token = token_hash(token, question->token_sha256);
     if (question->has_token || (!token_is_meant(token) && map->subject.n_pieces > 0))
         return AGENT_ASKS;
-    return refuse(AGENT_BAD_TOKEN, detail, "token", slice_str("what was presented"), "is not a bearer token");
+    return refuse_value(AGENT_BAD_TOKEN, detail, "token", slice_str("what was presented"), "is not a bearer token");
 }
 
-static enum agent_refusal draw_token(const struct agent_map *map, const struct request_attributes *attributes,
-                                     struct agent_question *question, char *detail)
+static enum agent_refusal expand_token(const struct agent_map *map, const struct request_attributes *attributes,
+                                       struct agent_question *question, char *detail)
 {
     char text[LIMIT_AGENT_TEMPLATE];
     struct slice what = {NULL, 0};
@@ -124,32 +128,33 @@ static enum agent_refusal draw_token(const struct agent_map *map, const struct r
     question->takes_token = true;
     enum agent_drawn drawn = agent_template_draw(&map->token, attributes, text, sizeof text, &what);
     if (drawn == AGENT_UNCLEAR)
-        return refuse(AGENT_AMBIGUOUS_VALUE, detail, "token", what, "is given twice, or is not valid text");
+        return refuse_value(AGENT_AMBIGUOUS_VALUE, detail, "token", what, "is given twice, or is not valid text");
     enum agent_refusal refusal = AGENT_ASKS;
     if (drawn == AGENT_DRAWN)
-        refusal = take_token(map, text, question, detail);
+        refusal = parse_token(map, text, question, detail);
     OPENSSL_cleanse(text, sizeof text);
     return refusal;
 }
 
 /* Finds the subject that the grant must have: the token's, or the one that the template names. */
-static enum agent_refusal draw_subject(const struct agent_map *map, const struct request_attributes *attributes,
-                                       struct agent_question *question, char *detail)
+static enum agent_refusal expand_subject(const struct agent_map *map, const struct request_attributes *attributes,
+                                         struct agent_question *question, char *detail)
 {
-    enum agent_refusal refusal = draw_token(map, attributes, question, detail);
+    enum agent_refusal refusal = expand_token(map, attributes, question, detail);
     if (refusal != AGENT_ASKS || question->has_token || map->subject.n_pieces == 0)
         return refusal;
-    refusal = draw("subject", &map->subject, attributes, question->subject, sizeof question->subject, detail);
+    refusal =
+        expand_template("subject", &map->subject, attributes, question->subject, sizeof question->subject, detail);
     return refusal == AGENT_NO_VALUE ? AGENT_NO_SUBJECT : refusal;
 }
 
 enum agent_refusal agent_question_check(const struct agent_question *question, char detail[AGENT_DETAIL_SIZE])
 {
     struct lapse_error error;
-    bool nobody = question->subject[0] == '\0';
-    if (nobody && !question->has_token)
-        return refuse(AGENT_NO_SUBJECT, detail, "subject", slice_str("nobody"), "was presented");
-    if ((nobody || lapse_is_ok(principal_validate(slice_str(question->subject), "subject", &error))) &&
+    bool has_no_subject = question->subject[0] == '\0';
+    if (has_no_subject && !question->has_token)
+        return refuse_value(AGENT_NO_SUBJECT, detail, "subject", slice_str("nobody"), "was presented");
+    if ((has_no_subject || lapse_is_ok(principal_validate(slice_str(question->subject), "subject", &error))) &&
         lapse_is_ok(resource_validate(slice_str(question->resource), false, &error)) &&
         lapse_is_ok(action_validate(slice_str(question->action), &error)))
         return AGENT_ASKS;
@@ -167,17 +172,19 @@ enum agent_refusal agent_maps_ask(const struct agent_maps *maps, const struct ag
         (void)snprintf(detail, AGENT_DETAIL_SIZE, "%s", fault);
         return AGENT_BAD_REQUEST;
     }
-    const struct agent_map *map = find(maps, &attributes);
+    const struct agent_map *map = find_map(maps, &attributes);
     if (map == NULL)
-        return refuse(AGENT_NO_MAP, detail, "map", slice_str("none"), "matches");
+        return refuse_value(AGENT_NO_MAP, detail, "map", slice_str("none"), "matches");
     if (map->is_public)
         return AGENT_PUBLIC;
-    enum agent_refusal refusal = draw_subject(map, &attributes, question, detail);
+    enum agent_refusal refusal = expand_subject(map, &attributes, question, detail);
     if (refusal == AGENT_ASKS)
-        refusal = draw("resource", &map->resource, &attributes, question->resource, sizeof question->resource, detail);
+        refusal = expand_template("resource", &map->resource, &attributes, question->resource,
+                                  sizeof question->resource, detail);
     if (refusal == AGENT_ASKS)
-        refusal = draw_action(map, &attributes, question, detail);
-    /* What was presented, because grants may be bound to it. The certificate says more than a name beside it. */
+        refusal = expand_action(map, &attributes, question, detail);
+    /* Copy the presented credentials, because grants may be bound to them. The certificate takes precedence over a
+     * separately reported principal. */
     static const char scheme[] = "spiffe://";
     struct slice principal = attributes.request->principal;
     bool is_spiffe = principal.len > sizeof scheme && memcmp(principal.data, scheme, sizeof scheme - 1) == 0;

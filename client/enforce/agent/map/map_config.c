@@ -1,11 +1,11 @@
-/* A [map NAME] section, key by key. */
+/* Parses the keys of a [map NAME] section. */
 #include "client/enforce/agent/limits.h"
 #include "client/enforce/agent/map/map.h"
 
 #include "base/check.h"
 #include "proto/grant/grant.h"
 
-/* "GET" to "get"; "*" only where `any`. */
+/* Converts "GET" to "get". Accepts "*" only if `any` is set. */
 static bool parse_method(struct slice text, bool any, char out[LIMIT_ACTION + 1])
 {
     if (any && slice_equal(text, slice_str("*"))) {

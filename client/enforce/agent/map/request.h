@@ -1,6 +1,5 @@
-/* What a proxy tells the agent about a request that it holds back, however it told it (HTTP headers, ext_authz): the
- * input of the mapping. Everything is borrowed, as the proxy wrote it, and believed only as far as it is well-formed.
- */
+/* A proxy's description of a pending request, independent of the transport (HTTP headers or ext_authz). It is the input
+ * of the mapping. All data is borrowed, appears as the proxy wrote it, and is trusted only if it is well-formed. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_MAP_REQUEST_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_MAP_REQUEST_H
 
@@ -8,29 +7,30 @@
 #include "client/enforce/agent/map/connection.h"
 
 struct agent_header {
-    struct slice name; /* compared without regard to case */
+    struct slice name; /* Compared case-insensitively. */
     struct slice value;
 };
 
-/* Empty members: not told. */
+/* A member is empty if the proxy did not supply it. */
 struct agent_request {
-    const char *fault; /* not NULL: what was told contradicts itself; static */
+    const char *fault; /* Static reason why the description is invalid, or NULL. */
     struct slice method;
     struct slice target; /* as in the request line: "/reports/a%20b?x=1" */
     struct slice host;   /* may have a port */
     struct slice address;
-    struct slice principal;   /* the peer's URI SAN, when the proxy says it */
+    struct slice principal;   /* The peer's URI SAN, if the proxy supplies it. */
     struct slice certificate; /* the client's, PEM, percent-encoded (nginx, Envoy) */
     struct agent_told_connection connection;
     struct agent_header headers[LIMIT_AGENT_HEADERS];
     size_t n_headers;
 };
 
-/* One header too many is a fault. */
+/* Appends a header. Sets `fault` if there are too many. */
 void agent_request_add(struct agent_request *request, struct slice name, struct slice value);
-/* How often the header stands there; `*value` is the first one, untouched when there is none. */
+/* Returns the number of headers with this name. Sets `*value` to the first one, or leaves it unchanged if there is
+ * none. */
 size_t agent_request_header(const struct agent_request *request, struct slice name, struct slice *value);
-/* The value of a header that the proxy sets, so that it must not stand there twice; empty when it is not there. */
+/* Returns the value of a header that the proxy sets, or an empty slice. Sets `fault` if the header appears twice. */
 struct slice agent_request_told(struct agent_request *request, const char *name);
 
 #endif

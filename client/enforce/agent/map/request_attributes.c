@@ -4,8 +4,8 @@
 
 #include "proto/grant/network.h"
 
-/* Methods are case-sensitive, but not to everybody. */
-static bool take_method(struct slice method, char *out, size_t size)
+/* Accepts only upper-case methods. Methods are case-sensitive, but not every application treats them so. */
+static bool parse_method(struct slice method, char *out, size_t size)
 {
     if (method.len >= size)
         return false;
@@ -24,8 +24,8 @@ static bool is_host_character(uint8_t c)
     return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '.' || c == '-' || c == ':';
 }
 
-/* Without port and brackets; `rest`: what stands behind it. `host` is not empty. */
-static struct slice host_alone(struct slice host, struct slice *rest)
+/* Returns the host without port and brackets, and sets `rest` to what follows. `host` must not be empty. */
+static struct slice split_host(struct slice host, struct slice *rest)
 {
     const uint8_t *bracket = host.data[0] != '[' ? NULL : memchr(host.data, ']', host.len);
     const uint8_t *colon = memchr(host.data, ':', host.len);
@@ -43,14 +43,15 @@ static bool is_port(struct slice text)
     return good;
 }
 
-/* Exactly one, in one spelling: of "a.example:80,b.example" and "a.example." others may make another host. */
-static bool take_host(struct slice host, char *out, size_t size)
+/* Accepts exactly one host in canonical form. Other software may read "a.example:80,b.example" or "a.example." as a
+ * different host. */
+static bool parse_host(struct slice host, char *out, size_t size)
 {
     struct slice rest;
     *out = '\0';
     if (host.len == 0)
         return true;
-    struct slice name = host_alone(host, &rest);
+    struct slice name = split_host(host, &rest);
     if (name.len >= size || !is_port(rest) || (name.len > 0 && name.data[name.len - 1] == '.'))
         return false;
     for (size_t i = 0; i < name.len; i++) {
@@ -63,8 +64,8 @@ static bool take_host(struct slice host, char *out, size_t size)
     return true;
 }
 
-/* nginx says "unix:" for a client on a Unix socket, who has no address. */
-static bool take_address(struct slice address, char *out, size_t size)
+/* nginx sends "unix:" for a client on a Unix socket, which has no address. */
+static bool parse_address(struct slice address, char *out, size_t size)
 {
     struct network parsed;
     if (slice_equal(address, slice_str("unix:")))
@@ -74,8 +75,9 @@ static bool take_address(struct slice address, char *out, size_t size)
     return *out == '\0' || address_parse(address, &parsed);
 }
 
-/* From then on the proxy passes on whatever flows, and asks about nothing of it. A websocket is one thing; HTTP/2 is as
- * many requests as somebody likes. Proxies that don't pass the header on are told to by lapse-agent(5). */
+/* Returns true for a tunnel other than a websocket. The proxy forwards a tunnel's data without further checks. A
+ * websocket is a single exchange, but an HTTP/2 tunnel can carry any number of requests. lapse-agent(5) explains how to
+ * configure proxies that do not forward the header. */
 static bool opens_tunnel(const struct agent_request *request)
 {
     static const char websocket[] = "websocket";
@@ -95,13 +97,13 @@ const char *request_attributes_take(const struct agent_request *request, struct 
     const char *fault = agent_target_parse(request->target, &attributes->target);
     if (fault != NULL)
         return fault;
-    if (!take_method(request->method, attributes->method, sizeof attributes->method))
+    if (!parse_method(request->method, attributes->method, sizeof attributes->method))
         return "invalid HTTP method: use capital letters and dashes, at most 32";
-    if (!take_host(request->host, attributes->host, sizeof attributes->host))
+    if (!parse_host(request->host, attributes->host, sizeof attributes->host))
         return "the host is not exactly one name or address";
     if (opens_tunnel(request))
         return "the request opens a tunnel that isn't a websocket";
-    if (!take_address(request->address, attributes->address, sizeof attributes->address))
+    if (!parse_address(request->address, attributes->address, sizeof attributes->address))
         return "the client's address is not an IP address";
     if (!agent_connection_take(&request->connection, &attributes->connection))
         return "the client's connection is not told as ADDRESS PORT ADDRESS PORT PROTOCOL";

@@ -1,15 +1,17 @@
-/* A request as a proxy told it --> a request in one spelling, checked (struct request_attributes). Pure. */
+/* Validates a proxy's description of a request and converts it to canonical form (struct request_attributes). These
+ * functions are pure. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_MAP_REQUEST_ATTRIBUTES_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_MAP_REQUEST_ATTRIBUTES_H
 
 #include "client/enforce/agent/map/template.h"
 
-/* NULL, or why the request can't be judged (static; `attributes` is unspecified then). Borrows `request`. What the
- * proxy did not tell stays empty, but for the target. */
+/* Returns NULL, or a static reason why the request is invalid, in which case `attributes` is unspecified. Borrows
+ * `request`. The target is required. Other attributes stay empty if the proxy did not supply them. */
 const char *request_attributes_take(const struct agent_request *request, struct request_attributes *attributes);
 
-/* A certificate in percent-encoded PEM: SHA-256 of its DER (also in hex), and its SPIFFE ID if its only URI SAN is one
- * ("" otherwise). False when it isn't a certificate. Whether it is to be believed, the proxy has verified. */
+/* Parses a percent-encoded PEM certificate. Stores the SHA-256 of its DER form (also in hex), and its SPIFFE ID if that
+ * is its only URI SAN ("" otherwise). Returns false if it is not a certificate. The proxy is responsible for verifying
+ * it. */
 bool agent_certificate_read(struct slice escaped, struct request_attributes *attributes);
 
 #endif

@@ -3,10 +3,10 @@
 #include "base/check.h"
 #include "client/enforce/agent/limits.h"
 
-/* In a decoded path: what begins parameters, is a slash on Windows, or ends a path. */
-#define TWO_MEANINGS ";\\#?"
+/* Ambiguous characters in a decoded path. They start parameters, are a slash on Windows, or terminate a path. */
+#define AMBIGUOUS_CHARACTERS ";\\#?"
 
-/* What some systems make of other characters: Windows' "best fit", Unicode's compatibility forms. */
+/* Characters that some systems convert to others, through Windows' "best fit" or Unicode's compatibility forms. */
 static const struct lookalike {
     const char *text, *read_as;
 } lookalikes[] = {
@@ -53,7 +53,7 @@ bool agent_percent_decode(struct slice text, bool form, char *out, size_t size, 
     return true;
 }
 
-/* An encoded slash is a slash for some and a character for others. */
+/* Some software treats an encoded slash as a separator, and other software as part of a name. */
 static bool has_encoded_slash(struct slice text)
 {
     for (size_t i = 0; i + 2 < text.len; i++)
@@ -67,7 +67,7 @@ static bool is_dot_segment(struct slice segment)
     return slice_equal(segment, slice_str(".")) || slice_equal(segment, slice_str(".."));
 }
 
-/* The lookalike at the beginning of `rest`, which is not empty; NULL: there is none. */
+/* Returns the lookalike at the start of `rest`, or NULL. `rest` must not be empty. */
 static const struct lookalike *lookalike_at(struct slice rest)
 {
     if (rest.data[0] != ' ' && rest.data[0] < 0x80)
@@ -79,7 +79,8 @@ static const struct lookalike *lookalike_at(struct slice rest)
     return NULL;
 }
 
-/* Names may hold lookalikes, but none that make a step up: "a b", not ".. ", nor ".." before a fullwidth slash. */
+/* Returns true if lookalikes form a dot segment. "a b" is allowed, but ".. " and ".." before a fullwidth slash are
+ * not. */
 static bool has_hidden_step(struct slice path)
 {
     char read[LIMIT_AGENT_PATH + 1];
@@ -100,7 +101,7 @@ static bool has_hidden_step(struct slice path)
     return false;
 }
 
-/* "100%.pdf" is a name; "%2e" would be a dot for whoever decodes once more. */
+/* Detects double encoding. "100%.pdf" is a valid name, but "%2e" would become a dot if it were decoded again. */
 static bool has_second_escape(struct slice path)
 {
     for (size_t i = 0; i + 1 < path.len; i++) {
@@ -139,8 +140,8 @@ static const char *path_fault(struct slice raw, struct agent_target *out)
     if (!slice_is_text(path, false))
         return "the path has a control character, or is not UTF-8";
     for (size_t i = 0; i < path.len; i++)
-        if (strchr(TWO_MEANINGS, path.data[i]) != NULL)
-            return "the path has a character of " TWO_MEANINGS " , which servers read differently";
+        if (strchr(AMBIGUOUS_CHARACTERS, path.data[i]) != NULL)
+            return "the path has a character of " AMBIGUOUS_CHARACTERS " , which servers read differently";
     if (has_second_escape(path))
         return "the path has an encoded percent sign before a letter or digit, which some would decode once more";
     if (has_hidden_step(path))
@@ -180,8 +181,8 @@ struct slice agent_target_segment(const struct agent_target *target, uint32_t n)
     return slice_of(NULL, 0);
 }
 
-/* Whether a parameter's name, decoded, is `name`. One that can't be decoded, or is long, doesn't match. */
-static bool names(struct slice encoded, struct slice name)
+/* Returns true if a parameter's decoded name equals `name`. A long or malformed name does not match. */
+static bool name_equals(struct slice encoded, struct slice name)
 {
     char decoded[128];
     size_t len = 0;
@@ -189,8 +190,8 @@ static bool names(struct slice encoded, struct slice name)
            slice_equal(slice_of(decoded, len), name);
 }
 
-/* Takes one character, decoded; -1: there is none. */
-static int take_character(struct slice *encoded)
+/* Consumes and decodes one character. Returns -1 at the end. */
+static int next_character(struct slice *encoded)
 {
     size_t len = encoded->len > 2 && encoded->data[0] == '%' ? 3 : 1;
     char decoded = 0;
@@ -202,20 +203,20 @@ static int take_character(struct slice *encoded)
     return (uint8_t)decoded;
 }
 
-static int as_some_read(int c)
+static int fold_character(int c)
 {
     return c >= 'A' && c <= 'Z' ? c | 0x20 : c == '.' || c == ' ' || c == '[' ? '_' : c;
 }
 
-/* Whether some applications take a parameter for the one called `name`, and perhaps for its last word: PHP reads
- * " team", "team[]" and "team%00x" as "team", and "a.b" as "a_b"; others don't tell "Team" from it. */
-static bool resembles(struct slice encoded, struct slice name)
+/* Returns true if some applications would treat a parameter as `name`, and perhaps let it override that one. PHP reads
+ * " team", "team[]" and "team%00x" as "team", and "a.b" as "a_b". Other applications ignore case. */
+static bool name_resembles(struct slice encoded, struct slice name)
 {
-    int c = take_character(&encoded);
+    int c = next_character(&encoded);
     while (c == ' ')
-        c = take_character(&encoded);
-    for (size_t i = 0; i < name.len; i++, c = take_character(&encoded))
-        if (as_some_read(c) != as_some_read(name.data[i]))
+        c = next_character(&encoded);
+    for (size_t i = 0; i < name.len; i++, c = next_character(&encoded))
+        if (fold_character(c) != fold_character(name.data[i]))
             return false;
     return c == -1 || c == '[' || c == '\0';
 }
@@ -234,8 +235,8 @@ enum agent_query_found agent_target_query(const struct agent_target *target, str
         query = slice_of(query.data + used, query.len - used);
         const uint8_t *equals = parameter.len == 0 ? NULL : memchr(parameter.data, '=', parameter.len);
         size_t name_len = equals == NULL ? parameter.len : (size_t)(equals - parameter.data);
-        n_alike += resembles(slice_of(parameter.data, name_len), name);
-        if (!names(slice_of(parameter.data, name_len), name))
+        n_alike += name_resembles(slice_of(parameter.data, name_len), name);
+        if (!name_equals(slice_of(parameter.data, name_len), name))
             continue;
         found = equals == NULL ? slice_of(NULL, 0) : slice_of(equals + 1, parameter.len - name_len - 1);
         n++;

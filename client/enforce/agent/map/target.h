@@ -1,11 +1,13 @@
-/* The target of a request in the one spelling that the mapping sees. A proxy, its application and the agent may read
- * unusual spellings differently, and who asks chooses the spelling: so what could be read in two ways is refused.
+/* Converts a request's target to the canonical form that the mapping uses. A proxy, its application and the agent may
+ * interpret unusual spellings differently, and the client chooses the spelling. Ambiguous targets are therefore
+ * rejected.
  *
  *   /reports/a%2Db/?x=1       path "reports/a-b", query "x=1"
  *   /My%20report%20(1).pdf    path "My report (1).pdf"
- *   /a/../b  /a//b  /a%2Fb  /a\b  /a;x/b  /a%00  /a%zz  /a%252e  /..%20/b  http://b/  refused
+ *   /a/../b  /a//b  /a%2Fb  /a\b  /a;x/b  /a%00  /a%zz  /a%252e  /..%20/b  http://b/  rejected
  *
- * Percent-decoding happens once. A slash at the end is dropped: "/a/" and "/a" are one resource. Pure. */
+ * Percent-decoding happens once. A trailing slash is dropped, so "/a/" and "/a" are the same resource. These functions
+ * are pure. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_MAP_TARGET_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_MAP_TARGET_H
 
@@ -13,23 +15,25 @@
 #include "client/enforce/agent/limits.h"
 
 struct agent_target {
-    char path[LIMIT_AGENT_PATH + 1]; /* decoded, without the slash before it; "" for "/" */
+    char path[LIMIT_AGENT_PATH + 1]; /* Decoded, without the leading slash; "" for "/". */
     size_t path_len;
-    struct slice query; /* as it stands, without the question mark; borrowed */
+    struct slice query; /* Not decoded, without the question mark; borrowed. */
 };
 
-/* NULL, or why the target is refused (static; `out` is unspecified then). */
+/* Returns NULL, or a static reason why the target is rejected, in which case `out` is unspecified. */
 const char *agent_target_parse(struct slice target, struct agent_target *out);
-/* The `n`th segment of the path, from 1; empty when there are fewer. */
+/* Returns segment `n` of the path, counted from 1, or an empty slice if there are fewer. */
 struct slice agent_target_segment(const struct agent_target *target, uint32_t n);
 
 enum agent_query_found { AGENT_QUERY_NONE, AGENT_QUERY_ONE, AGENT_QUERY_UNCLEAR };
-/* A parameter's value, decoded as a form is, into `out`. UNCLEAR: it stands there twice, is malformed, is longer than
- * `size` - 1, or the query has semicolons, which some applications take for ampersands. */
+/* Writes a parameter's form-decoded value to `out`. Returns AGENT_QUERY_UNCLEAR if the parameter appears twice, is
+ * malformed, or is longer than `size` - 1. It also does so if the query has semicolons, which some applications treat
+ * as ampersands. */
 enum agent_query_found agent_target_query(const struct agent_target *target, struct slice name, char *out, size_t size,
                                           size_t *len);
 
-/* Decodes %XX; with `form` also plus signs to blanks. False when malformed or longer than `size`. */
+/* Decodes %XX, and with `form` also plus signs to spaces. Returns false if `text` is malformed or the result exceeds
+ * `size`. */
 bool agent_percent_decode(struct slice text, bool form, char *out, size_t size, size_t *len);
 
 #endif

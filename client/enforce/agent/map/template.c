@@ -9,7 +9,7 @@
 #define SEGMENTS_MAX 32
 
 static const struct {
-    const char *name; /* with a colon when a name or number follows */
+    const char *name; /* Ends in a colon if a name or number follows. */
     enum agent_variable variable;
 } variables[] = {
     {"method", AGENT_METHOD},
@@ -43,7 +43,7 @@ static bool parse_segment(struct slice text, uint32_t *segment)
     return *segment >= 1 && *segment <= SEGMENTS_MAX;
 }
 
-/* `name` is what stands between the braces. */
+/* `name` is the string between the braces. */
 static bool parse_variable(struct slice name, struct agent_piece *piece)
 {
     for (size_t i = 0; i < ARRAY_LEN(variables); i++) {
@@ -87,10 +87,10 @@ lapse_result agent_template_parse(const char *text, struct agent_template *templ
     return result;
 }
 
-/* ---- Drawing */
+/* --- Expansion ---------------------------------------------------------------------------------------------------- */
 
-static enum agent_drawn draw_query(const struct agent_piece *piece, const struct request_attributes *attributes,
-                                   char *scratch, size_t size, struct slice *value)
+static enum agent_drawn expand_query(const struct agent_piece *piece, const struct request_attributes *attributes,
+                                     char *scratch, size_t size, struct slice *value)
 {
     size_t len = 0;
     switch (agent_target_query(&attributes->target, piece->text, scratch, size, &len)) {
@@ -104,8 +104,8 @@ static enum agent_drawn draw_query(const struct agent_piece *piece, const struct
     }
 }
 
-static enum agent_drawn draw_piece(const struct agent_piece *piece, const struct request_attributes *attributes,
-                                   char *scratch, size_t size, struct slice *value)
+static enum agent_drawn expand_piece(const struct agent_piece *piece, const struct request_attributes *attributes,
+                                     char *scratch, size_t size, struct slice *value)
 {
     switch (piece->variable) {
     case AGENT_TEXT:
@@ -124,7 +124,7 @@ static enum agent_drawn draw_piece(const struct agent_piece *piece, const struct
         *value = agent_target_segment(&attributes->target, piece->segment);
         return AGENT_DRAWN;
     case AGENT_QUERY:
-        return draw_query(piece, attributes, scratch, size, value);
+        return expand_query(piece, attributes, scratch, size, value);
     case AGENT_HEADER:
         return agent_request_header(attributes->request, piece->text, value) > 1 ? AGENT_UNCLEAR : AGENT_DRAWN;
     case AGENT_CLIENT_IP:
@@ -143,8 +143,8 @@ static enum agent_drawn draw_piece(const struct agent_piece *piece, const struct
     return AGENT_MISSING;
 }
 
-/* What stands between the braces, for messages. */
-static struct slice spelling(const struct agent_template *template, const struct agent_piece *piece)
+/* Returns the string between the braces, for error messages. */
+static struct slice variable_name(const struct agent_template *template, const struct agent_piece *piece)
 {
     for (size_t i = 0; i < ARRAY_LEN(variables); i++) {
         size_t len = strlen(variables[i].name);
@@ -152,14 +152,14 @@ static struct slice spelling(const struct agent_template *template, const struct
             continue;
         if (piece->text.len == 0)
             return slice_str(variables[i].name);
-        /* "header:" stands right before the name in the template's text. */
+        /* The prefix, such as "header:", directly precedes the name in the template's source. */
         CHECK((const char *)piece->text.data - len >= template->text);
         return slice_of(piece->text.data - len, len + piece->text.len);
     }
     return slice_str("text");
 }
 
-static bool append(struct slice value, bool spells, char *out, size_t size, size_t *len)
+static bool append_value(struct slice value, bool spells, char *out, size_t size, size_t *len)
 {
     if (spells)
         return resource_spell(value, out, size, len);
@@ -177,7 +177,7 @@ enum agent_drawn agent_template_draw(const struct agent_template *template, cons
     for (uint32_t i = 0; i < template->n_pieces; i++) {
         const struct agent_piece *piece = &template->pieces[i];
         struct slice value = {NULL, 0};
-        enum agent_drawn drawn = draw_piece(piece, attributes, scratch, sizeof scratch, &value);
+        enum agent_drawn drawn = expand_piece(piece, attributes, scratch, sizeof scratch, &value);
         bool segment_only = template->n_pieces > 1 && piece->variable != AGENT_TEXT && piece->variable != AGENT_PATH;
         if (drawn == AGENT_DRAWN && value.len == 0)
             drawn = AGENT_MISSING;
@@ -185,10 +185,10 @@ enum agent_drawn agent_template_draw(const struct agent_template *template, cons
                  (!slice_is_text(value, false) || (segment_only && memchr(value.data, '/', value.len) != NULL)))
             drawn = AGENT_UNCLEAR;
         else if (drawn == AGENT_DRAWN &&
-                 !append(value, template->spells && piece->variable != AGENT_TEXT, out, size, &len))
+                 !append_value(value, template->spells && piece->variable != AGENT_TEXT, out, size, &len))
             drawn = AGENT_TOO_LONG;
         if (drawn != AGENT_DRAWN) {
-            *what = spelling(template, piece);
+            *what = variable_name(template, piece);
             return drawn;
         }
     }

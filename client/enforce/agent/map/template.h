@@ -1,14 +1,15 @@
-/* Templates: texts in a mapping that draw from the request.
+/* Templates are the strings of a map that contain variables from the request.
  *
- *   ${method}         in lower case            ${path}      decoded, without the slash before it
+ *   ${method}         in lower case            ${path}      decoded, without the leading slash
  *   ${host}           lower case, no port      ${path:2}    its second segment
- *   ${header:NAME}    must stand there once    ${query:NAME}  decoded; must stand there once
+ *   ${header:NAME}    must appear once         ${query:NAME}  decoded; must appear once
  *   ${client.ip}                               ${source.principal}  the peer's URI SAN
  *   ${client.certificate.sha256}  hex          ${client.certificate.spiffe-id}
  *
- * A value that is absent or empty is a denial that names it, never an empty string. In a template with anything else
- * beside it, a value is one segment: a slash in it (but for ${path}) is refused, so that nobody reaches another
- * resource by what they write into a header. In a resource, values are written as resource_spell does. Control characters are refused everywhere. Pure, once parsed. */
+ * An absent or empty value causes a denial that names the variable. It never expands to an empty string. If a template
+ * has more than one piece, each value except ${path} must be a single segment. A slash in it is rejected, so that a
+ * client cannot reach another resource through a crafted header. In a resource, values are encoded by resource_spell.
+ * Control characters are always rejected. Expansion is pure. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_MAP_TEMPLATE_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_MAP_TEMPLATE_H
 
@@ -33,22 +34,23 @@ enum agent_variable {
 
 struct agent_piece {
     enum agent_variable variable;
-    struct slice text; /* the text, or the name of the header or parameter; into the template's `text` */
+    struct slice text; /* The literal, or the name of the header or parameter. Points into the template's `text`. */
     uint32_t segment;
 };
 
 struct agent_template {
-    char text[LIMIT_AGENT_TEMPLATE + 1]; /* as it stands in the file */
+    char text[LIMIT_AGENT_TEMPLATE + 1]; /* The source, as written in the file. */
     struct agent_piece pieces[LIMIT_AGENT_PIECES];
-    uint32_t n_pieces; /* 0: there is no template */
-    bool spells;       /* values are written as in resources: resource_spell */
+    uint32_t n_pieces; /* 0 if there is no template. */
+    bool spells;       /* Encode values with resource_spell. */
 };
 
-/* INVALID_ARGUMENT with what is wrong and what is accepted. A template must not be copied or moved afterwards. */
+/* Parses a template, which must not be copied or moved afterwards. Returns INVALID_ARGUMENT with the accepted
+ * syntax. */
 lapse_result agent_template_parse(const char *text, struct agent_template *template,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 
-/* A request in the spelling that templates draw from. */
+/* A request in canonical form, from which templates take their values. */
 struct request_attributes {
     const struct agent_request *request;
     struct agent_target target;
@@ -63,7 +65,8 @@ struct request_attributes {
 };
 
 enum agent_drawn { AGENT_DRAWN, AGENT_MISSING, AGENT_UNCLEAR, AGENT_TOO_LONG };
-/* Writes the text into `out`, NUL-terminated. On failure `what` names the variable: "header:X-Forwarded-User". */
+/* Expands the template into `out`, NUL-terminated. On failure, `what` names the variable, such as
+ * "header:X-Forwarded-User". */
 enum agent_drawn agent_template_draw(const struct agent_template *template, const struct request_attributes *attributes,
                                      char *out, size_t size, struct slice *what);
 

@@ -28,7 +28,8 @@ lapse_result program_files_load(const char *directory, void (*each)(void *arg, c
     while ((entry = readdir(opened)) != NULL) {
         if (entry->d_name[0] == '.')
             continue;
-        /* What can't be read counts as of this boot: it does less harm to wait for one program too many. */
+        /* Treat an unreadable file as belonging to this boot, because waiting for one program too many is the safer
+         * error. */
         char path[PATH_SIZE], boot[CLOCK_BOOT_ID_SIZE], there[CLOCK_BOOT_ID_SIZE] = "";
         path_of(directory, entry->d_name, path);
         clock_boot_id(boot);

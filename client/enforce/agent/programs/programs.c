@@ -16,24 +16,25 @@
 #include "proto/grant/identifiers.h"
 
 #define BUCKETS 4096u
-/* A program that was started again is back by then. */
+/* Delay before a disconnected program is logged. A restarted program has reconnected by then. */
 #define SILENT_US 5000000
-/* Longer than the guard waits: the revocation has said FAILED. */
+/* Delay before an unconfirmed termination is logged. It exceeds the guard's timeout, so the revocation has reported
+ * FAILED. */
 #define OVERDUE_US 3000000
 
 struct program;
 
 struct connection {
-    LIST_ENTRY(connection) in_program; /* when it is over: in a list of those */
+    LIST_ENTRY(connection) in_program; /* After its removal, links it into a list of connections to release. */
     LIST_ENTRY(connection) in_bucket;
     struct programs *owner;
     struct program *program;
     char description[LIMIT_POLICY + LIMIT_PROGRAM_CONNECTION_NAME + 3]; /* "PROGRAM: NAME" */
-    const char *name;                                                   /* its end */
-    struct lapse_guard_session *session;                                /* NULL: its check is under way */
-    bool over;         /* in no list of its program any more; who checks frees it */
-    char *event;       /* that it must end; NULL: it may go on */
-    int64_t ending_us; /* since then */
+    const char *name;                                                   /* Points to NAME in `description`. */
+    struct lapse_guard_session *session;                                /* NULL while its check is in progress. */
+    bool over;   /* Removed from its program's lists. If its check is in progress, the checking thread frees it. */
+    char *event; /* The event that requests its termination, or NULL while it may stay open. */
+    int64_t ending_us; /* When `event` was set. */
     TAILQ_ENTRY(connection) in_ending;
 };
 LIST_HEAD(connection_list, connection);
@@ -41,21 +42,22 @@ LIST_HEAD(connection_list, connection);
 struct program {
     LIST_ENTRY(program) entry;
     char name[LIMIT_POLICY + 1];
-    char id[AGENT_PROGRAM_ID_SIZE]; /* "": an agent before this one knew it, and what it held */
-    struct program_stream *stream;  /* NULL: it is silent */
-    int64_t silent_us;              /* since then */
-    bool greets, pings;             /* what its stream is to say */
+    char id[AGENT_PROGRAM_ID_SIZE]; /* "" if the program is known only from a previous agent. */
+    struct program_stream *stream;  /* NULL if the program is disconnected. */
+    int64_t silent_us;              /* When it disconnected. */
+    bool greets, pings;             /* The stream has to send the ID, or a keepalive. */
     bool complained;
     uint32_t n;
     struct connection_list connections;
     TAILQ_HEAD(, connection) ending; /* oldest first */
-    struct connection *untold;       /* the first of them that this stream has not named; NULL: it has named all */
+    struct connection *untold;       /* First entry of `ending` that this stream has not sent, or NULL. */
 };
 
 struct programs {
     struct lapse_guard *guard;
     char directory[512];
-    pthread_mutex_t lock; /* the rest. Never held while the guard is called: its callback takes it, too */
+    /* Protects the members below. Never held during a call into the guard, whose callback acquires it too. */
+    pthread_mutex_t lock;
     bool stopping;
     bool is_scanning; /* the guard has requested a scan, and it is not complete */
     LIST_HEAD(, program) all;
@@ -79,8 +81,8 @@ static struct connection *find_connection(struct programs *programs, const struc
     return NULL;
 }
 
-/* Under the lock; `over` is for let_go, without it. */
-static void take_out(struct connection *connection, struct connection_list *over)
+/* Unlinks a connection under the lock. Pass `over` to release_connections after unlocking. */
+static void unlink_connection(struct connection *connection, struct connection_list *over)
 {
     struct program *program = connection->program;
     if (connection->event != NULL) {
@@ -105,7 +107,7 @@ static void free_connection(struct connection *connection)
     free(connection);
 }
 
-static void let_go(struct connection_list *over)
+static void release_connections(struct connection_list *over)
 {
     struct connection *connection;
     while ((connection = LIST_FIRST(over)) != NULL) {
@@ -156,7 +158,7 @@ static struct program *add_program(struct programs *programs, const char *name)
     return program;
 }
 
-/* Nothing is left of it to wait for. */
+/* Frees a disconnected program that has no connections left to wait for. */
 static void drop_if_unused(struct programs *programs, struct program *program)
 {
     if (program->stream != NULL || program->n > 0 || program->id[0] == '\0')
@@ -169,7 +171,7 @@ static void drop_if_unused(struct programs *programs, struct program *program)
 
 /* ---- Streams */
 
-static void wake(struct program_stream *stream)
+static void wake_stream(struct program_stream *stream)
 {
     if (stream == NULL || !stream->rests)
         return;
@@ -177,8 +179,8 @@ static void wake(struct program_stream *stream)
     stream->wake(stream->arg);
 }
 
-static lapse_result introduce(struct programs *programs, const char *name, struct program **program,
-                              struct lapse_error *error)
+static lapse_result register_program(struct programs *programs, const char *name, struct program **program,
+                                     struct lapse_error *error)
 {
     lapse_result result = object_name_validate(slice_str(name), "program", error);
     if (!lapse_is_ok(result))
@@ -193,7 +195,7 @@ static lapse_result introduce(struct programs *programs, const char *name, struc
     return result;
 }
 
-/* A new run of a program, which answers for what an earlier one has left behind. */
+/* Starts a new run of a program, which is responsible for closing the connections of its previous run. */
 static lapse_result begin_run(struct programs *programs, const char *name, struct program **program,
                               struct connection_list *over, struct lapse_error *error)
 {
@@ -206,19 +208,20 @@ static lapse_result begin_run(struct programs *programs, const char *name, struc
             "second",
             name);
     if (*program == NULL)
-        result = introduce(programs, name, program, error);
+        result = register_program(programs, name, program, error);
     if (!lapse_is_ok(result))
         return result;
     log_info("program begins", LOG_STR("program", name), LOG_U64("ended_connections", (*program)->n));
     while (!LIST_EMPTY(&(*program)->connections))
-        take_out(LIST_FIRST(&(*program)->connections), over);
+        unlink_connection(LIST_FIRST(&(*program)->connections), over);
     random_bytes(random, sizeof random);
     slice_to_hex(slice_of(random, sizeof random), (*program)->id);
     return result;
 }
 
-static lapse_result enter(struct programs *programs, const char *name, const char *id, struct program_stream *stream,
-                          struct connection_list *over, struct lapse_error *error)
+static lapse_result attach_stream(struct programs *programs, const char *name, const char *id,
+                                  struct program_stream *stream, struct connection_list *over,
+                                  struct lapse_error *error)
 {
     struct program *program = find_named(programs, name);
     lapse_result result = lapse_ok();
@@ -232,19 +235,19 @@ static lapse_result enter(struct programs *programs, const char *name, const cha
                             "Last-Event-ID",
                             name);
     if (lapse_is_ok(result)) {
-        /* If there was a stream before, it is over: the program has noticed that it broke, and we have not. */
+        /* Replace any previous stream. The program has detected that it broke, although the agent has not. */
         struct program_stream *before = program->stream;
         stream->rests = false;
         program->stream = stream;
         program->greets = true;
         program->complained = false;
         program->untold = TAILQ_FIRST(&program->ending);
-        wake(before);
+        wake_stream(before);
     }
     return result;
 }
 
-static void remember(void *arg, const char *name)
+static void add_saved_program(void *arg, const char *name)
 {
     struct lapse_error error;
     if (lapse_is_ok(object_name_validate(slice_str(name), "program", &error)) && find_named(arg, name) == NULL)
@@ -257,7 +260,7 @@ static bool have_all_returned(struct programs *programs)
 {
     const struct program *program;
     struct lapse_error error;
-    if (!lapse_is_ok(program_files_load(programs->directory, remember, programs, &error)))
+    if (!lapse_is_ok(program_files_load(programs->directory, add_saved_program, programs, &error)))
         return false;
     LIST_FOREACH (program, &programs->all, entry)
         if (program->id[0] == '\0')
@@ -288,14 +291,14 @@ lapse_result programs_enter(struct programs *programs, const char *name, const c
 {
     struct connection_list over = LIST_HEAD_INITIALIZER(over);
     pthread_mutex_lock(&programs->lock);
-    lapse_result result = enter(programs, name, id, stream, &over, error);
+    lapse_result result = attach_stream(programs, name, id, stream, &over, error);
     pthread_mutex_unlock(&programs->lock);
-    let_go(&over);
+    release_connections(&over);
     continue_scan(programs);
     return result;
 }
 
-static char *take_event(struct program *program)
+static char *next_event(struct program *program)
 {
     const struct connection *ends = program->untold;
     if (program->greets) {
@@ -317,7 +320,7 @@ bool programs_next(struct programs *programs, struct program_stream *stream, cha
 {
     pthread_mutex_lock(&programs->lock);
     struct program *program = programs->stopping ? NULL : find_stream(programs, stream);
-    *event = program == NULL ? NULL : take_event(program);
+    *event = program == NULL ? NULL : next_event(program);
     if (program != NULL && *event == NULL) {
         stream->rests = true;
         stream->rest(stream->arg);
@@ -339,10 +342,10 @@ void programs_leave(struct programs *programs, struct program_stream *stream)
     pthread_mutex_unlock(&programs->lock);
 }
 
-/* ---- Letting in */
+/* --- Admission ---------------------------------------------------------------------------------------------------- */
 
-static bool refuse(struct lapse_guard_decision *decision, const char *verdict, const char *why,
-                   char detail[AGENT_DETAIL_SIZE])
+static bool deny_request(struct lapse_guard_decision *decision, const char *verdict, const char *why,
+                         char detail[AGENT_DETAIL_SIZE])
 {
     decision->permit = false;
     decision->verdict = verdict;
@@ -350,8 +353,9 @@ static bool refuse(struct lapse_guard_decision *decision, const char *verdict, c
     return false;
 }
 
-/* NULL, and why not. */
-static struct connection *reserve(struct programs *programs, const struct agent_question *question, const char **why)
+/* Registers a connection before its session begins. Returns NULL and sets `*why` on failure. */
+static struct connection *reserve_connection(struct programs *programs, const struct agent_question *question,
+                                             const char **why)
 {
     struct program *program = find_id(programs, question->program);
     if (question->program[0] == '\0') {
@@ -377,14 +381,15 @@ static struct connection *reserve(struct programs *programs, const struct agent_
     return NULL;
 }
 
-/* False: it must not begin, or has to end already, and belongs to the caller again. */
+/* Attaches the session. Returns false if there is none or the connection must already be closed. The caller then owns
+ * the connection again. */
 static bool keep_session(struct connection *connection, struct lapse_guard_session *session)
 {
     struct programs *programs = connection->owner;
     pthread_mutex_lock(&programs->lock);
     bool kept = session != NULL && !connection->over && connection->event == NULL;
     if (!kept && !connection->over)
-        take_out(connection, NULL);
+        unlink_connection(connection, NULL);
     connection->session = session;
     pthread_mutex_unlock(&programs->lock);
     return kept;
@@ -398,12 +403,12 @@ bool programs_let_in(struct programs *programs, const struct agent_question *que
     struct connection *connection = NULL;
     if (programs != NULL) {
         pthread_mutex_lock(&programs->lock);
-        connection = reserve(programs, question, &why);
+        connection = reserve_connection(programs, question, &why);
         pthread_mutex_unlock(&programs->lock);
     }
     if (connection == NULL)
-        return refuse(decision, "NO_CONNECTION", why, detail);
-    /* NULL: it may not begin, as `decision` says. */
+        return deny_request(decision, "NO_CONNECTION", why, detail);
+    /* If `session` stays NULL, `decision` has the reason for the denial. */
     char grant[sizeof decision->grant];
     struct lapse_guard_session *session = NULL;
     struct lapse_error error;
@@ -411,19 +416,19 @@ bool programs_let_in(struct programs *programs, const struct agent_question *que
     const struct lapse_guard_session_options options = {
         .query = *query, .grant = grant, .description = connection->description, .data = connection};
     if (!lapse_is_ok(lapse_guard_session_begin(connection->owner->guard, &options, decision, &session, &error)))
-        (void)refuse(decision, "BUSY", error.message, detail);
+        (void)deny_request(decision, "BUSY", error.message, detail);
     if (keep_session(connection, session))
         return true;
     if (session != NULL) {
         lapse_guard_session_close(session, NULL);
-        (void)refuse(decision, "NO_CONNECTION",
-                     "access has ended meanwhile, or the program has given the connection up", detail);
+        (void)deny_request(decision, "NO_CONNECTION",
+                           "access has ended meanwhile, or the program has given the connection up", detail);
     }
     free_connection(connection);
     return false;
 }
 
-/* ---- Ending */
+/* --- Termination -------------------------------------------------------------------------------------------------- */
 
 lapse_result programs_ended(struct programs *programs, const char *id, const char *name, struct lapse_error *error)
 {
@@ -435,22 +440,22 @@ lapse_result programs_ended(struct programs *programs, const char *id, const cha
     if (program == NULL)
         result = lapse_fail(error, LAPSE_NOT_FOUND, "no program has this id: open a stream at /v1/connections");
     if (connection != NULL) {
-        take_out(connection, &over);
+        unlink_connection(connection, &over);
         drop_if_unused(programs, program);
     }
     pthread_mutex_unlock(&programs->lock);
-    let_go(&over);
+    release_connections(&over);
     return result;
 }
 
-/* One line, since JSON writes line feeds as \n. */
+/* Formats a termination event. Its data is a single line, because JSON escapes line feeds. */
 static char *event_of(const struct connection *connection, const struct lapse_guard_termination *ending)
 {
     struct buf text;
     json_t *json = json_pack("{s:s,s:s,s:s,s:s}", "connection", connection->name, "reason", ending->reason, "detail",
                              ending->detail, "grant", ending->grant);
     char *object = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
-    CHECK(object != NULL); /* names were checked, and details are the cluster's */
+    CHECK(object != NULL); /* Names were validated, and details come from the cluster. */
     buf_init(&text, strlen(object) + 16);
     CHECK(lapse_is_ok(buf_printf(&text, "data: %s\n\n", object)));
     char *event = mem_strdup((const char *)text.data);
@@ -476,15 +481,15 @@ void programs_on_end_session(struct lapse_guard_session *session, const struct l
         connection->owner->n_unconfirmed++;
         if (program->untold == NULL)
             program->untold = connection;
-        wake(program->stream);
+        wake_stream(program->stream);
     }
     pthread_mutex_unlock(&programs->lock);
 }
 
-/* ---- All of them */
+/* --- All programs ------------------------------------------------------------------------------------------------- */
 
-/* Once each time: what goes on here goes on after revocations, too. */
-static void complain(struct program *program, int64_t now_us)
+/* Warns once per incident about a program whose connections may stay open after a revocation. */
+static void warn_if_overdue(struct program *program, int64_t now_us)
 {
     const struct connection *oldest = TAILQ_FIRST(&program->ending);
     if (program->complained)
@@ -508,8 +513,8 @@ void programs_tick(struct programs *programs)
     pthread_mutex_lock(&programs->lock);
     LIST_FOREACH (program, &programs->all, entry) {
         program->pings = true;
-        wake(program->stream);
-        complain(program, clock_boot_us());
+        wake_stream(program->stream);
+        warn_if_overdue(program, clock_boot_us());
     }
     pthread_mutex_unlock(&programs->lock);
     continue_scan(programs);
@@ -537,7 +542,7 @@ lapse_result programs_open(const char *directory, struct lapse_guard *guard, str
     CHECK(pthread_mutex_init(&programs->lock, NULL) == 0);
     CHECK(slice_to_cstr(slice_str(directory), programs->directory, sizeof programs->directory));
     LIST_INIT(&programs->all);
-    lapse_result result = program_files_load(directory, remember, programs, error);
+    lapse_result result = program_files_load(directory, add_saved_program, programs, error);
     if (!lapse_is_ok(result)) {
         programs_free(programs);
         return result;
@@ -554,7 +559,7 @@ void programs_stop(struct programs *programs)
     pthread_mutex_lock(&programs->lock);
     programs->stopping = true;
     LIST_FOREACH (program, &programs->all, entry)
-        wake(program->stream);
+        wake_stream(program->stream);
     pthread_mutex_unlock(&programs->lock);
 }
 

@@ -1,22 +1,23 @@
-/* Programs that hold connections and end them themselves: proxies in any language.
+/* Tracks programs that hold connections and close them themselves, such as proxies written in any language.
  *
  *   the program                        the agent
- *   GET /v1/connections       ---->    a stream, and an id
- *   POST /v1/check            ---->    permitted: the connection is a session of the guard, under the grant that allows it
- *                                      ... access ends: on_terminate_session
- *   closes the connection     <----    the stream names it, with the reason
- *   POST /v1/connections      ---->    the session is over. Nothing else is taken for that
+ *   GET /v1/connections       ---->    returns a stream and an ID
+ *   POST /v1/check            ---->    permitted: the connection becomes a guard session under the allowing grant
+ *                                      ... access is revoked or expires: on_terminate_session
+ *   closes the connection     <----    the stream sends the connection's name and the reason
+ *   POST /v1/connections      ---->    the session is closed. This confirmation is required
  *
- * A program is known by its name, and each run of it by an id:
+ * A program is identified by its name, and each of its runs by an ID:
  *
- *   (unknown) --opens a stream--> CONNECTED --the stream breaks--> SILENT --brings its id, within any time--> CONNECTED
- *                                                                    '--opens one without an id: nothing of before goes on
+ *   (unknown) --opens a stream--> CONNECTED --the stream breaks--> SILENT --resumes with its ID, at any time--> CONNECTED
+ *                                                                    '--opens a stream without an ID: all earlier
+ *                                                                       connections count as closed
  *
- * The connections of a silent program count as open. When their access ends, each becomes an exposure until the program
- * confirms that it is closed. Each program has a file, and a restarted agent's scan is complete when all have returned.
- * Why: docs/design/enforcement.md#programs-that-close-their-own-connections.
+ * The connections of a silent (disconnected) program count as open. When they lose access, each becomes an exposure
+ * until the program confirms that it is closed. Each program has a file, and a restarted agent's scan is complete when
+ * all programs have reconnected. See docs/design/enforcement.md#programs-that-close-their-own-connections.
  *
- * Any thread. */
+ * Thread-safe. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_PROGRAMS_PROGRAMS_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_PROGRAMS_PROGRAMS_H
 
@@ -24,51 +25,58 @@
 
 struct programs;
 
-/* What carries the events of one program. `rest` and `wake` run under a lock: they only pass the word on. */
+/* The transport for one program's events. `rest` and `wake` run under a lock, so they must only signal the
+ * transport. */
 struct program_stream {
-    void (*rest)(void *arg); /* there is nothing to tell */
-    void (*wake)(void *arg); /* there is again; only after `rest` */
+    void (*rest)(void *arg); /* No events are pending. */
+    void (*wake)(void *arg); /* Events are pending again. Called only after `rest`. */
     void *arg;
-    bool rests; /* not the owner's */
+    bool rests; /* Private to programs.c. */
 };
 
-/* `directory` remembers programs over restarts of the agent; made when it isn't there. Borrows the guard.
- * UNAVAILABLE. */
+/* `directory` records the programs across restarts of the agent, and is created if necessary. Borrows `guard`. Fails
+ * with UNAVAILABLE. */
 lapse_result programs_open(const char *directory, struct lapse_guard *guard, struct programs **programs,
                            struct lapse_error *error) LAPSE_MUST_USE;
-/* All streams are over, and no new ones begin. Accepts NULL. */
+/* Closes all streams and rejects new ones. Accepts NULL. */
 void programs_stop(struct programs *programs);
-/* After the guard's end and that of the streams. Accepts NULL. */
+/* Call it after the guard and the streams have been closed. Accepts NULL. */
 void programs_free(struct programs *programs);
 /* Starts the scan that the guard has requested. */
 void programs_scan(struct programs *programs);
-/* Twice a second: streams show that they live, and the log names programs that don't. Accepts NULL. */
+/* Sends keepalives and logs unresponsive programs. Call it twice a second. Accepts NULL. */
 void programs_tick(struct programs *programs);
 
-/* Borrows `stream` until programs_leave. `id` NULL or empty: a new run, which says that nothing of an earlier one goes on.
- * INVALID_ARGUMENT (the name), ABORTED (the name's program is connected), NOT_FOUND (the id: the program has to end all that
- * it holds, and begin anew), RESOURCE_EXHAUSTED, UNAVAILABLE (the file). */
+/* Attaches `stream` and borrows it until programs_leave. A NULL or empty `id` starts a new run, which asserts that all
+ * connections of earlier runs are closed. Errors:
+ * - INVALID_ARGUMENT: the name is invalid.
+ * - ABORTED: a program with this name is connected.
+ * - NOT_FOUND: the ID is unknown. The program must close all its connections and start a new run.
+ * - RESOURCE_EXHAUSTED: there are too many programs.
+ * - UNAVAILABLE: the file cannot be written, or the agent is stopping. */
 lapse_result programs_enter(struct programs *programs, const char *name, const char *id, struct program_stream *stream,
                             struct lapse_error *error) LAPSE_MUST_USE;
-/* The next event, to be freed; NULL: none, and the stream rests. False: the stream is over. */
+/* Sets `*event` to the next event, which the caller frees. If there is none, sets it to NULL and calls `rest`. Returns
+ * false if the stream must be closed. */
 bool programs_next(struct programs *programs, struct program_stream *stream, char **event);
 void programs_leave(struct programs *programs, struct program_stream *stream);
 
-/* Before a permit leaves: the connection that `question` names begins. False: it must not, and `decision` and `detail` say
- * why. `programs` NULL: this agent has none. */
+/* Begins a session for the connection that `question` names. Call it before sending the permit. Returns false if the
+ * request must be denied, with the reason in `decision` and `detail`. `programs` is NULL if this agent has none. */
 bool programs_let_in(struct programs *programs, const struct agent_question *question,
                      const struct lapse_guard_query *query, struct lapse_guard_decision *decision,
                      char detail[AGENT_DETAIL_SIZE]);
-/* The program says that it is over. Once more is no error. NOT_FOUND: the id. */
+/* Records the program's confirmation that a connection is closed. It is idempotent. Returns NOT_FOUND if `id` is
+ * unknown. */
 lapse_result programs_ended(struct programs *programs, const char *id, const char *connection,
                             struct lapse_error *error) LAPSE_MUST_USE;
 
-/* The guard's callback, for sessions that were begun here. */
+/* The guard's termination callback for sessions of this module. */
 void programs_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
 
 struct programs_status {
-    uint32_t connected, silent; /* programs */
-    uint32_t unconfirmed;       /* connections that must end, and have not been confirmed */
+    uint32_t connected, silent; /* Numbers of programs. */
+    uint32_t unconfirmed;       /* Connections whose termination has been requested but not confirmed. */
 };
 void programs_get_status(struct programs *programs, struct programs_status *status); /* accepts NULL */
 

@@ -22,7 +22,7 @@
 #define BACKLOG 64
 #define EVENTS 64
 
-/* One that connected. It asks one thing at a time; while that waits on the pool nothing is read. */
+/* A connected client. It has one request at a time, and is not read while that request waits on the pool. */
 struct local_client {
     TAILQ_ENTRY(local_client) entry;
     struct agent_local *local;
@@ -30,14 +30,14 @@ struct local_client {
     struct ucred peer;
     int64_t heard_us;
     struct local_wait *wait;
-    bool gone; /* freed after the present events */
+    bool gone; /* Closed. It is freed after the current batch of events. */
 };
 
-/* A decision on the pool. */
+/* A decision that runs on the pool. */
 struct local_wait {
     struct worker_job job;
     struct agent_local *local;
-    struct local_client *client; /* NULL: it has gone; the local thread's */
+    struct local_client *client; /* NULL if the client is closed. Only the local thread uses this. */
     struct local_request request;
     struct agent_answer answer;
     struct local_wait *next;
@@ -49,7 +49,7 @@ struct agent_local {
     pthread_t thread;
     bool running;
     _Atomic(bool) stopping;
-    pthread_mutex_t lock; /* guards `done` */
+    pthread_mutex_t lock; /* Protects `done`. */
     struct local_wait *done;
     TAILQ_HEAD(, local_client) clients;
     uint32_t n_clients;
@@ -58,7 +58,7 @@ struct agent_local {
 
 /* ---- Clients */
 
-/* No event of this round may find it freed. */
+/* Closes the client without freeing it, because the current batch of events may still refer to it. */
 static void client_close(struct local_client *client)
 {
     if (client->gone)
@@ -70,7 +70,7 @@ static void client_close(struct local_client *client)
     client->local->n_clients--;
 }
 
-/* One that waits for the pool is not read, nor noticed when it leaves. */
+/* Starts or stops polling a client. While it waits for the pool, it is not read and its disconnect is not detected. */
 static void client_listen(struct local_client *client, bool on)
 {
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = client};
@@ -89,8 +89,8 @@ static void free_gone(struct agent_local *local)
     }
 }
 
-/* Takes the text over. Who doesn't read its answer loses the connection. */
-static void say(struct local_client *client, char *text)
+/* Sends and frees `text`. A client that does not read its responses is disconnected. */
+static void send_response(struct local_client *client, char *text)
 {
     size_t len = strlen(text);
     if (send(client->fd, text, len, MSG_DONTWAIT | MSG_NOSIGNAL) != (ssize_t)len)
@@ -98,18 +98,18 @@ static void say(struct local_client *client, char *text)
     free(text);
 }
 
-static void say_error(struct local_client *client, const struct lapse_error *error)
+static void send_error(struct local_client *client, const struct lapse_error *error)
 {
     log_warn("local request refused", LOG_STR("error", error->message), LOG_I64("pid", client->peer.pid),
              LOG_I64("uid", client->peer.uid));
-    say(client, local_answer_error(error));
+    send_response(client, local_answer_error(error));
 }
 
 /* ---- Requests */
 
-/* What nobody could end is no permit. */
-static void refuse(struct local_client *client, const struct local_request *request, struct agent_answer *answer,
-                   const struct lapse_error *error)
+/* Turns a permit into a denial, because the agent could not terminate the session later. */
+static void refuse_session(struct local_client *client, const struct local_request *request,
+                           struct agent_answer *answer, const struct lapse_error *error)
 {
     log_warn("session refused", LOG_STR("error", error->message), LOG_I64("pid", client->peer.pid),
              LOG_STR("subject", request->question.subject), LOG_STR("resource", request->question.resource));
@@ -118,7 +118,7 @@ static void refuse(struct local_client *client, const struct local_request *requ
     answer->reason = "SESSION_REFUSED";
     (void)slice_to_cstr(slice_of(error->message, strnlen(error->message, sizeof answer->detail - 1)), answer->detail,
                         sizeof answer->detail);
-    say(client, local_answer_decision(answer));
+    send_response(client, local_answer_decision(answer));
 }
 
 static void begin_session(struct local_client *client, const struct local_request *request, struct agent_answer *answer)
@@ -128,18 +128,18 @@ static void begin_session(struct local_client *client, const struct local_reques
     lapse_result result =
         local_session_begin(&client->local->sessions, request, &answer->decision, client->peer.pid, &begun, &error);
     if (!lapse_is_ok(result)) {
-        refuse(client, request, answer, &error);
+        refuse_session(client, request, answer, &error);
         return;
     }
-    /* The account check has counted its own grant, which may have ended since, or been followed by a newer one. */
+    /* The account check counted a use of its own grant, which may since have become inactive or been superseded. */
     if (request->question.is_repeated && strcmp(answer->decision.grant, request->grant) != 0)
         lapse_guard_record_use(client->local->sessions.guard, answer->decision.grant);
     answer->permit = answer->decision.permit = true;
     answer->reason = "ALLOWS";
-    say(client, local_answer_begun(answer, begun.id, begun.has_cgroup));
+    send_response(client, local_answer_begun(answer, begun.id, begun.has_cgroup));
 }
 
-static void answer_decided(struct local_client *client, const struct local_request *request,
+static void finish_request(struct local_client *client, const struct local_request *request,
                            struct agent_answer *answer)
 {
     struct agent_local *local = client->local;
@@ -148,12 +148,12 @@ static void answer_decided(struct local_client *client, const struct local_reque
         begin_session(client, request, answer);
     else if (answer->permit && local->options.config->ends == LAPSE_TERMINATION_WHILE_RUNNING &&
              !lapse_is_ok(local_session_expect(&local->sessions, request, &answer->decision, client->peer.pid, &error)))
-        refuse(client, request, answer, &error);
+        refuse_session(client, request, answer, &error);
     else
-        say(client, local_answer_decision(answer));
+        send_response(client, local_answer_decision(answer));
 }
 
-/* On a worker. */
+/* Runs on a worker. */
 static void run_waiting(struct worker_job *job)
 {
     const uint64_t one = 1;
@@ -175,17 +175,17 @@ static void wait_for_cluster(struct local_client *client, const struct local_req
     struct local_wait *wait = mem_calloc(1, sizeof *wait);
     *wait = (struct local_wait){.job.run = run_waiting, .local = local, .request = *request, .answer = *answer};
     if (worker_pool_submit(local->options.pool, &wait->job)) {
-        wait->client = client; /* the worker doesn't look at it */
+        wait->client = client; /* The worker does not access this member. */
         client->wait = wait;
         client_listen(client, false);
         return;
     }
     free(wait);
     agent_decide_busy(local->options.decider, &request->question, answer);
-    answer_decided(client, request, answer);
+    finish_request(client, request, answer);
 }
 
-static void answer_waited(struct agent_local *local)
+static void finish_waiting_requests(struct agent_local *local)
 {
     struct local_wait *wait, *next;
     CHECK(pthread_mutex_lock(&local->lock) == 0);
@@ -197,13 +197,13 @@ static void answer_waited(struct agent_local *local)
         if (wait->client != NULL) {
             wait->client->wait = NULL;
             client_listen(wait->client, true);
-            answer_decided(wait->client, &wait->request, &wait->answer);
+            finish_request(wait->client, &wait->request, &wait->answer);
         }
         free(wait);
     }
 }
 
-static void serve(struct local_client *client, struct slice datagram)
+static void serve_request(struct local_client *client, struct slice datagram)
 {
     struct local_request request;
     struct lapse_error error;
@@ -214,15 +214,15 @@ static void serve(struct local_client *client, struct slice datagram)
     if (lapse_is_ok(result) && request.op == LOCAL_SESSION_END)
         result = local_session_end(&client->local->sessions, &request, client->peer.pid, &error);
     if (!lapse_is_ok(result)) {
-        say_error(client, &error);
+        send_error(client, &error);
     } else if (request.op == LOCAL_SESSION_END) {
-        say(client, local_answer_ended());
+        send_response(client, local_answer_ended());
     } else {
         struct agent_answer answer;
         request.question.is_repeated = request.op == LOCAL_SESSION_BEGIN && request.grant[0] != '\0';
         agent_decide_question(client->local->options.decider, &request.question, &answer);
-        /* The account check has counted the use of this grant already. Whether the grant still holds is told by the
-         * session's beginning. */
+        /* The account check has already counted the use of this grant. Beginning the session verifies that the grant is
+         * still valid. */
         if (answer.waits && request.op == LOCAL_SESSION_BEGIN && request.question.revision == 0 &&
             request.grant[0] != '\0' && strcmp(answer.decision.verdict, "USE_REQUIRED") == 0 &&
             strcmp(answer.decision.grant, request.grant) == 0)
@@ -230,11 +230,11 @@ static void serve(struct local_client *client, struct slice datagram)
         else if (answer.waits)
             wait_for_cluster(client, &request, &answer);
         else
-            answer_decided(client, &request, &answer);
+            finish_request(client, &request, &answer);
     }
 }
 
-/* Descriptors that somebody sends are dropped by the kernel: there is no room for them. */
+/* Reads one request. The kernel discards any passed descriptors, because there is no control buffer. */
 static void on_client(struct local_client *client)
 {
     uint8_t bytes[LIMIT_LOCAL_MESSAGE + 1];
@@ -248,13 +248,13 @@ static void on_client(struct local_client *client)
         return;
     }
     client->heard_us = clock_boot_us();
-    serve(client, slice_of(bytes, (size_t)n));
+    serve_request(client, slice_of(bytes, (size_t)n));
 }
 
 /* ---- Connections */
 
-/* What a stranger, or one too many, hears before the connection ends. */
-static bool admit(struct local_client *client)
+/* Rejects an unauthorized user or an excess client with an error message. Returns true if the client is accepted. */
+static bool admit_client(struct local_client *client)
 {
     struct agent_local *local = client->local;
     struct lapse_error error;
@@ -265,7 +265,7 @@ static bool admit(struct local_client *client)
         (void)lapse_fail(&error, LAPSE_RESOURCE_EXHAUSTED, "more than %u clients are connected", LIMIT_LOCAL_CLIENTS);
     else
         return true;
-    say_error(client, &error);
+    send_error(client, &error);
     client_close(client);
     return false;
 }
@@ -282,13 +282,13 @@ static void on_listener(struct agent_local *local)
     CHECK(getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &client->peer, &len) == 0);
     TAILQ_INSERT_TAIL(&local->clients, client, entry);
     local->n_clients++;
-    if (admit(client))
+    if (admit_client(client))
         client_listen(client, true);
 }
 
 /* ---- The loop */
 
-/* No pointer: a session's client has exited, which the step sees. */
+/* An event without a pointer means that a session's client has exited. The next step handles that. */
 static void on_event(struct agent_local *local, const struct epoll_event *event)
 {
     if (event->data.ptr == &local->listener) {
@@ -302,33 +302,33 @@ static void on_event(struct agent_local *local, const struct epoll_event *event)
     }
 }
 
-static void *run(void *arg)
+static void *run_loop(void *arg)
 {
     struct agent_local *local = arg;
     struct epoll_event events[EVENTS];
     thread_set_name("sessions");
     while (!atomic_load(&local->stopping)) {
         int due_ms = local_sessions_step(&local->sessions, clock_boot_us());
-        /* Clients ask and leave; one that does neither is cut off. */
+        /* Disconnect idle clients. */
         struct local_client *client;
         TAILQ_FOREACH (client, &local->clients, entry)
             if (client->wait == NULL && clock_boot_us() - client->heard_us > LIMIT_LOCAL_IDLE_MS * 1000LL)
                 client_close(client);
         free_gone(local);
         if (local->n_clients > 0 && (due_ms < 0 || due_ms > (int)LIMIT_LOCAL_IDLE_MS))
-            due_ms = (int)LIMIT_LOCAL_IDLE_MS; /* to look at the clients again */
+            due_ms = (int)LIMIT_LOCAL_IDLE_MS; /* Wake up for the next idle check. */
         int n = epoll_wait(local->epoll, events, EVENTS, due_ms);
         CHECK(n >= 0 || errno == EINTR);
         for (int i = 0; i < n; i++)
             on_event(local, &events[i]);
-        answer_waited(local);
+        finish_waiting_requests(local);
     }
     return NULL;
 }
 
 /* ---- Starting and stopping */
 
-/* With users beside root the socket is open to all, and the kernel's word about who connects decides. */
+/* If users other than root are allowed, the socket is open to all users, and the peer's credentials decide. */
 static lapse_result open_listener(const struct agent_config *config, int *listener, struct lapse_error *error)
 {
     const char *path = config->local + strlen("unix:");
@@ -352,7 +352,7 @@ static lapse_result open_listener(const struct agent_config *config, int *listen
     return result;
 }
 
-static void watch(struct agent_local *local, int fd, void *pointer)
+static void watch_fd(struct agent_local *local, int fd, void *pointer)
 {
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = pointer};
     CHECK(epoll_ctl(local->epoll, EPOLL_CTL_ADD, fd, &event) == 0);
@@ -376,9 +376,9 @@ lapse_result agent_local_start(const struct agent_local_options *options, struct
         agent_local_free(local);
         return result;
     }
-    watch(local, local->listener, &local->listener);
-    watch(local, local->wake, &local->wake);
-    CHECK(thread_start(&local->thread, run, local) == 0);
+    watch_fd(local, local->listener, &local->listener);
+    watch_fd(local, local->wake, &local->wake);
+    CHECK(thread_start(&local->thread, run_loop, local) == 0);
     local->running = true;
     *out = local;
     return lapse_ok();
@@ -401,7 +401,7 @@ void agent_local_stop(struct agent_local *local)
         CHECK(errno == EAGAIN);
     CHECK(pthread_join(local->thread, NULL) == 0);
     local->running = false;
-    answer_waited(local);
+    finish_waiting_requests(local);
     TAILQ_FOREACH (client, &local->clients, entry)
         client_close(client);
     free_gone(local);

@@ -1,8 +1,8 @@
-/* The agent's local socket, for what lets people into this machine: pam_lapse(8).
+/* The agent's local socket, which serves pam_lapse(8) for logins to this machine.
  *
- * A SOCK_SEQPACKET socket (Unix); local_message.h says what is spoken. Only processes of the configured users may ask:
- * the kernel says who connects, and of which process a session is. One thread serves the socket and the sessions
- * (local_sessions.h); checks that have to wait do so on the pool. */
+ * It is a Unix SOCK_SEQPACKET socket, and local_message.h describes the protocol. Only processes of the configured
+ * users may connect. The kernel reports the peer's user, and the process that a session belongs to. One thread serves
+ * the socket and the sessions (local_sessions.h). Checks that have to wait run on the pool. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_LOCAL_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_LOCAL_H
 
@@ -10,8 +10,9 @@
 #include "client/enforce/agent/config/config.h"
 #include "base/worker_pool.h"
 
-/* The guard waits so long for a session that must end, in a lease of 3 s and more; in a shorter one five sixths. What
- * could not be ended is told before, with the reason (after 1,700 ms or 11/20). */
+/* Time that the guard waits for a session's termination if the lease is at least 3 s. With a shorter lease, it waits
+ * for five sixths of the lease. The agent reports a failed termination earlier, with its reason: after 1,700 ms or
+ * 11/20 of the lease. */
 #define LOCAL_SESSION_END_MS 2500u
 
 struct agent_local;
@@ -22,18 +23,19 @@ struct agent_local_options {
     struct worker_pool *pool;
 };
 
-/* Borrows everything in `options`. UNAVAILABLE (the socket), FAILED_PRECONDITION (the directory of sessions). */
+/* Starts listening, and borrows everything in `options`. Returns UNAVAILABLE if the socket cannot be opened, and
+ * FAILED_PRECONDITION if the session directory is unusable. */
 lapse_result agent_local_start(const struct agent_local_options *options, struct agent_local **local,
                                struct lapse_error *error) LAPSE_MUST_USE;
 /* Starts the scan that the guard has requested. Any thread. */
 void agent_local_scan(struct agent_local *local);
-/* Ends all connections and the thread; sessions go on, and the next agent adopts them. The pool must have ended.
+/* Closes all connections and stops the thread. Sessions continue, and the next agent adopts them. Stop the pool first.
  * Accepts NULL. */
 void agent_local_stop(struct agent_local *local);
-/* After the guard's end. Accepts NULL. */
+/* Call it after the guard has been closed. Accepts NULL. */
 void agent_local_free(struct agent_local *local);
 
-/* The guard's callbacks; all its sessions come from here. */
+/* The guard's callbacks. All of the guard's sessions must come from this module. */
 void agent_local_on_end_session(void *arg, struct lapse_guard_session *session,
                                 const struct lapse_guard_termination *ending);
 void agent_local_on_move_session(void *arg, struct lapse_guard_session *session, const char *grant);

@@ -1,9 +1,9 @@
-/* Getting the processes of sessions out, and knowing that they are. See local_sessions.h.
+/* Terminates the processes of sessions and verifies that they are gone. See local_sessions.h.
  *
- * Where a session has a cgroup, the kernel counts who is inside. Elsewhere the client is the reaper of what comes from
- * it (PR_SET_CHILD_SUBREAPER): orphans become its children, so all are below it for as long as it lives. It would leave
- * with its shell, and what it has adopted would go to init, where nobody finds it. So it is stopped before the others
- * get their first signal, and goes on when all of them are dead. */
+ * If a session has a cgroup, the kernel tracks its processes. Otherwise the client is a subreaper
+ * (PR_SET_CHILD_SUBREAPER): orphans become its children, so all processes remain its descendants while it lives. It
+ * would exit with its shell, and its adopted processes would then move to init, where they cannot be found. The client
+ * is therefore stopped before the other processes get their first signal, and resumed when all of them are dead. */
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
@@ -15,15 +15,15 @@
 #include "base/log.h"
 #include "client/enforce/agent/sessions/local_sessions.h"
 
-#define KILL_ROUNDS 50     /* of stopping what was found and looking for more, before it is killed */
-#define GROUPS_MAX 64      /* of processes that are killed in one step */
-#define STOP_US 200        /* what was told to stop does so within this, mostly */
-#define STOP_US_MAX 500000 /* for all rounds: others wait for an answer meanwhile */
-#define TARGETS_MAX 1024   /* of one session, at once: the others come when these are gone */
+#define KILL_ROUNDS 50     /* Maximum rounds of stopping processes and searching for more, before killing them. */
+#define GROUPS_MAX 64      /* Maximum number of process groups killed in one step. */
+#define STOP_US 200        /* Time within which a process usually stops after SIGSTOP. */
+#define STOP_US_MAX 500000 /* Time limit for all rounds, because other clients wait meanwhile. */
+#define TARGETS_MAX 1024   /* Maximum targets of one session at a time. Others follow when these are gone. */
 
-/* For what carries a terminal to end after its shell, by itself, and for the client to end after all others: a fifth of
- * what processes get. */
-static int64_t last_words_us(const struct local_session *session)
+/* Returns the grace period for a terminal's carrier to exit after its shell, and for the client to exit after all other
+ * processes. It is a fifth of the processes' grace period. */
+static int64_t exit_grace_us(const struct local_session *session)
 {
     return session->owner->term_us / 5;
 }
@@ -33,7 +33,7 @@ static bool has_cgroup(const struct local_session *session)
     return session->record.cgroup.path[0] != '\0';
 }
 
-/* ---- Finding them */
+/* --- Finding processes -------------------------------------------------------------------------------------------- */
 
 static bool is_target(const struct local_session *session, const struct process *process)
 {
@@ -43,8 +43,8 @@ static bool is_target(const struct local_session *session, const struct process 
     return false;
 }
 
-/* EMFILE: there is no room for it. The last descriptors are for what must go on: hearing others, reading /proc, writing
- * to cgroups. */
+/* Opens a handle, or fails with EMFILE if there is no capacity for it. The last descriptors are reserved for serving
+ * clients, reading /proc and writing to cgroups. */
 static bool open_target(const struct local_session *session, const struct process *process,
                         struct process_handle *handle)
 {
@@ -69,7 +69,7 @@ static void add_target(struct local_session *session, const struct process *proc
     }
     ARRAY_GROW(session->targets, session->n_targets, session->targets_capacity);
     session->targets[session->n_targets++] = (struct local_target){.process = handle, .carries = process->carries};
-    /* Sessions inside of this one, whose processes only it can find, are over together with it. */
+    /* A nested session terminates together with this one, which alone can find its processes. */
     struct local_session *inner;
     TAILQ_FOREACH (inner, &session->owner->all, entry)
         if (inner != session && inner->client.pid == process->pid && inner->client.start == process->start)
@@ -89,8 +89,8 @@ static void mark_root(struct process_table *table, const struct process_handle *
         process->counted = true;
 }
 
-/* Marks the processes in the cgroup, the client, those that were found before (they may have lost their parents), and
- * all their descendants: root may have moved some elsewhere. */
+/* Marks the processes in the cgroup, the client, and the earlier targets, which may have lost their parents. Also marks
+ * all their descendants, because root may have moved some to another cgroup. */
 void local_session_mark(const struct local_session *session, struct process_table *table)
 {
     process_table_unmark(table);
@@ -102,7 +102,7 @@ void local_session_mark(const struct local_session *session, struct process_tabl
     process_table_mark(table);
 }
 
-/* Never ourselves: somebody may have started the agent in a session. */
+/* Never targets this process, because the agent may have been started inside a session. */
 static void find_targets(struct local_session *session, struct process_table *table)
 {
     local_session_mark(session, table);
@@ -123,8 +123,8 @@ static void signal_one(struct local_session *session, const struct process_handl
         session->obstacle = strerrordesc_np(errno);
 }
 
-/* Within this session there may be another one (sudo in a login) that ends, too: its reaper has to outlive what it has
- * adopted. */
+/* Returns true if `process` is the reaper of a nested session (sudo inside a login) that is also terminating. That
+ * reaper must outlive the processes that it has adopted. */
 static bool is_needed(const struct local_session *session, const struct process_handle *process)
 {
     const struct local_session *other;
@@ -136,18 +136,18 @@ static bool is_needed(const struct local_session *session, const struct process_
     return false;
 }
 
-static void send_all(struct local_session *session, int signal)
+static void signal_targets(struct local_session *session, int signal)
 {
     for (uint32_t i = 0; i < session->n_targets; i++)
         if (!is_needed(session, &session->targets[i].process))
             signal_one(session, &session->targets[i].process, signal);
 }
 
-static void ask_targets(struct local_session *session, int64_t now_us)
+static void request_exit(struct local_session *session, int64_t now_us)
 {
     for (uint32_t i = 0; i < session->n_targets; i++) {
         struct local_target *target = &session->targets[i];
-        if (target->told || (target->carries && now_us - session->ending_us < last_words_us(session)) ||
+        if (target->told || (target->carries && now_us - session->ending_us < exit_grace_us(session)) ||
             is_needed(session, &target->process))
             continue;
         signal_one(session, &target->process, SIGHUP);
@@ -173,13 +173,13 @@ static bool is_all_inside(const struct process_table *table, pid_t group, pid_t 
     return true;
 }
 
-/* After the table was read: one that lives has lived all the while, so nobody was missed. One that left before it was
- * released may have left somebody to init. */
-static void look_at_reaper(struct local_session *session, int64_t now_us)
+/* Advances the reaper's state after the table has been read. If the reaper is still alive, it was alive during the
+ * read, so no process was missed. If it exited before it was released, init may have inherited a process. */
+static void step_reaper(struct local_session *session, int64_t now_us)
 {
     const struct process_table *table = &session->owner->table;
-    /* Its dead children, for which it has not waited. A process that forks and exits faster than it can be found leaves
-     * one each time. */
+    /* Hash the dead processes that have not been reaped. A process that forks and exits faster than it can be found
+     * leaves a new one each time. */
     uint64_t dead = 0, dead_before = session->dead;
     for (size_t i = 0; i < table->n; i++)
         if (table->rows[i].counted && table->rows[i].zombie && table->rows[i].pid != session->client.pid)
@@ -199,8 +199,9 @@ static void look_at_reaper(struct local_session *session, int64_t now_us)
         if (session->owner->table_is_partial) {
             session->obstacle = "/proc hides processes (hidepid)";
         } else if (quiet && was_quiet && dead == dead_before) {
-            /* Two looks at a stopped reaper that find nobody alive, and the same dead, are proof. One without any dead
-             * children has not started its program yet, and must not. */
+            /* Termination is verified by two scans, with the reaper stopped, that find no live process and the same
+             * zombies. A reaper without dead children has not started its program yet, and is killed to prevent
+             * that. */
             session->reaper = REAPER_RELEASED;
             session->released_us = now_us;
             signal_one(session, &session->client, dead == 0 ? SIGKILL : SIGCONT);
@@ -208,9 +209,9 @@ static void look_at_reaper(struct local_session *session, int64_t now_us)
     }
 }
 
-/* ---- One session's end */
+/* --- Terminating one session -------------------------------------------------------------------------------------- */
 
-static void name_failure(const struct local_session *session, char *out, size_t size)
+static void describe_failure(const struct local_session *session, char *out, size_t size)
 {
     const struct process_handle *process = session->n_targets > 0 ? &session->targets[0].process : &session->client;
     const char *description = session->record.description;
@@ -248,10 +249,10 @@ static void report_failure(struct local_session *session, const char *failure)
 }
 
 /* Gives up a session whose processes cannot be found. Only an attestation resolves its exposure. */
-static void abandon(struct local_session *session)
+static void abandon_session(struct local_session *session)
 {
     char failure[LIMIT_RECEIPT_REASON + 1];
-    name_failure(session, failure, sizeof failure);
+    describe_failure(session, failure, sizeof failure);
     log_failure(session, failure);
     local_session_tell_guard(session, failure);
     session->phase = LOCAL_OVER;
@@ -259,13 +260,13 @@ static void abandon(struct local_session *session)
         signal_one(session, &session->client, SIGKILL);
 }
 
-static void finish(struct local_session *session, int64_t now_us)
+static void finish_session(struct local_session *session, int64_t now_us)
 {
     log_info("session ended", LOG_STR("session", session->record.id), LOG_STR("grant", session->record.grant),
              LOG_I64("ms", (now_us - session->ending_us) / 1000));
     local_session_tell_guard(session, NULL);
     session->phase = LOCAL_OVER;
-    /* The sessions inside of it are over, too. */
+    /* Nested sessions are terminated too. */
     struct local_session *inner;
     TAILQ_FOREACH (inner, &session->owner->all, entry)
         if (inner->within == session->client.pid && !has_cgroup(inner)) {
@@ -274,8 +275,9 @@ static void finish(struct local_session *session, int64_t now_us)
         }
 }
 
-/* A login can have processes started outside of it. systemd ends them some time after the user's last login, and not at
- * all if there is another one: they may be meant to stay, so they are named, and not killed. */
+/* Finds a process that the user's service manager has started since the login, outside the login's cgroup. systemd
+ * terminates such processes some time after the user's last login closes, and not while another login exists. They may
+ * be meant to keep running, so they are reported and not killed. */
 static bool find_service(struct local_session *session)
 {
     struct process_table *table = &session->owner->table;
@@ -288,7 +290,7 @@ static bool find_service(struct local_session *session)
     return session->service.pid != 0;
 }
 
-/* That there is one may be an older look's answer. That there is none must be a new one's: it is the last. */
+/* A positive result may come from an older table. A negative result is final, so it requires a fresh table. */
 bool local_session_has_services(struct local_session *session)
 {
     struct lapse_error error;
@@ -316,15 +318,16 @@ void local_session_leave_running(struct local_session *session)
     if (lapse_is_ok(process_table_read(table, &error)))
         find_targets(session, table);
     if (session->unseen) {
-        abandon(session);
+        abandon_session(session);
     } else if (session->n_targets > 0 || has_services) {
-        name_failure(session, failure, sizeof failure);
+        describe_failure(session, failure, sizeof failure);
         local_session_leave(session, failure);
     }
 }
 
-/* The table was read after the client had been looked at: what it started before it left is in there. */
-static void look_at_processes(struct local_session *session, int64_t now_us)
+/* The table was read after the client was checked, so it contains everything that the client started before it
+ * exited. */
+static void check_processes(struct local_session *session, int64_t now_us)
 {
     find_targets(session, &session->owner->table);
     uint32_t n = 0;
@@ -335,13 +338,13 @@ static void look_at_processes(struct local_session *session, int64_t now_us)
             process_close(&session->targets[i].process);
     session->n_targets = n;
     if (!has_cgroup(session) && !session->closed)
-        look_at_reaper(session, now_us);
+        step_reaper(session, now_us);
     if (session->n_targets > 0 || session->has_more || !session->client_left)
         return;
     if (session->unseen)
-        abandon(session);
+        abandon_session(session);
     else if (!has_cgroup(session) || (session_cgroup_is_empty(&session->record.cgroup) && !find_service(session)))
-        finish(session, now_us);
+        finish_session(session, now_us);
 }
 
 static bool must_be_killed(const struct local_session *session, int64_t now_us)
@@ -350,15 +353,15 @@ static bool must_be_killed(const struct local_session *session, int64_t now_us)
            now_us - session->ending_us >= session->owner->term_us;
 }
 
-/* Last, so that it can put the terminal in order. Most end by themselves before. */
+/* Kills the client last, so that it can restore the terminal. Most clients exit by themselves earlier. */
 static void kill_client(struct local_session *session, int64_t now_us)
 {
-    bool is_last = now_us - session->ending_us >= session->owner->term_us + last_words_us(session);
+    bool is_last = now_us - session->ending_us >= session->owner->term_us + exit_grace_us(session);
     if (has_cgroup(session)) {
         if (is_last && session_cgroup_kill(&session->record.cgroup))
             return;
     } else if (!session->closed &&
-               (session->reaper != REAPER_RELEASED || now_us - session->released_us < last_words_us(session))) {
+               (session->reaper != REAPER_RELEASED || now_us - session->released_us < exit_grace_us(session))) {
         return;
     }
     if (is_last && session->n_targets == 0)
@@ -370,13 +373,13 @@ static void signal_session(struct local_session *session, int64_t now_us)
     if (!has_cgroup(session) && session->reaper == REAPER_RUNS && !session->closed && !session->client_left)
         return;
     if (must_be_killed(session, now_us))
-        send_all(session, SIGKILL);
+        signal_targets(session, SIGKILL);
     else if (now_us - session->ending_us < session->owner->term_us)
-        ask_targets(session, now_us);
+        request_exit(session, now_us);
     if (session->reaper == REAPER_STOPPED && now_us - session->ending_us >= session->owner->term_us) {
         local_session_mark(session, &session->owner->table);
-        /* A process that forks faster than it can be found is still in the group of its dead parents. The reaper is
-         * stopped and waits for none of these, so the group's number can't be another's. */
+        /* A process that forks faster than it can be found is still in the process group of its dead parents. The
+         * stopped reaper does not reap them, so the group ID cannot have been reused. */
         const struct process_table *table = &session->owner->table;
         pid_t group = 0;
         int n = 0;
@@ -393,16 +396,16 @@ static void signal_session(struct local_session *session, int64_t now_us)
     kill_client(session, now_us);
 }
 
-static void look_at_clock(struct local_session *session, int64_t now_us)
+static void check_deadline(struct local_session *session, int64_t now_us)
 {
     char failure[LIMIT_RECEIPT_REASON + 1];
     if (session->failed || now_us - session->ending_us < session->owner->failed_us)
         return;
-    name_failure(session, failure, sizeof failure);
+    describe_failure(session, failure, sizeof failure);
     report_failure(session, failure);
 }
 
-/* ---- All that end */
+/* --- All terminating sessions ------------------------------------------------------------------------------------- */
 
 static bool any_to_kill(const struct local_sessions *sessions, int64_t now_us)
 {
@@ -413,7 +416,7 @@ static bool any_to_kill(const struct local_sessions *sessions, int64_t now_us)
     return false;
 }
 
-/* Whether there were more. */
+/* Searches for more targets. Returns true if it found any. */
 static bool find_more(struct local_sessions *sessions, int64_t now_us)
 {
     struct local_session *session;
@@ -437,9 +440,9 @@ static bool all_stopped(const struct local_sessions *sessions, int64_t now_us)
     return true;
 }
 
-/* What is stopped can't start anything: so all are stopped before the first one is killed. A process that is told to
- * stop may be starting another one at that moment, which would lose its parent and get away: only a look that begins
- * when all are seen to be stopped has seen everything. */
+/* Stops all targets before the first one is killed, because a stopped process cannot fork. A process may be forking
+ * when it is sent SIGSTOP, and its child would lose its parent and escape. Only a scan that starts after all targets
+ * were seen stopped is therefore complete. */
 static void stop_all_targets(struct local_sessions *sessions, int64_t now_us)
 {
     struct lapse_error error;
@@ -449,7 +452,7 @@ static void stop_all_targets(struct local_sessions *sessions, int64_t now_us)
     for (int i = 0; i < KILL_ROUNDS && !done && clock_boot_us() < until_us; i++) {
         TAILQ_FOREACH (session, &sessions->all, entry)
             if (must_be_killed(session, now_us))
-                send_all(session, SIGSTOP);
+                signal_targets(session, SIGSTOP);
         if (!lapse_is_ok(process_table_read(&sessions->table, &error)))
             return;
         bool was_quiet = quiet;
@@ -460,8 +463,9 @@ static void stop_all_targets(struct local_sessions *sessions, int64_t now_us)
     }
 }
 
-/* Too many to go through: the kernel kills them all at once, and the client, which has no time for last words. */
-static void kill_crowds(struct local_sessions *sessions, int64_t now_us)
+/* If a session has too many processes to handle individually, the kernel kills its whole cgroup. This includes the
+ * client, without a grace period. */
+static void kill_large_sessions(struct local_sessions *sessions, int64_t now_us)
 {
     struct local_session *session;
     TAILQ_FOREACH (session, &sessions->all, entry)
@@ -469,7 +473,7 @@ static void kill_crowds(struct local_sessions *sessions, int64_t now_us)
             (void)session_cgroup_kill(&session->record.cgroup);
 }
 
-/* Without a table nothing counts as ended. */
+/* If the process table cannot be read, no session counts as terminated. */
 void local_sessions_step_ending(struct local_sessions *sessions, int64_t now_us)
 {
     struct lapse_error error;
@@ -479,14 +483,14 @@ void local_sessions_step_ending(struct local_sessions *sessions, int64_t now_us)
     bool read = lapse_is_ok(process_table_read(&sessions->table, &error));
     TAILQ_FOREACH (session, &sessions->all, entry)
         if (read && session->phase == LOCAL_ENDING)
-            look_at_processes(session, now_us);
-    kill_crowds(sessions, now_us);
+            check_processes(session, now_us);
+    kill_large_sessions(sessions, now_us);
     stop_all_targets(sessions, now_us);
     TAILQ_FOREACH (session, &sessions->all, entry) {
         if (session->phase != LOCAL_ENDING)
             continue;
         signal_session(session, now_us);
         session->obstacle = read ? session->obstacle : "/proc can't be read";
-        look_at_clock(session, now_us);
+        check_deadline(session, now_us);
     }
 }

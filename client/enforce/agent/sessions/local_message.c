@@ -5,10 +5,11 @@
 #include "base/check.h"
 #include "client/enforce/agent/http/http_answer.h"
 
-/* ---- Questions */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
-/* Takes a member out of the object, so that what is left is a question. Absent: "". */
-static lapse_result take_text(json_t *object, const char *key, char *out, size_t size, struct lapse_error *error)
+/* Copies a string member and removes it from the object, so that only the check request remains. An absent member
+ * yields "". */
+static lapse_result extract_text(json_t *object, const char *key, char *out, size_t size, struct lapse_error *error)
 {
     const json_t *value = json_object_get(object, key);
     if (value == NULL)
@@ -21,11 +22,11 @@ static lapse_result take_text(json_t *object, const char *key, char *out, size_t
     return lapse_ok();
 }
 
-static lapse_result take_op(json_t *object, enum local_op *op, struct lapse_error *error)
+static lapse_result extract_op(json_t *object, enum local_op *op, struct lapse_error *error)
 {
     static const char *const names[] = {"check", "session_begin", "session_end"};
     char name[16] = "";
-    lapse_result result = take_text(object, "op", name, sizeof name, error);
+    lapse_result result = extract_text(object, "op", name, sizeof name, error);
     for (size_t i = 0; i < ARRAY_LEN(names) && lapse_is_ok(result); i++)
         if (strcmp(name, names[i]) == 0) {
             *op = (enum local_op)i;
@@ -34,8 +35,8 @@ static lapse_result take_op(json_t *object, enum local_op *op, struct lapse_erro
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "op must be check, session_begin or session_end");
 }
 
-/* False: it isn't there, or is something else. */
-static bool take_bool(json_t *object, const char *key, bool *out)
+/* Copies and removes a boolean member. Returns false if it is absent or has another type. */
+static bool extract_bool(json_t *object, const char *key, bool *out)
 {
     const json_t *value = json_object_get(object, key);
     if (!json_is_boolean(value))
@@ -45,33 +46,33 @@ static bool take_bool(json_t *object, const char *key, bool *out)
     return true;
 }
 
-static lapse_result take_begin(json_t *object, struct local_request *request, struct lapse_error *error)
+static lapse_result parse_begin(json_t *object, struct local_request *request, struct lapse_error *error)
 {
-    lapse_result result = take_text(object, "grant", request->grant, sizeof request->grant, error);
+    lapse_result result = extract_text(object, "grant", request->grant, sizeof request->grant, error);
     if (lapse_is_ok(result))
-        result = take_text(object, "description", request->description, sizeof request->description, error);
-    if (lapse_is_ok(result) && !take_bool(object, "end_processes", &request->end_processes))
+        result = extract_text(object, "description", request->description, sizeof request->description, error);
+    if (lapse_is_ok(result) && !extract_bool(object, "end_processes", &request->end_processes))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                             "end_processes must be there, true or false: whether the session's processes are ended");
     return result;
 }
 
-static lapse_result take_end(json_t *object, struct local_request *request, struct lapse_error *error)
+static lapse_result parse_end(json_t *object, struct local_request *request, struct lapse_error *error)
 {
-    lapse_result result = take_text(object, "session", request->session, sizeof request->session, error);
-    (void)take_bool(object, "left", &request->left);
+    lapse_result result = extract_text(object, "session", request->session, sizeof request->session, error);
+    (void)extract_bool(object, "left", &request->left);
     if (lapse_is_ok(result) && (request->session[0] == '\0' || json_object_size(object) > 0))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "session_end takes session and left, and nothing else");
     return result;
 }
 
-static lapse_result take_request(json_t *object, struct local_request *request, struct lapse_error *error)
+static lapse_result parse_request(json_t *object, struct local_request *request, struct lapse_error *error)
 {
-    lapse_result result = take_op(object, &request->op, error);
+    lapse_result result = extract_op(object, &request->op, error);
     if (lapse_is_ok(result) && request->op == LOCAL_SESSION_END)
-        return take_end(object, request, error);
+        return parse_end(object, request, error);
     if (lapse_is_ok(result) && request->op == LOCAL_SESSION_BEGIN)
-        result = take_begin(object, request, error);
+        result = parse_begin(object, request, error);
     return lapse_is_ok(result) ? http_question_take(object, &request->question, error) : result;
 }
 
@@ -82,7 +83,7 @@ lapse_result local_request_parse(struct slice json, struct local_request *reques
     lapse_result result;
     json_t *object = json_loadb((const char *)json.data, json.len, JSON_REJECT_DUPLICATES, &where);
     if (json_is_object(object))
-        result = take_request(object, &taken, error);
+        result = parse_request(object, &taken, error);
     else
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the datagram is not a JSON object%s%.160s",
                             object == NULL ? ": " : "", object == NULL ? where.text : "");
@@ -92,10 +93,10 @@ lapse_result local_request_parse(struct slice json, struct local_request *reques
     return result;
 }
 
-/* ---- Answers */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-/* Takes the object over. What is in it was valid UTF-8 before. */
-static char *dump(json_t *object)
+/* Serializes and releases the object. Its strings are known to be valid UTF-8. */
+static char *serialize_object(json_t *object)
 {
     char *text = json_dumps(object, JSON_COMPACT);
     CHECK(text != NULL);
@@ -108,12 +109,13 @@ static json_t *pack_decision(const struct agent_answer *answer)
     json_t *object = http_answer_members(answer);
     if (object != NULL)
         return object;
-    return json_pack("{s:b,s:s}", "permit", 0, "reason", answer->reason); /* a detail that was cut within a character */
+    /* The detail was truncated inside a character. */
+    return json_pack("{s:b,s:s}", "permit", 0, "reason", answer->reason);
 }
 
 char *local_answer_decision(const struct agent_answer *answer)
 {
-    return dump(pack_decision(answer));
+    return serialize_object(pack_decision(answer));
 }
 
 char *local_answer_begun(const struct agent_answer *answer, const char *session, bool has_cgroup)
@@ -121,16 +123,16 @@ char *local_answer_begun(const struct agent_answer *answer, const char *session,
     json_t *object = pack_decision(answer);
     CHECK(json_object_set_new(object, "session", json_string(session)) == 0);
     CHECK(json_object_set_new(object, "cgroup", json_boolean(has_cgroup)) == 0);
-    return dump(object);
+    return serialize_object(object);
 }
 
 char *local_answer_ended(void)
 {
-    return dump(json_pack("{s:b}", "ended", 1));
+    return serialize_object(json_pack("{s:b}", "ended", 1));
 }
 
 char *local_answer_error(const struct lapse_error *error)
 {
     json_t *object = json_pack("{s:s,s:s}", "error", lapse_code_name(error->code), "message", error->message);
-    return dump(object != NULL ? object : json_pack("{s:s}", "error", lapse_code_name(error->code)));
+    return serialize_object(object != NULL ? object : json_pack("{s:s}", "error", lapse_code_name(error->code)));
 }

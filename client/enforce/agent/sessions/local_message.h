@@ -1,15 +1,15 @@
-/* What is said on the local socket: one JSON object in a datagram, LIMIT_LOCAL_MESSAGE bytes at most.
+/* The protocol of the local socket. Each datagram holds one JSON object of at most LIMIT_LOCAL_MESSAGE bytes.
  *
- *   {"op": "check", "subject": ..., "resource": ..., "action": ..., and what POST /v1/check takes}
+ *   {"op": "check", "subject": ..., "resource": ..., "action": ..., and the other members of POST /v1/check}
  *       --> {"permit": true, "reason": "ALLOWS", "grant": ..., ...}
  *   {"op": "session_begin", as above, "description": ..., "end_processes": true, "grant": ...}
- *       --> the same, and when permitted "session": its id, and "cgroup": whether it has one. If not, the process that
- *           asked must adopt orphans (PR_SET_CHILD_SUBREAPER)
- *   {"op": "session_end", "session": ..., "left": true when it has adopted orphans, and children live}
+ *       --> the same. A permit also has "session", the session's ID, and "cgroup", which is true if it has a cgroup.
+ *           Otherwise the requesting process must adopt orphans (PR_SET_CHILD_SUBREAPER)
+ *   {"op": "session_end", "session": ..., "left": true if the process adopts orphans and has live children}
  *       --> {"ended": true}
- *   anything else                           --> {"error": "INVALID_ARGUMENT", "message": what to do}
+ *   anything else                           --> {"error": "INVALID_ARGUMENT", "message": the next step}
  *
- * `grant` says that its use was counted by the check before. Pure. */
+ * `grant` in session_begin names the grant whose use the preceding check has counted. These functions are pure. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_LOCAL_MESSAGE_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_LOCAL_MESSAGE_H
 
@@ -30,11 +30,11 @@ struct local_request {
     bool left;
 };
 
-/* INVALID_ARGUMENT with what is accepted; `request` is untouched then. */
+/* Parses a request. On failure, returns INVALID_ARGUMENT with the accepted values and leaves `request` unchanged. */
 lapse_result local_request_parse(struct slice json, struct local_request *request,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 
-/* To be freed. */
+/* Each of these returns a serialized response, which the caller frees. */
 char *local_answer_decision(const struct agent_answer *answer);
 char *local_answer_begun(const struct agent_answer *answer, const char *session, bool has_cgroup);
 char *local_answer_ended(void);

@@ -29,7 +29,8 @@ static bool read_stat(pid_t pid, char *text, size_t size)
     return true;
 }
 
-/* "PID (NAME) STATE PPID ...": a name may hold blanks and parentheses, so what follows is counted from its end. */
+/* Parses "PID (NAME) STATE PPID ...". A name may contain spaces and parentheses, so the fields start after the last
+ * parenthesis. */
 static bool parse_stat(pid_t pid, const char *text, struct process *out)
 {
     const char *open = strchr(text, '('), *close = strrchr(text, ')');
@@ -43,7 +44,7 @@ static bool parse_stat(pid_t pid, const char *text, struct process *out)
         return false;
     *out =
         (struct process){.pid = pid, .parent = parent, .group = group, .start = start, .terminal = (uint32_t)terminal};
-    /* A first thread that has ended before the others is a zombie, too, but its process lives. */
+    /* A main thread that exits before the other threads also shows as a zombie, although its process is alive. */
     out->zombie = (state == 'Z' || state == 'X') && threads <= 1;
     out->stopped = state == 'T' || state == 't';
     size_t len = (size_t)(close - open - 1);
@@ -57,7 +58,7 @@ bool process_read(pid_t pid, struct process *out)
     return read_stat(pid, text, sizeof text) && parse_stat(pid, text, out);
 }
 
-/* ---- All of them */
+/* --- All processes ------------------------------------------------------------------------------------------------ */
 
 static int compare_pids(const void *a, const void *b)
 {
@@ -91,8 +92,9 @@ static bool may_see_all(void)
     return syscall(SYS_capget, &header, data) == 0 && (data[0].effective & (1U << CAP_SYS_PTRACE)) != 0;
 }
 
-/* "... /proc rw,... - proc proc rw,hidepid=invisible,gid=4": the group, otherwise 0, sees all, unless it is "ptraceable". */
-static bool hides(const char *mount)
+/* Returns true if a mount such as "... /proc rw,... - proc proc rw,hidepid=invisible,gid=4" hides processes from this
+ * one. Members of the group `gid` (default 0) see all processes, unless the mode is "ptraceable". */
+static bool mount_hides_processes(const char *mount)
 {
     const char *hidden = strstr(mount, "hidepid="), *group = strstr(mount, ",gid=");
     gid_t gid = group == NULL ? 0 : (gid_t)strtoul(group + 5, NULL, 10);
@@ -110,8 +112,8 @@ bool process_table_is_partial(void)
     if (mounts == NULL)
         return true;
     while (getline(&line, &size, mounts) > 0)
-        if (strstr(line, " /proc ") != NULL) /* the last one lies above the others */
-            hidden = hides(line);
+        if (strstr(line, " /proc ") != NULL) /* The last mount covers the earlier ones. */
+            hidden = mount_hides_processes(line);
     free(line);
     (void)fclose(mounts);
     return hidden && !may_see_all();

@@ -1,8 +1,7 @@
-/* Processes as /proc shows them, and handles of them that can't be mistaken for others.
+/* Reads processes from /proc, and provides handles that are safe against PID reuse.
  *
- * A number of a process is used again some time after its end. A handle is a pidfd, and was compared with what the
- * table said (its number and when it started) after it had been opened: a signal through it meets that process or
- * nobody. */
+ * A PID is reused some time after its process exits. A handle is a pidfd that was compared with the table's PID and
+ * start time after it was opened. A signal sent through it reaches that process or none. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_LOCAL_PROCESSES_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_LOCAL_PROCESSES_H
 
@@ -13,33 +12,34 @@
 
 struct process {
     pid_t pid, parent, group;
-    uint64_t start;    /* clock ticks since the machine's start */
-    uint32_t terminal; /* device number of the one that controls it; 0: none */
+    uint64_t start;    /* In clock ticks since boot. */
+    uint32_t terminal; /* Device number of the controlling terminal, or 0. */
     char name[16];
-    bool zombie;  /* dead, and only not yet waited for */
-    bool stopped; /* by SIGSTOP, or a debugger: it runs no code */
-    bool counted; /* by process_table_mark */
-    bool carries; /* likewise: it has no terminal, and its child has one: what is read there goes through it */
+    bool zombie;  /* Dead, but not reaped yet. */
+    bool stopped; /* Stopped by SIGSTOP or a debugger, so it runs no code. */
+    bool counted; /* Marked; see process_table_mark. */
+    bool carries; /* Set by process_table_mark: it has no terminal, but relays the terminal of a child. */
 };
 
-/* All processes, roughly at one moment: those that came or went while it was read may be missing or stale. */
+/* An approximate snapshot of all processes. A process that started or exited during the read may be missing or
+ * stale. */
 struct process_table {
-    struct process *rows; /* by pid */
+    struct process *rows; /* Sorted by PID. */
     size_t n, capacity;
 };
 
-/* UNAVAILABLE without /proc. The old rows are replaced. */
+/* Replaces the table's rows. Returns UNAVAILABLE if /proc cannot be read. */
 lapse_result process_table_read(struct process_table *table, struct lapse_error *error) LAPSE_MUST_USE;
 void process_table_free(struct process_table *table);
-/* Whether /proc hides other users' processes from this one (its option hidepid). */
+/* Returns true if /proc hides other users' processes from this one (mount option hidepid). */
 bool process_table_is_partial(void);
 struct process *process_table_find(const struct process_table *table, pid_t pid);
 /* Clears all marks. */
 void process_table_unmark(struct process_table *table);
-/* Marks all descendants of those that are marked, and who of them carries a terminal. One that is older than its parent isn't its child: the parent's
- * number was used again between two rows. */
+/* Marks all descendants of marked processes, and sets `carries`. A process that is older than its parent is not its
+ * child, because the parent's PID was reused during the read. */
 void process_table_mark(struct process_table *table);
-/* One row; false when there is none. */
+/* Reads one process. Returns false if it does not exist. */
 bool process_read(pid_t pid, struct process *out);
 
 struct process_handle {
@@ -49,12 +49,12 @@ struct process_handle {
     char name[16];
 };
 
-/* False: it has ended, or is another than `process`. */
+/* Opens a handle. Returns false if the process has exited or its PID has been reused. */
 bool process_open(const struct process *process, struct process_handle *handle);
-void process_close(struct process_handle *handle); /* accepts a closed one (fd -1) */
-/* False from its end on, also while nobody has waited for it. */
+void process_close(struct process_handle *handle); /* Accepts a closed handle (fd -1). */
+/* Returns false once the process has exited, even if it has not been reaped. */
 bool process_is_alive(const struct process_handle *handle);
-/* False with errno when it may not be signalled; a process that has ended is not a failure. */
+/* Returns false, with errno set, if the signal cannot be sent. A process that has exited is not a failure. */
 bool process_signal(const struct process_handle *handle, int signal);
 
 #endif

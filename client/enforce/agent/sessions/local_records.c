@@ -1,4 +1,4 @@
-/* The files of sessions: one each, JSON, in a directory that lasts as long as processes do (/run). */
+/* Stores each session as a JSON file, in a directory that lasts until the next boot (/run). */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -30,7 +30,7 @@ static void path_of(const char *directory, const char *id, const char *suffix, c
 
 /* ---- Writing */
 
-/* As http_question_take reads it. */
+/* Uses the format that http_question_take parses. */
 static json_t *pack_question(const struct agent_question *question)
 {
     char certificate[2 * sizeof question->certificate_sha256 + 1];
@@ -73,9 +73,9 @@ void local_record_remove(const char *directory, const char *id)
 
 /* ---- Reading */
 
-static bool unpack(const json_t *object, struct local_record *record)
+static bool unpack_record(const json_t *object, struct local_record *record)
 {
-    char boot[CLOCK_BOOT_ID_SIZE]; /* processes of another one are not ours, whatever their numbers */
+    char boot[CLOCK_BOOT_ID_SIZE]; /* A PID from another boot does not identify a session's process. */
     struct lapse_error error;
     json_t *question;
     const char *there, *grant, *description, *cgroup, *before;
@@ -118,12 +118,12 @@ static bool read_record(const char *directory, const char *name, struct local_re
     }
     json_t *object = json_loadf(file, JSON_REJECT_DUPLICATES, NULL);
     (void)fclose(file);
-    bool good = object != NULL && unpack(object, record);
+    bool good = object != NULL && unpack_record(object, record);
     json_decref(object);
     return good;
 }
 
-/* Who can write here names processes that will be killed. */
+/* Requires a private directory, because a user who can write to it can choose which processes are killed. */
 static lapse_result open_directory(const char *directory, DIR **out, struct lapse_error *error)
 {
     struct stat there;

@@ -1,4 +1,4 @@
-/* Who is inside on this machine, and getting them out. See local_sessions.h. */
+/* Tracks the sessions on this machine and starts their termination. See local_sessions.h. */
 #include "client/enforce/agent/sessions/local_sessions.h"
 
 #include <errno.h>
@@ -18,18 +18,19 @@
 #include "client/enforce/agent/sessions/session_terminal.h"
 #include "proto/grant/reasons.h"
 
-/* Processes may end by themselves for so long; then they are killed; then the failure is named: before the guard gives
- * up by itself (terminate_timeout_ms), and before the cluster does (a lease after it knows that we have received). */
+/* Processes get TERM_US_MAX to exit, and are then killed. A failure is reported after FAILED_US_MAX. That is before the
+ * guard's own timeout (terminate_timeout_ms) and before the cluster's (one lease after it learns that this point has
+ * received the change). */
 #define TERM_US_MAX 1000000
 #define FAILED_US_MAX 1700000
-#define PLACED_US 1000000      /* after its beginning a session's PAM modules have run */
+#define PLACED_US 1000000      /* Time after a session's start by which its PAM modules have run. */
 #define FAST_STEPS_US 10000000 /* a termination that takes longer is retried every LEFT_STEP_MS */
 #define DESCRIPTORS_MAX 65536u
 #define ENDING_STEP_MS 10
 #define ADOPTED_STEP_MS 200
 #define LEFT_STEP_MS 1000
 
-/* ---- Beginning */
+/* --- Starting sessions -------------------------------------------------------------------------------------------- */
 
 static struct local_session *session_new(struct local_sessions *sessions, const struct local_record *record,
                                          const struct process_handle *client)
@@ -53,11 +54,11 @@ static void session_free(struct local_session *session)
     free(session);
 }
 
-static void keep(struct local_session *session)
+static void add_session(struct local_session *session)
 {
     TAILQ_INSERT_TAIL(&session->owner->all, session, entry);
     session->owner->n++;
-    /* The client's exit wakes the loop, once. */
+    /* Wake the loop once when the client exits. */
     if (session->client.fd < 0)
         return;
     struct epoll_event event = {.events = EPOLLIN | EPOLLONESHOT};
@@ -73,7 +74,7 @@ void local_session_tell_guard(struct local_session *session, const char *failure
     session->guarded = NULL;
 }
 
-static void forget(struct local_session *session)
+static void remove_session(struct local_session *session)
 {
     local_session_tell_guard(session, NULL);
     session_cgroup_remove(&session->record.cgroup);
@@ -83,19 +84,19 @@ static void forget(struct local_session *session)
     session_free(session);
 }
 
-static void draw_id(char id[LOCAL_SESSION_ID_SIZE])
+static void generate_id(char id[LOCAL_SESSION_ID_SIZE])
 {
     uint8_t random[(LOCAL_SESSION_ID_SIZE - 1) / 2];
     CHECK(getrandom(random, sizeof random, 0) == (ssize_t)sizeof random);
     slice_to_hex(slice_of(random, sizeof random), id);
 }
 
-static bool is_of(const struct local_session *session, const struct process *client)
+static bool has_client(const struct local_session *session, const struct process *client)
 {
     return session->record.client.pid == client->pid && session->record.client.start == client->start;
 }
 
-/* A client is killed with its session, so it must be a process for just this one, and none that we live in. */
+/* A client is killed with its session, so it must serve only this session, and must be neither init nor the agent. */
 static lapse_result check_client(const struct local_sessions *sessions, const struct process *client,
                                  struct lapse_error *error)
 {
@@ -103,7 +104,7 @@ static lapse_result check_client(const struct local_sessions *sessions, const st
     if (client->pid <= 1 || client->pid == getpid())
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "process %d can't have a session", (int)client->pid);
     TAILQ_FOREACH (session, &sessions->all, entry)
-        if (session->phase != LOCAL_OVER && !session->record.expected && is_of(session, client))
+        if (session->phase != LOCAL_OVER && !session->record.expected && has_client(session, client))
             return lapse_fail(
                 error, LAPSE_FAILED_PRECONDITION,
                 "process %d has a session already: terminate_sessions=yes is for programs with a process for "
@@ -112,7 +113,8 @@ static lapse_result check_client(const struct local_sessions *sessions, const st
     return lapse_ok();
 }
 
-static lapse_result check_room(const struct local_sessions *sessions, const char *subject, struct lapse_error *error)
+static lapse_result check_capacity(const struct local_sessions *sessions, const char *subject,
+                                   struct lapse_error *error)
 {
     const struct local_session *session;
     uint32_t n = 0;
@@ -133,7 +135,7 @@ static lapse_result check_room(const struct local_sessions *sessions, const char
 static lapse_result open_client(struct local_sessions *sessions, const struct local_request *request, pid_t client,
                                 struct local_record *record, struct process_handle *handle, struct lapse_error *error)
 {
-    lapse_result result = check_room(sessions, record->question.subject, error);
+    lapse_result result = check_capacity(sessions, record->question.subject, error);
     if (!lapse_is_ok(result))
         return result;
     if (!process_read(client, &record->client) || !process_open(&record->client, handle))
@@ -150,8 +152,8 @@ static lapse_result open_client(struct local_sessions *sessions, const struct lo
 }
 
 /* Begins the guard's session. If `guarded` stays NULL, `decision` has the reason. */
-static lapse_result enter(struct local_session *session, struct lapse_guard_decision *decision,
-                          struct lapse_error *error)
+static lapse_result begin_guard_session(struct local_session *session, struct lapse_guard_decision *decision,
+                                        struct lapse_error *error)
 {
     const struct lapse_guard_session_options options = {.query = agent_query_of(&session->record.question),
                                                         .grant = session->record.grant,
@@ -162,7 +164,7 @@ static lapse_result enter(struct local_session *session, struct lapse_guard_deci
     return lapse_guard_session_begin(session->owner->guard, &options, decision, &session->guarded, error);
 }
 
-static lapse_result start(struct local_session *session, struct lapse_error *error)
+static lapse_result start_session(struct local_session *session, struct lapse_error *error)
 {
     struct lapse_guard_decision decision;
     struct local_record *record = &session->record;
@@ -170,7 +172,7 @@ static lapse_result start(struct local_session *session, struct lapse_error *err
         (void)session_cgroup_enter(&record->cgroup, record->id, record->client.pid);
     lapse_result result = local_record_write(session->owner->directory, record, error);
     if (lapse_is_ok(result))
-        result = enter(session, &decision, error);
+        result = begin_guard_session(session, &decision, error);
     if (lapse_is_ok(result) && session->guarded == NULL)
         result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the grant has ended meanwhile: %s",
                             reason_text(decision.verdict));
@@ -182,11 +184,11 @@ static lapse_result start(struct local_session *session, struct lapse_error *err
     return result;
 }
 
-static void take_question(struct local_record *record, const struct local_request *request,
-                          const struct lapse_guard_decision *decision)
+static void copy_request(struct local_record *record, const struct local_request *request,
+                         const struct lapse_guard_decision *decision)
 {
     record->question = request->question;
-    if (request->question.has_token) /* its grant has said who it is, and the token isn't written down */
+    if (request->question.has_token) /* The token's grant has identified the subject, and the token is not stored. */
         memcpy(record->question.subject, decision->subject, sizeof record->question.subject);
     record->question.has_token = false;
     memcpy(record->grant, decision->grant, sizeof record->grant);
@@ -196,7 +198,7 @@ static struct local_session *find_expected(const struct local_sessions *sessions
 {
     struct local_session *session;
     TAILQ_FOREACH (session, &sessions->all, entry)
-        if (session->record.expected && is_of(session, client))
+        if (session->record.expected && has_client(session, client))
             return session;
     return NULL;
 }
@@ -206,16 +208,16 @@ lapse_result local_session_expect(struct local_sessions *sessions, const struct 
 {
     struct process_handle handle;
     struct local_record record = {.expected = true};
-    take_question(&record, request, decision);
+    copy_request(&record, request, decision);
     if (!process_read(client, &record.client) || find_expected(sessions, &record.client) != NULL)
         return lapse_ok();
-    lapse_result result = check_room(sessions, record.question.subject, error);
+    lapse_result result = check_capacity(sessions, record.question.subject, error);
     if (!lapse_is_ok(result) || !process_open(&record.client, &handle))
         return result;
-    draw_id(record.id);
+    generate_id(record.id);
     struct local_session *session = session_new(sessions, &record, &handle);
-    if (lapse_is_ok(start(session, error)))
-        keep(session);
+    if (lapse_is_ok(start_session(session, error)))
+        add_session(session);
     else
         session_free(session);
     return lapse_ok();
@@ -227,22 +229,22 @@ lapse_result local_session_begin(struct local_sessions *sessions, const struct l
 {
     struct local_record record = {.end_processes = request->end_processes};
     struct process_handle handle;
-    take_question(&record, request, decision);
+    copy_request(&record, request, decision);
     lapse_result result = open_client(sessions, request, client, &record, &handle, error);
     if (!lapse_is_ok(result))
         return result;
-    draw_id(record.id);
+    generate_id(record.id);
     memcpy(record.description, request->description, sizeof record.description);
     struct local_session *session = session_new(sessions, &record, &handle);
-    result = start(session, error);
+    result = start_session(session, error);
     if (!lapse_is_ok(result)) {
         session_free(session);
         return result;
     }
-    keep(session);
+    add_session(session);
     struct local_session *expected = find_expected(sessions, &record.client);
     if (expected != NULL)
-        forget(expected);
+        remove_session(expected);
     memcpy(begun->id, record.id, sizeof begun->id);
     begun->has_cgroup = session->record.cgroup.path[0] != '\0';
     log_info("session begun", LOG_STR("session", record.id), LOG_STR("grant", record.grant), LOG_I64("pid", client),
@@ -260,8 +262,8 @@ static void rewrite_record(const struct local_session *session)
                  LOG_STR("error", error.message));
 }
 
-/* Finds out to which cgroup another PAM module has moved the client, while it lives. */
-static void place(struct local_session *session)
+/* Determines the cgroup to which a later PAM module has moved the client. The client must be alive. */
+static void follow_cgroup(struct local_session *session)
 {
     struct session_cgroup *cgroup = &session->record.cgroup;
     bool was_own = cgroup->before[0] != '\0';
@@ -280,7 +282,7 @@ lapse_result local_session_end(struct local_sessions *sessions, const struct loc
     struct local_session *session;
     TAILQ_FOREACH (session, &sessions->all, entry)
         if (strcmp(session->record.id, request->session) == 0 && session->record.client.pid == client) {
-            place(session);
+            follow_cgroup(session);
             session->closed = true;
             session->unseen = session->unseen || request->left;
             return lapse_ok();
@@ -288,9 +290,9 @@ lapse_result local_session_end(struct local_sessions *sessions, const struct loc
     return lapse_fail(error, LAPSE_NOT_FOUND, "process %d has no session %s", (int)client, request->session);
 }
 
-/* ---- Ending */
+/* --- Termination -------------------------------------------------------------------------------------------------- */
 
-/* A full counter means that it will wake, too. */
+/* EAGAIN means that the counter is full, so the loop will wake anyway. */
 static void wake(const struct local_sessions *sessions)
 {
     const uint64_t one = 1;
@@ -304,7 +306,7 @@ static void leave_notice(struct local_session *session, const struct lapse_guard
         free(atomic_exchange(&session->notice, session_notice(&session->record.question, ending)));
 }
 
-/* On the guard's thread, as the next two. */
+/* This callback and the next two run on the guard's thread. */
 void agent_local_on_end_session(void *point, struct lapse_guard_session *access,
                                 const struct lapse_guard_termination *ending)
 {
@@ -340,7 +342,7 @@ void agent_local_on_move_session(void *point, struct lapse_guard_session *access
 static void begin_ending(struct local_session *session, int64_t now_us)
 {
     if (session->record.expected) {
-        /* It may be about to open its session, which is refused now, or to exit. */
+        /* The client may be about to exit, or to open its session, which is now refused. */
         char failure[LIMIT_RECEIPT_REASON + 1];
         session->ending_us = session->ending_us == 0 ? now_us : session->ending_us;
         if (now_us - session->ending_us >= session->owner->failed_us) {
@@ -359,27 +361,27 @@ static void begin_ending(struct local_session *session, int64_t now_us)
     } else if (!session->record.end_processes) {
         local_session_leave(session, "left to run: the PAM service says terminate_sessions=no");
     } else {
-        place(session);
+        follow_cgroup(session);
         session->phase = LOCAL_ENDING;
     }
 }
 
 /* ---- Adopting */
 
-/* Hands the session to the guard, which has it terminated if its grant has ended. This fails while the guard is not
- * deciding or has too many sessions, and the next step retries. */
+/* Hands the session to the guard, which terminates it if its grant is no longer active. This fails while the guard is
+ * not deciding or has too many sessions, and the next step retries. */
 static void step_adopted(struct local_session *session)
 {
     struct lapse_error error;
     struct lapse_guard_decision decision;
-    if (!lapse_is_ok(enter(session, &decision, &error)) || session->guarded == NULL)
+    if (!lapse_is_ok(begin_guard_session(session, &decision, &error)) || session->guarded == NULL)
         return;
     session->phase = LOCAL_OPEN;
     log_info("session adopted", LOG_STR("session", session->record.id), LOG_STR("grant", session->record.grant),
              LOG_I64("pid", session->record.client.pid), LOG_STR("verdict", decision.verdict));
 }
 
-static void adopt(void *arg, const struct local_record *record)
+static void adopt_record(void *arg, const struct local_record *record)
 {
     struct local_sessions *sessions = arg;
     struct local_session *session;
@@ -397,7 +399,7 @@ static void adopt(void *arg, const struct local_record *record)
     }
     session = session_new(sessions, record, &handle);
     session->phase = LOCAL_ADOPTED;
-    keep(session);
+    add_session(session);
 }
 
 void local_sessions_scan(struct local_sessions *sessions)
@@ -411,15 +413,16 @@ static void start_scan(struct local_sessions *sessions)
 {
     struct lapse_error error;
     sessions->has_skipped_record = false;
-    sessions->is_scanning =
-        lapse_is_ok(local_records_load(sessions->directory, adopt, sessions, &error)) && !sessions->has_skipped_record;
+    sessions->is_scanning = lapse_is_ok(local_records_load(sessions->directory, adopt_record, sessions, &error)) &&
+                            !sessions->has_skipped_record;
     if (sessions->is_scanning)
         atomic_store(&sessions->is_scan_requested, false);
 }
 
-/* ---- All of them */
+/* --- All sessions ------------------------------------------------------------------------------------------------- */
 
-/* Every session and process that ends takes one: all that this process may have, and a quarter of them for all else. */
+/* Raises the descriptor limit, because every session and every process being terminated needs a descriptor. Returns
+ * three quarters of the limit, and leaves the rest for other uses. */
 static int raise_descriptors(void)
 {
     struct rlimit limit;
@@ -440,7 +443,7 @@ lapse_result local_sessions_init(struct local_sessions *sessions, struct lapse_g
     sessions->target_fd_max = raise_descriptors();
     sessions->table_is_partial = process_table_is_partial();
     TAILQ_INIT(&sessions->all);
-    return local_records_load(directory, adopt, sessions, error);
+    return local_records_load(directory, adopt_record, sessions, error);
 }
 
 void local_sessions_free(struct local_sessions *sessions)
@@ -465,14 +468,14 @@ static bool awaits_commit(const struct local_session *session)
     return status.has_unreported_exposures;
 }
 
-/* The client is gone, and nothing that came from it runs on, as far as that can be known. Its word that the session is
- * closed isn't enough: sudoedit writes the files after that. */
+/* Returns true if the client has exited and, as far as can be determined, none of its descendants is running. The
+ * client's report that the session is closed is not enough, because sudoedit writes its files after that. */
 static bool is_over(struct local_session *session)
 {
     const struct session_cgroup *cgroup = &session->record.cgroup;
-    bool has_cgroup = cgroup->path[0] != '\0', lives = process_is_alive(&session->client);
-    bool may_go_on = session->closed && !session->record.end_processes;
-    if (session->phase == LOCAL_ENDING || (lives && !may_go_on) || awaits_commit(session))
+    bool has_cgroup = cgroup->path[0] != '\0', is_alive = process_is_alive(&session->client);
+    bool may_continue = session->closed && !session->record.end_processes;
+    if (session->phase == LOCAL_ENDING || (is_alive && !may_continue) || awaits_commit(session))
         return false;
     if (session->record.end_processes && session->phase != LOCAL_OVER) {
         session->unseen = session->unseen || (!has_cgroup && !session->closed);
@@ -502,8 +505,9 @@ static bool any_expected(const struct local_sessions *sessions)
     return false;
 }
 
-/* No event tells when a cgroup is empty, or another module has moved a client. */
-static bool any_to_look_at(const struct local_sessions *sessions)
+/* Returns true if a session needs polling, because no event signals an empty cgroup or a client that another module has
+ * moved. */
+static bool any_needs_polling(const struct local_sessions *sessions)
 {
     const struct local_session *session;
     TAILQ_FOREACH (session, &sessions->all, entry)
@@ -520,12 +524,12 @@ static void step_states(struct local_sessions *sessions, int64_t now_us)
     for (session = TAILQ_FIRST(&sessions->all); session != NULL; session = next) {
         next = TAILQ_NEXT(session, entry);
         if (!session->placed && now_us - session->begun_us >= PLACED_US)
-            place(session);
+            follow_cgroup(session);
         if (is_over(session)) {
-            forget(session);
+            remove_session(session);
             continue;
         }
-        /* Whoever closes a session may have started something that is to stay. */
+        /* A session that was closed normally may have started processes that are meant to keep running. */
         if (session->phase == LOCAL_OPEN && session->closed && !process_is_alive(&session->client)) {
             session->phase = LOCAL_LEFT;
             session->record.left = true;
@@ -538,8 +542,8 @@ static void step_states(struct local_sessions *sessions, int64_t now_us)
     }
 }
 
-/* The next agent has to find the session under the grant that it has now. */
-static void take_moves(struct local_sessions *sessions)
+/* Saves each session's new grant, so that the next agent finds the session under it. */
+static void apply_moves(struct local_sessions *sessions)
 {
     struct local_session *session;
     TAILQ_FOREACH (session, &sessions->all, entry) {
@@ -552,8 +556,8 @@ static void take_moves(struct local_sessions *sessions)
     }
 }
 
-/* Before the first signal: what is told later may find nobody. */
-static void tell_sessions(struct local_sessions *sessions)
+/* Writes pending notices to terminals. This runs before the first signal, because later there may be no reader. */
+static void deliver_notices(struct local_sessions *sessions)
 {
     struct local_session *session;
     struct lapse_error error;
@@ -585,9 +589,9 @@ int local_sessions_step(struct local_sessions *sessions, int64_t now_us)
     sessions->table_is_new = false;
     if (atomic_load(&sessions->is_scan_requested))
         start_scan(sessions);
-    take_moves(sessions);
+    apply_moves(sessions);
     step_states(sessions, now_us);
-    tell_sessions(sessions);
+    deliver_notices(sessions);
     bool ending = any_in(sessions, LOCAL_ENDING);
     if (ending)
         local_sessions_step_ending(sessions, now_us);
@@ -600,5 +604,5 @@ int local_sessions_step(struct local_sessions *sessions, int64_t now_us)
         return ENDING_STEP_MS;
     if (atomic_load(&sessions->is_scan_requested) || any_in(sessions, LOCAL_ADOPTED) || any_expected(sessions))
         return ADOPTED_STEP_MS;
-    return any_to_look_at(sessions) ? LEFT_STEP_MS : -1;
+    return any_needs_polling(sessions) ? LEFT_STEP_MS : -1;
 }

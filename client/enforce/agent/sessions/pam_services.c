@@ -1,4 +1,5 @@
-/* Reads a PAM service's file as libpam does, to answer one question: who gets past its modules without pam_lapse? */
+/* Reads PAM service files as libpam does, to determine whether a user can pass a service's modules without
+ * pam_lapse. */
 #include "client/enforce/agent/sessions/pam_services.h"
 
 #include <dirent.h>
@@ -11,18 +12,18 @@
 #include "base/bytes.h"
 #include "base/check.h"
 
-#define DEPTH_MAX 8 /* of files that include others */
+#define DEPTH_MAX 8 /* Maximum depth of included files. */
 #define PATH_SIZE 512
 
-/* The modules of one type ("account"), in their order. */
+/* The result of evaluating the modules of one type, such as "account", in order. */
 struct stack {
     const char *const *directories;
     const char *type;
-    int n;          /* how many there are */
-    int jumped;     /* so many of the next ones may be jumped over */
-    bool let_in;    /* somebody may be through already */
-    bool asks;      /* everybody else has to pass pam_lapse */
-    bool is_closed; /* or to be root */
+    int n;          /* Number of modules. */
+    int jumped;     /* Number of following modules that may be skipped. */
+    bool let_in;    /* An earlier module may already have admitted a user. */
+    bool asks;      /* All other users must pass pam_lapse. */
+    bool is_closed; /* Only root can pass. */
 };
 
 /* ---- One line */
@@ -33,8 +34,8 @@ static bool is_module(const char *path, const char *name)
     return strcmp(slash == NULL ? path : slash + 1, name) == 0;
 }
 
-/* Cuts the next word off; one in brackets may have blanks. */
-static char *take_word(char **rest)
+/* Splits off the next word. A word in brackets may contain spaces. */
+static char *next_word(char **rest)
 {
     char *word = *rest + strspn(*rest, " \t");
     char *end = *word == '[' ? word + strcspn(word, "]") : word + strcspn(word, " \t");
@@ -46,17 +47,17 @@ static char *take_word(char **rest)
 
 static void read_service(struct stack *stack, const char *service, int depth);
 
-static void take_line(struct stack *stack, char *line, int depth)
+static void parse_line(struct stack *stack, char *line, int depth)
 {
     line[strcspn(line, "#\n")] = '\0';
-    const char *type = take_word(&line);
+    const char *type = next_word(&line);
     if (strcmp(type, "@include") == 0) {
-        read_service(stack, take_word(&line), depth - 1);
+        read_service(stack, next_word(&line), depth - 1);
         return;
     }
     if (strcmp(type + (*type == '-'), stack->type) != 0)
         return;
-    const char *control = take_word(&line), *module = take_word(&line);
+    const char *control = next_word(&line), *module = next_word(&line);
     if (strcmp(control, "include") == 0 || strcmp(control, "substack") == 0) {
         read_service(stack, module, depth - 1);
     } else {
@@ -89,7 +90,7 @@ static FILE *open_service(const char *const *directories, const char *service)
     return file;
 }
 
-/* A line goes on after a backslash at its end. */
+/* A backslash at the end of a line continues the line. */
 static void read_service(struct stack *stack, const char *service, int depth)
 {
     char *line = NULL;
@@ -100,11 +101,11 @@ static void read_service(struct stack *stack, const char *service, int depth)
         return;
     buf_init(&whole, 64 * 1024);
     for (ssize_t n = getline(&line, &size, file); n > 0; n = getline(&line, &size, file)) {
-        bool goes_on = n > 1 && line[n - 1] == '\n' && line[n - 2] == '\\';
-        if (!lapse_is_ok(buf_append(&whole, line, goes_on ? (size_t)n - 2 : (size_t)n)) || goes_on)
+        bool is_continued = n > 1 && line[n - 1] == '\n' && line[n - 2] == '\\';
+        if (!lapse_is_ok(buf_append(&whole, line, is_continued ? (size_t)n - 2 : (size_t)n)) || is_continued)
             continue;
         if (lapse_is_ok(buf_append(&whole, "", 1)))
-            take_line(stack, (char *)whole.data, depth);
+            parse_line(stack, (char *)whole.data, depth);
         whole.len = 0;
     }
     buf_free(&whole);
@@ -119,10 +120,11 @@ static struct stack read_stack(const char *const *directories, const char *servi
     return stack;
 }
 
-/* ---- All of them */
+/* --- All services ------------------------------------------------------------------------------------------------- */
 
-/* Parts of others; what only changes one's own entry, or is root's; and what begins after a login. */
-static bool is_no_way_in(const char *service)
+/* Returns true for services that give no access: included fragments, services that only change a user's own entry or
+ * are reserved for root, and services that run after a login. */
+static bool is_exempt_service(const char *service)
 {
     static const char *const names[] = {"system-auth",    "password-auth", "postlogin",   "fingerprint-auth",
                                         "smartcard-auth", "config-util",   "other",       "passwd",
@@ -176,18 +178,18 @@ struct checking {
     uint32_t n_asking, n_faults;
 };
 
-static bool asks(const struct checking *checking, const char *service)
+static bool requires_grant(const struct checking *checking, const char *service)
 {
     return read_stack(checking->directories, service, "account").asks ||
            read_stack(checking->directories, service, "auth").asks;
 }
 
-static void count_asking(struct checking *checking, const char *service)
+static void count_protected(struct checking *checking, const char *service)
 {
-    checking->n_asking += asks(checking, service);
+    checking->n_asking += requires_grant(checking, service);
 }
 
-/* A database opens no sessions, nor does polkit for whom it lets in. */
+/* Databases open no PAM sessions, and neither does polkit for the users that it admits. */
 static bool lacks_session(const struct checking *checking, const char *service)
 {
     const struct stack session = read_stack(checking->directories, service, "session");
@@ -199,7 +201,7 @@ static void check_service(struct checking *checking, const char *service)
     static const struct advice session = {
         .text = "what it lets in goes on when the grant ends: add the session line of pam_lapse(8), too"};
     const struct advice *advice = advice_for(service);
-    if (asks(checking, service)) {
+    if (requires_grant(checking, service)) {
         if (!lacks_session(checking, service))
             return;
         advice = &session;
@@ -211,7 +213,7 @@ static void check_service(struct checking *checking, const char *service)
     checking->n_faults += !advice->may_be_meant;
 }
 
-/* Each once: what is in an earlier directory replaces what has its name in a later one. */
+/* Visits each service once. A file in an earlier directory overrides a file of the same name in a later one. */
 static void for_each_service(struct checking *checking, void (*visit)(struct checking *checking, const char *service))
 {
     for (const char *const *directory = checking->directories; *directory != NULL; directory++) {
@@ -223,7 +225,7 @@ static void for_each_service(struct checking *checking, void (*visit)(struct che
             for (const char *const *earlier = checking->directories; earlier != directory && !replaced; earlier++)
                 replaced = snprintf(path, sizeof path, "%s/%s", *earlier, entries[i]->d_name) < (int)sizeof path &&
                            access(path, F_OK) == 0;
-            if (!replaced && !is_no_way_in(entries[i]->d_name))
+            if (!replaced && !is_exempt_service(entries[i]->d_name))
                 visit(checking, entries[i]->d_name);
             free(entries[i]);
         }
@@ -234,7 +236,7 @@ static void for_each_service(struct checking *checking, void (*visit)(struct che
 uint32_t pam_services_check(const char *const *directories, pam_services_cb each, void *arg)
 {
     struct checking checking = {.directories = directories, .each = each, .arg = arg};
-    for_each_service(&checking, count_asking);
+    for_each_service(&checking, count_protected);
     if (checking.n_asking == 0) {
         each(arg, "PAM", "no service asks for a grant: add the lines of pam_lapse(8) to sshd, sudo and sudo-i");
         return 1;

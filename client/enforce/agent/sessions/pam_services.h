@@ -1,14 +1,15 @@
-/* Which services of PAM let people in without a grant, though others ask for one: each makes the others useless. */
+/* Finds PAM services that admit users without a grant while other services require one. Each such service bypasses the
+ * others. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_PAM_SERVICES_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_PAM_SERVICES_H
 
 #include <stdint.h>
 
-/* `text` says what is wrong, and what to do. */
+/* `text` describes the problem and its fix. */
 typedef void (*pam_services_cb)(void *arg, const char *service, const char *text);
 
-/* `directories`, NULL at the end: a service's file is in the first that has it. Returns how many faults there are; what may
- * be meant so is told, and not counted. */
+/* Checks all services. `directories` is NULL-terminated, and the first directory that has a service's file wins.
+ * Returns the number of faults. Findings that may be intentional are reported but not counted. */
 uint32_t pam_services_check(const char *const *directories, pam_services_cb each, void *arg);
 
 #endif

@@ -9,11 +9,11 @@
 #include <unistd.h>
 
 #define PATH_SIZE (CGROUP_PATH_SIZE + 32)
-#define DEPTH_MAX 16 /* of cgroups in a session's: those of its own sessions */
+#define DEPTH_MAX 16 /* Maximum depth of cgroups below a session's, which nested sessions create. */
 
 /* ---- Files */
 
-static bool join(char *out, size_t size, const char *directory, const char *name)
+static bool join_path(char *out, size_t size, const char *directory, const char *name)
 {
     return snprintf(out, size, "%s/%s", directory, name) < (int)size;
 }
@@ -21,10 +21,10 @@ static bool join(char *out, size_t size, const char *directory, const char *name
 static FILE *open_file(const char *directory, const char *name, const char *mode)
 {
     char path[PATH_SIZE];
-    return join(path, sizeof path, directory, name) ? fopen(path, mode) : NULL;
+    return join_path(path, sizeof path, directory, name) ? fopen(path, mode) : NULL;
 }
 
-/* The kernel says at the end of the write whether it did it. */
+/* The kernel reports success or failure only when the write is flushed. */
 static bool write_number(const char *directory, const char *name, int number)
 {
     FILE *file = open_file(directory, name, "we");
@@ -34,7 +34,7 @@ static bool write_number(const char *directory, const char *name, int number)
     return fclose(file) == 0 && written;
 }
 
-/* ---- Where somebody is */
+/* --- Paths -------------------------------------------------------------------------------------------------------- */
 
 static bool is_within(const char *path, const char *outer)
 {
@@ -46,12 +46,12 @@ static bool is_only_roots(const char *directory)
 {
     char path[PATH_SIZE];
     struct stat about;
-    return join(path, sizeof path, directory, "cgroup.procs") && stat(path, &about) == 0 && about.st_uid == 0 &&
+    return join_path(path, sizeof path, directory, "cgroup.procs") && stat(path, &about) == 0 && about.st_uid == 0 &&
            (about.st_mode & 022) == 0;
 }
 
-/* Cuts `path` to the part that nobody but root may change: people have cgroups of their own (user@.service), and may
- * move what is below them. False: nothing is left. */
+/* Truncates `path` to the part that only root can modify. Users own some cgroups (user@.service) and can move the
+ * processes below them. Returns false if no such part exists. */
 static bool cut_to_roots(char path[CGROUP_PATH_SIZE])
 {
     const char *root = cgroup_root();
@@ -70,25 +70,25 @@ static bool cut_to_roots(char path[CGROUP_PATH_SIZE])
     return true;
 }
 
-/* ---- Coming and going */
+/* --- Entering and leaving ----------------------------------------------------------------------------------------- */
 
 bool session_cgroup_enter(struct session_cgroup *cgroup, const char *id, pid_t client)
 {
-    struct session_cgroup made;
+    struct session_cgroup created;
     char below[CGROUP_PATH_SIZE];
-    if (!cgroup_find(client, made.before))
+    if (!cgroup_find(client, created.before))
         return false;
-    memcpy(below, made.before, sizeof below);
+    memcpy(below, created.before, sizeof below);
     if (!cut_to_roots(below) ||
-        snprintf(made.path, sizeof made.path, "%s/lapse-%s", below, id) >= (int)sizeof made.path ||
-        mkdir(made.path, 0755) != 0)
+        snprintf(created.path, sizeof created.path, "%s/lapse-%s", below, id) >= (int)sizeof created.path ||
+        mkdir(created.path, 0755) != 0)
         return false;
-    /* The agent's umask takes away what a directory needs. */
-    if (chmod(made.path, 0755) != 0 || !write_number(made.path, "cgroup.procs", client)) {
-        (void)rmdir(made.path);
+    /* The agent's umask removes permissions that a directory needs. */
+    if (chmod(created.path, 0755) != 0 || !write_number(created.path, "cgroup.procs", client)) {
+        (void)rmdir(created.path);
         return false;
     }
-    *cgroup = made;
+    *cgroup = created;
     return true;
 }
 
@@ -100,7 +100,8 @@ bool session_cgroup_follow(struct session_cgroup *cgroup, pid_t client)
     if (is_within(now, cgroup->path))
         return true;
     memcpy(roots, now, sizeof roots);
-    /* The numbers of cgroups only grow: one that is younger than ours was made since, and for this client. */
+    /* Cgroup inode numbers only increase. A cgroup that is newer than the session's was therefore created later, for
+     * this client. */
     struct stat a, b;
     if (stat(now, &a) != 0 || stat(cgroup->path, &b) != 0 || a.st_ino <= b.st_ino || !cut_to_roots(roots) ||
         strcmp(roots, now) != 0)
@@ -123,7 +124,7 @@ void session_cgroup_remove(const struct session_cgroup *cgroup)
         (void)rmdir(cgroup->path);
 }
 
-/* ---- Who is inside */
+/* --- Members ------------------------------------------------------------------------------------------------------ */
 
 bool session_cgroup_is_empty(const struct session_cgroup *cgroup)
 {
@@ -131,7 +132,7 @@ bool session_cgroup_is_empty(const struct session_cgroup *cgroup)
     bool empty = false;
     FILE *file = open_file(cgroup->path, "cgroup.events", "re");
     if (file == NULL)
-        return access(cgroup->path, F_OK) != 0; /* only an empty one can be removed */
+        return access(cgroup->path, F_OK) != 0; /* Only an empty cgroup can have been removed. */
     while (!empty && fgets(line, sizeof line, file) != NULL)
         empty = strcmp(line, "populated 0\n") == 0;
     (void)fclose(file);
@@ -153,7 +154,8 @@ static void mark_below(const char *directory, struct process_table *table, int d
         (void)fclose(file);
     DIR *opened = depth == 0 ? NULL : opendir(directory);
     while (opened != NULL && (entry = readdir(opened)) != NULL)
-        if (entry->d_type == DT_DIR && entry->d_name[0] != '.' && join(path, sizeof path, directory, entry->d_name))
+        if (entry->d_type == DT_DIR && entry->d_name[0] != '.' &&
+            join_path(path, sizeof path, directory, entry->d_name))
             mark_below(path, table, depth - 1);
     if (opened != NULL)
         (void)closedir(opened);
@@ -169,7 +171,7 @@ bool session_cgroup_is_logins(const struct session_cgroup *cgroup)
     return cgroup->path[0] != '\0' && cgroup->before[0] == '\0';
 }
 
-/* "…/user-1000.slice/session-5.scope" has "…/user-1000.slice/user@1000.service" beside it. */
+/* The services of ".../user-1000.slice/session-5.scope" are in ".../user-1000.slice/user@1000.service". */
 static bool find_services(const struct session_cgroup *cgroup, char out[CGROUP_PATH_SIZE])
 {
     unsigned uid;
@@ -183,7 +185,7 @@ static bool find_services(const struct session_cgroup *cgroup, char out[CGROUP_P
            snprintf(out, CGROUP_PATH_SIZE, "%.*s/user@%u.service", len, cgroup->path, uid) < CGROUP_PATH_SIZE;
 }
 
-/* The service manager and its helper are in init.scope; its user may move others there. */
+/* init.scope holds the service manager and its helper, but the user can move other processes there. */
 static bool is_only_the_managers(const char *directory)
 {
     int pid, n = 0;
@@ -203,8 +205,8 @@ void session_cgroup_mark_services(const struct session_cgroup *cgroup, struct pr
     const struct dirent *entry;
     DIR *opened = find_services(cgroup, services) ? opendir(services) : NULL;
     while (opened != NULL && (entry = readdir(opened)) != NULL)
-        if (entry->d_type == DT_DIR && entry->d_name[0] != '.' && join(path, sizeof path, services, entry->d_name) &&
-            !is_only_the_managers(path))
+        if (entry->d_type == DT_DIR && entry->d_name[0] != '.' &&
+            join_path(path, sizeof path, services, entry->d_name) && !is_only_the_managers(path))
             mark_below(path, table, DEPTH_MAX);
     if (opened != NULL)
         (void)closedir(opened);

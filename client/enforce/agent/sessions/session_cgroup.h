@@ -1,10 +1,10 @@
-/* A cgroup (v2) for each session: who is inside, as the kernel itself counts.
+/* Gives each session a cgroup (version 2), so that the kernel tracks its processes.
  *
- * What a process starts is where it is, also when it has lost its parents, and nobody without root's rights leaves. So an
- * empty cgroup is proof that a session is over, and one write kills all that is in it, however fast it forks.
+ * A child stays in its parent's cgroup even after it is orphaned, and only root can leave. An empty cgroup therefore
+ * proves that a session is terminated, and one write kills all its processes, however fast they fork.
  *
- * It lies below the one where the client was, so that the limits of a login hold for what it does with sudo, and
- * systemd ends both with the login. See docs/design/enforcement.md#shell-sessions. */
+ * The cgroup is created below the client's previous one. A login's limits thus also apply to its sudo commands, and
+ * systemd terminates both with the login. See docs/design/enforcement.md#shell-sessions. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_SESSION_CGROUP_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_SESSION_CGROUP_H
 
@@ -12,29 +12,30 @@
 #include "client/enforce/common/cgroup.h"
 
 struct session_cgroup {
-    char path[CGROUP_PATH_SIZE];   /* a directory; "": the session has none */
-    char before[CGROUP_PATH_SIZE]; /* where the client was; "": `path` is a login's, made by systemd-logind */
+    char path[CGROUP_PATH_SIZE];   /* The cgroup's directory, or "" if the session has none. */
+    char before[CGROUP_PATH_SIZE]; /* The client's previous cgroup, or "" if systemd-logind created `path`. */
 };
 
-/* Makes one and moves the client there. False where that can't be: no cgroups of version 2, or no right to write. */
+/* Creates a cgroup and moves the client into it. Returns false if cgroup version 2 is unavailable or not writable. */
 bool session_cgroup_enter(struct session_cgroup *cgroup, const char *id, pid_t client);
-/* A PAM module behind ours may have moved the client since: pam_systemd makes a cgroup for each login. False when it is
- * now where others may be, too. The client must live. */
+/* Follows the client if a later PAM module has moved it, as pam_systemd does for each login. Returns false if the
+ * client is now in a cgroup that other processes may share. The client must be alive. */
 bool session_cgroup_follow(struct session_cgroup *cgroup, pid_t client);
-/* The client goes back to where it was: no session has begun. */
+/* Moves the client back to its previous cgroup, after the session has failed to begin. */
 void session_cgroup_leave(const struct session_cgroup *cgroup, pid_t client);
 
-/* False also when that can't be found out. */
+/* Returns true if the cgroup is known to be empty. */
 bool session_cgroup_is_empty(const struct session_cgroup *cgroup);
-/* Marks those of `table` that are inside. */
+/* Marks the processes in `table` that are in the cgroup. */
 void session_cgroup_mark(const struct session_cgroup *cgroup, struct process_table *table);
-/* Whether it was made by systemd-logind. */
+/* Returns true if systemd-logind created the cgroup. */
 bool session_cgroup_is_logins(const struct session_cgroup *cgroup);
-/* Marks what the user of a login has had started by their own service manager (systemd --user), which is in no login. */
+/* Marks the processes that the login user's service manager (systemd --user) has started. They belong to no login. */
 void session_cgroup_mark_services(const struct session_cgroup *cgroup, struct process_table *table);
-/* All that is inside, the client, too. False when that can't be, or when this process is among them. */
+/* Kills all processes in the cgroup, including the client. Returns false on failure, or if this process is among
+ * them. */
 bool session_cgroup_kill(const struct session_cgroup *cgroup);
-/* When it is empty, and was made for the session. */
+/* Removes the cgroup if it is empty and was created for the session. */
 void session_cgroup_remove(const struct session_cgroup *cgroup);
 
 #endif

@@ -12,12 +12,12 @@
 #include "client/limits.h"
 #include "proto/grant/reasons.h"
 
-#define STREAMS 3 /* standard input, output and error: one of them is the terminal where somebody reads */
+#define STREAMS 3 /* Standard input, output and error. One of them is the user's terminal. */
 #define PTS_MAJOR 136u
 #define PTS_MAJORS 8u
-#define TERMINALS_MAX 32u /* of one session that are told */
+#define TERMINALS_MAX 32u /* Maximum number of terminals notified per session. */
 
-/* ---- The line */
+/* --- The message -------------------------------------------------------------------------------------------------- */
 
 static lapse_result add_shown(struct buf *out, const char *text)
 {
@@ -98,8 +98,8 @@ static bool name_terminal(uint32_t terminal, char path[32])
     return true;
 }
 
-/* What a process has open may lie anywhere, on a file system that never answers, too: nobody is asked who isn't the
- * kernel. */
+/* Returns true if the process has this terminal open. Uses only the kernel's cached attributes, because an open file
+ * may be on an unresponsive file system. */
 static bool has_open(pid_t pid, const struct stat *terminal)
 {
     for (int i = 0; i < STREAMS; i++) {
@@ -113,8 +113,9 @@ static bool has_open(pid_t pid, const struct stat *terminal)
     return false;
 }
 
-/* False: another process of that terminal may show that it is the one. */
-static bool tell(const struct process *process, const char *notice)
+/* Writes the notice to the process's terminal. If this returns false, another process on that terminal may still
+ * confirm its identity. */
+static bool write_notice(const struct process *process, const char *notice)
 {
     char path[32];
     struct stat terminal;
@@ -143,12 +144,12 @@ void session_tell(const struct process_table *table, const char *notice)
     uint32_t told[TERMINALS_MAX], n = 0;
     for (size_t i = 0; i < table->n && n < TERMINALS_MAX; i++) {
         const struct process *process = &table->rows[i];
-        /* Only the outermost process of the session on each terminal: its parent has no terminal, or is not of the
+        /* Use only the session's outermost process on each terminal, whose parent has no terminal or is outside the
          * session. */
         const struct process *parent = process_table_find(table, process->parent);
         if (process->counted && process->terminal != 0 &&
             (parent == NULL || !parent->counted || parent->terminal == 0) && !is_among(told, n, process->terminal) &&
-            tell(process, notice))
+            write_notice(process, notice))
             told[n++] = process->terminal;
     }
 }

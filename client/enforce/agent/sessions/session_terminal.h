@@ -1,18 +1,18 @@
-/* What the people in a session read on their terminals: that it will end, and why it did.
+/* Writes notices to a session's terminals: a warning before its termination, and the reason when it happens.
  *
- * A terminal is found by its number, which the kernel says of each process, and written to only if one of the session's
- * processes has just that terminal open: in a container the same number is somebody else's. Nothing waits for it: who
- * has stopped their terminal reads less. */
+ * A terminal is found by the device number that the kernel reports for each process. It is written to only if one of
+ * the session's processes has exactly that terminal open, because the same number means another terminal in a
+ * container. Writes never block, so a user with a stopped terminal may miss notices. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_SESSION_TERMINAL_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_SESSION_TERMINAL_H
 
 #include "client/enforce/agent/http/decide.h"
 #include "client/enforce/agent/sessions/local_processes.h"
 
-/* The line for a session that ends, or will (`left_ms` above 0). To be freed. */
+/* Returns the notice for a termination, or a warning if `left_ms` is positive. The caller frees it. */
 char *session_notice(const struct agent_question *question, const struct lapse_guard_termination *ending);
-/* To the terminals of all processes that are marked in `table`: where one lies within another (sudo, tmux), to the outer
- * one. */
+/* Writes `notice` to the terminals of all processes that are marked in `table`. For nested terminals (sudo, tmux), it
+ * writes to the outer one. */
 void session_tell(const struct process_table *table, const char *notice);
 
 #endif

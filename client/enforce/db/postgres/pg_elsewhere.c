@@ -1,7 +1,8 @@
 #include "client/enforce/db/postgres/pg_elsewhere.h"
 
-/* A logical subscriber is a database of its own, with roles of its own. A base backup serves nobody, and neither does
- * pg_receivewal, whose replies never say how far it has replayed. Before its first reply it may be a standby. */
+/* Three kinds of replication clients are excluded. A logical subscriber is a separate database with its own roles. A
+ * base backup serves no queries. Neither does pg_receivewal, whose replies never contain a replay position. A client
+ * that has not replied yet may be a standby. */
 const char pg_other_standbys[] =
     "select regexp_replace(concat(coalesce(nullif(r.application_name, ''), 'standby'),"
     " ' (' || host(r.client_addr) || ')'), '[[:cntrl:]]', '?', 'g') from pg_catalog.pg_stat_replication r"

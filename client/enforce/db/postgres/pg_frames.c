@@ -13,8 +13,8 @@ void pg_frames_free(struct pg_frames *frames)
     buf_free(&frames->begun);
 }
 
-/* Returns how many bytes it took. */
-static size_t take_head(struct pg_frames *frames, struct slice bytes)
+/* Returns the number of bytes consumed. */
+static size_t consume_head(struct pg_frames *frames, struct slice bytes)
 {
     size_t missing = PG_HEADER_BYTES - frames->have, n = bytes.len < missing ? bytes.len : missing;
     memcpy(frames->head + frames->have, bytes.data, n);
@@ -29,13 +29,13 @@ static size_t take_head(struct pg_frames *frames, struct slice bytes)
 
 static void keep(struct pg_frames *frames, struct slice bytes)
 {
-    size_t room = frames->begun.max - frames->begun.len;
-    lapse_result kept = buf_append(&frames->begun, bytes.data, bytes.len < room ? bytes.len : room);
+    size_t available = frames->begun.max - frames->begun.len;
+    lapse_result kept = buf_append(&frames->begun, bytes.data, bytes.len < available ? bytes.len : available);
     CHECK(lapse_is_ok(kept));
 }
 
-/* Likewise. A body that is there as a whole is not copied. */
-static size_t take_body(struct pg_frames *frames, struct slice bytes, struct slice *front)
+/* Returns the number of bytes consumed. A body that arrives in one piece is not copied. */
+static size_t consume_body(struct pg_frames *frames, struct slice bytes, struct slice *front)
 {
     size_t n = bytes.len < frames->left ? bytes.len : frames->left;
     struct slice piece = slice_of(bytes.data, n);
@@ -53,10 +53,10 @@ size_t pg_frames_take(struct pg_frames *frames, struct slice bytes, pg_frame_cb 
     while (at < bytes.len && !frames->broken) {
         struct slice front;
         if (frames->have < PG_HEADER_BYTES)
-            at += take_head(frames, slice_of(bytes.data + at, bytes.len - at));
+            at += consume_head(frames, slice_of(bytes.data + at, bytes.len - at));
         if (frames->have < PG_HEADER_BYTES || frames->broken)
             break;
-        at += take_body(frames, slice_of(bytes.data + at, bytes.len - at), &front);
+        at += consume_body(frames, slice_of(bytes.data + at, bytes.len - at), &front);
         if (frames->left > 0)
             break;
         if (each != NULL)

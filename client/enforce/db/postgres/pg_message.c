@@ -2,7 +2,7 @@
 
 #include "base/check.h"
 
-/* What stands where a startup packet has its version. */
+/* Request codes, which appear in the version field of a startup packet. */
 #define CODE_CANCEL 80877102u
 #define CODE_TLS 80877103u
 #define CODE_GSS 80877104u
@@ -10,7 +10,7 @@
 
 /* ---- Reading */
 
-/* Names and values in turn, each with its NUL, and a last NUL. */
+/* A list consists of alternating NUL-terminated names and values, followed by a final NUL. */
 static bool is_parameter_list(struct slice list)
 {
     struct pg_parameter parameter;
@@ -66,7 +66,7 @@ lapse_result pg_opening_read(struct slice bytes, struct pg_opening *opening, siz
     return result;
 }
 
-static bool take_text(struct slice *rest, const char **text)
+static bool read_text(struct slice *rest, const char **text)
 {
     const uint8_t *end = rest->len == 0 ? NULL : memchr(rest->data, '\0', rest->len);
     if (end == NULL)
@@ -81,7 +81,7 @@ bool pg_parameter_next(struct slice *parameters, struct pg_parameter *parameter)
 {
     struct slice rest = *parameters;
     struct pg_parameter next;
-    if (!take_text(&rest, &next.name) || *next.name == '\0' || !take_text(&rest, &next.value))
+    if (!read_text(&rest, &next.name) || *next.name == '\0' || !read_text(&rest, &next.value))
         return false;
     *parameters = rest;
     *parameter = next;
@@ -98,8 +98,8 @@ static void put_number(uint8_t *at, uint32_t number)
     at[3] = (uint8_t)number;
 }
 
-/* After a reservation nothing can fail. */
-static void put(struct buf *out, const void *bytes, size_t len)
+/* Cannot fail, because the caller has reserved the space. */
+static void put_bytes(struct buf *out, const void *bytes, size_t len)
 {
     lapse_result appended = buf_append(out, bytes, len);
     CHECK(lapse_is_ok(appended));
@@ -107,7 +107,7 @@ static void put(struct buf *out, const void *bytes, size_t len)
 
 static void put_text(struct buf *out, const char *text)
 {
-    put(out, text, strlen(text) + 1);
+    put_bytes(out, text, strlen(text) + 1);
 }
 
 lapse_result pg_write_startup(struct buf *out, const struct pg_parameter *parameters, size_t n)
@@ -121,7 +121,7 @@ lapse_result pg_write_startup(struct buf *out, const struct pg_parameter *parame
         return result;
     put_number(head, (uint32_t)len);
     put_number(head + 4, VERSION_3 << 16);
-    put(out, head, sizeof head);
+    put_bytes(out, head, sizeof head);
     for (size_t i = 0; i < n; i++) {
         put_text(out, parameters[i].name);
         put_text(out, parameters[i].value);
@@ -148,8 +148,8 @@ lapse_result pg_write(struct buf *out, char type, struct slice body)
     if (!lapse_is_ok(result))
         return result;
     put_number(head + 1, (uint32_t)body.len + 4);
-    put(out, head, sizeof head);
-    put(out, body.data, body.len);
+    put_bytes(out, head, sizeof head);
+    put_bytes(out, body.data, body.len);
     return result;
 }
 

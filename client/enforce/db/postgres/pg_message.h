@@ -1,19 +1,19 @@
-/* PostgreSQL's protocol, version 3, as far as somebody between client and server must know it: how a connection begins,
- * and where its messages begin and end. https://www.postgresql.org/docs/current/protocol-message-formats.html
+/* The parts of PostgreSQL's protocol, version 3, that a proxy needs: connection startup and message framing.
+ * https://www.postgresql.org/docs/current/protocol-message-formats.html
  *
- * A connection begins with packets that have no type: any number of requests for encryption, each answered by one byte,
- * then a startup packet (or a request to cancel what another connection runs, and then the end). Afterwards both sides
- * send messages: a type, a length that counts itself, a body. */
+ * A connection starts with untyped packets. Any number of encryption requests come first, each with a one-byte
+ * response. Then follows a startup packet, or a cancel request for another connection, after which the connection
+ * closes. After startup, both sides send messages that consist of a type, a length that includes itself, and a body. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_POSTGRES_PG_MESSAGE_H
 #define LAPSE_CLIENT_ENFORCE_DB_POSTGRES_PG_MESSAGE_H
 
 #include "base/bytes.h"
 
-/* The server's own bound of a startup packet. */
+/* PostgreSQL's own size limit for a startup packet. */
 #define PG_OPENING_MAX 10000u
 #define PG_CANCEL_BYTES 16u
 #define PG_HEADER_BYTES 5u
-/* A parameter of a startup packet, between `lapse connect` and the proxy: the database must be one of this resource. */
+/* Startup parameter that `lapse connect` sends to the proxy. It requires the database to belong to this resource. */
 #define PG_ONLY_RESOURCE "lapse.resource"
 
 enum pg_opening_kind { PG_ASKS_TLS, PG_ASKS_GSS, PG_ASKS_CANCEL, PG_STARTUP };
@@ -21,40 +21,40 @@ enum pg_opening_kind { PG_ASKS_TLS, PG_ASKS_GSS, PG_ASKS_CANCEL, PG_STARTUP };
 struct pg_opening {
     enum pg_opening_kind kind;
     uint32_t pid, secret;    /* PG_ASKS_CANCEL */
-    uint16_t minor;          /* PG_STARTUP: of version 3 */
-    struct slice parameters; /* likewise: name NUL value NUL ..., in the packet's bytes */
+    uint16_t minor;          /* PG_STARTUP: the minor version of protocol 3. */
+    struct slice parameters; /* PG_STARTUP: name NUL value NUL ..., borrowed from the packet. */
 };
 
-/* Reads the packet at the front of `bytes`. `*used` is its length, or 0 when more has to arrive. INVALID_ARGUMENT for what
- * is not PostgreSQL's or of another version. */
+/* Parses the packet at the start of `bytes`. Sets `*used` to its length, or to 0 if it is incomplete. Returns
+ * INVALID_ARGUMENT for another protocol or version. */
 lapse_result pg_opening_read(struct slice bytes, struct pg_opening *opening, size_t *used,
                              struct lapse_error *error) LAPSE_MUST_USE;
 
 struct pg_parameter {
     const char *name, *value;
 };
-/* The next one of a startup packet's, which moves behind it; false at the end. */
+/* Reads the next startup parameter and advances `*parameters`. Returns false at the end. */
 bool pg_parameter_next(struct slice *parameters, struct pg_parameter *parameter);
 
-/* All that follows appends to `out`, which must be able to grow by as much: RESOURCE_EXHAUSTED otherwise, and nothing is
- * appended. */
+/* The following functions append to `out`. If it cannot grow enough, they return RESOURCE_EXHAUSTED and append
+ * nothing. */
 lapse_result pg_write_startup(struct buf *out, const struct pg_parameter *parameters, size_t n) LAPSE_MUST_USE;
 lapse_result pg_write_cancel(struct buf *out, uint32_t pid, uint32_t secret) LAPSE_MUST_USE;
-/* A message of this type. */
+/* Appends a message of this type. */
 lapse_result pg_write(struct buf *out, char type, struct slice body) LAPSE_MUST_USE;
-/* A body that is one number: AuthenticationOk is 'R' and 0. */
+/* Appends a message whose body is one number. AuthenticationOk, for example, is 'R' with 0. */
 lapse_result pg_write_number(struct buf *out, char type, uint32_t number) LAPSE_MUST_USE;
 
 struct pg_complaint {
-    const char *severity; /* "FATAL": the connection ends; "WARNING", "NOTICE" */
+    const char *severity; /* "FATAL" (the connection is closed), "WARNING" or "NOTICE". */
     const char *sqlstate; /* five characters: "28000" */
     const char *message;
     const char *hint; /* NULL: none */
 };
-/* An ErrorResponse, or for "WARNING" and "NOTICE" a NoticeResponse. */
+/* Appends an ErrorResponse, or a NoticeResponse for "WARNING" and "NOTICE". */
 lapse_result pg_write_complaint(struct buf *out, const struct pg_complaint *complaint) LAPSE_MUST_USE;
 
-/* What libpq says of a failure: it has several lines, and ends the last one. `out` gets one, cut off at its size. */
+/* Converts libpq's multi-line, newline-terminated error message to one line, truncated to `size`. */
 void pg_one_line(const char *said, char *out, size_t size);
 
 static inline uint32_t pg_number(const uint8_t *at)

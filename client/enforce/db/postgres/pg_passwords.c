@@ -1,5 +1,5 @@
-/* Tokens as PostgreSQL's scanner cuts them, as far as quotes and comments need it: "password '" in a comment begins no
- * string there, so it must not here. https://www.postgresql.org/docs/current/sql-syntax-lexical.html */
+/* Tokenizes like PostgreSQL's scanner, as far as quotes and comments require. For example, "password '" in a comment
+ * does not start a string. https://www.postgresql.org/docs/current/sql-syntax-lexical.html */
 #include "client/enforce/db/postgres/pg_passwords.h"
 
 #include <ctype.h>
@@ -15,7 +15,7 @@ struct token {
     size_t inner_begin, inner_end; /* without them; STRING and BODY ($$...$$) */
 };
 
-static uint8_t at(struct slice text, size_t i)
+static uint8_t byte_at(struct slice text, size_t i)
 {
     return i < text.len ? text.data[i] : '\0';
 }
@@ -30,14 +30,14 @@ static bool is_word_byte(uint8_t byte)
 static size_t skip_comment(struct slice text, size_t i)
 {
     unsigned depth = 0;
-    if (at(text, i) == '-') {
+    if (byte_at(text, i) == '-') {
         while (i < text.len && text.data[i] != '\n' && text.data[i] != '\r')
             i++;
         return i;
     }
     do {
-        bool opens = at(text, i) == '/' && at(text, i + 1) == '*',
-             closes = at(text, i) == '*' && at(text, i + 1) == '/';
+        bool opens = byte_at(text, i) == '/' && byte_at(text, i + 1) == '*',
+             closes = byte_at(text, i) == '*' && byte_at(text, i + 1) == '/';
         depth += opens;
         depth -= closes;
         i += opens || closes ? 2 : 1;
@@ -48,8 +48,8 @@ static size_t skip_comment(struct slice text, size_t i)
 static size_t skip_blanks(struct slice text, size_t i)
 {
     while (i < text.len) {
-        bool comment =
-            (text.data[i] == '-' && at(text, i + 1) == '-') || (text.data[i] == '/' && at(text, i + 1) == '*');
+        bool comment = (text.data[i] == '-' && byte_at(text, i + 1) == '-') ||
+                       (text.data[i] == '/' && byte_at(text, i + 1) == '*');
         if (comment)
             i = skip_comment(text, i);
         else if (isspace(text.data[i]))
@@ -60,14 +60,14 @@ static size_t skip_blanks(struct slice text, size_t i)
     return i;
 }
 
-/* `i` is behind the opening quote. A text that was cut off ends the string, too. */
+/* `i` is the position after the opening quote. The end of a truncated statement also terminates the string. */
 static void read_string(struct slice text, size_t i, uint8_t quote, bool escapes, struct token *token)
 {
     token->inner_begin = i;
     for (; i < text.len; i++) {
         if (escapes && text.data[i] == '\\')
             i++;
-        else if (text.data[i] == quote && at(text, i + 1) == quote)
+        else if (text.data[i] == quote && byte_at(text, i + 1) == quote)
             i++;
         else if (text.data[i] == quote)
             break;
@@ -76,13 +76,13 @@ static void read_string(struct slice text, size_t i, uint8_t quote, bool escapes
     token->end = i < text.len ? i + 1 : text.len;
 }
 
-/* $$...$$ or $name$...$name$; false: it is a parameter. */
+/* Reads $$...$$ or $name$...$name$. Returns false if the token is a parameter. */
 static bool read_body(struct slice text, struct token *token)
 {
     size_t i = token->begin + 1;
-    while (is_word_byte(at(text, i)))
+    while (is_word_byte(byte_at(text, i)))
         i++;
-    if (at(text, i) != '$' || isdigit(at(text, token->begin + 1)))
+    if (byte_at(text, i) != '$' || isdigit(byte_at(text, token->begin + 1)))
         return false;
     size_t tag = i + 1 - token->begin;
     token->inner_begin = i + 1;
@@ -93,17 +93,17 @@ static bool read_body(struct slice text, struct token *token)
     return true;
 }
 
-/* A string may have a letter in front: E'...', U&'...'. */
+/* Reads a word, or a string with a prefix such as E'...' or U&'...'. */
 static void read_word(struct slice text, struct token *token)
 {
     size_t i = token->begin;
     uint8_t letter = text.data[i] | 0x20;
-    while (is_word_byte(at(text, i)) || at(text, i) == '$')
+    while (is_word_byte(byte_at(text, i)) || byte_at(text, i) == '$')
         i++;
-    size_t quote = i + (letter == 'u' && at(text, i) == '&');
+    size_t quote = i + (letter == 'u' && byte_at(text, i) == '&');
     token->kind = TOKEN_WORD;
     token->end = i;
-    if (i != token->begin + 1 || at(text, quote) != '\'')
+    if (i != token->begin + 1 || byte_at(text, quote) != '\'')
         return;
     token->kind = TOKEN_STRING;
     read_string(text, quote + 1, '\'', letter == 'e', token);
@@ -112,7 +112,7 @@ static void read_word(struct slice text, struct token *token)
 static struct token next_token(struct slice text, size_t i)
 {
     struct token token = {.kind = TOKEN_OTHER, .begin = skip_blanks(text, i)};
-    uint8_t first = at(text, token.begin);
+    uint8_t first = byte_at(text, token.begin);
     token.end = token.begin + 1;
     if (token.begin >= text.len) {
         token = (struct token){.kind = TOKEN_END, .begin = text.len, .end = text.len};
@@ -140,29 +140,30 @@ static bool is_word(struct slice text, const struct token *token, const char *co
     return false;
 }
 
-/* Where a statement is: whether it is one that sets a password is known by its first two words. */
-enum place { AT_START, BEHIND_VERB, IN_ROLE, ELSEWHERE };
+/* The position within a statement. Its first two words determine whether it can set a password. */
+enum place { AT_START, AFTER_VERB, IN_ROLE, ELSEWHERE };
 
-static enum place next_place(enum place place, struct slice text, const struct token *token, bool in_body)
+static enum place next_position(enum place place, struct slice text, const struct token *token, bool in_body)
 {
     static const char *const starts[] = {"begin", "then", "else", "loop", NULL}; /* in a body of PL/pgSQL */
     static const char *const verbs[] = {"create", "alter", NULL}, *const objects[] = {"role", "user", "group", NULL};
     if ((token->kind == TOKEN_OTHER && text.data[token->begin] == ';') || (in_body && is_word(text, token, starts)))
         return AT_START;
     if (place == AT_START && is_word(text, token, verbs))
-        return BEHIND_VERB;
-    if (place == BEHIND_VERB && is_word(text, token, objects))
+        return AFTER_VERB;
+    if (place == AFTER_VERB && is_word(text, token, objects))
         return IN_ROLE;
     return place == IN_ROLE ? IN_ROLE : ELSEWHERE;
 }
 
-static void append(struct buf *out, struct slice text, size_t from, size_t to)
+static void append_range(struct buf *out, struct slice text, size_t from, size_t to)
 {
-    CHECK(lapse_is_ok(buf_append(out, text.data + from, to - from))); /* pg_passwords.h says how much room there is */
+    /* pg_passwords.h specifies the required capacity. */
+    CHECK(lapse_is_ok(buf_append(out, text.data + from, to - from)));
 }
 
-/* Then it has the tokens that are seen here. With a backslash that depends on settings and on what stands before, and in some
- * of the encodings that a client can choose other characters have one of ASCII in them. */
+/* Returns true if the server certainly sees the same tokens. The meaning of a backslash depends on settings and
+ * context, and in some client encodings a multibyte character can contain an ASCII byte. */
 static bool is_plain(struct slice text)
 {
     for (size_t i = 0; i < text.len; i++)
@@ -171,35 +172,37 @@ static bool is_plain(struct slice text)
     return true;
 }
 
-/* False: what is hidden may be something else. In PL/pgSQL the words that begin a statement can be names, too. */
-static bool hide(struct slice text, bool in_body, struct buf *out)
+/* Returns false if a redacted string may not be a password. In PL/pgSQL, the keywords that start a statement can also
+ * be names. */
+static bool redact_passwords(struct slice text, bool in_body, struct buf *out)
 {
     static const char *const password[] = {"password", NULL};
     size_t copied = 0;
-    bool behind_password = false, certain = true;
+    bool after_password = false, certain = true;
     enum place place = AT_START;
     for (struct token token = next_token(text, 0); token.kind != TOKEN_END; token = next_token(text, token.end)) {
         bool quoted = token.kind == TOKEN_STRING || token.kind == TOKEN_BODY;
-        if (quoted && behind_password && place == IN_ROLE) {
-            append(out, text, copied, token.begin);
+        if (quoted && after_password && place == IN_ROLE) {
+            append_range(out, text, copied, token.begin);
             CHECK(lapse_is_ok(buf_append(out, "'...'", 5)));
             certain = certain && !in_body && is_plain(text);
             copied = token.end;
         } else if (token.kind == TOKEN_BODY && !in_body) {
-            append(out, text, copied, token.inner_begin);
-            certain = hide(slice_of(text.data + token.inner_begin, token.inner_end - token.inner_begin), true, out) &&
+            append_range(out, text, copied, token.inner_begin);
+            certain = redact_passwords(slice_of(text.data + token.inner_begin, token.inner_end - token.inner_begin),
+                                       true, out) &&
                       certain;
             copied = token.inner_end;
         }
-        behind_password = is_word(text, &token, password);
-        place = next_place(place, text, &token, in_body);
+        after_password = is_word(text, &token, password);
+        place = next_position(place, text, &token, in_body);
     }
     if (text.len > 0)
-        append(out, text, copied, text.len);
+        append_range(out, text, copied, text.len);
     return certain;
 }
 
 bool pg_hide_passwords(struct slice text, struct buf *out)
 {
-    return hide(text, false, out);
+    return redact_passwords(text, false, out);
 }

@@ -1,13 +1,13 @@
-/* A statement's text for others to read: without the passwords that it sets. */
+/* Redacts the passwords that an SQL statement sets. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_POSTGRES_PG_PASSWORDS_H
 #define LAPSE_CLIENT_ENFORCE_DB_POSTGRES_PG_PASSWORDS_H
 
 #include "base/bytes.h"
 
-/* Appends `text` to `out`, with '...' for what stands in quotes behind PASSWORD in CREATE or ALTER ROLE, USER, GROUP or USER
- * MAPPING, and nowhere else: who writes a statement must not choose what its readers don't see. `out` must have room for
- * 5 bytes more than the text for each quote. False: something else may be hidden, too, since the server can have read the text
- * in another way. */
+/* Appends `text` to `out`, and replaces the quoted string after PASSWORD with '...' in CREATE or ALTER ROLE, USER,
+ * GROUP and USER MAPPING. Nothing else is redacted, because a statement's author must not be able to hide parts of it
+ * from the log. `out` needs capacity for the statement plus 5 bytes per quote. Returns false if the server may have
+ * parsed the statement differently, so that something else may have been redacted. */
 bool pg_hide_passwords(struct slice text, struct buf *out);
 
 #endif

@@ -1,5 +1,5 @@
-/* Waits for a server's answer by libpq, until a moment of clock_boot_ms(). The moment holds also for a server that keeps
- * sending. */
+/* Waits for a server's response through libpq, with a deadline in clock_boot_ms(). The deadline also applies to a
+ * server that keeps sending. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_POSTGRES_PG_RECEIVE_H
 #define LAPSE_CLIENT_ENFORCE_DB_POSTGRES_PG_RECEIVE_H
 
@@ -7,10 +7,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* `events`: of poll(). False: the time is over. True: it is worth trying again. */
+/* Waits for the poll() `events`. Returns false on timeout, and true if the caller should retry. */
 bool pg_wait(PGconn *connection, short events, int64_t until_ms);
-/* After PQsendQuery: the first refusal, or the last statement's answer; PQclear it. NULL: none came in time, or the
- * connection is gone. */
+/* Call it after PQsendQuery. Returns the first error or the last statement's result, which the caller frees with
+ * PQclear. Returns NULL on timeout or if the connection is lost. */
 PGresult *pg_receive(PGconn *connection, int64_t until_ms);
 
 #endif

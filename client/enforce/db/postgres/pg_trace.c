@@ -6,21 +6,21 @@
 
 #include "base/check.h"
 
-/* PostgreSQL cuts the names of statements and portals: two that differ only behind that are the same. */
+/* PostgreSQL truncates the names of statements and portals, so names that differ only beyond this length are equal. */
 #define NAME_MAX_BYTES 63u
-/* Of a text that was told when it was sent: enough to recognise it. */
+/* Bytes kept of a statement that was already reported when it was sent. They suffice to recognize it. */
 #define TEXT_STUB_BYTES 64u
 
-/* Shared by the step that brings it and the names that stand for it. */
+/* A statement's SQL, shared by the step that carries it and the names that refer to it. */
 struct text {
     uint32_t refs;
-    uint32_t len; /* of the whole */
+    uint32_t len; /* Length before truncation. */
     uint32_t kept;
     bool told;
     char bytes[];
 };
 
-/* Bound to a portal, or the arguments of a function. */
+/* The values bound to a portal, or the arguments of a function call. */
 struct values {
     uint32_t n;
     struct text *text; /* NULL: not kept */
@@ -30,7 +30,7 @@ struct values {
 struct named {
     char name[NAME_MAX_BYTES + 1];
     struct text *text;
-    struct values values; /* a portal's */
+    struct values values; /* Only for a portal. */
 };
 
 struct names {
@@ -39,54 +39,54 @@ struct names {
 };
 
 enum step_kind {
-    STEP_QUERY, /* several results may come, and ReadyForQuery ends it */
+    STEP_QUERY, /* Can have several results, and completes with ReadyForQuery. */
     STEP_PARSE,
     STEP_BIND,
     STEP_DESCRIBE,
     STEP_EXECUTE,
     STEP_CLOSE,
     STEP_SYNC,
-    STEP_COPY_END, /* has no answer of its own */
+    STEP_COPY_END, /* Has no response of its own. */
 };
 
-/* A message that the client has sent and the server has not answered yet. */
+/* A client message to which the server has not responded yet. */
 struct step {
     enum step_kind kind;
     struct text *text;    /* QUERY, PARSE */
     char *name;           /* PARSE, BIND, EXECUTE; CLOSE: with an "S" or a "P" in front */
-    char *of;             /* BIND: the statement's */
-    struct values values; /* BIND, and QUERY for a function's call */
+    char *of;             /* BIND: the statement's name */
+    struct values values; /* BIND, and QUERY for a function call */
     int64_t sent_us;
 };
 
 struct pg_trace {
-    int64_t now_us;        /* of the call under way */
-    int64_t last_ended_us; /* what was sent ahead begins then */
+    int64_t now_us;        /* Timestamp of the current call. */
+    int64_t last_ended_us; /* When the last statement completed, which is when a pipelined one starts. */
     struct names statements, portals;
     struct step *steps; /* oldest first, from `first` on */
     uint32_t first, n, capacity;
-    size_t kept;     /* bytes of all texts */
-    bool skips;      /* after an error: all up to the next Sync */
-    bool broken;     /* the client has sent what can't be followed */
-    bool copies;     /* COPY ... FROM STDIN: until its end the server ignores Sync */
-    bool data;       /* of a COPY has begun */
-    uint64_t copied; /* of it, for the statement under way */
-    struct buf copy; /* the beginning of that */
+    size_t kept;     /* Total bytes of all stored strings. */
+    bool skips;      /* After an error, the server skips all messages up to the next Sync. */
+    bool broken;     /* The client has sent a message that cannot be traced. */
+    bool copies;     /* COPY ... FROM STDIN is in progress, during which the server ignores Sync. */
+    bool data;       /* COPY data has started to arrive. */
+    uint64_t copied; /* Bytes of COPY data for the current statement. */
+    struct buf copy; /* The start of that data. */
     bool keeps_values;
     uint64_t unseen;
     struct {
         char text[64];
         size_t len;
         bool failed;
-    } result; /* of the Query under way: its last one, or its error */
+    } result; /* The current Query's last result, or its error. */
     pg_statement_cb each;
     void *arg;
 };
 
-/* ---- Texts */
+/* --- Statement strings -------------------------------------------------------------------------------------------- */
 
-static void tell(struct pg_trace *trace, struct text *text, const struct values *values, int64_t sent_us,
-                 struct slice result, bool failed)
+static void report_statement(struct pg_trace *trace, struct text *text, const struct values *values, int64_t sent_us,
+                             struct slice result, bool failed)
 {
     int64_t began_us = sent_us > trace->last_ended_us ? sent_us : trace->last_ended_us;
     const struct pg_statement statement = {
@@ -124,7 +124,7 @@ static struct text *text_new(struct pg_trace *trace, struct slice front, uint32_
     struct text *text = text_copy(front, len);
     uint32_t kept = text->kept;
     if (trace->kept + kept > PG_TRACE_KEPT_MAX) {
-        tell(trace, text, NULL, trace->now_us, slice_str("(sent)"), false);
+        report_statement(trace, text, NULL, trace->now_us, slice_str("(sent)"), false);
         text->kept = kept < TEXT_STUB_BYTES ? kept : TEXT_STUB_BYTES;
         text = mem_realloc(text, sizeof *text + text->kept);
     }
@@ -149,7 +149,7 @@ static void text_unref(struct pg_trace *trace, struct text *text)
 
 /* ---- Values */
 
-/* `list`: formats, number, values. When its number isn't seen there is one at least. */
+/* `list` holds the formats, the count and the values. If the count is truncated, at least one value is assumed. */
 static struct values read_values(struct pg_trace *trace, struct slice list, uint32_t len)
 {
     struct values values = {.n = 1};
@@ -163,7 +163,7 @@ static struct values read_values(struct pg_trace *trace, struct slice list, uint
     return values;
 }
 
-/* Takes them over. */
+/* Moves `*values` to `*there`. */
 static void set_values(struct pg_trace *trace, struct values *there, struct values *values)
 {
     text_unref(trace, there->text);
@@ -173,7 +173,7 @@ static void set_values(struct pg_trace *trace, struct values *there, struct valu
 
 /* ---- Names */
 
-static struct named *find(const struct names *names, const char *name)
+static struct named *find_named(const struct names *names, const char *name)
 {
     for (uint32_t i = 0; i < names->n; i++)
         if (strncmp(names->items[i].name, name, NAME_MAX_BYTES) == 0)
@@ -181,10 +181,10 @@ static struct named *find(const struct names *names, const char *name)
     return NULL;
 }
 
-/* Takes one reference of `text`; false: there is no room for another name. */
+/* Consumes one reference to `text`. Returns false if the limit of names is reached. */
 static bool set_name(struct pg_trace *trace, struct names *names, const char *name, struct text *text)
 {
-    struct named *there = find(names, name);
+    struct named *there = find_named(names, name);
     if (there == NULL && names->n == PG_TRACE_NAMES_MAX) {
         text_unref(trace, text);
         return false;
@@ -200,12 +200,12 @@ static bool set_name(struct pg_trace *trace, struct names *names, const char *na
     return true;
 }
 
-static void forget(struct pg_trace *trace, struct names *names, struct named *item)
+static void remove_named(struct pg_trace *trace, struct names *names, struct named *item)
 {
     if (item == NULL)
         return;
     if (names == &trace->statements && *item->name != '\0' && !item->text->told)
-        tell(trace, item->text, NULL, trace->now_us, slice_str("(prepared)"), false);
+        report_statement(trace, item->text, NULL, trace->now_us, slice_str("(prepared)"), false);
     text_unref(trace, item->text);
     text_unref(trace, item->values.text);
     *item = names->items[--names->n];
@@ -214,20 +214,20 @@ static void forget(struct pg_trace *trace, struct names *names, struct named *it
 static void free_names(struct pg_trace *trace, struct names *names)
 {
     while (names->n > 0)
-        forget(trace, names, &names->items[0]);
+        remove_named(trace, names, &names->items[0]);
     free(names->items);
     *names = (struct names){.n = 0};
 }
 
 static struct text *text_of(const struct names *names, const char *name)
 {
-    const struct named *item = find(names, name);
+    const struct named *item = find_named(names, name);
     return item == NULL ? NULL : item->text;
 }
 
-/* ---- What is under way */
+/* --- Pending steps ------------------------------------------------------------------------------------------------ */
 
-static struct step *add(struct pg_trace *trace, enum step_kind kind)
+static struct step *add_step(struct pg_trace *trace, enum step_kind kind)
 {
     if (trace->first > 0 && trace->first + trace->n == trace->capacity) {
         memmove(trace->steps, trace->steps + trace->first, trace->n * sizeof *trace->steps);
@@ -258,8 +258,8 @@ static bool is_at(const struct pg_trace *trace, enum step_kind kind)
     return trace->n > 0 && trace->steps[trace->first].kind == kind;
 }
 
-/* What is answered now; NULL: nothing is. */
-static struct step *oldest(struct pg_trace *trace)
+/* Returns the step that the next response belongs to, or NULL. */
+static struct step *oldest_step(struct pg_trace *trace)
 {
     while (is_at(trace, STEP_COPY_END))
         drop_oldest(trace);
@@ -268,7 +268,7 @@ static struct step *oldest(struct pg_trace *trace)
 
 /* ---- The client's messages */
 
-/* The text at `rest`'s front, which may be cut off; `len` is the whole body's length from there on. */
+/* Reads the string at the start of `rest`, which may be truncated. `len` is the remaining length of the full body. */
 static struct text *read_text(struct pg_trace *trace, struct slice rest, uint32_t len)
 {
     const uint8_t *end = rest.len == 0 ? NULL : memchr(rest.data, '\0', rest.len);
@@ -276,8 +276,9 @@ static struct text *read_text(struct pg_trace *trace, struct slice rest, uint32_
     return text_new(trace, slice_of(rest.data, seen), end == NULL ? len : (uint32_t)seen);
 }
 
-/* A text to be freed; NULL: it is malformed, or longer than any client's names. */
-static char *take_name(struct slice *rest)
+/* Returns a copy of the next name, which the caller frees. Returns NULL if it is malformed or exceeds
+ * PG_TRACE_NAME_MAX. */
+static char *read_name(struct slice *rest)
 {
     const uint8_t *end = rest->len == 0 ? NULL : memchr(rest->data, '\0', rest->len);
     if (end == NULL || end - rest->data > PG_TRACE_NAME_MAX)
@@ -290,7 +291,7 @@ static char *take_name(struct slice *rest)
 
 static void on_query(struct pg_trace *trace, struct text *text)
 {
-    add(trace, STEP_QUERY)->text = text;
+    add_step(trace, STEP_QUERY)->text = text;
 }
 
 static void on_function_call(struct pg_trace *trace, struct slice front, uint32_t len)
@@ -307,7 +308,7 @@ static void on_function_call(struct pg_trace *trace, struct slice front, uint32_
 static void on_named(struct pg_trace *trace, enum step_kind kind, struct slice front, uint32_t len)
 {
     struct slice rest = front;
-    char *name = take_name(&rest), *of = name == NULL || kind != STEP_BIND ? NULL : take_name(&rest);
+    char *name = read_name(&rest), *of = name == NULL || kind != STEP_BIND ? NULL : read_name(&rest);
     if (name == NULL || (kind == STEP_BIND && of == NULL)) {
         trace->broken = true;
         free(name);
@@ -315,7 +316,7 @@ static void on_named(struct pg_trace *trace, enum step_kind kind, struct slice f
     }
     uint32_t rest_len = len - (uint32_t)(front.len - rest.len);
     struct text *text = kind == STEP_PARSE ? read_text(trace, rest, rest_len) : NULL;
-    struct step *step = add(trace, kind);
+    struct step *step = add_step(trace, kind);
     step->name = name;
     step->of = of;
     step->text = text;
@@ -325,15 +326,16 @@ static void on_named(struct pg_trace *trace, enum step_kind kind, struct slice f
 
 static void on_copy_data(struct pg_trace *trace, struct slice front, uint32_t len)
 {
-    size_t room = trace->keeps_values ? trace->copy.max - trace->copy.len : 0;
+    size_t available = trace->keeps_values ? trace->copy.max - trace->copy.len : 0;
     trace->data = trace->copies || trace->n > 0;
     if (!trace->data)
         return;
     trace->copied += len;
-    CHECK(lapse_is_ok(buf_append(&trace->copy, front.data, front.len < room ? front.len : room)));
+    CHECK(lapse_is_ok(buf_append(&trace->copy, front.data, front.len < available ? front.len : available)));
 }
 
-/* Nobody else could tell which messages COPY takes for its own when it fails among them: no client sends any then. */
+/* Returns false for other messages during COPY. If COPY failed among them, only the server would know which ones it
+ * consumed. No real client sends them. */
 static bool fits_copy(const struct pg_trace *trace, char type)
 {
     if (strchr("dcfHX", type) != NULL)
@@ -363,19 +365,19 @@ void pg_trace_client(struct pg_trace *trace, char type, struct slice front, uint
     } else if (type == 'C') {
         on_named(trace, STEP_CLOSE, front, len);
     } else if (type == 'D') {
-        (void)add(trace, STEP_DESCRIBE);
+        (void)add_step(trace, STEP_DESCRIBE);
     } else if (type == 'S') {
         trace->skips = false;
         if (!trace->copies)
-            (void)add(trace, STEP_SYNC);
+            (void)add_step(trace, STEP_SYNC);
     } else if (type == 'c' || type == 'f') {
         if (!trace->copies && trace->n > 0)
-            (void)add(trace, STEP_COPY_END);
+            (void)add_step(trace, STEP_COPY_END);
         trace->copies = trace->data = false;
     }
 }
 
-/* ---- The server's */
+/* --- The server's messages ---------------------------------------------------------------------------------------- */
 
 static struct slice field_of(struct slice complaint, uint8_t field)
 {
@@ -401,7 +403,7 @@ static void keep_result(struct pg_trace *trace, struct slice result, bool failed
     trace->result.failed = failed;
 }
 
-/* SQL makes statements and cursors, too, which may have taken the place of one that is known here. */
+/* SQL commands also create statements and cursors, which may have replaced a tracked name. */
 static void forget_replaced(struct pg_trace *trace, struct slice result)
 {
     if (slice_equal(result, slice_str("PREPARE")))
@@ -412,7 +414,7 @@ static void forget_replaced(struct pg_trace *trace, struct slice result)
 
 static void on_result(struct pg_trace *trace, struct slice result)
 {
-    const struct step *step = oldest(trace);
+    const struct step *step = oldest_step(trace);
     trace->copies = trace->data = false;
     if (step == NULL || (step->kind != STEP_QUERY && step->kind != STEP_EXECUTE))
         return;
@@ -421,28 +423,28 @@ static void on_result(struct pg_trace *trace, struct slice result)
         forget_replaced(trace, result);
         return;
     }
-    const struct named *portal = find(&trace->portals, step->name);
+    const struct named *portal = find_named(&trace->portals, step->name);
     struct text *text = portal == NULL ? NULL : portal->text;
     trace->unseen += text == NULL;
-    tell(trace, text, portal == NULL ? NULL : &portal->values, step->sent_us, result, false);
+    report_statement(trace, text, portal == NULL ? NULL : &portal->values, step->sent_us, result, false);
     forget_replaced(trace, result);
     drop_oldest(trace);
 }
 
-/* One that has failed, or whose end isn't seen. */
-static void tell_step(struct pg_trace *trace, const struct step *step, struct slice result)
+/* Reports a step that has failed or whose completion was not observed. */
+static void report_step(struct pg_trace *trace, const struct step *step, struct slice result)
 {
-    const struct named *portal = step->kind == STEP_EXECUTE ? find(&trace->portals, step->name) : NULL;
+    const struct named *portal = step->kind == STEP_EXECUTE ? find_named(&trace->portals, step->name) : NULL;
     struct text *text = step->kind == STEP_BIND ? text_of(&trace->statements, step->of)
                         : portal != NULL        ? portal->text
                                                 : step->text;
-    tell(trace, text, portal != NULL ? &portal->values : &step->values, step->sent_us, result, true);
+    report_statement(trace, text, portal != NULL ? &portal->values : &step->values, step->sent_us, result, true);
 }
 
-/* The server skips what was sent ahead, up to the next Sync. */
+/* After an error, the server skips pipelined steps up to the next Sync. */
 static void on_error(struct pg_trace *trace, struct slice sqlstate)
 {
-    const struct step *step = oldest(trace);
+    const struct step *step = oldest_step(trace);
     trace->copies = trace->data = false;
     if (step == NULL || step->kind == STEP_SYNC)
         return;
@@ -450,7 +452,7 @@ static void on_error(struct pg_trace *trace, struct slice sqlstate)
         keep_result(trace, sqlstate, true);
         return;
     }
-    tell_step(trace, step, sqlstate);
+    report_step(trace, step, sqlstate);
     while (trace->n > 0 && !is_at(trace, STEP_SYNC))
         drop_oldest(trace);
     trace->skips = trace->n == 0;
@@ -458,42 +460,42 @@ static void on_error(struct pg_trace *trace, struct slice sqlstate)
 
 static void on_parsed(struct pg_trace *trace)
 {
-    const struct step *step = oldest(trace);
+    const struct step *step = oldest_step(trace);
     if (step == NULL || step->kind != STEP_PARSE)
         return;
     if (!set_name(trace, &trace->statements, step->name, text_ref(step->text)))
-        tell(trace, step->text, NULL, step->sent_us, slice_str("(sent)"), false);
+        report_statement(trace, step->text, NULL, step->sent_us, slice_str("(sent)"), false);
     drop_oldest(trace);
 }
 
 static void on_bound(struct pg_trace *trace)
 {
-    struct step *step = oldest(trace);
+    struct step *step = oldest_step(trace);
     if (step == NULL || step->kind != STEP_BIND)
         return;
     struct text *text = text_of(&trace->statements, step->of);
     if (set_name(trace, &trace->portals, step->name, text_ref(text)))
-        set_values(trace, &find(&trace->portals, step->name)->values, &step->values);
+        set_values(trace, &find_named(&trace->portals, step->name)->values, &step->values);
     else
-        tell(trace, text, &step->values, step->sent_us, slice_str("(sent)"), false);
+        report_statement(trace, text, &step->values, step->sent_us, slice_str("(sent)"), false);
     drop_oldest(trace);
 }
 
 static void on_closed(struct pg_trace *trace)
 {
-    const struct step *step = oldest(trace);
+    const struct step *step = oldest_step(trace);
     if (step == NULL || step->kind != STEP_CLOSE)
         return;
     struct names *names = *step->name == 'S' ? &trace->statements : &trace->portals;
     if (*step->name != '\0')
-        forget(trace, names, find(names, step->name + 1));
+        remove_named(trace, names, find_named(names, step->name + 1));
     drop_oldest(trace);
 }
 
-/* A Sync that stands before the end of the data is read by COPY, and ignored. */
+/* COPY consumes and ignores any Sync before the end of the data. */
 static void on_copy_in(struct pg_trace *trace)
 {
-    if (oldest(trace) == NULL)
+    if (oldest_step(trace) == NULL)
         return;
     for (; trace->n > 1 && trace->steps[trace->first + 1].kind == STEP_SYNC; trace->n--) {
         trace->steps[trace->first + 1] = trace->steps[trace->first];
@@ -503,28 +505,28 @@ static void on_copy_in(struct pg_trace *trace)
     trace->broken = trace->n > 1 && trace->steps[trace->first + 1].kind != STEP_COPY_END;
 }
 
-/* The last answer to a Describe, and one to a Query. */
+/* Handles the last response to a Describe. A Query also produces this message. */
 static void on_described(struct pg_trace *trace)
 {
-    if (oldest(trace) != NULL && is_at(trace, STEP_DESCRIBE))
+    if (oldest_step(trace) != NULL && is_at(trace, STEP_DESCRIBE))
         drop_oldest(trace);
 }
 
 static void on_ready(struct pg_trace *trace)
 {
     trace->skips = trace->data = false;
-    /* Steps that the server has passed without an answer: what their names stand for isn't known any more. */
-    for (; oldest(trace) != NULL && !is_at(trace, STEP_QUERY) && !is_at(trace, STEP_SYNC); drop_oldest(trace)) {
-        const struct step *step = oldest(trace);
+    /* The server has passed these steps without a response, so the meaning of their names is now unknown. */
+    for (; oldest_step(trace) != NULL && !is_at(trace, STEP_QUERY) && !is_at(trace, STEP_SYNC); drop_oldest(trace)) {
+        const struct step *step = oldest_step(trace);
         if (step->kind == STEP_PARSE)
-            forget(trace, &trace->statements, find(&trace->statements, step->name));
+            remove_named(trace, &trace->statements, find_named(&trace->statements, step->name));
         else if (step->kind == STEP_BIND)
-            forget(trace, &trace->portals, find(&trace->portals, step->name));
+            remove_named(trace, &trace->portals, find_named(&trace->portals, step->name));
     }
-    const struct step *step = oldest(trace);
+    const struct step *step = oldest_step(trace);
     if (step != NULL && step->kind == STEP_QUERY)
-        tell(trace, step->text, &step->values, step->sent_us, slice_of(trace->result.text, trace->result.len),
-             trace->result.failed);
+        report_statement(trace, step->text, &step->values, step->sent_us,
+                         slice_of(trace->result.text, trace->result.len), trace->result.failed);
     if (step != NULL && (step->kind == STEP_QUERY || step->kind == STEP_SYNC))
         drop_oldest(trace);
     trace->result.len = 0;
@@ -535,7 +537,7 @@ void pg_trace_server(struct pg_trace *trace, char type, struct slice front, int6
 {
     trace->now_us = now_us;
     if (trace->broken)
-        return; /* what is under way is told at the end */
+        return; /* pg_trace_free reports the pending steps. */
     switch (type) {
     case 'C':
         on_result(trace, slice_of(front.data, front.len == 0 ? 0 : strnlen((const char *)front.data, front.len)));
@@ -573,7 +575,7 @@ void pg_trace_server(struct pg_trace *trace, char type, struct slice front, int6
     }
 }
 
-/* ---- From beginning to end */
+/* --- Creation and destruction ------------------------------------------------------------------------------------- */
 
 struct pg_trace *pg_trace_new(pg_statement_cb each, void *arg)
 {
@@ -594,16 +596,16 @@ void pg_trace_free(struct pg_trace *trace, int64_t now_us)
     if (trace == NULL)
         return;
     trace->now_us = now_us;
-    while (oldest(trace) != NULL) {
-        /* The server may be at work on it. What it would have answered to the steps before is taken for granted. */
-        const struct step *step = oldest(trace);
+    while (oldest_step(trace) != NULL) {
+        /* The server may be executing this step. Assume that the preceding steps succeeded. */
+        const struct step *step = oldest_step(trace);
         if (step->kind == STEP_PARSE) {
             on_parsed(trace);
         } else if (step->kind == STEP_BIND) {
             on_bound(trace);
         } else {
             if (step->kind == STEP_QUERY || step->kind == STEP_EXECUTE)
-                tell_step(trace, step, slice_of(NULL, 0));
+                report_step(trace, step, slice_of(NULL, 0));
             drop_oldest(trace);
         }
     }

@@ -1,66 +1,67 @@
-/* Which statements run on a PostgreSQL connection, and how each ends: read from what both sides say, nothing is held back.
+/* Traces the statements on a PostgreSQL connection and their results. It observes both directions and delays no
+ * message.
  *
  *   client  Query ----------------------> runs ... CommandComplete, ErrorResponse ... ReadyForQuery  server
- *           Parse (a name for a text), Bind (a portal for a name), Execute --> runs --> CommandComplete
+ *           Parse (names a statement), Bind (creates a portal), Execute --> runs --> CommandComplete
  *           Sync --------------------------------------------------------------------> ReadyForQuery
  *
- * With the extended protocol a client sends many steps ahead; after an error the server skips all up to the next Sync. So a
- * name stands for a text only when the server has said so: otherwise a client could have something else written down than what
- * runs, by a step that fails. https://www.postgresql.org/docs/current/protocol-flow.html
+ * With the extended protocol a client pipelines many steps, and after an error the server skips all of them up to the
+ * next Sync. A name is therefore bound to a statement only when the server confirms it. Otherwise a client could use a
+ * failing step to make the log differ from the executed SQL. https://www.postgresql.org/docs/current/protocol-flow.html
  *
- * What is kept has bounds, but no text runs untold: one that can't be kept is told when it is sent, with the result "(sent)", and
- * one that is only prepared when its name goes, with "(prepared)": other statements can read it there, and run it. */
+ * Memory is bounded, but no statement runs unreported. A statement that cannot be stored is reported when it is sent,
+ * with the result "(sent)". A statement that was only prepared is reported with "(prepared)" when its name is dropped,
+ * because other statements can read its SQL on the server and execute it. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_POSTGRES_PG_TRACE_H
 #define LAPSE_CLIENT_ENFORCE_DB_POSTGRES_PG_TRACE_H
 
 #include "client/enforce/db/postgres/pg_frames.h"
 
-/* Of one statement's text; what lies behind is cut off. */
+/* Maximum stored length of one statement. The rest is truncated. */
 #define PG_TRACE_TEXT_MAX (8u * 1024)
-/* Of a prepared statement or portal. PostgreSQL itself uses 63 bytes. */
+/* Maximum length of a prepared statement's or portal's name. PostgreSQL itself uses only 63 bytes. */
 #define PG_TRACE_NAME_MAX 255
-/* A name stands before the text. */
+/* Bytes needed from the start of a message, in which a name precedes the statement. */
 #define PG_TRACE_FRONT_MAX (PG_TRACE_NAME_MAX + 1 + PG_TRACE_TEXT_MAX)
-/* Prepared statements and portals, each. */
+/* Maximum number of prepared statements, and separately of portals. */
 #define PG_TRACE_NAMES_MAX 1024u
-/* Of all texts that are kept for a connection. */
+/* Maximum total size of the strings stored for one connection. */
 #define PG_TRACE_KEPT_MAX (2u * 1024 * 1024)
-/* Steps without an answer. A server holds back 8 KiB of answers at most, each of 5 bytes or more: so it has answered some of
- * these, and nobody waits for ever when the client waits. */
+/* Maximum number of steps without a response. A server buffers at most 8 KiB of responses, each at least 5 bytes long.
+ * It has therefore responded to some of these steps, and pausing the client cannot deadlock. */
 #define PG_TRACE_AHEAD_MAX 2048u
 
 struct pg_statement {
-    struct slice text; /* its beginning; empty when it was not seen */
-    uint32_t len;      /* of the whole text */
+    struct slice text; /* The start of the SQL, or empty if it is unknown. */
+    uint32_t len;      /* Length of the full SQL. */
     int64_t began_us, took_us;
     bool failed;
     struct slice result; /* "UPDATE 3", or the error's SQLSTATE */
-    /* What else the client sent for it, and could be SQL, too. */
-    uint32_t n_values; /* bound to its parameters */
-    struct slice
-        values;        /* these as they were sent: the beginning of their formats, number and bytes; empty: not kept */
-    uint64_t copied;   /* bytes of COPY ... FROM STDIN */
-    struct slice data; /* their beginning; empty: not kept */
+    /* Other data that the client sent for the statement, which could also contain SQL. */
+    uint32_t n_values;   /* Number of values bound to its parameters. */
+    struct slice values; /* The start of their wire form (formats, count and bytes), or empty if not stored. */
+    uint64_t copied;     /* bytes of COPY ... FROM STDIN */
+    struct slice data;   /* The start of the COPY data, or empty if not stored. */
 };
 typedef void (*pg_statement_cb)(void *arg, const struct pg_statement *statement);
 
 struct pg_trace;
 
 struct pg_trace *pg_trace_new(pg_statement_cb each, void *arg);
-/* From here on, with the statements; and what COPY is given. */
+/* Also stores parameter values and COPY data from now on. */
 void pg_trace_keep_values(struct pg_trace *trace);
-/* Tells of what is still under way as failed, with the result "", and frees. Accepts NULL. */
+/* Reports pending statements as failed with the result "", and frees the trace. Accepts NULL. */
 void pg_trace_free(struct pg_trace *trace, int64_t now_us);
-/* The messages of both, in order, as pg_frames_take tells of them: of the client's at least PG_TRACE_FRONT_MAX bytes.
- * `now_us`: any monotonic clock. */
+/* Pass the messages of both sides in order, as pg_frames_take delivers them. Keep at least PG_TRACE_FRONT_MAX bytes of
+ * each client message. `now_us` may come from any monotonic clock. */
 void pg_trace_client(struct pg_trace *trace, char type, struct slice front, uint32_t len, int64_t now_us);
-/* False: the client has sent what can't be followed (a name is longer than PG_TRACE_NAME_MAX, say), so its last bytes must not
- * reach the server. */
+/* Returns false if the client has sent a message that cannot be traced, such as a name longer than PG_TRACE_NAME_MAX.
+ * Its latest bytes must then not be forwarded to the server. */
 bool pg_trace_can_follow(const struct pg_trace *trace);
 void pg_trace_server(struct pg_trace *trace, char type, struct slice front, int64_t now_us);
-/* The client is so far ahead that no more should be taken from it until the server has answered. */
+/* Returns true if the client is so far ahead that reading from it should pause until the server responds. */
 bool pg_trace_is_full(const struct pg_trace *trace);
-/* Statements that ran under a name whose text was not kept. */
+/* Returns the number of statements that were executed under a name whose SQL was not stored. */
 uint64_t pg_trace_unseen(const struct pg_trace *trace);
 
 #endif

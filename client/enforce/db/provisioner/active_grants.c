@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 
-static int compare(const void *a, const void *b)
+static int compare_ids(const void *a, const void *b)
 {
     return strcmp(((const struct active_grant *)a)->id, ((const struct active_grant *)b)->id);
 }
@@ -38,20 +38,20 @@ void active_grants_take(struct active_grants *grants, const struct lapse_grant *
         active_grants_remove(grants, grant->id);
         return;
     }
-    struct active_grant *made = mem_calloc(1, sizeof *made);
-    (void)snprintf(made->id, sizeof made->id, "%s", grant->id);
-    (void)snprintf(made->subject, sizeof made->subject, "%s", grant->subject);
-    made->deadline_ms = grant->deadline_ms;
+    struct active_grant *added = mem_calloc(1, sizeof *added);
+    (void)snprintf(added->id, sizeof added->id, "%s", grant->id);
+    (void)snprintf(added->subject, sizeof added->subject, "%s", grant->subject);
+    added->deadline_ms = grant->deadline_ms;
     for (size_t i = 0; i < grant->n_actions; i++)
-        made->actions |= active_grants_bit(grant->actions[i]);
+        added->actions |= active_grants_bit(grant->actions[i]);
     CHECK(pthread_mutex_lock(&grants->lock) == 0);
-    struct active_grant **found = tsearch(made, &grants->tree, compare);
+    struct active_grant **found = tsearch(added, &grants->tree, compare_ids);
     CHECK(found != NULL);
-    if (*found == made) {
+    if (*found == added) {
         grants->n++;
     } else {
         free(*found);
-        *found = made;
+        *found = added;
     }
     CHECK(pthread_mutex_unlock(&grants->lock) == 0);
 }
@@ -61,10 +61,10 @@ void active_grants_remove(struct active_grants *grants, const char *id)
     struct active_grant key;
     (void)snprintf(key.id, sizeof key.id, "%s", id);
     CHECK(pthread_mutex_lock(&grants->lock) == 0);
-    struct active_grant **found = tfind(&key, &grants->tree, compare);
+    struct active_grant **found = tfind(&key, &grants->tree, compare_ids);
     if (found != NULL) {
         struct active_grant *grant = *found;
-        (void)tdelete(&key, &grants->tree, compare);
+        (void)tdelete(&key, &grants->tree, compare_ids);
         free(grant);
         grants->n--;
     }

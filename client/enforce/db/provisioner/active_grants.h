@@ -1,5 +1,5 @@
-/* The active grants in the point's scope, as the guard tells of them. The guard alone says what they allow; this only says
- * for whom it is worth asking, and until when. */
+/* The active grants in the point's scope, as the guard reports them. Only the guard decides what they allow. This index
+ * only shows which subjects are worth checking, and until when. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_ACTIVE_GRANTS_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_ACTIVE_GRANTS_H
 
@@ -12,23 +12,24 @@ struct active_grant {
     char id[27];
     char subject[LIMIT_SUBJECT + 1];
     int64_t deadline_ms;
-    uint64_t actions; /* active_grants_bit of each */
+    uint64_t actions; /* The active_grants_bit of each action. */
 };
 
 struct active_grants {
-    pthread_mutex_t lock; /* guards the rest */
+    pthread_mutex_t lock; /* Protects the members below. */
     void *tree;           /* struct active_grant, by id */
     size_t n;
 };
 
 void active_grants_init(struct active_grants *grants);
 void active_grants_free(struct active_grants *grants);
-/* The guard's on_grant and on_grant_removed. */
+/* Call these from the guard's on_grant and on_grant_removed. */
 void active_grants_take(struct active_grants *grants, const struct lapse_grant *grant);
 void active_grants_remove(struct active_grants *grants, const char *id);
-/* Of 64, so actions may share one. Whoever asks the guard for what nobody was granted makes a refusal that people read. */
+/* Hashes an action to one of 64 bits, so actions may collide. The bits avoid checks for actions that were never
+ * granted, each of which would record a denial that operators see. */
 uint64_t active_grants_bit(const char *action);
-/* A copy of this moment; free() it. NULL when there are none. Any thread. */
+/* Returns a snapshot, which the caller frees, or NULL if there are no grants. Thread-safe. */
 struct active_grant *active_grants_copy(struct active_grants *grants, size_t *n);
 
 #endif

@@ -106,7 +106,8 @@ static const char *missing_in(const struct provisioner_database *database)
     return database->n_roles == 0 ? "role.ACTION must be set: which role does an action stand for?" : NULL;
 }
 
-static lapse_result complete(const char *file, const struct provisioner_config *config, struct lapse_error *error)
+static lapse_result validate_config(const char *file, const struct provisioner_config *config,
+                                    struct lapse_error *error)
 {
     if (config->n_databases == 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: there is no section [database NAME]: nothing to do",
@@ -122,22 +123,22 @@ static lapse_result complete(const char *file, const struct provisioner_config *
 
 lapse_result provisioner_config_load(const char *file, struct provisioner_config *config, struct lapse_error *error)
 {
-    struct provisioner_config *made = mem_calloc(1, sizeof *made);
-    const struct settings_part databases = {of_database, made, .prefix = "database ", .get = get_database,
+    struct provisioner_config *loaded = mem_calloc(1, sizeof *loaded);
+    const struct settings_part databases = {of_database, loaded, .prefix = "database ", .get = get_database,
                                             .last_counts = true};
-    lapse_result result = point_config_load(file, &databases, 1, &made->point, error);
-    if (lapse_is_ok(result) && (made->point.end_when_stale == END_WHEN_STALE_NO || made->point.max_stale_ms != 0))
+    lapse_result result = point_config_load(file, &databases, 1, &loaded->point, error);
+    if (lapse_is_ok(result) && (loaded->point.end_when_stale == END_WHEN_STALE_NO || loaded->point.max_stale_ms != 0))
         result = lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
             "%s: the provisioner cannot keep sessions after its lease has expired, because a role also admits new "
             "logins. Remove point.terminate-when-stale and point.max-stale-ms, or use \"lapse proxy\"",
             file);
-    made->point.end_when_stale = END_WHEN_STALE_YES;
+    loaded->point.end_when_stale = END_WHEN_STALE_YES;
     if (lapse_is_ok(result))
-        result = complete(file, made, error);
+        result = validate_config(file, loaded, error);
     if (lapse_is_ok(result))
-        *config = *made;
-    free(made);
+        *config = *loaded;
+    free(loaded);
     return result;
 }
 
@@ -151,7 +152,7 @@ void provisioner_config_take_live(struct provisioner_config *config, struct prov
 
 /* ---- Accounts */
 
-/* A person's name is their account's; a workload that is called the same must not become that person. */
+/* Derives account names only for users, so that a workload with the same name does not get a person's account. */
 static lapse_result derive_account(const struct provisioner_database *database, const char *subject,
                                    char out[LIMIT_PROVISIONER_NAME + 1], struct lapse_error *error)
 {
