@@ -1,7 +1,7 @@
-/* The life of an ask: access_internal.h draws its states.
+/* The life cycle of an access request (struct mcp_ask). access_internal.h has its state diagram.
  *
- * Only the guard lets a call go on, on the loop, in the step that calls back. Whatever a worker has learnt before only says
- * under which grant to try. So no revocation can come between the check and the session. */
+ * Only the guard permits a tool call, on the loop, in the same step that invokes the callback. A worker's result only
+ * selects the grant to try. No revocation can therefore occur between the check and the start of the session. */
 #include "client/enforce/mcp/access.h"
 
 #include <stdio.h>
@@ -17,8 +17,9 @@
 #include "proto/grant/reasons.h"
 #include "client/enforce/common/limits.h"
 
-/* How often a call that waits for an approver asks the cluster. Guards hear nothing of requests. */
-#define LOOK_AGAIN_MS 500
+/* Interval at which a call that waits for an approver polls the cluster. Guards receive no events about pending
+ * requests. */
+#define APPROVAL_POLL_MS 500
 
 /* ---- Settings */
 
@@ -46,7 +47,7 @@ void mcp_access_config_default(struct mcp_access_config *config)
     settings_set_defaults(access_settings, config);
 }
 
-/* ---- Who it is */
+/* --- Identity ----------------------------------------------------------------------------------------------------- */
 
 struct lapse_guard_query mcp_query_of(const struct mcp_agent *agent, const char *resource, const char *action)
 {
@@ -98,7 +99,7 @@ static void end_used_up(struct worker_job *job)
     struct mcp_uses *uses = CONTAINER_OF(job, struct mcp_uses, job);
     const struct lapse_use_args args = {.grant_id = uses->grant, .long_running = true};
     struct lapse_mutation ended;
-    /* Otherwise it allows nothing until its deadline. */
+    /* If this fails, the grant stays active until its deadline, but allows nothing. */
     if (!uses->access->closing &&
         lapse_is_ok(lapse_use(uses->access->client, &args, LIMIT_MCP_ACCESS_CALL_MS, &ended, NULL)))
         lapse_mutation_free(&ended);
@@ -135,9 +136,9 @@ static void uses_leave(struct mcp_ask *ask)
         free(uses);
 }
 
-/* ---- From step to step */
+/* --- State transitions -------------------------------------------------------------------------------------------- */
 
-/* Any thread. */
+/* Thread-safe. */
 static void make_ready(struct mcp_ask *ask)
 {
     struct mcp_access *access = ask->access;
@@ -160,7 +161,7 @@ static void pass_turn(struct mcp_ask *ask)
     make_ready(known->turn);
 }
 
-static void destroy(struct mcp_ask *ask)
+static void destroy_ask(struct mcp_ask *ask)
 {
     pass_turn(ask);
     uses_leave(ask);
@@ -205,10 +206,10 @@ static void refuse_busy(struct mcp_ask *ask)
     answer(ask);
 }
 
-static void work(struct worker_job *job)
+static void run_job(struct worker_job *job)
 {
     struct mcp_ask *ask = CONTAINER_OF(job, struct mcp_ask, job);
-    /* No limit counts the calls that were given up, so they must cost neither a worker's time nor a use. */
+    /* Skip abandoned calls. No limit counts them, so they must consume neither a worker's time nor a use. */
     if (!ask->is_freed)
         (ask->listed_callback != NULL ? mcp_list_preview
          : ask->state == ASK_SPENDING ? mcp_cluster_spend
@@ -216,13 +217,13 @@ static void work(struct worker_job *job)
     make_ready(ask);
 }
 
-/* `state`: ASKING or SPENDING. */
+/* `state` is ASK_ASKING or ASK_SPENDING. */
 static void hand_to_worker(struct mcp_ask *ask, enum mcp_ask_state state)
 {
     struct mcp_access *access = ask->access;
     const int64_t now_ms = clock_boot_ms();
     ask->state = state;
-    ask->job.run = work;
+    ask->job.run = run_job;
     ask->job_until_ms = min_i64(now_ms, ask->wait_until_ms) + LIMIT_MCP_ACCESS_CALL_MS;
     if (state == ASK_SPENDING)
         uses_enter(ask);
@@ -231,7 +232,7 @@ static void hand_to_worker(struct mcp_ask *ask, enum mcp_ask_state state)
         refuse_busy(ask);
 }
 
-static void ask_cluster(struct mcp_ask *ask)
+static void query_cluster(struct mcp_ask *ask)
 {
     if (ask->known == NULL)
         ask->known = mcp_agent_hold(ask->access, &ask->agent);
@@ -249,8 +250,9 @@ static void ask_cluster(struct mcp_ask *ask)
 
 /* ---- The guard */
 
-/* Begins the call's sessions under `ask->grant`; without one, under whichever grant the guard finds for all that the agent
- * shows, which for a token is its own. Returns the guard's verdict; `ask->grant` is then the one that it is about. */
+/* Begins the call's sessions under `ask->grant`. If that is empty, the guard chooses a grant from the AI agent's
+ * credentials, which for a token is the token's own grant. Returns the guard's verdict, and sets `ask->grant` to the
+ * grant that it concerns. */
 static const char *begin_sessions(struct mcp_ask *ask)
 {
     struct lapse_guard *guard = ask->access->point->guard;
@@ -259,7 +261,7 @@ static const char *begin_sessions(struct mcp_ask *ask)
     char description[LIMIT_SESSION_DESCRIPTION + 1];
     (void)snprintf(description, sizeof description, "%s %.*s", ask->target.action,
                    LIMIT_SESSION_DESCRIPTION - LIMIT_ACTION - 1, ask->target.resource);
-    /* Another grant that carried it on might be of another task, or not count this use. */
+    /* Pin the session, because another grant might belong to another task or not count this use. */
     struct lapse_guard_session_options call = {.query =
                                                    mcp_query_of(&ask->agent, ask->target.resource, ask->target.action),
                                                .grant = is_named ? ask->grant.id : NULL,
@@ -296,7 +298,7 @@ static const char *begin_sessions(struct mcp_ask *ask)
     return decision.verdict;
 }
 
-static void settle(struct mcp_ask *ask, const char *verdict)
+static void conclude_ask(struct mcp_ask *ask, const char *verdict)
 {
     if (strcmp(verdict, "BUSY") == 0) {
         refuse_busy(ask);
@@ -309,7 +311,7 @@ static void settle(struct mcp_ask *ask, const char *verdict)
     answer(ask);
 }
 
-/* Whether the cluster would say the same. */
+/* Returns true if querying the cluster would not change the verdict. */
 static bool is_final(const struct mcp_ask *ask, const char *verdict)
 {
     return ask->answer.session != NULL || is_undecided(verdict) || strcmp(verdict, "LOCKED") == 0 ||
@@ -321,7 +323,7 @@ static bool must_spend(const struct mcp_ask *ask)
     return ask->grant.counts_uses && !ask->dry_run;
 }
 
-static void try_here(struct mcp_ask *ask)
+static void try_guard(struct mcp_ask *ask)
 {
     struct mcp_known_grant *known = ask->agent.has_token ? mcp_agent_grant(ask->known, &ask->target) : NULL;
     ask->grant = known != NULL ? *known : (struct mcp_known_grant){.id = ""};
@@ -336,12 +338,12 @@ static void try_here(struct mcp_ask *ask)
         verdict = must_spend(ask) ? "USED_UP" : begin_sessions(ask);
     }
     if (is_final(ask, verdict)) {
-        settle(ask, verdict);
+        conclude_ask(ask, verdict);
         return;
     }
     if (known != NULL)
         known->id[0] = '\0';
-    ask_cluster(ask);
+    query_cluster(ask);
 }
 
 /* ---- Waiting for an approver */
@@ -362,7 +364,7 @@ static void wait_for_approver(struct mcp_ask *ask)
 {
     struct mcp_access *access = ask->access;
     struct mcp_asks *queue = &ask->known->queue;
-    /* Its calls for the same need not ask. */
+    /* The AI agent's queued calls for the same resource and action share this request. */
     for (struct mcp_ask *other = TAILQ_FIRST(queue), *next; other != NULL; other = next) {
         next = TAILQ_NEXT(other, entry);
         if (other->listed_callback != NULL || other->dry_run || strcmp(other->target.action, ask->target.action) != 0 ||
@@ -378,10 +380,10 @@ static void wait_for_approver(struct mcp_ask *ask)
     ask->state = ASK_WAITING;
     TAILQ_INSERT_TAIL(&access->waiting, ask, entry);
     if (!uv_is_active((uv_handle_t *)&access->timer))
-        CHECK(uv_timer_start(&access->timer, on_timer, LOOK_AGAIN_MS, 0) == 0);
+        CHECK(uv_timer_start(&access->timer, on_timer, APPROVAL_POLL_MS, 0) == 0);
 }
 
-/* ---- Back from a worker */
+/* --- Results of workers ------------------------------------------------------------------------------------------- */
 
 static void after_asking(struct mcp_ask *ask)
 {
@@ -397,11 +399,11 @@ static void after_asking(struct mcp_ask *ask)
     }
     if (ask->agent.has_token)
         known->grants[known->n_remembered++ % ARRAY_LEN(known->grants)] = ask->grant;
-    /* It keeps the turn, so that it gets a use of the grant that it has asked for. */
+    /* Keep the turn, so that this call gets a use of the grant that it requested. */
     if (must_spend(ask))
         hand_to_worker(ask, ASK_SPENDING);
     else
-        settle(ask, begin_sessions(ask));
+        conclude_ask(ask, begin_sessions(ask));
 }
 
 static void after_spending(struct mcp_ask *ask)
@@ -414,16 +416,16 @@ static void after_spending(struct mcp_ask *ask)
         answer(ask);
     } else if (in_vain) {
         uses_leave(ask);
-        ask_cluster(ask);
+        query_cluster(ask);
     } else {
-        settle(ask, begin_sessions(ask));
+        conclude_ask(ask, begin_sessions(ask));
     }
 }
 
-static void step(struct mcp_ask *ask)
+static void step_ask(struct mcp_ask *ask)
 {
     if (ask->is_freed)
-        destroy(ask);
+        destroy_ask(ask);
     else if (ask->state == ASK_ASKING)
         after_asking(ask);
     else if (ask->state == ASK_SPENDING)
@@ -431,12 +433,12 @@ static void step(struct mcp_ask *ask)
     else if (ask->answer.verdict != NULL)
         answer(ask);
     else if (ask->listed_callback != NULL)
-        ask_cluster(ask);
+        query_cluster(ask);
     else
-        try_here(ask);
+        try_guard(ask);
 }
 
-/* Takes only those that are ready now, so that the loop comes to other things. */
+/* Processes only the asks that are ready now, so that the loop's other work is not starved. */
 static void on_wake(struct async_notify *wake)
 {
     struct mcp_access *access = CONTAINER_OF(wake, struct mcp_access, wake);
@@ -446,7 +448,7 @@ static void on_wake(struct async_notify *wake)
     pthread_mutex_unlock(&access->lock);
     for (struct mcp_ask *ask; (ask = TAILQ_FIRST(&ready)) != NULL;) {
         TAILQ_REMOVE(&ready, ask, entry);
-        step(ask);
+        step_ask(ask);
     }
 }
 
@@ -468,8 +470,9 @@ struct mcp_ask *mcp_ask_new(struct mcp_access *access, const struct mcp_agent *a
     return ask;
 }
 
-/* Takes a text for approvers out of a call, as one line without hidden characters. What doesn't fit is cut off. */
-static void take_text(json_t *params, const char *argument, const char *meta, char *out, size_t size)
+/* Removes a string for approvers from a call, and copies it as one line without hidden characters. It is truncated to
+ * fit. */
+static void extract_text(json_t *params, const char *argument, const char *meta, char *out, size_t size)
 {
     json_t *arguments = json_object_get(params, "arguments"), *metas = json_object_get(params, "_meta");
     const json_t *given = json_object_get(arguments, argument);
@@ -498,8 +501,8 @@ struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_quest
     ask->callback = callback;
     ask->data = question->data;
     ask->dry_run = question->dry_run;
-    take_text(question->params, MCP_REASON_ARGUMENT, MCP_REASON_META, ask->reason, sizeof ask->reason);
-    take_text(question->params, MCP_TICKET_ARGUMENT, MCP_TICKET_META, ask->ticket, sizeof ask->ticket);
+    extract_text(question->params, MCP_REASON_ARGUMENT, MCP_REASON_META, ask->reason, sizeof ask->reason);
+    extract_text(question->params, MCP_TICKET_ARGUMENT, MCP_TICKET_META, ask->ticket, sizeof ask->ticket);
     if (!lapse_is_ok(mcp_target_of_call(&access->config.mappings, access->server, question->kind, question->params,
                                         &ask->target, &error))) {
         ask->target = (struct mcp_target){.resource = ""};
@@ -526,10 +529,10 @@ void mcp_ask_free(struct mcp_ask *ask)
         ask->is_freed = true;
         return;
     }
-    destroy(ask);
+    destroy_ask(ask);
 }
 
-/* ---- From beginning to end */
+/* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
 
 lapse_result mcp_access_new(struct point *point, const char *server, const struct mcp_access_config *config,
                             struct mcp_access **out, struct lapse_error *error)

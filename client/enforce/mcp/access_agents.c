@@ -1,4 +1,4 @@
-/* What is remembered of each agent. Nothing here allows anything: forgetting costs one question to the cluster. */
+/* Caches state for each AI agent. The cache permits nothing, and evicting an entry costs one query to the cluster. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -6,7 +6,7 @@
 #include "client/enforce/mcp/limits.h"
 #include "proto/grant/hash.h"
 
-static bool is_same(const struct mcp_agent *a, const struct mcp_agent *b)
+static bool is_same_agent(const struct mcp_agent *a, const struct mcp_agent *b)
 {
     return strcmp(a->subject, b->subject) == 0 && a->has_token == b->has_token &&
            a->has_certificate == b->has_certificate && a->login_signer == b->login_signer &&
@@ -19,7 +19,7 @@ struct mcp_agent_state *mcp_agent_hold(struct mcp_access *access, const struct m
     const uint8_t *shown = agent->has_token ? agent->token_sha256 : agent->key_sha256;
     const size_t bucket = hash_chain(0, shown, sizeof agent->key_sha256) % MCP_AGENT_BUCKETS;
     struct mcp_agent_state *known = LIST_FIRST(&access->agents[bucket]);
-    while (known != NULL && !is_same(&known->who, agent))
+    while (known != NULL && !is_same_agent(&known->who, agent))
         known = LIST_NEXT(known, in_bucket);
     if (known == NULL) {
         known = mem_calloc(1, sizeof *known);
@@ -34,7 +34,7 @@ struct mcp_agent_state *mcp_agent_hold(struct mcp_access *access, const struct m
     return known;
 }
 
-static void forget_beyond(struct mcp_access *access, uint32_t n)
+static void evict_idle(struct mcp_access *access, uint32_t n)
 {
     for (; access->n_idle > n; access->n_idle--) {
         struct mcp_agent_state *oldest = TAILQ_FIRST(&access->idle);
@@ -50,12 +50,12 @@ void mcp_agent_release(struct mcp_access *access, struct mcp_agent_state *known)
         return;
     TAILQ_INSERT_TAIL(&access->idle, known, in_idle);
     access->n_idle++;
-    forget_beyond(access, LIMIT_MCP_ACCESS_IDLE_AGENTS);
+    evict_idle(access, LIMIT_MCP_ACCESS_IDLE_AGENTS);
 }
 
 void mcp_agents_free(struct mcp_access *access)
 {
-    forget_beyond(access, 0);
+    evict_idle(access, 0);
 }
 
 struct mcp_known_grant *mcp_agent_grant(struct mcp_agent_state *known, const struct mcp_target *target)

@@ -1,12 +1,12 @@
-/* The gateway's questions to the cluster, and what a model is told of the answers.
+/* The gateway's requests to the cluster, and the messages that explain their results to a model.
  *
- *   Preview --HAS--> the guard catches up
- *           --WAITS--> "PENDING"
- *           --somebody has said no--> "DENIED", until the agent has read that and has another reason
- *           --else--> Request, in the agent's name and as the rule wants it --> one of the above, or "REFUSED"
+ *   Preview --GRANTED--> the guard catches up
+ *           --PENDING--> "PENDING"
+ *           --denied earlier--> "DENIED", until the AI agent has received that denial and gives another reason
+ *           --otherwise--> Request, on the AI agent's behalf and as the rule requires --> one of the above, or "REFUSED"
  *
- * A request that will be refused is sent all the same: the cluster keeps refusals, and a task decides by them.
- * Each text says what has happened, that the call was not made, and what to do. */
+ * A request that will be refused is still sent, because the cluster records refusals and a task's decisions depend on
+ * them. Each message states that the call was not made, what happened, and the next step. */
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -19,7 +19,7 @@
 #define NO_DETOUR "Do not try to reach the same end in another way; tell your user."
 #define NO_REASON_GIVEN "(the agent gave no reason)"
 
-/* ---- Texts */
+/* --- Messages ----------------------------------------------------------------------------------------------------- */
 
 void mcp_ask_refuse(struct mcp_ask *ask, const char *verdict, const char *format, ...)
 {
@@ -28,7 +28,7 @@ void mcp_ask_refuse(struct mcp_ask *ask, const char *verdict, const char *format
     va_start(args, format);
     (void)vsnprintf(ask->text + len, sizeof ask->text - len, format, args);
     va_end(args);
-    /* A message of the cluster may have been cut within a character, and JSON takes only whole ones. */
+    /* A message from the cluster may have been truncated inside a character, and JSON requires valid UTF-8. */
     for (size_t i = 0; !slice_is_text(slice_str(ask->text), true) && ask->text[i] != '\0'; i++)
         if ((unsigned char)ask->text[i] >= 0x7f || ask->text[i] < ' ')
             ask->text[i] = '?';
@@ -50,7 +50,7 @@ void mcp_ask_refuse_as_guard(struct mcp_ask *ask, const char *verdict)
                        reason_text(verdict), verdict);
 }
 
-/* The cluster has refused, or has not answered. */
+/* Refuses a call because the cluster rejected a request or did not respond. */
 static void refuse_as_cluster(struct mcp_ask *ask, const struct lapse_error *error)
 {
     const enum lapse_code code = error->code;
@@ -63,7 +63,7 @@ static void refuse_as_cluster(struct mcp_ask *ask, const struct lapse_error *err
                        error->message);
 }
 
-/* "user:oncall or group:dba, then an approver" */
+/* Writes a description such as "user:oncall or group:dba, then an approver". */
 static void name_approvers(const struct lapse_grant_step *steps, size_t n, char *text, size_t size)
 {
     size_t len = (size_t)snprintf(text, size, "%s", n == 0 ? "an approver" : "");
@@ -80,7 +80,7 @@ static void name_approvers(const struct lapse_grant_step *steps, size_t n, char 
     }
 }
 
-static void say_pending(struct mcp_ask *ask, const char *request, const struct lapse_grant_step *steps, size_t n)
+static void refuse_pending(struct mcp_ask *ask, const char *request, const struct lapse_grant_step *steps, size_t n)
 {
     char approvers[320];
     name_approvers(steps, n, approvers, sizeof approvers);
@@ -92,7 +92,7 @@ static void say_pending(struct mcp_ask *ask, const char *request, const struct l
         request, ask->target.resource, approvers, request);
 }
 
-static void say_ended(struct mcp_ask *ask, const struct lapse_grant *grant)
+static void refuse_terminal(struct mcp_ask *ask, const struct lapse_grant *grant)
 {
     const bool denied = grant->state == LAPSE_STATE_DENIED;
     (void)snprintf(ask->request, sizeof ask->request, "%s", grant->id);
@@ -107,9 +107,10 @@ static void say_ended(struct mcp_ask *ask, const struct lapse_grant *grant)
                        grant->reason);
 }
 
-/* ---- Questions */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
-/* All questions of one job share its time. 0 would mean the library's default. */
+/* All requests of one job share its deadline. The result is at least 1, because 0 would select the library's
+ * default. */
 static uint32_t time_left_ms(const struct mcp_ask *ask)
 {
     return ask->access->closing ? 1 : (uint32_t)max_i64(ask->job_until_ms - clock_boot_ms(), 1);
@@ -137,13 +138,14 @@ lapse_result mcp_cluster_preview(struct mcp_ask *ask, const struct lapse_preview
     return lapse_fail(error, LAPSE_UNKNOWN, "the node's answer doesn't fit the question");
 }
 
-/* The guard must have come as far as the grant. It may hear of the cluster's newest revision only with its next ping. */
-static void take_grant(struct mcp_ask *ask, const struct lapse_grant *found)
+/* Waits until the guard has reached the grant's revision. The guard may learn the cluster's newest revision only with
+ * its next ping. */
+static void select_grant(struct mcp_ask *ask, const struct lapse_grant *found)
 {
     struct lapse_guard *guard = ask->access->point->guard;
     struct mcp_known_grant *grant = &ask->grant;
     struct lapse_error error;
-    if (strcmp(found->id, ask->spent_in_vain) == 0) { /* it has uses left, and something else refuses them */
+    if (strcmp(found->id, ask->spent_in_vain) == 0) { /* It has uses left, but spending one fails for another reason. */
         refuse_as_cluster(ask, &ask->why_in_vain);
     } else if (!lapse_is_ok(lapse_guard_wait_revision(guard, found->activated_revision, time_left_ms(ask), &error))) {
         refuse_as_cluster(ask, &error);
@@ -155,7 +157,7 @@ static void take_grant(struct mcp_ask *ask, const struct lapse_grant *found)
     }
 }
 
-static void take_existing(struct mcp_ask *ask, const char *id)
+static void select_existing(struct mcp_ask *ask, const char *id)
 {
     struct lapse_grant_view view;
     struct lapse_error error;
@@ -163,11 +165,11 @@ static void take_existing(struct mcp_ask *ask, const char *id)
         refuse_as_cluster(ask, &error);
         return;
     }
-    take_grant(ask, &view.grant);
+    select_grant(ask, &view.grant);
     lapse_grant_view_free(&view);
 }
 
-static bool was_told(const struct mcp_ask *ask, const char *id)
+static bool was_reported(const struct mcp_ask *ask, const char *id)
 {
     for (size_t i = 0; i < ARRAY_LEN(ask->told); i++)
         if (strcmp(ask->told[i], id) == 0)
@@ -175,9 +177,9 @@ static bool was_told(const struct mcp_ask *ask, const char *id)
     return false;
 }
 
-/* Says how the request that the call waited for has ended, or that somebody has said no before. False: neither stands in the
- * way of a new request. */
-static bool tell_no(struct mcp_ask *ask, const struct lapse_access_preview *access_preview)
+/* Refuses the call if the request that it waited for has failed, or if an earlier request was denied. Returns false if
+ * neither prevents a new request. */
+static bool refuse_if_denied(struct mcp_ask *ask, const struct lapse_access_preview *access_preview)
 {
     const bool waited = ask->request[0] != '\0';
     const struct lapse_get_args args = {waited ? ask->request : access_preview->grant_id};
@@ -191,20 +193,20 @@ static bool tell_no(struct mcp_ask *ask, const struct lapse_access_preview *acce
         return error.code != LAPSE_NOT_FOUND;
     }
     const struct lapse_grant *grant = &view.grant;
-    const bool is_no =
-        waited ? grant->state == LAPSE_STATE_REVOKED || grant->state >= LAPSE_STATE_DENIED
-               : !was_told(ask, grant->id) || ask->reason[0] == '\0' || strcmp(ask->reason, grant->justification) == 0;
-    if (is_no)
-        say_ended(ask, grant);
+    const bool is_denied = waited ? grant->state == LAPSE_STATE_REVOKED || grant->state >= LAPSE_STATE_DENIED
+                                  : !was_reported(ask, grant->id) || ask->reason[0] == '\0' ||
+                                        strcmp(ask->reason, grant->justification) == 0;
+    if (is_denied)
+        refuse_terminal(ask, grant);
     lapse_grant_view_free(&view);
-    return is_no;
+    return is_denied;
 }
 
-/* Says what the rule wants and the call doesn't bring. False: nothing is missing. */
-static bool tell_missing(struct mcp_ask *ask, const struct lapse_access_preview *access_preview)
+/* Refuses the call if it lacks something that the rule requires. Returns false if nothing is missing. */
+static bool refuse_if_incomplete(struct mcp_ask *ask, const struct lapse_access_preview *access_preview)
 {
     const struct mcp_agent *agent = &ask->agent;
-    /* What is held is shown to people in any case. */
+    /* A request that needs manual approval is shown to an approver in any case. */
     const bool needs_reason =
         access_preview->needs_justification ||
         (access_preview->availability == LAPSE_AVAILABILITY_NEEDS_APPROVAL && !access_preview->needs_manual_approval);
@@ -243,21 +245,21 @@ static void request(struct mcp_ask *ask, const struct lapse_access_preview *acce
         .max_uses = access_preview->max_uses,
         .binding = {.networks = (const char *const[]){network}, .n_networks = access_preview->binds_network},
         .presenter = presenter_of(&ask->agent)};
-    struct lapse_mutation made;
+    struct lapse_mutation created;
     struct lapse_error error;
     (void)snprintf(network, sizeof network, "%s/%d", ask->agent.address, strchr(ask->agent.address, ':') ? 128 : 32);
     if (access_preview->binds_certificate)
         args.binding.certificate_sha256 = args.presenter.certificate_sha256;
-    if (!lapse_is_ok(lapse_request(ask->access->client, &args, time_left_ms(ask), &made, &error))) {
+    if (!lapse_is_ok(lapse_request(ask->access->client, &args, time_left_ms(ask), &created, &error))) {
         refuse_as_cluster(ask, &error);
         return;
     }
-    const struct lapse_grant *grant = &made.grant;
+    const struct lapse_grant *grant = &created.grant;
     if (grant->state == LAPSE_STATE_PENDING || grant->state == LAPSE_STATE_APPROVED)
-        say_pending(ask, grant->id, grant->steps, grant->n_steps);
+        refuse_pending(ask, grant->id, grant->steps, grant->n_steps);
     else
-        take_grant(ask, grant);
-    lapse_mutation_free(&made);
+        select_grant(ask, grant);
+    lapse_mutation_free(&created);
 }
 
 void mcp_cluster_find_grant(struct mcp_ask *ask)
@@ -271,17 +273,17 @@ void mcp_cluster_find_grant(struct mcp_ask *ask)
     }
     const struct lapse_access_preview *access_preview = preview.previews;
     if (access_preview->availability == LAPSE_AVAILABILITY_GRANTED)
-        take_existing(ask, access_preview->grant_id);
+        select_existing(ask, access_preview->grant_id);
     else if (ask->dry_run)
         mcp_ask_refuse_as_guard(ask, "NO_GRANT");
     else if (access_preview->availability == LAPSE_AVAILABILITY_PENDING)
-        say_pending(ask, access_preview->grant_id, access_preview->steps, access_preview->n_steps);
+        refuse_pending(ask, access_preview->grant_id, access_preview->steps, access_preview->n_steps);
     else if (!ask->requests || strlen(item.resource) > LIMIT_RESOURCE)
         mcp_ask_refuse(ask, "NO_GRANT",
                        "You have no grant for \"%s\" on %.256s, and the gateway requests none for it. Tell your user: "
                        "`lapse request` asks for one.",
                        item.action, item.resource);
-    else if (!tell_no(ask, access_preview) && !tell_missing(ask, access_preview))
+    else if (!refuse_if_denied(ask, access_preview) && !refuse_if_incomplete(ask, access_preview))
         request(ask, access_preview);
     lapse_preview_free(&preview);
 }

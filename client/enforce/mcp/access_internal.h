@@ -1,11 +1,11 @@
-/* What the files behind access.h share.
+/* Declarations shared by the files that implement access.h.
  *
- *   access.c          the life of an ask, on the loop
- *   access_agents.c   what is remembered of each agent
- *   access_cluster.c  the questions to the cluster, on workers; and the texts that a model reads
- *   access_list.c     lists
+ *   access.c          the life cycle of an ask, on the loop
+ *   access_agents.c   cached state of each AI agent
+ *   access_cluster.c  requests to the cluster, on workers, and the messages for a model
+ *   access_list.c     filtering of lists
  *
- * A worker has its ask to itself, and reads nothing that the loop writes but `is_freed`. */
+ * A worker has exclusive use of its ask. `is_freed` is the only member that it reads while the loop may write it. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_ACCESS_INTERNAL_H
 #define LAPSE_CLIENT_ENFORCE_MCP_ACCESS_INTERNAL_H
 
@@ -18,13 +18,13 @@
 #include "base/worker_pool.h"
 #include "proto/grant/grant.h"
 
-/* The arguments that the gateway adds to each tool, and takes out of each call. */
+/* The arguments that the gateway adds to each tool, and removes from each call. */
 #define MCP_REASON_ARGUMENT "lapse_reason"
 #define MCP_TICKET_ARGUMENT "lapse_ticket"
 
 #define MCP_TEXT_SIZE 1536
 #define MCP_AGENT_BUCKETS 1024u
-/* Denials that an agent was told of last. */
+/* Number of recent denials that are remembered as reported to an AI agent. */
 #define MCP_AGENT_TOLD 16u
 
 struct mcp_known_grant {
@@ -35,23 +35,25 @@ struct mcp_known_grant {
 
 TAILQ_HEAD(mcp_asks, mcp_ask);
 
-/* One for each certificate, token, or pair of them. It asks the cluster one thing at a time: so a greedy agent takes one
- * worker, and its many calls make one request. */
+/* State for each certificate, token, or pair of them. It has one request to the cluster in flight at a time, so a busy
+ * AI agent occupies one worker, and its concurrent calls create one access request. */
 struct mcp_agent_state {
     struct mcp_agent who;
     LIST_ENTRY(mcp_agent_state) in_bucket;
-    TAILQ_ENTRY(mcp_agent_state) in_idle; /* while `n_asks` is 0 */
+    TAILQ_ENTRY(mcp_agent_state) in_idle; /* Linked while `n_asks` is 0. */
     uint32_t n_asks;
-    struct mcp_ask *turn; /* the one that may ask the cluster; NULL: none does */
+    struct mcp_ask *turn; /* The ask that may query the cluster, or NULL. */
     struct mcp_asks queue;
-    /* The grants that the cluster has named for a token: the guard doesn't know which are of its task. */
+    /* The grants that the cluster has returned for a token. The guard does not know which grants belong to the token's
+     * task. */
     struct mcp_known_grant grants[LIMIT_MCP_ACCESS_GRANTS];
     uint32_t n_remembered;
     char told[MCP_AGENT_TOLD][GRANT_ID_TEXT_SIZE];
     uint32_t n_told;
 };
 
-/* The uses of a grant that are under way here. When the last one is over, a grant that is used up ends. */
+/* The uses of one grant that are in progress on this gateway. When the last one completes, a grant that is used up
+ * becomes exhausted. */
 struct mcp_uses {
     LIST_ENTRY(mcp_uses) entry;
     struct worker_job job;
@@ -73,9 +75,9 @@ enum mcp_ask_state { ASK_NEW, ASK_QUEUED, ASK_ASKING, ASK_WAITING, ASK_SPENDING,
 /* An entry of a list. */
 struct mcp_listed {
     json_t *entry;
-    char *resource; /* NULL: it can't be called */
+    char *resource; /* NULL if it cannot be called. */
     char action[LIMIT_ACTION + 1];
-    enum lapse_availability availability; /* UNSPECIFIED: the cluster has not said */
+    enum lapse_availability availability; /* UNSPECIFIED if the cluster has not reported it. */
     bool needs_reason, needs_ticket;
 };
 
@@ -83,7 +85,7 @@ struct mcp_ask {
     struct mcp_access *access;
     enum mcp_ask_state state;
     TAILQ_ENTRY(mcp_ask) entry; /* in `ready`, `waiting`, or its agent's queue */
-    _Atomic(bool) is_freed;     /* while it was NEW or the workers had it */
+    _Atomic(bool) is_freed;     /* It was freed while it was NEW or on a worker. */
     struct mcp_agent agent;
     struct mcp_agent_state *known; /* NULL until it is needed */
     int64_t began_us, wait_until_ms;
@@ -97,18 +99,18 @@ struct mcp_ask {
     bool dry_run;
     struct mcp_target target;
     char reason[LIMIT_JUSTIFICATION + 1], ticket[LIMIT_TICKET + 1];
-    struct mcp_known_grant grant;     /* under which it is to go on */
-    char request[GRANT_ID_TEXT_SIZE]; /* that it waits for, or the one that was denied */
+    struct mcp_known_grant grant;     /* The grant under which the call will run. */
+    char request[GRANT_ID_TEXT_SIZE]; /* The request that it waits for, or the one that was denied. */
     char spent_in_vain[GRANT_ID_TEXT_SIZE];
     struct lapse_error why_in_vain;
     struct mcp_uses *uses;
     bool is_last_use;
-    char told[MCP_AGENT_TOLD][GRANT_ID_TEXT_SIZE]; /* its agent's, for the worker */
-    struct mcp_answer answer;                      /* `verdict` NULL: there is none yet */
+    char told[MCP_AGENT_TOLD][GRANT_ID_TEXT_SIZE]; /* The worker's copy of the AI agent's reported denials. */
+    struct mcp_answer answer;                      /* `verdict` is NULL until there is an answer. */
     char text[MCP_TEXT_SIZE];
 
     /* A list. */
-    void (*listed_callback)(void *arg); /* NULL: it is a call */
+    void (*listed_callback)(void *arg); /* NULL for a call. */
     json_t *result, *entries;
     enum mcp_kind kind;
     struct mcp_listed *listed;
@@ -126,7 +128,7 @@ struct mcp_access {
     struct mcp_access_config config;
     struct worker_pool *askers, *spenders;
     _Atomic(bool) closing;
-    pthread_mutex_t lock; /* of `ready` */
+    pthread_mutex_t lock; /* Protects `ready`. */
     struct mcp_asks ready, waiting;
     struct async_notify wake;
     uv_timer_t timer;
@@ -138,9 +140,9 @@ struct mcp_access {
 
 /* ---- access.c */
 
-/* A new ask, which the caller fills; the loop goes on with it later. */
+/* Creates an ask, which the caller fills. The loop processes it later. */
 struct mcp_ask *mcp_ask_new(struct mcp_access *access, const struct mcp_agent *agent, void *arg);
-/* All that the agent has shown; points into it. */
+/* Returns a guard query with all of the AI agent's credentials. It points into `agent`. */
 struct lapse_guard_query mcp_query_of(const struct mcp_agent *agent, const char *resource, const char *action);
 
 /* ---- access_agents.c */
@@ -148,29 +150,31 @@ struct lapse_guard_query mcp_query_of(const struct mcp_agent *agent, const char 
 struct mcp_agent_state *mcp_agent_hold(struct mcp_access *access, const struct mcp_agent *agent);
 void mcp_agent_release(struct mcp_access *access, struct mcp_agent_state *known);
 void mcp_agents_free(struct mcp_access *access);
-/* A remembered grant for this; NULL: none. To forget it, empty its id. */
+/* Returns a cached grant for the target, or NULL. Clear its ID to evict it. */
 struct mcp_known_grant *mcp_agent_grant(struct mcp_agent_state *known, const struct mcp_target *target);
 
 /* ---- access_cluster.c */
 
-/* Sets the answer of a call that doesn't go on. */
+/* Refuses a call with this verdict and message. */
 void mcp_ask_refuse(struct mcp_ask *ask, const char *verdict, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* The same for a verdict of the guard. */
+/* Like mcp_ask_refuse, for a verdict of the guard. */
 void mcp_ask_refuse_as_guard(struct mcp_ask *ask, const char *verdict);
-/* On a worker. Sets `grant`, which the guard then holds; or an answer, which is "PENDING" while an approver has to decide. */
+/* Runs on a worker. Sets either `grant`, which the guard then has in its cache, or an answer. The answer is "PENDING"
+ * while an approver has to decide. */
 void mcp_cluster_find_grant(struct mcp_ask *ask);
-/* On a worker. Spends a use of `grant`; or sets `spent_in_vain`, if the cluster says no, or an answer. */
+/* Runs on a worker and spends a use of `grant`. Sets `spent_in_vain` if the cluster refuses, and an answer for other
+ * failures. */
 void mcp_cluster_spend(struct mcp_ask *ask);
-/* On a worker. */
+/* Runs on a worker. */
 lapse_result mcp_cluster_preview(struct mcp_ask *ask, const struct lapse_preview_item *items, size_t n,
                                  struct lapse_preview *preview, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* ---- access_list.c */
 
-/* On a worker: asks the cluster about the entries. */
+/* Runs on a worker, and queries the cluster for the availability of the entries. */
 void mcp_list_preview(struct mcp_ask *ask);
-/* Changes the list by what is known. */
+/* Filters and annotates the list according to the known availability. */
 void mcp_list_finish(struct mcp_ask *ask);
 
 #endif

@@ -1,6 +1,6 @@
-/* What an agent is shown of a server's tools, prompts and resources: what it has, and what it may ask for.
+/* Filters a server's tools, prompts and resources to those that an AI agent has access to or may request.
  *
- * A list allows nothing. Each call is checked by itself, whether its tool was shown or not. */
+ * A list permits nothing. Each call is checked individually, whether or not its tool was listed. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -80,7 +80,7 @@ static void add_argument(json_t *tool, const char *name, const char *description
         (void)json_array_append_new(json_object_get(schema, "required"), json_string(name));
 }
 
-static void describe(const struct mcp_ask *ask, const struct mcp_listed *listed)
+static void annotate_entry(const struct mcp_ask *ask, const struct mcp_listed *listed)
 {
     static const char *const notes[LAPSE_AVAILABILITY_GRANTED + 1] = {
         [LAPSE_AVAILABILITY_PARTIAL] = "Access depends on the arguments.",
@@ -93,7 +93,7 @@ static void describe(const struct mcp_ask *ask, const struct mcp_listed *listed)
                                   json_sprintf("%s%s%s", was == NULL ? "" : was, was == NULL ? "" : "\n\n", note));
     if (ask->kind != MCP_TOOL || !ask->requests)
         return;
-    /* Also where there is a grant: clients keep lists for longer than grants last. */
+    /* Add the argument even if there is a grant, because clients cache lists for longer than grants last. */
     add_argument(listed->entry, MCP_REASON_ARGUMENT,
                  "Why you need this call, in one sentence. A person reads it if access has to be requested.",
                  listed->needs_reason);
@@ -119,10 +119,10 @@ void mcp_list_finish(struct mcp_ask *ask)
                                    listed->availability == LAPSE_AVAILABILITY_AUTOMATIC;
         if (listed->availability == LAPSE_AVAILABILITY_REFUSED || (takes_request && !ask->requests))
             continue;
-        describe(ask, listed);
+        annotate_entry(ask, listed);
         (void)json_array_append(ask->entries, listed->entry);
     }
-    /* It is this agent's, and of this moment. */
+    /* The list is specific to this AI agent and this moment, so it must not be cached. */
     if (json_object_get(ask->result, "ttlMs") != NULL || json_object_get(ask->result, "cacheScope") != NULL) {
         (void)json_object_set_new(ask->result, "ttlMs", json_integer(0));
         (void)json_object_set_new(ask->result, "cacheScope", json_string("private"));

@@ -8,15 +8,15 @@
 #include "base/clock.h"
 #include "net/http_client.h"
 
-#define ANSWER_MS 3000L
-#define AGAIN_MS (10 * 60 * 1000)
-#define AGAIN_WITHOUT_ANSWER_MS 2000
+#define PROBE_TIMEOUT_MS 3000L
+#define PROBE_INTERVAL_MS (10 * 60 * 1000)
+#define PROBE_RETRY_MS 2000
 
 struct advisory_probe {
     uv_work_t work;
     uv_loop_t *loop;
-    const struct mcp_config *config; /* the other thread reads only what no reload changes */
-    long status;                     /* of HTTP; 0: no answer */
+    const struct mcp_config *config; /* The worker reads only members that no reload changes. */
+    long status;                     /* HTTP status, or 0 if there was no response. */
     int64_t due_ms;
     const char **found;
 };
@@ -40,7 +40,7 @@ static size_t refuse_body(char *bytes, size_t size, size_t n, void *arg)
     return 0;
 }
 
-static void ask(uv_work_t *work)
+static void probe_server(uv_work_t *work)
 {
     struct advisory_probe *probe = CONTAINER_OF(work, struct advisory_probe, work);
     struct curl_slist *headers = curl_slist_append(NULL, "Content-Type: application/json");
@@ -57,7 +57,7 @@ static void ask(uv_work_t *work)
     (void)curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
     (void)curl_easy_setopt(curl, CURLOPT_POSTFIELDS, "{\"jsonrpc\":\"2.0\",\"id\":0,\"method\":\"ping\"}");
     (void)curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, refuse_body);
-    (void)curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, ANSWER_MS);
+    (void)curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, PROBE_TIMEOUT_MS);
     (void)curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     if (probe->config->authorities[0] != '\0') {
         (void)curl_easy_setopt(curl, CURLOPT_CAINFO, probe->config->authorities);
@@ -71,13 +71,13 @@ static void ask(uv_work_t *work)
     curl_slist_free_all(addresses);
 }
 
-static void on_asked(uv_work_t *work, int ignored)
+static void on_probed(uv_work_t *work, int ignored)
 {
     struct advisory_probe *probe = CONTAINER_OF(work, struct advisory_probe, work);
-    const bool answered = probe->status != 0 && probe->status < 500;
+    const bool has_response = probe->status != 0 && probe->status < 500;
     (void)ignored;
-    probe->due_ms = clock_boot_ms() + (answered ? AGAIN_MS : AGAIN_WITHOUT_ANSWER_MS);
-    if (!answered)
+    probe->due_ms = clock_boot_ms() + (has_response ? PROBE_INTERVAL_MS : PROBE_RETRY_MS);
+    if (!has_response)
         return;
     *probe->found =
         probe->status == 401 || probe->status == 403 ? NULL : "the server answers without the gateway's secret";
@@ -103,7 +103,7 @@ void advisory_probe_look(struct advisory_probe *probe)
         *probe->found = plain;
     } else if (clock_boot_ms() >= probe->due_ms) {
         probe->due_ms = INT64_MAX;
-        CHECK(uv_queue_work(probe->loop, &probe->work, ask, on_asked) == 0);
+        CHECK(uv_queue_work(probe->loop, &probe->work, probe_server, on_probed) == 0);
     }
 }
 

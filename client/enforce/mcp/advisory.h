@@ -1,22 +1,22 @@
-/* Whether an agent can get past the gateway. If it can, the gateway only advises it, and the evidence says so. Each
- * function returns why, as a static text, or NULL: no way was found. */
+/* Determines whether an AI agent can bypass the gateway. If it can, the gateway is only advisory, and the evidence
+ * records that. Each function returns the reason as a static string, or NULL if no bypass was found. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_ADVISORY_H
 #define LAPSE_CLIENT_ENFORCE_MCP_ADVISORY_H
 
 #include "client/enforce/mcp/config.h"
 
-/* For a server that the gateway starts, and an agent that runs as `user` on this machine. */
+/* Checks a server that the gateway starts, for an AI agent that runs as `user` on this machine. */
 const char *advisory_of_user(uid_t user);
-/* For a server with a URL, as far as the settings tell. */
+/* Checks a server with a URL, based only on the settings. */
 const char *advisory_of_settings(const struct mcp_config *config);
 
-/* Asks a server with a URL, now and then, whether it answers without the secret. */
+/* Periodically tests whether a server with a URL responds without the secret. */
 struct advisory_probe;
-/* Borrows all three, and begins to ask. It keeps in `*found` what is known. */
+/* Starts probing, and keeps the current result in `*found`. Borrows all three arguments. */
 struct advisory_probe *advisory_probe_new(uv_loop_t *loop, const struct mcp_config *config, const char **found);
-/* Asks again if that is due. */
+/* Starts another probe if one is due. */
 void advisory_probe_look(struct advisory_probe *probe);
-/* After the loop has ended, which waits for a question under way. Accepts NULL. */
+/* Call it after the loop has finished, which includes any probe in flight. Accepts NULL. */
 void advisory_probe_free(struct advisory_probe *probe);
 
 #endif

@@ -7,12 +7,13 @@
 
 #define SOCKET_DEFAULT "/run/lapse/local.sock"
 #define RESOURCE_DEFAULT "host/%h"
-/* Longer than the agent waits for the cluster (LIMIT_AGENT_WAIT_MS), so that its reason is heard. */
+/* Exceeds the agent's timeout for the cluster (LIMIT_AGENT_WAIT_MS), so that the agent's reason arrives. */
 #define TIMEOUT_MS_DEFAULT 6000u
 
 /* ---- Arguments */
 
-static lapse_result keep(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
+static lapse_result set_pointer(const struct setting *setting, const char *value, void *config,
+                                struct lapse_error *error)
 {
     (void)error;
     *(const char **)setting_member(setting, config) = value;
@@ -21,17 +22,17 @@ static lapse_result keep(const struct setting *setting, const char *value, void 
 
 static const struct setting settings[] = {
 #define MEMBER(name) SETTING_MEMBER(struct pam_arguments, name)
-    {NULL, "socket", keep, MEMBER(socket)},
-    {NULL, "subject", keep, MEMBER(subject)},
-    {NULL, "resource", keep, MEMBER(resource)},
-    {NULL, "action", keep, MEMBER(action)},
+    {NULL, "socket", set_pointer, MEMBER(socket)},
+    {NULL, "subject", set_pointer, MEMBER(subject)},
+    {NULL, "resource", set_pointer, MEMBER(resource)},
+    {NULL, "action", set_pointer, MEMBER(action)},
     {NULL, "terminate_sessions", setting_switch, MEMBER(terminate_sessions)},
     {NULL, "timeout_ms", setting_number, MEMBER(timeout_ms), .min = 100, .max = 60000},
     {.key = NULL},
 #undef MEMBER
 };
 
-static lapse_result set(const char *argument, struct pam_arguments *out, struct lapse_error *error)
+static lapse_result parse_argument(const char *argument, struct pam_arguments *out, struct lapse_error *error)
 {
     char key[32] = "";
     struct lapse_error inner;
@@ -54,26 +55,26 @@ static lapse_result set(const char *argument, struct pam_arguments *out, struct 
 
 lapse_result pam_arguments_parse(int argc, const char **argv, struct pam_arguments *out, struct lapse_error *error)
 {
-    struct pam_arguments made = {.socket = SOCKET_DEFAULT,
-                                 .resource = RESOURCE_DEFAULT,
-                                 .terminate_sessions = true,
-                                 .timeout_ms = TIMEOUT_MS_DEFAULT};
+    struct pam_arguments parsed = {.socket = SOCKET_DEFAULT,
+                                   .resource = RESOURCE_DEFAULT,
+                                   .terminate_sessions = true,
+                                   .timeout_ms = TIMEOUT_MS_DEFAULT};
     for (int i = 0; i < argc; i++) {
-        lapse_result result = set(argv[i], &made, error);
+        lapse_result result = parse_argument(argv[i], &parsed, error);
         if (!lapse_is_ok(result))
             return result;
     }
-    if (made.subject == NULL || made.action == NULL)
+    if (parsed.subject == NULL || parsed.action == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "subject= and action= must be given");
-    if (made.socket[0] != '/')
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "socket=%s; accepted: a path from /", made.socket);
-    *out = made;
+    if (parsed.socket[0] != '/')
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "socket=%s; accepted: a path from /", parsed.socket);
+    *out = parsed;
     return lapse_ok();
 }
 
 /* ---- Templates */
 
-static const char *fact_of(char letter, const struct pam_attributes *attributes, const char **name)
+static const char *placeholder_value(char letter, const struct pam_attributes *attributes, const char **name)
 {
     const struct {
         char letter;
@@ -93,7 +94,7 @@ static const char *fact_of(char letter, const struct pam_attributes *attributes,
     return NULL;
 }
 
-/* ---- Writing them */
+/* --- Expansion ---------------------------------------------------------------------------------------------------- */
 
 struct writing {
     enum pam_text kind;
@@ -103,52 +104,52 @@ struct writing {
     struct lapse_error *error;
 };
 
-static lapse_result too_long(const struct writing *to)
+static lapse_result fail_too_long(const struct writing *to)
 {
     return lapse_fail(to->error, LAPSE_INVALID_ARGUMENT, "it is longer than %zu bytes", to->size - 1);
 }
 
-static lapse_result add(struct writing *to, struct slice text)
+static lapse_result append_text(struct writing *to, struct slice text)
 {
     if (text.len >= to->size - to->len)
-        return too_long(to);
+        return fail_too_long(to);
     memcpy(to->out + to->len, text.data, text.len);
     to->len += text.len;
     return lapse_ok();
 }
 
-static lapse_result add_fact(struct writing *to, char letter)
+static lapse_result append_placeholder(struct writing *to, char letter)
 {
-    const char *name, *value = fact_of(letter, to->attributes, &name);
+    const char *name, *value = placeholder_value(letter, to->attributes, &name);
     if (letter == '%')
-        return add(to, slice_str("%"));
+        return append_text(to, slice_str("%"));
     if (name == NULL)
         return lapse_fail(to->error, LAPSE_INVALID_ARGUMENT,
                           "unknown placeholder %%%c: use one of %%u %%i %%r %%h %%s %%t %%%%",
                           letter == '\0' ? ' ' : letter);
     if (value == NULL || *value == '\0')
         return lapse_fail(to->error, LAPSE_INVALID_ARGUMENT, "%s (%%%c) is not known", name, letter);
-    /* A name that leads elsewhere must not become part of a path. */
+    /* Reject values that would allow path traversal. */
     struct slice text = slice_str(value);
     if (strchr(value, '/') != NULL || strcmp(value, ".") == 0 || strcmp(value, "..") == 0)
         return lapse_fail(to->error, LAPSE_INVALID_ARGUMENT, "%s (%%%c) has a slash, or is a step in a path", name,
                           letter);
     if (to->kind == PAM_TEXT_RESOURCE)
-        return resource_spell(text, to->out, to->size, &to->len) ? lapse_ok() : too_long(to);
+        return resource_spell(text, to->out, to->size, &to->len) ? lapse_ok() : fail_too_long(to);
     if (to->kind == PAM_TEXT_SUBJECT && !lapse_is_ok(principal_validate(text, "", NULL)))
         return lapse_fail(
             to->error, LAPSE_INVALID_ARGUMENT,
             "%s (%%%c) has a space, quote, backslash, asterisk or unprintable character. Have this machine "
             "call people NAME or NAME@DOMAIN: \"winbind use default domain = yes\" in smb.conf does it",
             name, letter);
-    return add(to, text);
+    return append_text(to, text);
 }
 
-static lapse_result check(enum pam_text kind, struct slice text, struct lapse_error *error)
+static lapse_result validate_text(enum pam_text kind, struct slice text, struct lapse_error *error)
 {
     switch (kind) {
     case PAM_TEXT_SUBJECT: {
-        /* On machines that call people NAME@DOMAIN the line needs no domain of its own. */
+        /* On a machine whose user names are NAME@DOMAIN, the PAM line must not add a domain. */
         const uint8_t *at = text.len == 0 ? NULL : memchr(text.data, '@', text.len);
         if (at != NULL && memchr(at + 1, '@', (size_t)(text.data + text.len - at - 1)) != NULL)
             return lapse_fail(
@@ -172,11 +173,11 @@ lapse_result pam_template_expand(enum pam_text kind, const char *text, const str
     lapse_result result = lapse_ok();
     while (*text != '\0' && lapse_is_ok(result)) {
         size_t plain = strcspn(text, "%");
-        result = plain > 0 ? add(&to, slice_of(text, plain)) : add_fact(&to, text[1]);
+        result = plain > 0 ? append_text(&to, slice_of(text, plain)) : append_placeholder(&to, text[1]);
         text += plain > 0 ? plain : text[1] == '\0' ? 1 : 2;
     }
     if (lapse_is_ok(result))
-        result = check(kind, slice_of(out, to.len), error);
+        result = validate_text(kind, slice_of(out, to.len), error);
     out[lapse_is_ok(result) ? to.len : 0] = '\0';
     return result;
 }

@@ -1,9 +1,9 @@
-/* What a line in /etc/pam.d says to pam_lapse, and the texts that it makes of who asks for what.
+/* Parses pam_lapse's arguments in /etc/pam.d, and expands their templates to a subject, a resource and an action.
  *
- *   %u  PAM_USER   %i  PAM_RUSER, who invokes   %r  PAM_RHOST   %h  this machine   %s  the service   %t  the terminal
+ *   %u  PAM_USER   %i  PAM_RUSER, the invoker   %r  PAM_RHOST   %h  this machine   %s  the service   %t  the terminal
  *
- * Nobody reaches another resource by how a user or a host is called: a value that is not there, has a slash, or is "."
- * or "..", fails. In a resource the others are written as in a URL. Pure. */
+ * A crafted user or host name cannot select another resource. Expansion fails for a value that is missing, contains a
+ * slash, or is "." or "..". In a resource, other values are encoded as in a URL. These functions are pure. */
 #ifndef LAPSE_CLIENT_ENFORCE_PAM_ARGUMENTS_H
 #define LAPSE_CLIENT_ENFORCE_PAM_ARGUMENTS_H
 
@@ -17,21 +17,21 @@ struct pam_arguments {
     bool terminate_sessions;
     bool debug;
     bool silent;
-    uint32_t timeout_ms; /* for the agent's answer */
+    uint32_t timeout_ms; /* Timeout for the agent's response. */
 };
 
-/* INVALID_ARGUMENT with what is accepted. Borrows the texts. */
+/* Parses the arguments, and borrows their strings. Returns INVALID_ARGUMENT with the accepted values. */
 lapse_result pam_arguments_parse(int argc, const char **argv, struct pam_arguments *out,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 
-/* NULL or empty: not there. */
+/* A member is NULL or empty if it is unknown. */
 struct pam_attributes {
     const char *user, *invoker, *remote_host, *host, *service, *terminal;
 };
 
 enum pam_text { PAM_TEXT_SUBJECT, PAM_TEXT_RESOURCE, PAM_TEXT_ACTION };
 
-/* INVALID_ARGUMENT naming what is missing or can't be used, and what to do. */
+/* Expands a template. Returns INVALID_ARGUMENT with the missing or unusable value and the next step. */
 lapse_result pam_template_expand(enum pam_text kind, const char *text, const struct pam_attributes *attributes,
                                  char *out, size_t size, struct lapse_error *error) LAPSE_MUST_USE;
 

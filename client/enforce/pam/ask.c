@@ -11,7 +11,7 @@
 
 #include "client/limits.h"
 
-#define RETRY_NS 10000000 /* while the agent's queue of connections is full */
+#define RETRY_NS 10000000 /* Retry interval while the agent's listen queue is full. */
 
 static int64_t now_ms(void)
 {
@@ -35,8 +35,8 @@ static lapse_result connect_to(int fd, const struct pam_arguments *arguments, in
                               strerror(errno));
         (void)nanosleep(&pause, NULL);
     }
-    /* The socket's directory is root's. But a caller could be led to another directory, so the other end is checked,
-     * too. */
+    /* Root owns the socket's directory, but a caller could be redirected to another directory. Verify the peer as
+     * well. */
     struct ucred peer;
     socklen_t len = sizeof peer;
     if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &len) != 0 || peer.uid != 0)
@@ -44,7 +44,7 @@ static lapse_result connect_to(int fd, const struct pam_arguments *arguments, in
     return lapse_ok();
 }
 
-static lapse_result send_question(int fd, const json_t *question, struct lapse_error *error)
+static lapse_result send_request(int fd, const json_t *question, struct lapse_error *error)
 {
     char *text = json_dumps(question, JSON_COMPACT);
     size_t len = text == NULL ? 0 : strlen(text);
@@ -55,7 +55,7 @@ static lapse_result send_question(int fd, const json_t *question, struct lapse_e
     return lapse_ok();
 }
 
-/* A signal's handler must not make it give up early, nor wait longer. */
+/* A signal must neither shorten nor extend the timeout. */
 static bool wait_readable(int fd, int64_t until_ms)
 {
     struct pollfd poller = {.fd = fd, .events = POLLIN};
@@ -69,7 +69,7 @@ static bool wait_readable(int fd, int64_t until_ms)
     }
 }
 
-static lapse_result receive_answer(int fd, int64_t until_ms, json_t **answer, struct lapse_error *error)
+static lapse_result receive_response(int fd, int64_t until_ms, json_t **answer, struct lapse_error *error)
 {
     char bytes[LIMIT_LOCAL_MESSAGE];
     ssize_t n = wait_readable(fd, until_ms) ? recv(fd, bytes, sizeof bytes, 0) : -1;
@@ -99,9 +99,9 @@ lapse_result pam_ask(const struct pam_arguments *arguments, const json_t *questi
         return lapse_fail(error, LAPSE_UNAVAILABLE, "no socket: %s", strerror(errno));
     lapse_result result = connect_to(fd, arguments, until_ms, error);
     if (lapse_is_ok(result))
-        result = send_question(fd, question, error);
+        result = send_request(fd, question, error);
     if (lapse_is_ok(result))
-        result = receive_answer(fd, until_ms, answer, error);
+        result = receive_response(fd, until_ms, answer, error);
     (void)close(fd);
     return result;
 }

@@ -7,7 +7,7 @@
 #include <sys/wait.h>
 #include <time.h>
 
-#define LOOKS 50
+#define SCANS_MAX 50
 #define PAUSE_NS 20000000
 
 bool orphans_are_adopted(void)
@@ -21,49 +21,50 @@ bool orphans_adopt(bool on)
     return prctl(PR_SET_CHILD_SUBREAPER, on ? 1 : 0, 0, 0, 0) == 0;
 }
 
-/* Whether a child of this thread lives; adds the others to `dead`. */
-static bool look_at(const char *thread, uint64_t *dead)
+/* Returns true if this thread has a live child. Hashes the dead ones into `dead`. */
+static bool scan_thread(const char *thread, uint64_t *dead)
 {
     char path[64];
     int pid;
-    bool lives = false;
+    bool is_alive = false;
     (void)snprintf(path, sizeof path, "/proc/self/task/%.20s/children", thread);
     FILE *file = fopen(path, "re");
     if (file == NULL)
         return true;
-    while (!lives && fscanf(file, "%d", &pid) == 1) {
-        /* Asks the kernel, and not /proc, which may hide other users' processes. */
+    while (!is_alive && fscanf(file, "%d", &pid) == 1) {
+        /* Use waitid instead of /proc, which may hide other users' processes. */
         siginfo_t info = {0};
-        lives = waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && info.si_pid != pid;
+        is_alive = waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && info.si_pid != pid;
         *dead = *dead * 31 + (uint64_t)pid;
     }
     (void)fclose(file);
-    return lives;
+    return is_alive;
 }
 
-static bool look(uint64_t *dead)
+static bool scan_children(uint64_t *dead)
 {
     const struct dirent *entry;
-    bool lives = false;
+    bool is_alive = false;
     DIR *threads = opendir("/proc/self/task");
     *dead = 0;
     if (threads == NULL)
         return true;
-    while (!lives && (entry = readdir(threads)) != NULL)
-        lives = entry->d_name[0] != '.' && look_at(entry->d_name, dead);
+    while (!is_alive && (entry = readdir(threads)) != NULL)
+        is_alive = entry->d_name[0] != '.' && scan_thread(entry->d_name, dead);
     (void)closedir(threads);
-    return lives;
+    return is_alive;
 }
 
-/* One that forks on and on can be missed, but leaves its dead: two looks that find nobody must find the same. */
+/* A process that keeps forking can be missed, but leaves zombies. Two scans without a live child must therefore find
+ * the same zombies. */
 bool orphans_live(void)
 {
     const struct timespec pause = {.tv_nsec = PAUSE_NS};
     uint64_t dead = 0, dead_before = 0;
     bool quiet = false;
-    for (int i = 0; i < LOOKS; i++) {
+    for (int i = 0; i < SCANS_MAX; i++) {
         bool was_quiet = quiet;
-        quiet = !look(&dead);
+        quiet = !scan_children(&dead);
         if (quiet && was_quiet && dead == dead_before)
             return false;
         dead_before = dead;

@@ -1,13 +1,15 @@
-/* pam_lapse.so: who has no active grant isn't let in, and who is in has to go when it ends. pam_lapse(8).
+/* pam_lapse.so admits only users with an active grant, and has their sessions terminated when the grant is revoked or
+ * expires. See pam_lapse(8).
  *
- *   auth            the password is the bearer token of a grant that allows it
- *   account         asks the agent; no permit, no access
- *   session open    asks again (the grant may have ended meanwhile), and has the agent keep the session: when its grant
- *                   ends, the agent ends all that has come from this process
- *   session close   tells the agent
+ *   auth            the password must be the bearer token of a grant that allows the access
+ *   account         queries the agent, and denies access without a permit
+ *   session open    queries again, because the grant may have become inactive, and registers the session. When it
+ *                   loses access, the agent terminates all descendants of this process
+ *   session close   notifies the agent
  *
- * It fails closed: no agent, no answer, a wrong argument, are all PAM_PERM_DENIED (auth: PAM_AUTH_ERR). Never
- * PAM_SESSION_ERR: sudo takes that for a session that may go on without. Nothing is kept open between calls. */
+ * It fails closed. A missing agent, a timeout and an invalid argument all yield PAM_PERM_DENIED (PAM_AUTH_ERR for
+ * auth). It never returns PAM_SESSION_ERR, after which sudo would continue without the session. Nothing stays open
+ * between calls. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <jansson.h>
@@ -28,12 +30,12 @@
 #define DATA_NAME "lapse_session"
 #define EXPORT __attribute__((visibility("default")))
 
-/* What one PAM transaction remembers. */
+/* State of one PAM transaction. */
 struct memory {
-    pid_t pid;        /* a forked process has a copy that isn't its own */
-    char grant[27];   /* whose use the account check has counted; "" when there was none */
-    char session[33]; /* "": none is open */
-    bool has_cgroup;  /* the session's processes are found without us */
+    pid_t pid;        /* Detects the copy that a forked process inherits. */
+    char grant[27];   /* The grant whose use the account check has counted, or "". */
+    char session[33]; /* "" if no session is open. */
+    bool has_cgroup;  /* The agent can find the session's processes without orphan adoption. */
 };
 
 struct names {
@@ -47,15 +49,15 @@ struct question {
     char description[LIMIT_SESSION_DESCRIPTION + 1];
 };
 
-/* ---- What PAM knows */
+/* --- PAM items ---------------------------------------------------------------------------------------------------- */
 
-static const char *item(const pam_handle_t *pamh, int type)
+static const char *get_item(const pam_handle_t *pamh, int type)
 {
     const void *value = NULL;
     return pam_get_item(pamh, type, &value) == PAM_SUCCESS ? value : NULL;
 }
 
-static void collect(const pam_handle_t *pamh, struct names *names)
+static void collect_names(const pam_handle_t *pamh, struct names *names)
 {
     if (gethostname(names->host, sizeof names->host) != 0)
         names->host[0] = '\0';
@@ -63,21 +65,21 @@ static void collect(const pam_handle_t *pamh, struct names *names)
     for (char *at = names->host; *at != '\0'; at++)
         *at = *at >= 'A' && *at <= 'Z' ? (char)(*at - 'A' + 'a') : *at;
     /* "/dev/pts/3" becomes "pts-3". */
-    const char *terminal = item(pamh, PAM_TTY);
+    const char *terminal = get_item(pamh, PAM_TTY);
     if (terminal != NULL && strncmp(terminal, "/dev/", 5) == 0)
         terminal += 5;
     (void)snprintf(names->terminal, sizeof names->terminal, "%s", terminal == NULL ? "" : terminal);
     for (char *at = names->terminal; *at != '\0'; at++)
         *at = *at == '/' ? '-' : *at;
-    names->attributes = (struct pam_attributes){.user = item(pamh, PAM_USER),
-                                                .invoker = item(pamh, PAM_RUSER),
-                                                .remote_host = item(pamh, PAM_RHOST),
+    names->attributes = (struct pam_attributes){.user = get_item(pamh, PAM_USER),
+                                                .invoker = get_item(pamh, PAM_RUSER),
+                                                .remote_host = get_item(pamh, PAM_RHOST),
                                                 .host = names->host,
-                                                .service = item(pamh, PAM_SERVICE),
+                                                .service = get_item(pamh, PAM_SERVICE),
                                                 .terminal = names->terminal};
 }
 
-/* sshd says link-local ones with their zone: fe80::1%eth0. */
+/* sshd reports link-local addresses with their zone, as in fe80::1%eth0. */
 static bool is_address(const char *text)
 {
     struct in6_addr parsed;
@@ -107,49 +109,50 @@ static lapse_result make_question(const struct pam_arguments *arguments, const s
     return lapse_ok();
 }
 
-/* ---- Memory between calls */
+/* --- State between calls ------------------------------------------------------------------------------------------ */
 
-static void forget(pam_handle_t *pamh, void *data, int status)
+static void free_state(pam_handle_t *pamh, void *data, int status)
 {
     (void)pamh, (void)status;
     free(data);
 }
 
-/* This process's; NULL when there is none. */
-static struct memory *recall(const pam_handle_t *pamh)
+/* Returns this process's state, or NULL. */
+static struct memory *load_state(const pam_handle_t *pamh)
 {
     const void *data = NULL;
     if (pam_get_data(pamh, DATA_NAME, &data) != PAM_SUCCESS || data == NULL)
         return NULL;
-    struct memory *memory = (struct memory *)(uintptr_t)data; /* PAM gives back what was given, as const */
+    struct memory *memory = (struct memory *)(uintptr_t)data; /* PAM returns the stored pointer as const. */
     return memory->pid == getpid() ? memory : NULL;
 }
 
-static void copy(char *out, size_t size, const char *text)
+static void copy_string(char *out, size_t size, const char *text)
 {
     (void)snprintf(out, size, "%s", text == NULL ? "" : text);
 }
 
-static bool remember(pam_handle_t *pamh, const json_t *answer)
+static bool save_state(pam_handle_t *pamh, const json_t *answer)
 {
     struct memory *memory = calloc(1, sizeof *memory);
     if (memory == NULL)
         return false;
     memory->pid = getpid();
-    copy(memory->grant, sizeof memory->grant, json_string_value(json_object_get(answer, "grant")));
-    copy(memory->session, sizeof memory->session, json_string_value(json_object_get(answer, "session")));
+    copy_string(memory->grant, sizeof memory->grant, json_string_value(json_object_get(answer, "grant")));
+    copy_string(memory->session, sizeof memory->session, json_string_value(json_object_get(answer, "session")));
     memory->has_cgroup = json_is_true(json_object_get(answer, "cgroup"));
-    if (pam_set_data(pamh, DATA_NAME, memory, forget) == PAM_SUCCESS)
+    if (pam_set_data(pamh, DATA_NAME, memory, free_state) == PAM_SUCCESS)
         return true;
     free(memory);
     return false;
 }
 
-/* ---- Asking */
+/* --- Requests to the agent ---------------------------------------------------------------------------------------- */
 
-/* Also when the program wants silence (sudo always does here): who is refused should learn what to do. */
-static void tell(pam_handle_t *pamh, const struct pam_arguments *arguments, const struct question *question,
-                 const char *reason, const char *detail, const char *grant)
+/* Explains a denial even if the program requests silence, as sudo always does here, because the user needs the next
+ * step. */
+static void explain_denial(pam_handle_t *pamh, const struct pam_arguments *arguments, const struct question *question,
+                           const char *reason, const char *detail, const char *grant)
 {
     const struct reason_case about = {question->resource, question->action, grant, question->subject};
     char text[REASON_MESSAGE_SIZE];
@@ -169,7 +172,7 @@ static void tell(pam_handle_t *pamh, const struct pam_arguments *arguments, cons
     }
 }
 
-static json_t *pack(const struct question *question, const char *op)
+static json_t *pack_request(const struct question *question, const char *op)
 {
     json_t *object = json_pack("{s:s,s:s,s:s,s:s}", "op", op, "subject", question->subject, "resource",
                                question->resource, "action", question->action);
@@ -178,42 +181,42 @@ static json_t *pack(const struct question *question, const char *op)
     return object;
 }
 
-/* Takes `object` over. Permitted: true, and it is remembered. */
-static bool ask(pam_handle_t *pamh, const struct pam_arguments *arguments, const struct question *question,
-                json_t *object)
+/* Sends a request and takes ownership of `object`. For a permit, saves the response and returns true. */
+static bool query_agent(pam_handle_t *pamh, const struct pam_arguments *arguments, const struct question *question,
+                        json_t *object)
 {
     struct lapse_error error = {.message = "no memory"};
     json_t *answer = NULL;
-    bool asked = object != NULL && lapse_is_ok(pam_ask(arguments, object, &answer, &error));
-    bool permit = asked && json_is_true(json_object_get(answer, "permit"));
+    bool has_response = object != NULL && lapse_is_ok(pam_ask(arguments, object, &answer, &error));
+    bool permit = has_response && json_is_true(json_object_get(answer, "permit"));
     const char *reason = json_string_value(json_object_get(answer, "reason"));
     const char *detail = json_string_value(json_object_get(answer, "detail"));
     if (!permit) {
-        pam_syslog(pamh, asked ? LOG_NOTICE : LOG_ERR, "denied: subject %s, resource %s, action %s: %s %s",
-                   question->subject, question->resource, question->action, asked && reason ? reason : "",
-                   asked ? (detail ? detail : "") : error.message);
-        tell(pamh, arguments, question, asked ? reason : NULL, detail,
-             json_string_value(json_object_get(answer, "grant")));
+        pam_syslog(pamh, has_response ? LOG_NOTICE : LOG_ERR, "denied: subject %s, resource %s, action %s: %s %s",
+                   question->subject, question->resource, question->action, has_response && reason ? reason : "",
+                   has_response ? (detail ? detail : "") : error.message);
+        explain_denial(pamh, arguments, question, has_response ? reason : NULL, detail,
+                       json_string_value(json_object_get(answer, "grant")));
     } else if (arguments->debug) {
         pam_syslog(pamh, LOG_DEBUG, "permitted: subject %s, resource %s, action %s, grant %s", question->subject,
                    question->resource, question->action, json_string_value(json_object_get(answer, "grant")) ?: "none");
     }
-    if (permit && !remember(pamh, answer))
+    if (permit && !save_state(pamh, answer))
         permit = false;
     json_decref(answer);
     json_decref(object);
     return permit;
 }
 
-static bool prepare(pam_handle_t *pamh, int argc, const char **argv, struct pam_arguments *arguments,
-                    struct question *question)
+static bool prepare_request(pam_handle_t *pamh, int argc, const char **argv, struct pam_arguments *arguments,
+                            struct question *question)
 {
     struct names names;
     struct lapse_error error;
     lapse_result result = pam_arguments_parse(argc, argv, arguments, &error);
     bool parsed = lapse_is_ok(result);
-    collect(pamh, &names);
-    /* For people: plain characters only, because a user's or host's name may be anything. */
+    collect_names(pamh, &names);
+    /* The description is displayed, so replace unprintable characters. A user or host name may contain anything. */
     (void)snprintf(question->description, sizeof question->description, "%.60s user=%.60s%s%.40s%s%.60s%s%.20s pid=%d",
                    names.attributes.service ? names.attributes.service : "pam",
                    names.attributes.user ? names.attributes.user : "?", names.attributes.invoker ? " by=" : "",
@@ -235,54 +238,54 @@ static bool prepare(pam_handle_t *pamh, int argc, const char **argv, struct pam_
     return false;
 }
 
-/* ---- What PAM calls */
+/* --- PAM entry points --------------------------------------------------------------------------------------------- */
 
 EXPORT int pam_sm_acct_mgmt(pam_handle_t *pamh, int flags, int argc, const char **argv)
 {
     struct pam_arguments arguments;
     struct question question;
     (void)flags;
-    if (!prepare(pamh, argc, argv, &arguments, &question))
+    if (!prepare_request(pamh, argc, argv, &arguments, &question))
         return PAM_PERM_DENIED;
-    return ask(pamh, &arguments, &question, pack(&question, "check")) ? PAM_SUCCESS : PAM_PERM_DENIED;
+    return query_agent(pamh, &arguments, &question, pack_request(&question, "check")) ? PAM_SUCCESS : PAM_PERM_DENIED;
 }
 
-/* Whoever adopts orphans would have to wait for them, which sshd and sudo don't: only where the agent can't find a
- * session's processes otherwise. */
+/* A subreaper would have to reap its orphans, which sshd and sudo do not do. Adoption therefore stays enabled only if
+ * the agent has no other way to find the session's processes. */
 EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const char **argv)
 {
     struct pam_arguments arguments;
     struct question question;
     bool adopted_before = orphans_are_adopted();
     (void)flags;
-    if (!prepare(pamh, argc, argv, &arguments, &question))
+    if (!prepare_request(pamh, argc, argv, &arguments, &question))
         return PAM_PERM_DENIED;
     if (arguments.terminate_sessions && !orphans_adopt(true)) {
         pam_syslog(pamh, LOG_ERR, "denied: this process can't become the reaper of its descendants: %s",
                    strerror(errno));
         return PAM_PERM_DENIED;
     }
-    const struct memory *memory = recall(pamh);
-    json_t *object = pack(&question, "session_begin");
+    const struct memory *memory = load_state(pamh);
+    json_t *object = pack_request(&question, "session_begin");
     if (object != NULL) {
         (void)json_object_set_new(object, "description", json_string(question.description));
         (void)json_object_set_new(object, "end_processes", json_boolean(arguments.terminate_sessions));
         (void)json_object_set_new(object, "grant", json_string(memory == NULL ? "" : memory->grant));
     }
-    if (!ask(pamh, &arguments, &question, object))
+    if (!query_agent(pamh, &arguments, &question, object))
         return PAM_PERM_DENIED;
-    memory = recall(pamh); /* with what the agent has answered */
+    memory = load_state(pamh); /* The state now holds the agent's response. */
     if (memory != NULL && memory->has_cgroup)
         (void)orphans_adopt(adopted_before);
     return PAM_SUCCESS;
 }
 
-/* The agent also notices when this process ends, so what goes wrong here is only logged. */
+/* Errors are only logged, because the agent also detects the exit of this process. */
 EXPORT int pam_sm_close_session(pam_handle_t *pamh, int flags, int argc, const char **argv)
 {
     struct pam_arguments arguments;
     struct lapse_error error;
-    struct memory *memory = recall(pamh);
+    struct memory *memory = load_state(pamh);
     json_t *answer = NULL;
     (void)flags;
     if (memory == NULL || memory->session[0] == '\0')
@@ -301,7 +304,7 @@ EXPORT int pam_sm_close_session(pam_handle_t *pamh, int flags, int argc, const c
     return PAM_SUCCESS;
 }
 
-/* What doesn't look like a token is somebody's password, for another module: the agent isn't shown it. */
+/* A string that does not have the form of a token is a password for another module, and is not sent to the agent. */
 static const char *get_token(pam_handle_t *pamh)
 {
     const char *token = NULL;
@@ -316,12 +319,12 @@ EXPORT int pam_sm_authenticate(pam_handle_t *pamh, int flags, int argc, const ch
     struct question question;
     const char *token = get_token(pamh);
     (void)flags;
-    if (token == NULL || !prepare(pamh, argc, argv, &arguments, &question))
+    if (token == NULL || !prepare_request(pamh, argc, argv, &arguments, &question))
         return PAM_AUTH_ERR;
-    json_t *object = pack(&question, "check");
+    json_t *object = pack_request(&question, "check");
     if (object != NULL)
         (void)json_object_set_new(object, "token", json_string(token));
-    return ask(pamh, &arguments, &question, object) ? PAM_SUCCESS : PAM_AUTH_ERR;
+    return query_agent(pamh, &arguments, &question, object) ? PAM_SUCCESS : PAM_AUTH_ERR;
 }
 
 /* A token gives no credentials beyond the login. */

@@ -1,7 +1,8 @@
-/* Who gets which role at a server, and the thread that sees to it. database_end.c takes roles away.
+/* Decides which account gets which role on a server, and runs the database's thread. database_end.c removes roles.
  *
- *   the guard: a grant began, a session must end --> run: work_through
- *     what is over ends first --> what grants allow is given --> each minute the server is compared with the cluster */
+ *   guard events (a new grant, a session to terminate) --> run_thread: run_round
+ *     terminate accesses --> give the roles that grants allow --> each minute, reconcile the server with the cluster
+ */
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -14,11 +15,11 @@
 
 #define RECONCILE_MS 60000
 #define RETRY_MS 1000
-#define USE_MS 5000 /* between two looks at who is connected */
+#define USE_POLL_MS 5000 /* Interval between polls of the server's connections. */
 
-/* ---- What the guard says, to its own thread */
+/* --- Notifications from other threads ----------------------------------------------------------------------------- */
 
-static void wake(struct database *database, struct notice *notice)
+static void wake_thread(struct database *database, struct notice *notice)
 {
     CHECK(pthread_mutex_lock(&database->lock) == 0);
     if (notice != NULL)
@@ -30,7 +31,7 @@ static void wake(struct database *database, struct notice *notice)
 
 void database_look(struct database *database)
 {
-    wake(database, NULL);
+    wake_thread(database, NULL);
 }
 
 void database_scan(struct database *database)
@@ -38,7 +39,7 @@ void database_scan(struct database *database)
     CHECK(pthread_mutex_lock(&database->lock) == 0);
     database->wants_scan = true;
     CHECK(pthread_mutex_unlock(&database->lock) == 0);
-    wake(database, NULL);
+    wake_thread(database, NULL);
 }
 
 bool database_is_cleared(const struct database *database)
@@ -55,7 +56,7 @@ void database_on_end_session(void *point, struct lapse_guard_session *session,
     struct notice *notice = mem_calloc(1, sizeof *notice);
     *notice = (struct notice){
         .access = access, .reason = ending->reason, .revision = ending->revision, .time_us = clock_boot_us()};
-    wake(access->database, notice);
+    wake_thread(access->database, notice);
 }
 
 void database_on_move_session(void *point, struct lapse_guard_session *session, const char *grant)
@@ -65,7 +66,7 @@ void database_on_move_session(void *point, struct lapse_guard_session *session, 
     struct notice *notice = mem_calloc(1, sizeof *notice);
     *notice = (struct notice){.access = access};
     (void)snprintf(notice->grant, sizeof notice->grant, "%s", grant);
-    wake(access->database, notice);
+    wake_thread(access->database, notice);
 }
 
 /* ---- Accesses */
@@ -110,9 +111,9 @@ struct access *access_find_listed(struct database *database, const struct server
     return found;
 }
 
-/* ---- Beginning */
+/* --- Giving roles ------------------------------------------------------------------------------------------------- */
 
-/* Tells the guard that the access has ended, and takes what it has said of it before: nothing may follow later. */
+/* Closes the guard session, then drains its pending notices, so that none refers to the access later. */
 void access_release(struct access *access, const struct lapse_guard_session_result *end)
 {
     if (access->session == NULL)
@@ -130,9 +131,9 @@ void log_access(enum log_level level, const char *message, const struct access *
              LOG_U64("revision", access->revision), LOG_STR("detail", detail), LOG_END);
 }
 
-/* Notes that the server can't give the role. That is tried again at the next comparison with the server, or when there
- * is another grant. */
-static void refuse(struct access *access, const char *why)
+/* Records that the server cannot give the role. It is retried at the next reconciliation, or when a newer grant
+ * appears. */
+static void refuse_access(struct access *access, const char *why)
 {
     char record[LIMIT_SESSION_RECORD];
     const struct lapse_guard_session_result end = {.record = record};
@@ -146,8 +147,8 @@ static void refuse(struct access *access, const char *why)
     log_access(LOG_WARN, "a grant has no effect here", access, why);
 }
 
-/* Notes whether the server answers. The log hears of a change only, not of each attempt. A server that was away may
- * have been started again, and have forgotten roles. */
+/* Records whether the server is reachable, and logs only changes. A server that was unreachable may have restarted and
+ * lost roles, so they are given again. */
 static void note_server(struct database *database, const struct lapse_error *error)
 {
     struct access *access;
@@ -171,9 +172,10 @@ bool database_has_role(const struct database *database, const char *account, con
     return false;
 }
 
-/* Has the server give the role. When it refuses, nothing has changed there. When it is silent nobody knows, so the
- * access counts as given until it has ended, and is given again. False: not yet. */
-static bool give(struct access *access)
+/* Gives the role on the server. If the server refuses, nothing has changed. If it does not respond, the outcome is
+ * unknown, so the role is treated as possibly given and the attempt is repeated. Returns false if it must be
+ * retried. */
+static bool give_role(struct access *access)
 {
     struct database *database = access->database;
     struct lapse_error error;
@@ -192,32 +194,33 @@ static bool give(struct access *access)
         if (servers_silence(&database->servers, i) == NULL)
             servers_note(&database->servers, i,
                          database->servers.kind->begin(database->servers.all[i].server, &access->at, &error), &error);
-    /* If the account may have the role already, the session stays open, so that the end of the grant removes the role. */
+    /* If the account may already have the role, keep the session open, so that the role is removed when the grant is
+     * revoked or expires. */
     access->is_given = lapse_is_ok(result) || (may_exist && result.code == LAPSE_FAILED_PRECONDITION);
     if (lapse_is_ok(result))
         log_access(LOG_INFO, "role given", access, "");
     else if (access->is_given)
         log_access(LOG_WARN, "the server refused to renew a role", access, error.message);
     else if (result.code == LAPSE_FAILED_PRECONDITION)
-        refuse(access, error.message);
+        refuse_access(access, error.message);
     else
         note_server(database, &error);
     return access->is_given || access->phase == REFUSED;
 }
 
-/* False: some are to be tried again. */
-static bool give_all(struct database *database)
+/* Returns false if some roles must be retried. */
+static bool give_all_roles(struct database *database)
 {
     struct access *access;
     TAILQ_FOREACH (access, &database->accesses, entry)
         if (access->phase == OPEN && !access->is_given && lapse_guard_session_is_valid(access->session) &&
-            !give(access))
-            return false; /* the others would wait as long */
+            !give_role(access))
+            return false; /* The remaining ones would time out too. */
     return true;
 }
 
-/* Grants with terms that a role at a server can't keep. */
-static const char *why_not(const char *verdict)
+/* Returns the reason if a grant has a condition that a server role cannot enforce, or NULL. */
+static const char *describe_unenforceable(const char *verdict)
 {
     if (strcmp(verdict, "USE_REQUIRED") == 0)
         return "the grant counts its uses, and a database can't";
@@ -226,8 +229,9 @@ static const char *why_not(const char *verdict)
     return NULL;
 }
 
-/* The guard alone decides whether this subject may do it now. False: it may not, and there is nothing to say. */
-static bool ask_guard(struct access *access, const char *resource, struct lapse_error *error)
+/* Begins a guard session if the guard allows the access now. Returns false for a plain denial, which needs no report.
+ * Returns true if there is a session or `error` is set. */
+static bool begin_guard_session(struct access *access, const char *resource, struct lapse_error *error)
 {
     struct lapse_guard_decision decision;
     char description[LIMIT_SESSION_DESCRIPTION + 1];
@@ -244,8 +248,8 @@ static bool ask_guard(struct access *access, const char *resource, struct lapse_
             lapse_guard_session_begin(access->database->options.guard, &options, &decision, &access->session, error)))
         return true;
     access->database->sees_lock |= strcmp(decision.verdict, "LOCKED") == 0;
-    if (access->session == NULL && why_not(decision.verdict) != NULL)
-        (void)lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s", why_not(decision.verdict));
+    if (access->session == NULL && describe_unenforceable(decision.verdict) != NULL)
+        (void)lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s", describe_unenforceable(decision.verdict));
     memcpy(access->at.grant, decision.grant, sizeof access->at.grant);
     return access->session != NULL || error->message[0] != '\0';
 }
@@ -259,13 +263,14 @@ void access_begin_if_allowed(struct database *database, const char *subject, con
     memcpy(at.role, role->name, sizeof at.role);
     const bool has_account = lapse_is_ok(provisioner_account_of(database->config, subject, at.account, &no_account));
     struct access *access = add_access(database, &at, OPEN);
-    if (!ask_guard(access, database->config->resource, &error)) {
+    if (!begin_guard_session(access, database->config->resource, &error)) {
         access_forget(access);
         return;
     }
     if (access->session == NULL || !has_account)
-        refuse(access, access->session == NULL ? error.message : no_account.message);
-    access->at.is_ours = database_has_role(database, access->at.account, access->at.role); /* another grant's */
+        refuse_access(access, access->session == NULL ? error.message : no_account.message);
+    /* It may have been given for another grant. */
+    access->at.is_ours = database_has_role(database, access->at.account, access->at.role);
 }
 
 static void begin_all(struct database *database)
@@ -285,12 +290,12 @@ static void begin_all(struct database *database)
         }
 }
 
-/* ---- What the guard has said */
+/* --- Notices from the guard --------------------------------------------------------------------------------------- */
 
-static void take_notice(const struct notice *notice)
+static void apply_notice(const struct notice *notice)
 {
     struct access *access = notice->access;
-    if (is_terminating(access)) /* it was adopted */
+    if (is_terminating(access)) /* The access was adopted while already terminating. */
         return;
     if (notice->reason != NULL) {
         access->phase = access->phase == UNLISTED ? UNLISTED : ENDING;
@@ -299,8 +304,8 @@ static void take_notice(const struct notice *notice)
         access->ending_us = notice->time_us;
     } else {
         memcpy(access->at.grant, notice->grant, sizeof access->at.grant);
-        access->is_given = false;                       /* with this deadline */
-        access->counted_began = access->seen_began = 0; /* connections that go on use this grant, too */
+        access->is_given = false;                       /* Give it again with the new deadline. */
+        access->counted_began = access->seen_began = 0; /* Existing connections also count as uses of the new grant. */
     }
 }
 
@@ -314,14 +319,14 @@ void database_take_notices(struct database *database)
             STAILQ_REMOVE_HEAD(&database->notices, entry);
         CHECK(pthread_mutex_unlock(&database->lock) == 0);
         if (notice != NULL)
-            take_notice(notice);
+            apply_notice(notice);
         free(notice);
     } while (notice != NULL);
 }
 
-/* ---- What the server says */
+/* --- Reconciliation with the server ------------------------------------------------------------------------------- */
 
-static void take_away(struct database *database, const struct server_access *at)
+static void schedule_removal(struct database *database, const struct server_access *at)
 {
     struct access *access = add_access(database, at, ENDING);
     access->added_us = 0;
@@ -367,7 +372,7 @@ void access_adopt(struct access *access)
         return;
     memcpy(subject, access->at.subject, sizeof subject);
     memcpy(grant, access->at.grant, sizeof grant);
-    if (subject[0] == '\0') { /* only the server has listed it */
+    if (subject[0] == '\0') { /* The access is known only from the server's listing. */
         const bool is_found =
             provisioner_subject_of(database->config, access->at.account, subject) &&
             lapse_is_ok(origin_find_exposed_grant(&database->origin, database->config, subject, grant, &error));
@@ -381,15 +386,15 @@ void access_adopt(struct access *access)
         adopt_under(access, subject, ORIGIN_UNKNOWN_GRANT);
 }
 
-/* An application may need the role that somebody else has given. */
-static void leave_alone(struct database *database, const struct server_access *at)
+/* Keeps a role that was given outside Lapse, because an application may need it. */
+static void keep_foreign_role(struct database *database, const struct server_access *at)
 {
     struct access *access = add_access(database, at, FOREIGN);
     access->is_seen = true;
     log_access(LOG_WARN, "found a role that somebody else has given: it stays", access, "");
 }
 
-/* Whether an earlier process may have given it. */
+/* Returns true if an earlier process may have given the role. */
 static bool is_ours(struct database *database, const struct server_access *at)
 {
     struct lapse_error error;
@@ -407,16 +412,16 @@ static void on_listed(void *arg, const struct server_access *at)
     struct access *access = access_find_listed(database, at);
     if (access != NULL && access->phase != REFUSED) {
         access->is_seen = true;
-        /* A trace that is gone is left again. A program leaves none. */
+        /* Give the role again if the provisioner's marker is missing. The exec kind has no markers. */
         access->is_given = access->is_given && (at->is_ours || at->began_before_ms == INT64_MAX);
         if (access->phase != FOREIGN && !access->is_given && !access->at.is_ours)
             access->at.is_ours = is_ours(database, at);
     } else if (access != NULL && !at->is_ours) {
-        leave_alone(database, at); /* that is why it was refused */
+        keep_foreign_role(database, at); /* This foreign role caused the refusal. */
     } else if (is_ours(database, at)) {
-        take_away(database, at);
+        schedule_removal(database, at);
     } else if (!database->is_unsure) {
-        leave_alone(database, at);
+        keep_foreign_role(database, at);
     }
 }
 
@@ -441,7 +446,7 @@ static void on_unverified(void *arg, const struct server_access *at)
         if (covers_unverified(access, at))
             return;
     if (at->is_ours)
-        take_away(database, at);
+        schedule_removal(database, at);
     else
         add_access(database, at, UNLISTED)->added_us = 0;
 }
@@ -469,7 +474,7 @@ static void advance_scan(struct database *database)
     database->scan = incomplete != 0 ? SCAN_BLOCKED : SCAN_REMOVING;
 }
 
-static bool reconcile(struct database *database)
+static bool reconcile_server(struct database *database)
 {
     struct access *access;
     struct lapse_error error;
@@ -487,7 +492,8 @@ static bool reconcile(struct database *database)
         note_server(database, &error);
         return false;
     }
-    (void)servers_look_elsewhere(&database->servers, &error); /* who ends an access looks again, and has to find out */
+    /* Each termination repeats this check and handles its errors. */
+    (void)servers_look_elsewhere(&database->servers, &error);
     note_server(database, NULL);
     TAILQ_FOREACH (access, &database->accesses, entry)
         if (access->phase == OPEN && access->is_given && !access->is_seen) {
@@ -511,9 +517,9 @@ static bool on_connected(void *arg, const char *account, const char *listed_as, 
     return false;
 }
 
-/* Each connection that the first server shows is one use of its account's grants. One that comes and goes between two
- * looks is missed, so the cluster never learns from here that a grant was not used. */
-static void look_at_use(struct database *database)
+/* Counts each connection on the first server as one use of its account's grants. A connection that opens and closes
+ * between two polls is missed, so this never proves that a grant was unused. */
+static void poll_usage(struct database *database)
 {
     struct access *access;
     struct lapse_error error;
@@ -528,7 +534,7 @@ static void look_at_use(struct database *database)
         return;
     else if (database->use_us == 0 || lapse_is_ok(database->servers.kind->connections(database->servers.all[0].server,
                                                                                       on_connected, database, &error)))
-        database->use_us = clock_boot_us() + USE_MS * 1000;
+        database->use_us = clock_boot_us() + USE_POLL_MS * 1000;
     else
         database->use_us = clock_boot_us() + RECONCILE_MS * 1000;
 }
@@ -563,20 +569,20 @@ static bool is_reconcile_due(const struct database *database)
     return database->scan == SCAN_LISTING || clock_boot_us() >= database->reconcile_us;
 }
 
-/* Compares the server with the cluster: for a scan, and every minute. False: to be tried again soon. */
+/* Reconciles the server with the cluster, for a scan and every minute. Returns false if it must be retried soon. */
 static bool reconcile_if_due(struct database *database, enum lapse_guard_state state)
 {
     if (!is_reconcile_due(database))
         return true;
-    /* A guard that has never heard of the cluster knows nothing yet, so the server stays as it is. After a lease the
-     * guard denies everything, and then nobody has a role. */
+    /* A guard that has not reached the cluster yet knows no grants, so leave the server unchanged. After one lease, the
+     * guard's denial applies and all roles are removed. */
     bool may_compare = state == LAPSE_GUARD_DECIDING ||
                        clock_boot_us() - database->started_us > (int64_t)database->options.lease_ms * 1000;
-    if (!may_compare || !reconcile(database))
+    if (!may_compare || !reconcile_server(database))
         return false;
     database->reconcile_us = clock_boot_us() + RECONCILE_MS * 1000;
     database_end_those_over(database);
-    return give_all(database) && database->scan != SCAN_LISTING;
+    return give_all_roles(database) && database->scan != SCAN_LISTING;
 }
 
 static bool has_given(const struct database *database)
@@ -588,8 +594,9 @@ static bool has_given(const struct database *database)
     return false;
 }
 
-/* What is over ends first. Returns whether all is done: otherwise there is a next time soon. */
-static bool work_through(struct database *database)
+/* Performs one round of work, with terminations first. Returns false if work remains, so that the next round follows
+ * soon. */
+static bool run_round(struct database *database)
 {
     struct lapse_guard_status status;
     lapse_guard_get_status(database->options.guard, &status);
@@ -598,8 +605,7 @@ static bool work_through(struct database *database)
     start_scan_if_wanted(database);
     database_end_those_over(database);
     if (is_reconcile_due(database)) {
-        /* Accesses that were refused are tried again: perhaps the account exists now. Roles of others that are gone are
-         * forgotten. */
+        /* Retry refused accesses, because the account may exist now. Drop foreign roles that no longer exist. */
         struct access *access, *next;
         for (access = TAILQ_FIRST(&database->accesses); access != NULL; access = next) {
             next = TAILQ_NEXT(access, entry);
@@ -611,8 +617,8 @@ static bool work_through(struct database *database)
     database->grants = active_grants_copy(database->options.grants, &database->n_grants);
     database->sees_lock = false;
     begin_all(database);
-    /* Before the first comparison nobody knows which roles are from an earlier process. */
-    bool done = (database->reconcile_us == 0 || give_all(database)) && !database->sees_lock;
+    /* Until the first reconciliation, it is unknown which roles come from an earlier process. */
+    bool done = (database->reconcile_us == 0 || give_all_roles(database)) && !database->sees_lock;
     done = reconcile_if_due(database, status.state) && done;
     free(database->grants);
     database->grants = NULL;
@@ -620,7 +626,7 @@ static bool work_through(struct database *database)
     done = database_poll_unlisted(database) && done;
     done = database_poll_retained(database) && done;
     done = database_drive_ends(database, LATE) && done;
-    look_at_use(database);
+    poll_usage(database);
     database->stand_by_ms = 0;
     for (uint32_t i = 0; i < database->servers.n && database->servers.kind->stand_by != NULL; i++)
         if (servers_silence(&database->servers, i) == NULL)
@@ -631,8 +637,8 @@ static bool work_through(struct database *database)
     return done;
 }
 
-/* Until there is news or `ms` have passed. 0: news; 1: none; -1: it is to stop. */
-static int wait_for_news(struct database *database, uint32_t ms)
+/* Waits up to `ms` for a notification. Returns 0 if there was one, 1 on timeout, and -1 if the thread must stop. */
+static int wait_for_notification(struct database *database, uint32_t ms)
 {
     const struct timespec until = clock_moment_after(ms);
     int waited = 0;
@@ -645,7 +651,8 @@ static int wait_for_news(struct database *database, uint32_t ms)
     return news;
 }
 
-/* News are looked at twice: the grants of a snapshot count only when all of it is there. */
+/* Returns the delay until the next round. A notification causes a second round, because the grants of a snapshot take
+ * effect only when it is complete. */
 static uint32_t pause_after(const struct database *database, bool had_news, bool done)
 {
     int64_t due_us = database->use_us == 0 ? database->reconcile_us : min_i64(database->use_us, database->reconcile_us);
@@ -654,14 +661,14 @@ static uint32_t pause_after(const struct database *database, bool had_news, bool
     return had_news || !done || left_ms < RETRY_MS ? RETRY_MS : (uint32_t)left_ms;
 }
 
-static void *run(void *arg)
+static void *run_thread(void *arg)
 {
     struct database *database = arg;
     uint32_t pause_ms = RETRY_MS;
     int news;
     thread_set_name(database->config->name);
-    while ((news = wait_for_news(database, pause_ms)) >= 0)
-        pause_ms = pause_after(database, news == 0, work_through(database));
+    while ((news = wait_for_notification(database, pause_ms)) >= 0)
+        pause_ms = pause_after(database, news == 0, run_round(database));
     return NULL;
 }
 
@@ -677,7 +684,7 @@ struct database *database_start(const struct database_options *options)
     TAILQ_INIT(&database->accesses);
     CHECK(pthread_mutex_init(&database->lock, NULL) == 0);
     clock_condition_init(&database->changed);
-    CHECK(pthread_create(&database->thread, NULL, run, database) == 0);
+    CHECK(pthread_create(&database->thread, NULL, run_thread, database) == 0);
     return database;
 }
 

@@ -1,8 +1,8 @@
-/* The end of an access: the server takes the role away and ends the account's connections, until none is left.
+/* Terminates accesses. The server removes the role and terminates the account's connections, until none is left.
  *
- *   database_end_those_over: again and again, until all that end are gone, or reported as late
- *     tell_server: each server is told        on_connection: who is still connected?
- *     finish: nothing is left, here and elsewhere --> the guard hears that the session has ended
+ *   database_end_those_over: loops until each terminating access is gone or reported as late
+ *     terminate_on_server: sends the statements to each server        on_connection: counts remaining connections
+ *     finish_access: no use remains on any server --> the guard session is closed
  *
  * An access keeps its guard session until the termination is verified. Each failure updates the session's exposure. */
 #include <stdio.h>
@@ -13,11 +13,11 @@
 #include "client/limits.h"
 #include "client/enforce/db/provisioner/database_internal.h"
 
-#define POLL_MS 5   /* while connections end */
-#define LOGIN_MS 50 /* a login that was under way has shown up by then */
+#define POLL_MS 5   /* Poll interval while connections are terminating. */
+#define LOGIN_MS 50 /* Time within which a login that was in progress becomes visible. */
 
-/* What the account still has at this server when an access ends. */
-static enum server_keeps what_stays(const struct database *database, const struct access *ending)
+/* Returns what the account keeps on this server after the access is terminated. */
+static enum server_keeps what_account_keeps(const struct database *database, const struct access *ending)
 {
     enum server_keeps keeps = SERVER_KEEPS_NOTHING;
     const struct access *access;
@@ -31,27 +31,29 @@ static enum server_keeps what_stays(const struct database *database, const struc
     return keeps;
 }
 
-/* None of the accesses is over yet, because a server is silent. */
-static void blame_server(struct database *database, const struct lapse_error *error)
+/* Records an unresponsive server's error on all accesses, because none of them can be verified. */
+static void record_server_error(struct database *database, const struct lapse_error *error)
 {
     struct access *access;
     TAILQ_FOREACH (access, &database->accesses, entry)
         access->error = *error;
 }
 
-/* False: the server is silent, so it is not worth asking it for others. */
-static bool tell_ends(struct database *database, uint32_t server, struct access *const *accesses, uint32_t n)
+/* Terminates a batch of accesses on one server. Returns false if the server is unresponsive, so that further batches
+ * are pointless. */
+static bool terminate_batch(struct database *database, uint32_t server, struct access *const *accesses, uint32_t n)
 {
     struct server_end ends[SERVER_ENDS_MAX] = {{NULL, SERVER_KEEPS_NOTHING}};
     struct lapse_error error = {.message = ""};
     int64_t moment = 0;
     for (uint32_t i = 0; i < n; i++)
-        ends[i] = (struct server_end){&accesses[i]->at, what_stays(database, accesses[i])};
+        ends[i] = (struct server_end){&accesses[i]->at, what_account_keeps(database, accesses[i])};
     lapse_result result = database->servers.kind->end(database->servers.all[server].server, ends, n, &moment, &error);
     servers_note(&database->servers, server, result, &error);
-    if (result.code == LAPSE_FAILED_PRECONDITION && n > 1) { /* because of one of them */
+    /* One access caused the refusal, so retry them individually. */
+    if (result.code == LAPSE_FAILED_PRECONDITION && n > 1) {
         for (uint32_t i = 0; i < n; i++)
-            if (!tell_ends(database, server, &accesses[i], 1))
+            if (!terminate_batch(database, server, &accesses[i], 1))
                 return false;
         return true;
     }
@@ -61,21 +63,22 @@ static bool tell_ends(struct database *database, uint32_t server, struct access 
             accesses[i]->error = error;
     }
     if (result.code == LAPSE_UNAVAILABLE)
-        blame_server(database, &error);
+        record_server_error(database, &error);
     return result.code != LAPSE_UNAVAILABLE;
 }
 
-/* Tells one server of all accesses in this phase of which it doesn't know yet. */
-static bool tell_server(struct database *database, uint32_t server, enum phase phase)
+/* Sends one server the terminations of all accesses in this phase that it has not received yet. */
+static bool terminate_on_server(struct database *database, uint32_t server, enum phase phase)
 {
     struct access *access, *batch[SERVER_ENDS_MAX];
     uint32_t n = 0;
-    bool answers = true;
-    for (access = TAILQ_FIRST(&database->accesses); access != NULL && answers; access = TAILQ_NEXT(access, entry)) {
+    bool is_responsive = true;
+    for (access = TAILQ_FIRST(&database->accesses); access != NULL && is_responsive;
+         access = TAILQ_NEXT(access, entry)) {
         if (access->phase != phase || access->moments[server] != 0 || (server > 0 && access->moments[0] == 0))
             continue;
         if (!access->is_followed) {
-            /* Another grant may allow the same: then the role stays, and only connections end. */
+            /* If another grant allows the same access, the role stays and only the connections are terminated. */
             const struct provisioner_database *config = access->database->config;
             for (uint32_t i = 0; i < config->n_roles && access->at.subject[0] != '\0'; i++)
                 if (strcmp(config->roles[i].action, access->at.action) == 0)
@@ -84,11 +87,11 @@ static bool tell_server(struct database *database, uint32_t server, enum phase p
         access->is_followed = true;
         batch[n++] = access;
         if (n == database->servers.kind->ends_max) {
-            answers = tell_ends(database, server, batch, n);
+            is_responsive = terminate_batch(database, server, batch, n);
             n = 0;
         }
     }
-    return answers && (n == 0 || tell_ends(database, server, batch, n));
+    return is_responsive && (n == 0 || terminate_batch(database, server, batch, n));
 }
 
 struct counting {
@@ -105,8 +108,8 @@ static bool on_connection(void *arg, const char *account, const char *what, int6
         int64_t *moment = &access->moments[counting->server];
         if (*moment == 0 || (account != NULL && strcmp(access->at.account, account) != 0))
             continue;
-        bool is_late_login =
-            account != NULL && began > *moment && what_stays(counting->database, access) == SERVER_KEEPS_NOTHING;
+        bool is_late_login = account != NULL && began > *moment &&
+                             what_account_keeps(counting->database, access) == SERVER_KEEPS_NOTHING;
         if (began > *moment && !is_late_login)
             continue;
         has_to_end = true;
@@ -115,12 +118,12 @@ static bool on_connection(void *arg, const char *account, const char *what, int6
             (void)lapse_fail(&access->error, LAPSE_UNAVAILABLE,
                              "%s may be %s's, inside a routine with its owner's rights", what, access->at.account);
         access->n_unknown += account == NULL;
-        *moment = is_late_login ? 0 : *moment; /* to be told again */
+        *moment = is_late_login ? 0 : *moment; /* Repeat the termination after a late login. */
     }
     return has_to_end;
 }
 
-/* Counts the connections that are left of all accesses that end, with one question to each server. */
+/* Counts the remaining connections of all terminating accesses, with one query per server. */
 static bool count_connections(struct database *database)
 {
     struct access *access;
@@ -134,7 +137,7 @@ static bool count_connections(struct database *database)
         servers_note(&database->servers, i, result, &error);
         if (lapse_is_ok(result))
             continue;
-        blame_server(database, &error);
+        record_server_error(database, &error);
         return false;
     }
     return true;
@@ -157,8 +160,8 @@ static void on_holder(void *arg, const struct server_access *at)
     servers_append(holders->found, sentence);
 }
 
-/* Looks for what this access has left at the server. An account that was renamed has kept its role. */
-static lapse_result look_for_rest(struct access *access, char found[ELSEWHERE_SIZE])
+/* Searches the server for remnants of this access. A renamed account has kept its role. */
+static lapse_result find_remnants(struct access *access, char found[ELSEWHERE_SIZE])
 {
     const struct servers *servers = &access->database->servers;
     struct holders holders = {access, found};
@@ -179,7 +182,7 @@ bool access_find_remaining(struct access *access, int64_t since_us, char found[E
         servers_append(found, servers->unmanaged);
     if (servers->remaining[0] != '\0')
         servers_append(found, servers->remaining);
-    return lapse_is_ok(look_for_rest(access, found));
+    return lapse_is_ok(find_remnants(access, found));
 }
 
 static void report_failure(struct access *access, const char *reason)
@@ -199,7 +202,7 @@ void access_report_usable(struct access *access, const char *found)
     access_forget(access);
 }
 
-static void retain(struct access *access, const char *found)
+static void retain_access(struct access *access, const char *found)
 {
     access->phase = RETAINED;
     memset(access->moments, 0, sizeof access->moments);
@@ -218,9 +221,9 @@ bool database_poll_retained(struct database *database)
             continue;
         is_empty = false;
         if (!access_find_remaining(access, now_us, found))
-            break; /* the others would wait as long */
+            break; /* The remaining ones would time out too. */
         if (found[0] != '\0') {
-            retain(access, found);
+            retain_access(access, found);
             continue;
         }
         /* The user may have connected in the meantime, so the connections are terminated again. */
@@ -232,17 +235,17 @@ bool database_poll_retained(struct database *database)
 }
 
 /* Concludes an access that has no connection left. Returns false if a server failed. */
-static bool finish(struct access *access)
+static bool finish_access(struct access *access)
 {
     char found[ELSEWHERE_SIZE];
     if (!access_find_remaining(access, access->clean_us, found))
         return false;
     if (found[0] != '\0') {
         log_access(LOG_ERROR, "the role was removed, but the access is still usable", access, found);
-        retain(access, found);
+        retain_access(access, found);
         return true;
     }
-    bool keeps_role = what_stays(access->database, access) == SERVER_KEEPS_ROLE;
+    bool keeps_role = what_account_keeps(access->database, access) == SERVER_KEEPS_ROLE;
     const struct lapse_guard_session_result end = {
         .record = keeps_role ? "all connections have ended; the role stays"
                              : "the role was taken away, all connections have ended"};
@@ -252,19 +255,19 @@ static bool finish(struct access *access)
     return true;
 }
 
-/* True when the access is over, or reported as failed. It is over when no connection was found twice, with a pause
- * between. */
-static bool is_answered(struct access *access, bool is_clean)
+/* Returns true if the access is concluded or has just been reported as failed. It is concluded after two checks,
+ * separated by a pause, have found no connection. */
+static bool is_concluded(struct access *access, bool is_clean)
 {
     int64_t now_us = clock_boot_us(), end_us = (int64_t)access->database->options.end_ms * 1000;
     if (is_clean && access->n_connections > access->n_unknown)
         (void)lapse_fail(&access->error, LAPSE_UNAVAILABLE, "%u connections of %s have not ended",
                          access->n_connections - access->n_unknown, access->at.account);
-    bool is_told = true; /* each server */
+    bool is_sent = true; /* Every server has received the termination. */
     for (uint32_t i = 0; i < access->database->servers.n; i++)
-        is_told = is_told && access->moments[i] != 0;
-    if (is_clean && is_told && access->n_connections == 0) {
-        if (access->clean_us != 0 && now_us - access->clean_us >= LOGIN_MS * 1000 && finish(access))
+        is_sent = is_sent && access->moments[i] != 0;
+    if (is_clean && is_sent && access->n_connections == 0) {
+        if (access->clean_us != 0 && now_us - access->clean_us >= LOGIN_MS * 1000 && finish_access(access))
             return true;
         access->clean_us = access->clean_us == 0 ? now_us : access->clean_us;
     } else {
@@ -280,8 +283,8 @@ static bool is_answered(struct access *access, bool is_clean)
     return true;
 }
 
-/* A role that was never given needs no end, and its account may not even be a person's. If an earlier process gave the
- * role, that process has an exposure until a scan finds the role. */
+/* A role that was never given needs no termination, and its account may not even be a person's. If an earlier process
+ * gave the role, that process has an exposure until a scan finds the role. */
 static void drop_those_not_given(struct database *database)
 {
     const struct lapse_guard_session_result end = {.record = "the role was not given"};
@@ -295,31 +298,29 @@ static void drop_those_not_given(struct database *database)
     }
 }
 
-/* Has the server end all that are in this phase, and looks whether it has. False: some go on. */
 bool database_drive_ends(struct database *database, enum phase phase)
 {
     struct access *access, *next;
     uint32_t n = 0;
     drop_those_not_given(database);
-    /* The first server takes the roles away; the others hear of it from there. */
-    bool answers = tell_server(database, 0, phase);
+    /* The first server removes the roles, and the change replicates to the followers. */
+    bool is_responsive = terminate_on_server(database, 0, phase);
     for (uint32_t i = 1; i < database->servers.n; i++) {
-        const struct lapse_error *silence = servers_silence(&database->servers, i);
-        if (silence != NULL)
-            blame_server(database, silence);
-        answers = silence == NULL && tell_server(database, i, phase) && answers;
+        const struct lapse_error *unreachable = servers_silence(&database->servers, i);
+        if (unreachable != NULL)
+            record_server_error(database, unreachable);
+        is_responsive = unreachable == NULL && terminate_on_server(database, i, phase) && is_responsive;
     }
     TAILQ_FOREACH (access, &database->accesses, entry)
         n += access->phase == phase;
-    bool is_clean = answers && n > 0 && count_connections(database);
+    bool is_clean = is_responsive && n > 0 && count_connections(database);
     for (access = TAILQ_FIRST(&database->accesses); access != NULL; access = next) {
         next = TAILQ_NEXT(access, entry);
-        n -= access->phase == phase && is_answered(access, is_clean);
+        n -= access->phase == phase && is_concluded(access, is_clean);
     }
     return n == 0;
 }
 
-/* Ends all accesses that are over, also those that come meanwhile. Returns when none is left. */
 void database_end_those_over(struct database *database)
 {
     const struct timespec pause = {.tv_nsec = POLL_MS * 1000000};

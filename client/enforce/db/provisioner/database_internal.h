@@ -25,29 +25,30 @@ struct access {
     struct database *database;
     struct server_access at;
     enum phase phase;
-    struct lapse_guard_session *session; /* NULL: found at the server, or refused */
-    const char *reason;                  /* of its end; static */
-    uint64_t revision;                   /* likewise; 0: the cluster has none for it */
+    struct lapse_guard_session *session; /* NULL if it was found on the server, or refused. */
+    const char *reason;                  /* Static reason for its termination. */
+    uint64_t revision;                   /* Revision of its termination, or 0 if the cluster has none. */
     int64_t added_us, ending_us;
-    int64_t moments[SERVERS_MAX];      /* when each server was told of its end, by that server's clock; 0: not yet */
-    int64_t cutoffs[SERVERS_MAX];      /* UNLISTED: connections that began later cannot use the role; 0: not known */
-    int64_t counted_began, seen_began; /* when the newest connection began that was counted as use, and that was seen */
-    uint32_t n_connections;            /* still open; they have to end */
-    uint32_t n_unknown;                /* of these: perhaps somebody else's */
-    int64_t clean_us;                  /* since when no connection is left; 0: there are some */
-    struct lapse_error error;          /* why it is not over yet */
-    bool is_given;                     /* the server has been told of it, and of its deadline */
-    bool is_followed;                  /* another grant was looked for */
-    bool is_seen;                      /* while reconciling */
-    char newest[27];                   /* REFUSED: the newest grant at that time; a newer one is tried again */
+    int64_t moments[SERVERS_MAX]; /* When each server ran the termination, by its own clock; 0: not yet. */
+    int64_t cutoffs[SERVERS_MAX]; /* UNLISTED: connections that began later cannot use the role; 0: not known */
+    /* Start of the newest connection that was counted as a use, and of the newest one seen. */
+    int64_t counted_began, seen_began;
+    uint32_t n_connections;   /* Open connections that must be terminated. */
+    uint32_t n_unknown;       /* How many of these may belong to another account. */
+    int64_t clean_us;         /* Since when no connection has been left; 0 if there are some. */
+    struct lapse_error error; /* Why the termination is not complete. */
+    bool is_given;            /* The role and its current deadline have been sent to the server. */
+    bool is_followed;         /* The search for a successor grant has been done. */
+    bool is_seen;             /* The server listed it in the current reconciliation. */
+    char newest[27];          /* REFUSED: the newest grant at that time. A newer one triggers a retry. */
 };
 TAILQ_HEAD(accesses, access);
 
-/* What the guard's thread says of an access. */
+/* A message about an access from the guard's thread. */
 struct notice {
     STAILQ_ENTRY(notice) entry;
     struct access *access;
-    const char *reason; /* why it ends; NULL: it goes on under `grant` */
+    const char *reason; /* Reason for the termination, or NULL if the access continues under `grant`. */
     uint64_t revision;
     char grant[27];
     int64_t time_us;
@@ -57,23 +58,23 @@ struct database {
     struct database_options options;
     const struct provisioner_database *config;
     pthread_t thread;
-    pthread_mutex_t lock; /* guards the next five */
+    pthread_mutex_t lock; /* Protects the next five members. */
     pthread_cond_t changed;
     STAILQ_HEAD(, notice) notices;
     bool looks, stops, wants_scan;
     _Atomic(bool) is_cleared;
-    /* The thread's own. */
+    /* Used only by the database's thread. */
     struct servers servers;
     struct origin origin;
     struct accesses accesses;
-    struct active_grant *grants; /* of this round */
+    struct active_grant *grants; /* Snapshot for the current round. */
     size_t n_grants;
     int64_t started_us, reconcile_us, use_us;
-    uint32_t stand_by_ms; /* within which the servers want the next round; 0: they don't care */
+    uint32_t stand_by_ms; /* Maximum delay until the servers need the next round; 0: no limit. */
     enum scan_phase scan;
-    bool sees_lock; /* which keeps a grant from counting: nobody is told when it is lifted */
-    bool is_away;   /* the server, as the log has been told */
-    bool is_unsure; /* the cluster or the server did not report whether a role is from here */
+    bool sees_lock; /* A lock blocks a grant. Poll, because no event reports its removal. */
+    bool is_away;   /* The server has been logged as unavailable. */
+    bool is_unsure; /* The cluster or the server did not report whether Lapse gave a role. */
 };
 
 /* Begins an access if the guard allows it. */
@@ -81,20 +82,22 @@ void access_begin_if_allowed(struct database *database, const char *subject, con
 /* Gives a guard session to an access that was found at the server and could not be terminated. Its exposure then
  * outlives this process, even if the server no longer lists the role. After a failure, `session` stays NULL. */
 void access_adopt(struct access *access);
-/* The guard hears that the access has ended. What it had said of it before is taken first. */
+/* Closes the access's guard session, and then processes the guard's pending notices. */
 void access_release(struct access *access, const struct lapse_guard_session_result *end);
 void access_forget(struct access *access);
 void log_access(enum log_level level, const char *message, const struct access *access, const char *detail);
-/* The one with this account and role; NULL: none. */
+/* Returns the access with this account and role, or NULL. */
 struct access *access_find_listed(struct database *database, const struct server_access *at);
 /* Returns true if this provisioner has given the role to the account, or may have. `role` NULL: any role. */
 bool database_has_role(const struct database *database, const char *account, const char *role);
-/* What the guard has said since the last time. */
+/* Processes the guard's pending notices. */
 void database_take_notices(struct database *database);
 
-/* Ends all accesses that are over, and those that come meanwhile. Returns when each is gone, or reported as late. */
+/* Terminates all ENDING accesses, including those that arrive meanwhile. Returns when each is gone or reported as
+ * failed. */
 void database_end_those_over(struct database *database);
-/* Has the servers end all that are in this phase, and looks whether they have. False: some go on. */
+/* Sends the terminations of all accesses in this phase to the servers, and checks the result. Returns false if some
+ * remain. */
 bool database_drive_ends(struct database *database, enum phase phase);
 /* Checks whether the RETAINED accesses are still usable, and makes the others LATE. Returns true if none was RETAINED. */
 bool database_poll_retained(struct database *database);

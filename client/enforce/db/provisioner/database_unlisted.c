@@ -139,7 +139,7 @@ bool database_poll_unlisted(struct database *database)
             continue;
         is_empty = false;
         if (!step_access(access, now_us))
-            break; /* the others would wait as long */
+            break; /* The remaining ones would time out too. */
     }
     if (!is_empty)
         database_end_those_over(database);

@@ -1,8 +1,9 @@
-/* Any other server, by a program: lapse-provisioner(5) has the contract.
+/* Manages any other kind of server through an external program. lapse-provisioner(5) specifies the interface.
  *
  *   COMMAND begin ACCOUNT ROLE    COMMAND end ACCOUNT ROLE    COMMAND list
  *
- * Arguments and environment, never a shell. Exit code 0: done; 75: not now, to be tried again; others: refused. */
+ * Data is passed in arguments and the environment, never through a shell. Exit code 0 means success, 75 means a
+ * temporary failure that is retried, and any other code means a refusal. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -45,12 +46,13 @@ static void close_server(struct server *server)
 
 struct run {
     pid_t pid;
-    int output; /* what it writes there is read */
+    int output; /* Read end of the pipe for the program's output. */
     int64_t until_ms;
 };
 
-/* It leads a process group, so that nothing of it is left when its time is over. */
-static int spawn(const char *const *argv, const char *const *environment, int output_of, int pipe_end, pid_t *pid)
+/* Starts the program as a process group leader, so that a timeout can kill all its processes. */
+static int spawn_program(const char *const *argv, const char *const *environment, int output_of, int pipe_end,
+                         pid_t *pid)
 {
     posix_spawnattr_t attributes;
     posix_spawn_file_actions_t files;
@@ -70,7 +72,7 @@ static int spawn(const char *const *argv, const char *const *environment, int ou
     return failure;
 }
 
-/* Until it has closed its output. False: not in time, or too much. */
+/* Reads until the program closes its output. Returns false on timeout or if the output is too long. */
 static bool read_all(const struct run *run, struct buf *out)
 {
     char bytes[4096];
@@ -90,8 +92,8 @@ static bool read_all(const struct run *run, struct buf *out)
     }
 }
 
-/* Its exit code; -1: it was killed, by us when its time was over. */
-static int wait_for(const struct run *run, bool in_time)
+/* Returns the exit code, or -1 if the program was killed. Kills the program on timeout. */
+static int wait_for_exit(const struct run *run, bool in_time)
 {
     const struct timespec pause = {.tv_nsec = 2000000};
     int status = 0;
@@ -107,14 +109,14 @@ static int wait_for(const struct run *run, bool in_time)
     return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
 }
 
-/* What it said last is why. */
-static lapse_result judge(const struct server *server, const char *verb, int code, const struct buf *said,
-                          struct lapse_error *error)
+/* Converts an exit code to a result. The last line of output is the reason. */
+static lapse_result interpret_exit(const struct server *server, const char *verb, int code, const struct buf *captured,
+                                   struct lapse_error *error)
 {
-    size_t end = said->len, begin;
-    while (end > 0 && said->data[end - 1] == '\n')
+    size_t end = captured->len, begin;
+    while (end > 0 && captured->data[end - 1] == '\n')
         end--;
-    for (begin = end; begin > 0 && said->data[begin - 1] != '\n'; begin--)
+    for (begin = end; begin > 0 && captured->data[begin - 1] != '\n'; begin--)
         ;
     if (code == 0)
         return lapse_ok();
@@ -123,37 +125,38 @@ static lapse_result judge(const struct server *server, const char *verb, int cod
                           LIMIT_PROVISIONER_STATEMENT_MS);
     return lapse_fail(error, code == EX_TEMPFAIL ? LAPSE_UNAVAILABLE : LAPSE_FAILED_PRECONDITION,
                       "%s %s ended with exit code %d: %.*s", server->database->server, verb, code,
-                      end - begin > 200 ? 200 : (int)(end - begin), (const char *)said->data + begin);
+                      end - begin > 200 ? 200 : (int)(end - begin), (const char *)captured->data + begin);
 }
 
-/* `out`: gets its standard output; otherwise what it says on standard error is its reason. */
+/* Runs the program. If `out` is set, it receives standard output. Otherwise standard error supplies the reason for a
+ * failure. */
 static lapse_result run_program(const struct server *server, const char *const *argv, const char *const *environment,
                                 struct buf *out, struct lapse_error *error)
 {
     struct run run = {.until_ms = clock_boot_ms() + LIMIT_PROVISIONER_STATEMENT_MS};
-    struct buf said;
+    struct buf captured;
     int ends[2];
     if (pipe2(ends, O_CLOEXEC) != 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "no pipe: %s", strerror(errno));
     run.output = ends[0];
-    int failure = spawn(argv, environment, out == NULL ? STDERR_FILENO : STDOUT_FILENO, ends[1], &run.pid);
+    int failure = spawn_program(argv, environment, out == NULL ? STDERR_FILENO : STDOUT_FILENO, ends[1], &run.pid);
     (void)close(ends[1]);
     if (failure != 0) {
         (void)close(ends[0]);
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s can't be run: %s", argv[0], strerror(failure));
     }
-    buf_init(&said, OUTPUT_MAX);
-    int code = wait_for(&run, read_all(&run, out == NULL ? &said : out));
+    buf_init(&captured, OUTPUT_MAX);
+    int code = wait_for_exit(&run, read_all(&run, out == NULL ? &captured : out));
     (void)close(ends[0]);
-    lapse_result result = judge(server, argv[1], code, &said, error);
-    buf_free(&said);
+    lapse_result result = interpret_exit(server, argv[1], code, &captured, error);
+    buf_free(&captured);
     return result;
 }
 
-/* ---- What it is told */
+/* --- Operations --------------------------------------------------------------------------------------------------- */
 
-static lapse_result tell(struct server *server, const char *verb, const struct server_access *access, const char *keeps,
-                         struct lapse_error *error)
+static lapse_result run_verb(struct server *server, const char *verb, const struct server_access *access,
+                             const char *keeps, struct lapse_error *error)
 {
     const char *const argv[] = {server->database->server, verb, access->account, access->role, NULL};
     char grant[64], subject[LIMIT_SUBJECT + 16], resource[LIMIT_RESOURCE + 16], action[LIMIT_ACTION + 16];
@@ -168,7 +171,7 @@ static lapse_result tell(struct server *server, const char *verb, const struct s
     return run_program(server, argv, environment, NULL, error);
 }
 
-static lapse_result admit(struct server *server, const struct server_access *access, struct lapse_error *error)
+static lapse_result admit_account(struct server *server, const struct server_access *access, struct lapse_error *error)
 {
     (void)server, (void)access, (void)error;
     return lapse_ok();
@@ -176,35 +179,36 @@ static lapse_result admit(struct server *server, const struct server_access *acc
 
 static lapse_result begin(struct server *server, const struct server_access *access, struct lapse_error *error)
 {
-    return tell(server, "begin", access, "", error);
+    return run_verb(server, "begin", access, "", error);
 }
 
-/* Its exit says that the sessions are over, too. */
+/* A successful exit also asserts that the sessions are terminated. */
 static lapse_result end(struct server *server, const struct server_end *ends, uint32_t n, int64_t *moment,
                         struct lapse_error *error)
 {
     static const char *const names[] = {"nothing", "account", "role"};
     CHECK(n == 1);
-    lapse_result result = tell(server, "end", ends->access, names[ends->keeps], error);
+    lapse_result result = run_verb(server, "end", ends->access, names[ends->keeps], error);
     if (lapse_is_ok(result))
         *moment = 1;
     return result;
 }
 
-static lapse_result connections(struct server *server, server_connection_cb each, void *arg, struct lapse_error *error)
+static lapse_result list_connections(struct server *server, server_connection_cb each, void *arg,
+                                     struct lapse_error *error)
 {
     (void)server, (void)each, (void)arg, (void)error;
     return lapse_ok();
 }
 
-static lapse_result elsewhere(struct server *server, const struct server_access *access, server_fault_cb each,
-                              void *arg, struct lapse_error *error)
+static lapse_result find_remaining_access(struct server *server, const struct server_access *access,
+                                          server_fault_cb each, void *arg, struct lapse_error *error)
 {
     (void)server, (void)access, (void)each, (void)arg, (void)error;
     return lapse_ok();
 }
 
-static lapse_result list(struct server *server, server_access_cb each, void *arg, struct lapse_error *error)
+static lapse_result list_accesses(struct server *server, server_access_cb each, void *arg, struct lapse_error *error)
 {
     const char *const argv[] = {server->database->server, "list", NULL};
     const char *const environment[] = {search_path, NULL};
@@ -217,7 +221,7 @@ static lapse_result list(struct server *server, server_access_cb each, void *arg
     for (char *line = lapse_is_ok(result) ? strtok_r((char *)out.data, "\n", &rest) : NULL;
          line != NULL && lapse_is_ok(result); line = strtok_r(NULL, "\n", &rest)) {
         struct server_access access = {.began_before_ms = INT64_MAX};
-        /* "ACCOUNT ROLE", with a tab or blanks between. */
+        /* Each line is "ACCOUNT ROLE", separated by tabs or spaces. */
         size_t account = strcspn(line, " \t"), gap = strspn(line + account, " \t");
         if (account > 0 && gap > 0 && slice_to_cstr(slice_of(line, account), access.account, sizeof access.account) &&
             slice_to_cstr(slice_str(line + account + gap), access.role, sizeof access.role) && *access.role != '\0')
@@ -230,22 +234,32 @@ static lapse_result list(struct server *server, server_access_cb each, void *arg
     return result;
 }
 
-static void ignore(void *arg, const struct server_access *access)
+static void ignore_access(void *arg, const struct server_access *access)
 {
     (void)arg, (void)access;
 }
 
-static lapse_result check(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+static lapse_result check_setup(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
 {
     (void)each, (void)arg;
-    return list(server, ignore, NULL, error);
+    return list_accesses(server, ignore_access, NULL, error);
 }
 
-static bool describe(const char *address, char description[SERVER_DESCRIPTION_SIZE])
+static bool describe_server(const char *address, char description[SERVER_DESCRIPTION_SIZE])
 {
     (void)snprintf(description, SERVER_DESCRIPTION_SIZE, "exec:%s", address);
     return true;
 }
 
-const struct server_kind server_exec = {
-    open_server, admit, begin, end, 1, connections, elsewhere, list, check, NULL, close_server, .describe = describe};
+const struct server_kind server_exec = {open_server,
+                                        admit_account,
+                                        begin,
+                                        end,
+                                        1,
+                                        list_connections,
+                                        find_remaining_access,
+                                        list_accesses,
+                                        check_setup,
+                                        NULL,
+                                        close_server,
+                                        .describe = describe_server};

@@ -6,7 +6,7 @@
 #define LIMIT_PROVISIONER_ACCOUNTS 64u
 /* Maximum number of servers of one database in addition to the first. */
 #define LIMIT_PROVISIONER_SERVERS 15u
-/* How long one statement, or one run of a command, may take. Revocations wait for it. */
+/* Timeout of one statement or one run of a command. Revocations wait for it. */
 #define LIMIT_PROVISIONER_STATEMENT_MS 2000u
 
 #endif

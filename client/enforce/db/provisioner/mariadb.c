@@ -1,5 +1,6 @@
-/* MariaDB, by SQL. An account is a name with one host or several, which get the role together. The server doesn't remember
- * who gave a role, so whoever has one of these, and may not pass it on, has it from the provisioner. */
+/* Manages roles on MariaDB through SQL. An account is a user name with one or more hosts, which all get the role
+ * together. The server does not record who granted a role, so any account that has a managed role without the admin
+ * option may have it from the provisioner. */
 #include <errmsg.h>
 #include <mysql.h>
 #include <stdarg.h>
@@ -13,14 +14,14 @@
 #include "client/enforce/db/provisioner/limits.h"
 #include "client/enforce/db/provisioner/server.h"
 
-#define HOSTS_SIZE 4096 /* for about 16 hosts of an account */
+#define HOSTS_SIZE 4096 /* Enough for about 16 hosts of an account. */
 #define STATEMENT_SIZE 16384
 #define STATEMENTS_MAX (1024u * 1024)
 #define TIMEOUT_S (LIMIT_PROVISIONER_STATEMENT_MS / 1000)
 
 #define PREPARED_MAX 64u
-#define PREPARED_US 100000 /* so long after it was prepared nobody is about to commit it */
-#define RECENT_US 1000000  /* an older look says nothing about a transaction of the same name */
+#define PREPARED_US 100000 /* A transaction that stays prepared this long is not about to be committed. */
+#define RECENT_US 1000000  /* An older poll is no evidence about a transaction with the same name. */
 
 struct prepared {
     char name[LIMIT_PROVISIONER_NAME + 1];
@@ -29,13 +30,13 @@ struct prepared {
 
 struct server {
     const struct provisioner_database *database;
-    const char *follows; /* its address, if it has the roles from another server; otherwise NULL */
-    MYSQL *connection;   /* NULL: none */
+    const char *follows; /* Its address if it replicates the roles from another server, otherwise NULL. */
+    MYSQL *connection;   /* NULL if not connected. */
     char identity[SERVER_IDENTITY_SIZE];
-    /* Connections of which it is known, since something was last ended, that they are whose the server says; sorted. */
+    /* Sorted IDs of the connections whose listed account has been verified since the last termination. */
     int64_t *certain;
     size_t n_certain;
-    struct prepared prepared[PREPARED_MAX]; /* at the last look */
+    struct prepared prepared[PREPARED_MAX]; /* Prepared transactions at the last poll. */
     uint32_t n_prepared;
     int64_t looked_us;
 };
@@ -48,7 +49,7 @@ static struct server *open_server(const struct provisioner_database *database, c
     return server;
 }
 
-static void disconnect(struct server *server)
+static void disconnect_server(struct server *server)
 {
     if (server->connection != NULL)
         mysql_close(server->connection);
@@ -59,22 +60,22 @@ static void close_server(struct server *server)
 {
     if (server == NULL)
         return;
-    disconnect(server);
+    disconnect_server(server);
     free(server->certain);
     free(server);
 }
 
-/* ---- One message to the server, and its answer in time */
+/* --- Statements with a timeout ------------------------------------------------------------------------------------ */
 
-/* Errors of the library mean that nobody knows what the server did. */
-static lapse_result fail(struct server *server, struct lapse_error *error)
+/* Converts the last error. After a client library error, the statement's outcome on the server is unknown. */
+static lapse_result convert_error(struct server *server, struct lapse_error *error)
 {
     unsigned number = mysql_errno(server->connection);
     bool is_ours = number >= CR_MIN_ERROR && number <= CR_MAX_ERROR;
     lapse_result result = lapse_fail(error, is_ours ? LAPSE_UNAVAILABLE : LAPSE_FAILED_PRECONDITION, "MariaDB: %s",
                                      mysql_error(server->connection));
     if (is_ours)
-        disconnect(server);
+        disconnect_server(server);
     return result;
 }
 
@@ -82,13 +83,13 @@ static lapse_result connect_server(struct server *server, struct lapse_error *er
 {
     if (server->connection != NULL)
         return lapse_ok();
-    server->n_certain = 0; /* a server that was started again counts anew */
+    server->n_certain = 0; /* A restarted server reuses connection IDs. */
     return connect_mariadb(server->follows == NULL ? server->database->server : server->follows, TIMEOUT_S,
                            &server->connection, error);
 }
 
-/* The rows of the last statement that has any; NULL: none had. Until the first failure. */
-static lapse_result receive(struct server *server, MYSQL_RES **rows, struct lapse_error *error)
+/* Reads results up to the first failure. Sets `*rows` to the last result set, or to NULL if there is none. */
+static lapse_result receive_results(struct server *server, MYSQL_RES **rows, struct lapse_error *error)
 {
     MYSQL_RES *last = NULL;
     for (int more = 0; more == 0; more = mysql_next_result(server->connection)) {
@@ -100,20 +101,20 @@ static lapse_result receive(struct server *server, MYSQL_RES **rows, struct laps
     }
     if (mysql_errno(server->connection) != 0) {
         mysql_free_result(last);
-        return fail(server, error);
+        return convert_error(server, error);
     }
     *rows = last;
     return lapse_ok();
 }
 
-/* `rows`: to be freed; NULL: not wanted. */
-static lapse_result execute(struct server *server, const char *sql, size_t len, MYSQL_RES **rows,
-                            struct lapse_error *error)
+/* The caller frees `*rows`. Pass NULL to discard them. */
+static lapse_result execute_sql(struct server *server, const char *sql, size_t len, MYSQL_RES **rows,
+                                struct lapse_error *error)
 {
     MYSQL_RES *got = NULL;
     if (mysql_real_query(server->connection, sql, len) != 0)
-        return fail(server, error);
-    lapse_result result = receive(server, &got, error);
+        return convert_error(server, error);
+    lapse_result result = receive_results(server, &got, error);
     if (lapse_is_ok(result) && rows != NULL)
         *rows = got;
     else
@@ -121,10 +122,11 @@ static lapse_result execute(struct server *server, const char *sql, size_t len, 
     return result;
 }
 
-/* `format` is ours; what comes from outside was quoted. */
-static lapse_result tell(struct server *server, MYSQL_RES **rows, struct lapse_error *error, const char *format, ...)
-    LAPSE_PRINTF(4, 5);
-static lapse_result tell(struct server *server, MYSQL_RES **rows, struct lapse_error *error, const char *format, ...)
+/* Formats and executes a statement. `format` must be trusted, and external values must already be quoted. */
+static lapse_result execute_format(struct server *server, MYSQL_RES **rows, struct lapse_error *error,
+                                   const char *format, ...) LAPSE_PRINTF(4, 5);
+static lapse_result execute_format(struct server *server, MYSQL_RES **rows, struct lapse_error *error,
+                                   const char *format, ...)
 {
     char sql[STATEMENT_SIZE];
     va_list args;
@@ -132,10 +134,10 @@ static lapse_result tell(struct server *server, MYSQL_RES **rows, struct lapse_e
     int len = vsnprintf(sql, sizeof sql, format, args);
     va_end(args);
     CHECK(len >= 0 && (size_t)len < sizeof sql);
-    return execute(server, sql, (size_t)len, rows, error);
+    return execute_sql(server, sql, (size_t)len, rows, error);
 }
 
-static lapse_result report(MYSQL_RES *rows, lapse_result result, server_fault_cb each, void *arg)
+static lapse_result report_rows(MYSQL_RES *rows, lapse_result result, server_fault_cb each, void *arg)
 {
     MYSQL_ROW row;
     while (lapse_is_ok(result) && (row = mysql_fetch_row(rows)) != NULL)
@@ -160,9 +162,9 @@ static void quote_text(MYSQL *connection, const char *text, char *out)
     memcpy(out, "'", 2);
 }
 
-/* Connected afterwards. */
-static lapse_result quote(struct server *server, const struct server_access *access, struct quoted *quoted,
-                          struct lapse_error *error)
+/* Connects if necessary, and quotes the account and the role. */
+static lapse_result quote_names(struct server *server, const struct server_access *access, struct quoted *quoted,
+                                struct lapse_error *error)
 {
     lapse_result result = connect_server(server, error);
     if (!lapse_is_ok(result))
@@ -172,15 +174,16 @@ static lapse_result quote(struct server *server, const struct server_access *acc
     return lapse_ok();
 }
 
-/* 'dev1'@'%','dev1'@'10.%', as the server quotes them: those with the role, or all. "" for none. */
+/* Lists the account's hosts, quoted by the server, as 'dev1'@'%','dev1'@'10.%'. With `with_role`, lists only those that
+ * have the role. Writes "" if there are none. */
 static lapse_result find_hosts(struct server *server, const struct quoted *q, bool with_role, char out[HOSTS_SIZE],
                                struct lapse_error *error)
 {
     MYSQL_RES *rows = NULL;
-    lapse_result result = tell(server, &rows, error,
-                               "SELECT GROUP_CONCAT(QUOTE(User), '@', QUOTE(Host)) FROM %s WHERE User = %s AND %s%s",
-                               with_role ? "mysql.roles_mapping" : "mysql.user", q->account,
-                               with_role ? "Host <> '' AND Role = " : "is_role = 'N'", with_role ? q->role : "");
+    lapse_result result = execute_format(
+        server, &rows, error, "SELECT GROUP_CONCAT(QUOTE(User), '@', QUOTE(Host)) FROM %s WHERE User = %s AND %s%s",
+        with_role ? "mysql.roles_mapping" : "mysql.user", q->account,
+        with_role ? "Host <> '' AND Role = " : "is_role = 'N'", with_role ? q->role : "");
     if (!lapse_is_ok(result))
         return result;
     const MYSQL_ROW row = mysql_fetch_row(rows);
@@ -191,31 +194,32 @@ static lapse_result find_hosts(struct server *server, const struct quoted *q, bo
     return result;
 }
 
-/* ---- The role is there when its person logs in */
+/* --- Activating the role at login --------------------------------------------------------------------------------- */
 
-/* A server switches on default roles alone, and who may set these may do anything. So each login of everybody's runs this,
- * and an error would lock them out: for others it is "DO 0", in hexadecimal digits whatever the server's character set is,
- * and what is for one person is parsed for them alone. It also tells the next provisioner what this one has given. */
+/* The server activates only default roles, and the privilege to set those allows everything. This statement therefore
+ * runs at every user's login, where an error would lock the user out. For other users it evaluates to "DO 0". It is
+ * written in hexadecimal to be independent of the server's character set, and one person's part is parsed only for that
+ * person. It also shows the next provisioner which roles this one has given. */
 #define AT_LOGIN                                                                                                       \
     "/* lapse */ EXECUTE IMMEDIATE IF(USER() = CONCAT(X'%s', '@', SUBSTRING_INDEX(USER(), '@', -1)) AND @@sql_mode "   \
     "NOT LIKE '%%ORACLE%%', X'%s', X'444F2030');"
 #define SET_ROLE "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; SET ROLE %s; END"
 #define SET_ROLE_SIZE (sizeof SET_ROLE + 2 * LIMIT_PROVISIONER_NAME + 2)
 #define AT_LOGIN_SIZE (sizeof AT_LOGIN + 2 * LIMIT_PROVISIONER_NAME + 2 * SET_ROLE_SIZE)
-#define EXECUTES_BLOCKS 100602 /* an older server takes single statements only */
+#define EXECUTES_BLOCKS 100602 /* Older servers accept only single statements in EXECUTE IMMEDIATE. */
 
 static void write_at_login(struct server *server, const char *account, const char *quoted_role, char out[AT_LOGIN_SIZE])
 {
-    char set_role[SET_ROLE_SIZE], who[2 * LIMIT_PROVISIONER_NAME + 1], what[2 * SET_ROLE_SIZE];
+    char set_role[SET_ROLE_SIZE], account_hex[2 * LIMIT_PROVISIONER_NAME + 1], what[2 * SET_ROLE_SIZE];
     bool is_old = mysql_get_server_version(server->connection) < EXECUTES_BLOCKS;
     int len = snprintf(set_role, sizeof set_role, is_old ? "SET ROLE %s" : SET_ROLE, quoted_role);
-    (void)mysql_hex_string(who, account, strlen(account));
+    (void)mysql_hex_string(account_hex, account, strlen(account));
     (void)mysql_hex_string(what, set_role, (unsigned long)len);
-    (void)snprintf(out, AT_LOGIN_SIZE, AT_LOGIN, who, what);
+    (void)snprintf(out, AT_LOGIN_SIZE, AT_LOGIN, account_hex, what);
 }
 
-/* What an administrator has written there stays, behind our lines; the newest is the last of these. A statement or several,
- * with a semicolon at the end. */
+/* Adds or removes a line of init_connect, and preserves an administrator's statements after the provisioner's lines.
+ * The newest line is the last of these. The SQL ends with a semicolon. */
 #define SWITCH                                                                                                         \
     "SET @all = REPLACE(@@GLOBAL.init_connect, %s, ''); SET @theirs = SUBSTRING_INDEX(@all, 'X''444F2030'');', -1); "  \
     "SET GLOBAL init_connect = CONCAT(LEFT(@all, CHAR_LENGTH(@all) - CHAR_LENGTH(@theirs)), %s, @theirs); "
@@ -231,9 +235,10 @@ static void write_switch(struct server *server, const struct server_access *acce
     CHECK(len > 0 && (size_t)len < SWITCH_SIZE);
 }
 
-/* ---- Beginning */
+/* --- Giving roles ------------------------------------------------------------------------------------------------- */
 
-/* And who is at work for a second without any right from here. */
+/* Finds an account's other privileges, or a statement that it has been running for a second without a role from
+ * Lapse. */
 #define OTHER_RIGHTS                                                                                                   \
     "SELECT 1 FROM mysql.user WHERE User = %s AND 'Y' IN (Select_priv, Insert_priv, Process_priv) UNION ALL "          \
     "SELECT 1 FROM mysql.db WHERE User = %s UNION ALL SELECT 1 FROM mysql.tables_priv WHERE User = %s UNION ALL "      \
@@ -241,7 +246,7 @@ static void write_switch(struct server *server, const struct server_access *acce
     "SELECT 1 FROM information_schema.processlist WHERE user = %s AND command <> 'Sleep' AND time > 0 UNION ALL "      \
     "SELECT 1 FROM mysql.roles_mapping WHERE User = %s AND Host <> ''"
 
-/* An account with other rights may be an application's, whatever the grant calls it. */
+/* An account with other privileges may belong to an application, regardless of the grant's subject. */
 static lapse_result check_is_a_persons(struct server *server, const struct server_access *access,
                                        const struct quoted *q, struct lapse_error *error)
 {
@@ -253,14 +258,16 @@ static lapse_result check_is_a_persons(struct server *server, const struct serve
         return lapse_ok();
     quote_text(server->connection, database->people, people);
     if (*database->people != '\0')
-        result = tell(server, &rows, error,
-                      "SELECT 1 FROM DUAL WHERE NOT EXISTS (SELECT * FROM mysql.roles_mapping WHERE User = %s AND Host "
-                      "<> '' AND Role = %s)",
-                      q->account, people);
+        result = execute_format(
+            server, &rows, error,
+            "SELECT 1 FROM DUAL WHERE NOT EXISTS (SELECT * FROM mysql.roles_mapping WHERE User = %s AND Host "
+            "<> '' AND Role = %s)",
+            q->account, people);
     else
-        result = tell(server, &rows, error, OTHER_RIGHTS, q->account, q->account, q->account, q->account, q->account,
-                      q->account);
-    if (result.code == LAPSE_FAILED_PRECONDITION) /* it may not look: --check says so */
+        result = execute_format(server, &rows, error, OTHER_RIGHTS, q->account, q->account, q->account, q->account,
+                                q->account, q->account);
+    /* The provisioner lacks the privilege to check, which --check reports. */
+    if (result.code == LAPSE_FAILED_PRECONDITION)
         return lapse_ok();
     if (lapse_is_ok(result) && mysql_num_rows(rows) > 0)
         result = server_refuse_account(database, access, error);
@@ -268,7 +275,7 @@ static lapse_result check_is_a_persons(struct server *server, const struct serve
     return result;
 }
 
-/* All that the account is called at the server; there is one at least. */
+/* Lists all hosts of the account. Fails if there is none. */
 static lapse_result find_accounts(struct server *server, const struct server_access *access, const struct quoted *q,
                                   char hosts[HOSTS_SIZE], struct lapse_error *error)
 {
@@ -281,7 +288,7 @@ static lapse_result find_accounts(struct server *server, const struct server_acc
 
 #define NAMES_SIZE (LIMIT_DATABASE_ROLES * (QUOTED_SIZE + 3))
 
-/* 'orders_read','orders_write' */
+/* Writes the managed roles as 'orders_read','orders_write'. */
 static void quote_roles(struct server *server, char out[NAMES_SIZE])
 {
     char quoted[QUOTED_SIZE];
@@ -292,14 +299,14 @@ static void quote_roles(struct server *server, char out[NAMES_SIZE])
     }
 }
 
-/* By a role of theirs that isn't from here, and has this one. */
+/* Checks whether the account inherits the role through a role that Lapse does not manage. */
 static lapse_result find_other_way(struct server *server, const struct quoted *q, bool *has_it,
                                    struct lapse_error *error)
 {
     char roles[NAMES_SIZE];
     MYSQL_RES *rows = NULL;
     quote_roles(server, roles);
-    lapse_result result = tell(
+    lapse_result result = execute_format(
         server, &rows, error,
         "WITH RECURSIVE has AS (SELECT Role FROM mysql.roles_mapping WHERE User = %s AND Host <> '' AND Role NOT IN "
         "(%s) UNION SELECT m.Role FROM mysql.roles_mapping m JOIN has ON m.User = has.Role AND m.Host = '') "
@@ -311,12 +318,12 @@ static lapse_result find_other_way(struct server *server, const struct quoted *q
     return result;
 }
 
-static lapse_result admit(struct server *server, const struct server_access *access, struct lapse_error *error)
+static lapse_result admit_account(struct server *server, const struct server_access *access, struct lapse_error *error)
 {
     bool has_it = false;
     char hosts[HOSTS_SIZE];
     struct quoted q;
-    lapse_result result = quote(server, access, &q, error);
+    lapse_result result = quote_names(server, access, &q, error);
     if (lapse_is_ok(result))
         result = find_accounts(server, access, &q, hosts, error);
     if (lapse_is_ok(result))
@@ -328,26 +335,27 @@ static lapse_result admit(struct server *server, const struct server_access *acc
     return *hosts != '\0' || has_it ? server_refuse_role(access, error) : check_is_a_persons(server, access, &q, error);
 }
 
-static lapse_result begin(struct server *server, const struct server_access *access, struct lapse_error *error)
+static lapse_result give_role(struct server *server, const struct server_access *access, struct lapse_error *error)
 {
     char hosts[HOSTS_SIZE], at_login[SWITCH_SIZE];
     struct quoted q;
-    lapse_result result = quote(server, access, &q, error);
+    lapse_result result = quote_names(server, access, &q, error);
     if (lapse_is_ok(result) && server->follows == NULL)
         result = find_accounts(server, access, &q, hosts, error);
     if (!lapse_is_ok(result))
         return result;
     write_switch(server, access, &q, true, at_login);
     if (server->follows != NULL)
-        return tell(server, NULL, error, "%s", at_login);
-    return server->database->login ? tell(server, NULL, error, "%sGRANT %s TO %s; ALTER USER %s ACCOUNT UNLOCK",
-                                          at_login, q.role, hosts, hosts)
-                                   : tell(server, NULL, error, "%sGRANT %s TO %s", at_login, q.role, hosts);
+        return execute_format(server, NULL, error, "%s", at_login);
+    return server->database->login
+               ? execute_format(server, NULL, error, "%sGRANT %s TO %s; ALTER USER %s ACCOUNT UNLOCK", at_login, q.role,
+                                hosts, hosts)
+               : execute_format(server, NULL, error, "%sGRANT %s TO %s", at_login, q.role, hosts);
 }
 
-/* ---- Ending */
+/* --- Termination -------------------------------------------------------------------------------------------------- */
 
-/* What has to be said before the connections end. */
+/* Appends the statements that must precede the termination of connections. */
 static lapse_result write_revoke(struct server *server, const struct quoted *q, enum server_keeps keeps,
                                  struct buf *sql, struct lapse_error *error)
 {
@@ -371,7 +379,7 @@ static lapse_result write_end(struct server *server, const struct server_end *en
 {
     char at_login[SWITCH_SIZE];
     struct quoted q;
-    lapse_result result = quote(server, end->access, &q, error);
+    lapse_result result = quote_names(server, end->access, &q, error);
     if (lapse_is_ok(result))
         result = write_revoke(server, &q, end->keeps, sql, error);
     if (!lapse_is_ok(result))
@@ -392,7 +400,7 @@ static lapse_result end(struct server *server, const struct server_end *ends, ui
     if (lapse_is_ok(result))
         result = buf_printf(&sql, "SELECT MAX(id) FROM information_schema.processlist");
     if (lapse_is_ok(result))
-        result = execute(server, (const char *)sql.data, sql.len, &rows, error);
+        result = execute_sql(server, (const char *)sql.data, sql.len, &rows, error);
     buf_free(&sql);
     if (!lapse_is_ok(result))
         return result;
@@ -403,11 +411,11 @@ static lapse_result end(struct server *server, const struct server_end *ends, ui
     return lapse_ok();
 }
 
-/* ---- Whose connection it is */
+/* --- Attributing connections to accounts -------------------------------------------------------------------------- */
 
-/* Inside a routine or trigger with its owner's rights a connection is listed, and ended, under the owner's name.
- * performance_schema knows who has logged in, if it is on. Otherwise a connection is whose the server says while it sleeps, or
- * when there is no account with just that host, as which a routine could run. */
+/* Inside a routine or trigger that runs with its definer's privileges, a connection is listed and killed under the
+ * definer's name. performance_schema shows the login user, if it is enabled. Otherwise the listed account is reliable
+ * only while the connection sleeps, or if no account that could be a definer has exactly that host. */
 #define CONNECTIONS                                                                                                    \
     "SELECT COALESCE(%s, p.user), p.id, %s IS NULL AND p.command <> 'Sleep' AND p.id <> CONNECTION_ID() AND EXISTS "   \
     "(SELECT * FROM mysql.user u WHERE u.User = p.user AND COALESCE(p.host, '') IN (u.Host, CONCAT(u.Host, ':', "      \
@@ -421,22 +429,24 @@ static int compare_ids(const void *a, const void *b)
     return first < second ? -1 : first > second;
 }
 
-static lapse_result ask_connections(struct server *server, MYSQL_RES **rows, struct lapse_error *error)
+static lapse_result query_connections(struct server *server, MYSQL_RES **rows, struct lapse_error *error)
 {
     lapse_result result = connect_server(server, error);
     if (lapse_is_ok(result))
-        result = tell(server, rows, error, CONNECTIONS, "t.PROCESSLIST_USER", "t.PROCESSLIST_USER", LOGGED_IN);
-    if (result.code == LAPSE_FAILED_PRECONDITION) /* it may not look there */
-        result = tell(server, rows, error, CONNECTIONS, "NULL", "NULL", "");
+        result =
+            execute_format(server, rows, error, CONNECTIONS, "t.PROCESSLIST_USER", "t.PROCESSLIST_USER", LOGGED_IN);
+    if (result.code == LAPSE_FAILED_PRECONDITION) /* Retry without performance_schema, which may not be readable. */
+        result = execute_format(server, rows, error, CONNECTIONS, "NULL", "NULL", "");
     return result;
 }
 
-static lapse_result connections(struct server *server, server_connection_cb each, void *arg, struct lapse_error *error)
+static lapse_result list_connections(struct server *server, server_connection_cb each, void *arg,
+                                     struct lapse_error *error)
 {
     MYSQL_RES *rows = NULL;
     MYSQL_ROW row;
     char what[64 + LIMIT_PROVISIONER_NAME];
-    lapse_result result = ask_connections(server, &rows, error);
+    lapse_result result = query_connections(server, &rows, error);
     if (!lapse_is_ok(result))
         return result;
     size_t n = 0;
@@ -448,10 +458,10 @@ static lapse_result connections(struct server *server, server_connection_cb each
         (void)snprintf(what, sizeof what, "connection %s, listed as %s,", row[1], row[3]);
         bool has_to_end = each(arg, is_certain ? row[0] : NULL, what, id);
         if (has_to_end && is_certain && *row[4] == '0') {
-            /* It was inside of a routine with its owner's rights when its account's connections were ended, and escaped
-             * that: it is ended by its number. */
+            /* This connection escaped KILL CONNECTION USER inside a routine with its definer's privileges, so kill it
+             * by its ID. */
             struct lapse_error ignored;
-            (void)tell(server, NULL, &ignored, "KILL CONNECTION %lld", (long long)id);
+            (void)execute_format(server, NULL, &ignored, "KILL CONNECTION %lld", (long long)id);
         } else if (is_certain && !has_to_end) {
             certain[n++] = id;
         }
@@ -463,9 +473,9 @@ static lapse_result connections(struct server *server, server_connection_cb each
     return lapse_ok();
 }
 
-/* ---- Where access can go on that has no connection here */
+/* --- Access that continues without a connection to this server ---------------------------------------------------- */
 
-/* The names of the servers that are looked after, and of those where nobody can log in: 'db2,10.0.0.7'. */
+/* Writes the names of the configured servers, including those that accept no logins, as 'db2,10.0.0.7'. */
 static void quote_servers(struct server *server, char out[STATEMENT_SIZE / 2])
 {
     char names[STATEMENT_SIZE / 4 - 2] = "";
@@ -476,29 +486,29 @@ static void quote_servers(struct server *server, char out[STATEMENT_SIZE / 2])
     quote_text(server->connection, names, out);
 }
 
-/* Whoever reads the binary log, and the nodes of a Galera cluster. */
+/* Reports unconfigured readers of the binary log and nodes of a Galera cluster. */
 static lapse_result find_other_servers(struct server *server, server_fault_cb each, void *arg,
                                        struct lapse_error *error)
 {
     char names[STATEMENT_SIZE / 2];
     MYSQL_RES *rows = NULL;
     quote_servers(server, names);
-    lapse_result result =
-        tell(server, &rows, error,
-             "SELECT CONCAT('the replica ', SUBSTRING_INDEX(host, ':', 1), ' isn''t looked after: write "
-             "server.NAME = ADDRESS into the file') FROM information_schema.processlist WHERE command LIKE 'Binlog "
-             "Dump%%' AND NOT "
-             "FIND_IN_SET(SUBSTRING_INDEX(host, ':', 1), %s) UNION ALL "
-             "SELECT CONCAT('not all nodes of the Galera cluster are looked after: write server.NAME = ADDRESS for "
-             "each into the file (', "
-             "a.VARIABLE_VALUE, ')') FROM information_schema.GLOBAL_STATUS n JOIN information_schema.GLOBAL_STATUS a "
-             "ON a.VARIABLE_NAME = 'WSREP_INCOMING_ADDRESSES' WHERE n.VARIABLE_NAME = 'WSREP_CLUSTER_SIZE' AND "
-             "n.VARIABLE_VALUE > %u",
-             names, 1 + server->database->n_servers);
-    return report(rows, result, each, arg);
+    lapse_result result = execute_format(
+        server, &rows, error,
+        "SELECT CONCAT('the replica ', SUBSTRING_INDEX(host, ':', 1), ' isn''t looked after: write "
+        "server.NAME = ADDRESS into the file') FROM information_schema.processlist WHERE command LIKE 'Binlog "
+        "Dump%%' AND NOT "
+        "FIND_IN_SET(SUBSTRING_INDEX(host, ':', 1), %s) UNION ALL "
+        "SELECT CONCAT('not all nodes of the Galera cluster are looked after: write server.NAME = ADDRESS for "
+        "each into the file (', "
+        "a.VARIABLE_VALUE, ')') FROM information_schema.GLOBAL_STATUS n JOIN information_schema.GLOBAL_STATUS a "
+        "ON a.VARIABLE_NAME = 'WSREP_INCOMING_ADDRESSES' WHERE n.VARIABLE_NAME = 'WSREP_CLUSTER_SIZE' AND "
+        "n.VARIABLE_VALUE > %u",
+        names, 1 + server->database->n_servers);
+    return report_rows(rows, result, each, arg);
 }
 
-/* Since when it has been there, as far as these looks go back. */
+/* Returns when the transaction was first seen in an unbroken series of polls. */
 static int64_t prepared_since(const struct server *server, const char *name, int64_t now_us)
 {
     for (uint32_t i = 0; i < server->n_prepared && now_us - server->looked_us < RECENT_US; i++)
@@ -507,8 +517,9 @@ static int64_t prepared_since(const struct server *server, const char *name, int
     return now_us;
 }
 
-/* Transactions that are prepared (XA) outlive their connection, and the server doesn't say whose they are. Those of
- * applications are committed within milliseconds: what stays is named. UNAVAILABLE: not known yet. */
+/* Reports prepared (XA) transactions. They outlive their connection, and the server does not record their owner.
+ * Applications commit theirs within milliseconds, so only those that persist are reported. Returns UNAVAILABLE while
+ * that is undecided. */
 static lapse_result find_prepared(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
 {
     struct prepared now[PREPARED_MAX];
@@ -519,7 +530,7 @@ static lapse_result find_prepared(struct server *server, server_fault_cb each, v
     MYSQL_ROW row;
     lapse_result result = connect_server(server, error);
     if (lapse_is_ok(result))
-        result = tell(server, &rows, error, "XA RECOVER FORMAT='SQL'");
+        result = execute_format(server, &rows, error, "XA RECOVER FORMAT='SQL'");
     while (lapse_is_ok(result) && n < PREPARED_MAX && (row = mysql_fetch_row(rows)) != NULL) {
         (void)snprintf(now[n].name, sizeof now[n].name, "%s", row[3]);
         now[n].since_us = prepared_since(server, row[3], now_us);
@@ -539,21 +550,21 @@ static lapse_result find_prepared(struct server *server, server_fault_cb each, v
     return result;
 }
 
-/* As SQL takes it: 'lapse-provisioner'@'localhost'. */
+/* The provisioner's account in SQL syntax: 'lapse-provisioner'@'localhost'. */
 #define SELF "QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', 1)), '@', QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', -1))"
 #define MISSING_PRIVILEGE(privilege, why)                                                                              \
     "SELECT CONCAT('the provisioner " why ": GRANT " privilege " ON *.* TO ', " SELF                                   \
     ") FROM DUAL WHERE NOT EXISTS (SELECT * FROM "                                                                     \
     "information_schema.user_privileges WHERE PRIVILEGE_TYPE = '" privilege "')"
 
-/* What somebody has left where their own account may create things: it reads on with the role's rights. Nobody logs in as a
- * role, so such a connection is an event at work. */
+/* Reports objects that keep running with a role's privileges. A user can leave them wherever their own account may
+ * create objects. A role cannot log in, so a connection under its name is a running event. */
 static lapse_result find_left_behind(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
 {
     char roles[NAMES_SIZE];
     MYSQL_RES *rows = NULL;
     quote_roles(server, roles);
-    lapse_result result = tell(
+    lapse_result result = execute_format(
         server, &rows, error,
         "SELECT CONCAT('the ', what, ' works on with the rights of the role ', TRIM(TRAILING '@' FROM definer), ': ', "
         "cure) FROM (SELECT CONCAT('view ', TABLE_SCHEMA, '.', TABLE_NAME) what, definer, 'DROP it' cure FROM "
@@ -567,12 +578,13 @@ static lapse_result find_left_behind(struct server *server, server_fault_cb each
         each(arg, "it can't be seen what works on with the roles' rights: `lapse provisioner --check` says why");
         return lapse_ok();
     }
-    return report(rows, result, each, arg);
+    return report_rows(rows, result, each, arg);
 }
 
-/* It may have been given while the grant went on, and the account may have another name. */
-static lapse_result find_rest(struct server *server, const struct server_access *access, server_fault_cb each,
-                              void *arg, struct lapse_error *error)
+/* Finds remnants of one access. The role may have been granted in another way during the grant, and the account may
+ * have been renamed. */
+static lapse_result find_remnants(struct server *server, const struct server_access *access, server_fault_cb each,
+                                  void *arg, struct lapse_error *error)
 {
     bool has_it = false;
     char hosts[HOSTS_SIZE];
@@ -580,7 +592,7 @@ static lapse_result find_rest(struct server *server, const struct server_access 
     struct lapse_error why;
     lapse_result result = find_prepared(server, each, arg, error);
     if (lapse_is_ok(result))
-        result = quote(server, access, &q, error);
+        result = quote_names(server, access, &q, error);
     if (lapse_is_ok(result))
         result = find_other_way(server, &q, &has_it, error);
     if (has_it && !lapse_is_ok(server_refuse_role(access, &why)))
@@ -590,11 +602,11 @@ static lapse_result find_rest(struct server *server, const struct server_access 
     return lapse_is_ok(result) && *hosts == '\0' ? lapse_fail(error, LAPSE_NOT_FOUND, "it is gone") : result;
 }
 
-static lapse_result elsewhere(struct server *server, const struct server_access *access, server_fault_cb each,
-                              void *arg, struct lapse_error *error)
+static lapse_result find_remaining_access(struct server *server, const struct server_access *access,
+                                          server_fault_cb each, void *arg, struct lapse_error *error)
 {
     if (access != NULL)
-        return find_rest(server, access, each, arg, error);
+        return find_remnants(server, access, each, arg, error);
     lapse_result result = connect_server(server, error);
     return lapse_is_ok(result) && server->follows == NULL ? find_left_behind(server, each, arg, error) : result;
 }
@@ -604,7 +616,7 @@ static lapse_result other_servers(struct server *server, server_fault_cb each, v
     MYSQL_RES *rows = NULL;
     lapse_result result = connect_server(server, error);
     if (lapse_is_ok(result))
-        result = tell(server, &rows, error, "SELECT CONCAT_WS(' ', @@hostname, @@port, @@server_id)");
+        result = execute_format(server, &rows, error, "SELECT CONCAT_WS(' ', @@hostname, @@port, @@server_id)");
     if (lapse_is_ok(result))
         server_compare_identity(server->identity, mysql_fetch_row(rows)[0], each, arg);
     mysql_free_result(rows);
@@ -612,7 +624,7 @@ static lapse_result other_servers(struct server *server, server_fault_cb each, v
 }
 
 /* The option file selects the server, so the description has the file's lines that name a host, a port or a socket. */
-static bool describe(const char *address, char description[SERVER_DESCRIPTION_SIZE])
+static bool describe_server(const char *address, char description[SERVER_DESCRIPTION_SIZE])
 {
     char path[AGENT_PATH_SIZE], line[AGENT_PATH_SIZE], key[8], value[256];
     size_t len = (size_t)snprintf(description, SERVER_DESCRIPTION_SIZE, "mariadb:%s", address);
@@ -628,10 +640,10 @@ static bool describe(const char *address, char description[SERVER_DESCRIPTION_SI
     return true;
 }
 
-/* ---- What there is */
+/* --- Listing roles ------------------------------------------------------------------------------------------------ */
 
-/* Whoever has it, and may not pass it on. What the server does at their login tells whether it was given here. That is
- * forgotten when the server is started. */
+/* Lists the accounts that have the role without the admin option. init_connect shows whether the provisioner gave it,
+ * but that is lost when the server restarts. */
 static lapse_result list_role(struct server *server, const char *role, server_access_cb each, void *arg,
                               struct lapse_error *error)
 {
@@ -641,13 +653,14 @@ static lapse_result list_role(struct server *server, const char *role, server_ac
     MYSQL_RES *rows = NULL;
     MYSQL_ROW row;
     (void)snprintf(access.role, sizeof access.role, "%s", role);
-    lapse_result result = quote(server, &access, &q, error);
+    lapse_result result = quote_names(server, &access, &q, error);
     if (lapse_is_ok(result))
-        result = tell(server, &rows, error,
-                      "SELECT DISTINCT User, @@GLOBAL.init_connect, UNIX_TIMESTAMP() - (SELECT VARIABLE_VALUE FROM "
-                      "information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME') FROM mysql.roles_mapping WHERE "
-                      "Role = %s AND Host <> '' AND Admin_option = 'N'",
-                      q.role);
+        result = execute_format(
+            server, &rows, error,
+            "SELECT DISTINCT User, @@GLOBAL.init_connect, UNIX_TIMESTAMP() - (SELECT VARIABLE_VALUE FROM "
+            "information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME') FROM mysql.roles_mapping WHERE "
+            "Role = %s AND Host <> '' AND Admin_option = 'N'",
+            q.role);
     if (!lapse_is_ok(result))
         return result;
     while ((row = mysql_fetch_row(rows)) != NULL) {
@@ -661,7 +674,7 @@ static lapse_result list_role(struct server *server, const char *role, server_ac
     return lapse_ok();
 }
 
-static lapse_result list(struct server *server, server_access_cb each, void *arg, struct lapse_error *error)
+static lapse_result list_accesses(struct server *server, server_access_cb each, void *arg, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < server->database->n_roles && lapse_is_ok(result); i++)
@@ -669,28 +682,29 @@ static lapse_result list(struct server *server, server_access_cb each, void *arg
     return result;
 }
 
-/* ---- Whether it can do its work. The server makes the sentences, since it knows what is missing. */
+/* --- Setup checks. The SQL builds the messages, because the server knows what is missing -------------------------- */
 
 static lapse_result check_self(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
 {
     MYSQL_RES *rows = NULL;
     lapse_result result =
-        tell(server, &rows, error, "%s%s%s",
-             MISSING_PRIVILEGE("CONNECTION ADMIN", "may not end connections") " UNION ALL " MISSING_PRIVILEGE(
-                 "PROCESS", "does not see connections"),
-             server->database->login ? " UNION ALL " : "",
-             server->database->login ? MISSING_PRIVILEGE("CREATE USER", "may not switch logins") : "");
-    return report(rows, result, each, arg);
+        execute_format(server, &rows, error, "%s%s%s",
+                       MISSING_PRIVILEGE("CONNECTION ADMIN", "may not end connections") " UNION ALL " MISSING_PRIVILEGE(
+                           "PROCESS", "does not see connections"),
+                       server->database->login ? " UNION ALL " : "",
+                       server->database->login ? MISSING_PRIVILEGE("CREATE USER", "may not switch logins") : "");
+    return report_rows(rows, result, each, arg);
 }
 
-/* An event or a trigger works on by itself, and who may pass rights on gives them to themselves. */
+/* Events and triggers keep running on their own, and a user who may grant privileges can grant them to their own
+ * account. */
 static lapse_result check_leftovers(struct server *server, const char *role, server_fault_cb each, void *arg,
                                     struct lapse_error *error)
 {
     char quoted[QUOTED_SIZE];
     MYSQL_RES *rows = NULL;
     quote_text(server->connection, role, quoted);
-    lapse_result result = tell(
+    lapse_result result = execute_format(
         server, &rows, error,
         "SELECT CONCAT('who has the role ', User, ' may leave something that goes on: REVOKE ', CONCAT_WS(', ', "
         "IF(Event_priv = 'Y', 'EVENT', NULL), IF(Trigger_priv = 'Y', 'TRIGGER', NULL), IF(Grant_priv = 'Y', 'GRANT "
@@ -701,13 +715,13 @@ static lapse_result check_leftovers(struct server *server, const char *role, ser
         "'' AND "
         "Admin_option = 'Y'",
         quoted, quoted);
-    return report(rows, result, each, arg);
+    return report_rows(rows, result, each, arg);
 }
 
-/* What it reads, and for what. */
+/* The tables that the provisioner reads, and why. */
 static const struct {
     const char *table, *columns, *why;
-} sights[] = {
+} readable_tables[] = {
     {"mysql.user", " (User, Host, is_role, Select_priv, Insert_priv, Process_priv)", "which accounts there are"},
     {"mysql.roles_mapping", "", "who has a role"},
     {"mysql.db", "", "which accounts may be an application's"},
@@ -717,29 +731,31 @@ static const struct {
     {"mysql.proc", " (db, name, type, definer, security_type)", "which routines have a role's rights"},
     {"performance_schema.threads", "", "who is inside a routine with its owner's rights"},
 };
-#define SIGHTS_NEEDED 2u /* without the others it works, but knows less */
+#define REQUIRED_TABLES 2u /* The first two are required. Without the others, checks are less complete. */
 
-static lapse_result check_sight(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+static lapse_result check_read_access(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
 {
-    bool is_blind = false;
-    for (uint32_t i = 0; i < ARRAY_LEN(sights); i++) {
-        const char *columns = *sights[i].columns == '\0' ? " (1)" : sights[i].columns;
+    bool lacks_required = false;
+    for (uint32_t i = 0; i < ARRAY_LEN(readable_tables); i++) {
+        const char *columns = *readable_tables[i].columns == '\0' ? " (1)" : readable_tables[i].columns;
         MYSQL_RES *rows = NULL;
-        lapse_result result = tell(server, NULL, error, "SELECT %.*s FROM %s LIMIT 0", (int)strlen(columns) - 3,
-                                   columns + 2, sights[i].table);
+        lapse_result result = execute_format(server, NULL, error, "SELECT %.*s FROM %s LIMIT 0",
+                                             (int)strlen(columns) - 3, columns + 2, readable_tables[i].table);
         if (result.code == LAPSE_FAILED_PRECONDITION) {
-            result = tell(server, &rows, error,
-                          "SELECT CONCAT(\"the provisioner can't see %s: GRANT SELECT%s ON %s TO \", " SELF ")",
-                          sights[i].why, sights[i].columns, sights[i].table);
-            result = report(rows, result, each, arg);
-            is_blind = is_blind || i < SIGHTS_NEEDED;
+            result =
+                execute_format(server, &rows, error,
+                               "SELECT CONCAT(\"the provisioner can't see %s: GRANT SELECT%s ON %s TO \", " SELF ")",
+                               readable_tables[i].why, readable_tables[i].columns, readable_tables[i].table);
+            result = report_rows(rows, result, each, arg);
+            lacks_required = lacks_required || i < REQUIRED_TABLES;
         }
         if (!lapse_is_ok(result))
             return result;
     }
-    return is_blind ? lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                                 "the rest can't be checked without these rights: give them, and run --check again")
-                    : lapse_ok();
+    return lacks_required
+               ? lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                            "the rest can't be checked without these rights: give them, and run --check again")
+               : lapse_ok();
 }
 
 static lapse_result check_role(struct server *server, const char *role, server_fault_cb each, void *arg,
@@ -749,20 +765,20 @@ static lapse_result check_role(struct server *server, const char *role, server_f
     struct quoted q;
     MYSQL_RES *rows = NULL;
     (void)snprintf(access.role, sizeof access.role, "%s", role);
-    lapse_result result = quote(server, &access, &q, error);
+    lapse_result result = quote_names(server, &access, &q, error);
     if (lapse_is_ok(result))
-        result =
-            tell(server, &rows, error,
-                 "SELECT CONCAT('there is no role ', %s, ': CREATE ROLE ', %s) FROM DUAL WHERE NOT EXISTS (SELECT User "
-                 "FROM mysql.user WHERE User = %s AND is_role = 'Y') UNION ALL "
-                 "SELECT CONCAT('the provisioner may not give the role to others: GRANT ', %s, ' TO ', " SELF
-                 ", ' WITH ADMIN OPTION') FROM DUAL WHERE NOT EXISTS (SELECT User FROM mysql.roles_mapping WHERE "
-                 "CONCAT(User, '@', Host) = CURRENT_USER() AND Role = %s AND Admin_option = 'Y')",
-                 q.role, q.role, q.role, q.role, q.role);
-    return report(rows, result, each, arg);
+        result = execute_format(
+            server, &rows, error,
+            "SELECT CONCAT('there is no role ', %s, ': CREATE ROLE ', %s) FROM DUAL WHERE NOT EXISTS (SELECT User "
+            "FROM mysql.user WHERE User = %s AND is_role = 'Y') UNION ALL "
+            "SELECT CONCAT('the provisioner may not give the role to others: GRANT ', %s, ' TO ', " SELF
+            ", ' WITH ADMIN OPTION') FROM DUAL WHERE NOT EXISTS (SELECT User FROM mysql.roles_mapping WHERE "
+            "CONCAT(User, '@', Host) = CURRENT_USER() AND Role = %s AND Admin_option = 'Y')",
+            q.role, q.role, q.role, q.role, q.role);
+    return report_rows(rows, result, each, arg);
 }
 
-static lapse_result check(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+static lapse_result check_setup(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
 {
     lapse_result result = connect_server(server, error);
     if (lapse_is_ok(result))
@@ -770,11 +786,11 @@ static lapse_result check(struct server *server, server_fault_cb each, void *arg
     if (lapse_is_ok(result))
         result = other_servers(server, each, arg, error);
     if (lapse_is_ok(result))
-        result = elsewhere(server, NULL, each, arg, error);
+        result = find_remaining_access(server, NULL, each, arg, error);
     if (server->follows != NULL)
         return result;
     if (lapse_is_ok(result))
-        result = check_sight(server, each, arg, error);
+        result = check_read_access(server, each, arg, error);
     for (uint32_t i = 0; i < server->database->n_roles && lapse_is_ok(result); i++)
         result = check_role(server, server->database->roles[i].name, each, arg, error);
     for (uint32_t i = 0; i < server->database->n_roles && lapse_is_ok(result); i++)
@@ -782,22 +798,34 @@ static lapse_result check(struct server *server, server_fault_cb each, void *arg
     return result;
 }
 
-static lapse_result others(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+static lapse_result list_privileged_accounts(struct server *server, server_fault_cb each, void *arg,
+                                             struct lapse_error *error)
 {
     MYSQL_RES *rows = NULL;
     char roles[NAMES_SIZE];
     quote_roles(server, roles);
-    lapse_result result =
-        tell(server, &rows, error,
-             "SELECT DISTINCT u.User FROM mysql.user u WHERE u.is_role = 'N' AND u.User NOT IN ('', 'root', 'mysql', "
-             "'mariadb.sys', SUBSTRING_INDEX(CURRENT_USER(), '@', 1)) AND EXISTS (" OTHER_RIGHTS
-             " AND Role NOT IN (%s)) ORDER BY 1",
-             "u.User", "u.User", "u.User", "u.User", "u.User", "u.User", roles);
-    if (result.code == LAPSE_FAILED_PRECONDITION) /* `check` has said which right is missing */
+    lapse_result result = execute_format(
+        server, &rows, error,
+        "SELECT DISTINCT u.User FROM mysql.user u WHERE u.is_role = 'N' AND u.User NOT IN ('', 'root', 'mysql', "
+        "'mariadb.sys', SUBSTRING_INDEX(CURRENT_USER(), '@', 1)) AND EXISTS (" OTHER_RIGHTS
+        " AND Role NOT IN (%s)) ORDER BY 1",
+        "u.User", "u.User", "u.User", "u.User", "u.User", "u.User", roles);
+    if (result.code == LAPSE_FAILED_PRECONDITION) /* check_setup has reported the missing privilege. */
         return lapse_ok();
-    return report(rows, result, each, arg);
+    return report_rows(rows, result, each, arg);
 }
 
-const struct server_kind server_mariadb = {open_server,  admit,     begin,         end,     SERVER_ENDS_MAX,
-                                           connections,  elsewhere, list,          check,   others,
-                                           close_server, NULL,      other_servers, describe};
+const struct server_kind server_mariadb = {open_server,
+                                           admit_account,
+                                           give_role,
+                                           end,
+                                           SERVER_ENDS_MAX,
+                                           list_connections,
+                                           find_remaining_access,
+                                           list_accesses,
+                                           check_setup,
+                                           list_privileged_accounts,
+                                           close_server,
+                                           NULL,
+                                           other_servers,
+                                           describe_server};

@@ -6,12 +6,12 @@
 #include "client/enforce/common/point.h"
 #include "client/rpc.h"
 
-#define ASK_MS 2000
+#define REQUEST_TIMEOUT_MS 2000
 #define PAGE 1000
 #define DESCRIPTION_PREFIX "role %s of "
 #define UNLISTED_PREFIX "possible "
 
-static bool stands_for(const struct provisioner_database *database, const char *action, const char *role)
+static bool action_has_role(const struct provisioner_database *database, const char *action, const char *role)
 {
     for (uint32_t i = 0; i < database->n_roles; i++)
         if (strcmp(database->roles[i].name, role) == 0 && strcmp(database->roles[i].action, action) == 0)
@@ -19,14 +19,14 @@ static bool stands_for(const struct provisioner_database *database, const char *
     return false;
 }
 
-static bool allowed(const struct provisioner_database *database, const struct lapse_grant *grant,
-                    const struct server_access *found)
+static bool grant_allowed_role(const struct provisioner_database *database, const struct lapse_grant *grant,
+                               const struct server_access *found)
 {
     if (grant->activated_ms == 0 || grant->activated_ms >= found->began_before_ms ||
         !resource_covers(slice_str(grant->resource), slice_str(database->resource)))
         return false;
     for (size_t i = 0; i < grant->n_actions; i++)
-        if (stands_for(database, grant->actions[i], found->role))
+        if (action_has_role(database, grant->actions[i], found->role))
             return true;
     return false;
 }
@@ -41,7 +41,7 @@ static lapse_result list_grants(const struct origin *origin, const char *subject
     for (bool has_more = true; has_more;) {
         const struct lapse_list_args args = {.filter = {.subject = subject}, .page_size = PAGE, .page_token = token};
         struct lapse_grant_list list;
-        result = lapse_list(origin->client, &args, ASK_MS, &list, error);
+        result = lapse_list(origin->client, &args, REQUEST_TIMEOUT_MS, &list, error);
         if (!lapse_is_ok(result))
             break;
         for (size_t i = 0; i < list.n_grants && has_more; i++)
@@ -66,7 +66,7 @@ static bool skip_unrelated_grant(void *arg, const struct lapse_grant *grant)
 {
     struct origin_search *search = arg;
     search->is_found = (!search->origin->only_active || grant->state == LAPSE_STATE_ACTIVE) &&
-                       allowed(search->database, grant, search->role);
+                       grant_allowed_role(search->database, grant, search->role);
     return !search->is_found;
 }
 
@@ -126,7 +126,7 @@ static lapse_result list_exposures(struct origin *origin, const struct provision
         const struct lapse_list_exposures_args args = {
             .selector = {.resource = database->resource}, .page_size = PAGE, .page_token = token};
         struct lapse_exposure_list list;
-        result = lapse_list_exposures(origin->client, &args, ASK_MS, &list, error);
+        result = lapse_list_exposures(origin->client, &args, REQUEST_TIMEOUT_MS, &list, error);
         if (!lapse_is_ok(result))
             break;
         for (size_t i = 0; i < list.n_exposures; i++)
@@ -161,7 +161,7 @@ static void visit_roles_of(const struct unverified_search *search, const struct 
     (void)snprintf(access.grant, sizeof access.grant, "%s", id);
     for (uint32_t i = 0; i < database->n_roles; i++) {
         memcpy(access.role, database->roles[i].name, sizeof access.role);
-        if (allowed(database, grant, &access))
+        if (grant_allowed_role(database, grant, &access))
             search->each(search->arg, &access);
     }
 }
@@ -175,8 +175,8 @@ static bool visit_any_grant(void *arg, const struct lapse_grant *grant)
 static void visit_listed_grant(struct unverified_search *search, const char *id)
 {
     struct lapse_grant_view view;
-    lapse_result result =
-        lapse_get(search->origin->client, &(struct lapse_get_args){.grant_id = id}, ASK_MS, &view, search->error);
+    lapse_result result = lapse_get(search->origin->client, &(struct lapse_get_args){.grant_id = id},
+                                    REQUEST_TIMEOUT_MS, &view, search->error);
     /* The exposure may name a grant for a resource that this principal no longer guards. */
     if (result.code != LAPSE_NOT_FOUND && result.code != LAPSE_PERMISSION_DENIED)
         search->result = result;

@@ -1,5 +1,6 @@
-/* Where a role that is found at a server came from. The cluster keeps the grants that have ended, so it can say whether
- * one has ever allowed it. What none has, somebody else gave: the provisioner leaves it alone. */
+/* Determines where a role that was found on a server came from. The cluster keeps terminal grants, so it can show
+ * whether any grant has ever allowed the role. If none has, the role was given outside Lapse, and the provisioner
+ * leaves it alone. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_ORIGIN_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_ORIGIN_H
 
@@ -9,14 +10,15 @@
 /* An ID that no grant has. The cluster widens the exposure of a session that names it. */
 #define ORIGIN_UNKNOWN_GRANT "7ZZZZZZZZZZZZZZZZZZZZZZZZZ"
 
-/* How the cluster is asked. Zeroed, but for the first two. */
+/* A lazily opened connection to the cluster. Set the first two members and zero the rest. */
 struct origin {
     const struct point_config *point;
-    bool only_active;            /* grants that have ended don't count */
-    struct lapse_client *client; /* NULL: none */
+    bool only_active;            /* Consider only active grants. */
+    struct lapse_client *client; /* NULL if not connected. */
 };
 
-/* Blocks, for some seconds at most. Fails when the cluster doesn't answer. */
+/* Sets `*is_a_grant` if a grant has allowed the role. Blocks for at most a few seconds, and fails if the cluster does
+ * not respond. */
 lapse_result origin_is_a_grant(struct origin *origin, const struct provisioner_database *database,
                                const struct server_access *found, bool *is_a_grant,
                                struct lapse_error *error) LAPSE_MUST_USE;
@@ -38,7 +40,7 @@ lapse_result origin_find_exposed_grant(struct origin *origin, const struct provi
  * account. `is_unlisted`: the role may never have been given. Returns false if the names do not fit. */
 bool origin_describe(const struct server_access *access, bool is_unlisted,
                      char description[LIMIT_SESSION_DESCRIPTION + 1]);
-/* May be used again: the next question connects anew, with the certificate of then. */
+/* Closes the connection. The next query reconnects with the certificate that is current then. */
 void origin_close(struct origin *origin);
 
 #endif

@@ -1,5 +1,5 @@
-/* PostgreSQL, by SQL. Roles are memberships; sessions are ended by pg_terminate_backend, never by a signal of ours: when
- * a backend is killed, the server restarts and ends everybody's. */
+/* Manages roles on PostgreSQL through SQL, as role memberships. Sessions are terminated with pg_terminate_backend and
+ * never with a direct signal, because killing a backend makes the server restart and drop all sessions. */
 #include <libpq-fe.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -17,13 +17,13 @@
 #include "client/enforce/db/provisioner/limits.h"
 #include "client/enforce/db/provisioner/server.h"
 
-#define STATEMENT_SIZE 4096 /* with all names at their longest, quoted */
+#define STATEMENT_SIZE 4096 /* Enough for quoted names of the maximum length. */
 #define STATEMENTS_MAX (256u * 1024)
-#define UNDEFINED_OBJECT "42704"   /* there is no such role */
-#define LOCK_NOT_AVAILABLE "55P03" /* not within LOCK_MS */
-#define OUT_OF_MEMORY "53200"      /* also of the room for locks */
+#define UNDEFINED_OBJECT "42704"   /* The role does not exist. */
+#define LOCK_NOT_AVAILABLE "55P03" /* A lock was not acquired within LOCK_MS. */
+#define OUT_OF_MEMORY "53200"      /* Also reported when the lock table is full. */
 #define LOCK_MS 300u
-#define RESERVE_AGAIN_MS 30000 /* to connect takes time, in which nothing is ended */
+#define RESERVE_RETRY_MS 30000 /* Retry interval of the reserve connection. Connecting delays terminations. */
 
 struct faults {
     server_fault_cb each;
@@ -32,11 +32,11 @@ struct faults {
 
 struct server {
     const struct provisioner_database *database;
-    const char *follows; /* its address, if it has the roles from another server; otherwise NULL */
-    PGconn *connection;  /* NULL: none */
+    const char *follows; /* Its address if it replicates the roles from another server, otherwise NULL. */
+    PGconn *connection;  /* NULL if not connected. */
     char identity[SERVER_IDENTITY_SIZE];
-    char state[6];          /* SQLSTATE of the last refusal */
-    struct server *reserve; /* a second connection, while anybody has a role: see stand_by(); NULL: none */
+    char state[6];          /* SQLSTATE of the last error. */
+    struct server *reserve; /* A second connection while any role is given, or NULL. See stand_by(). */
     int64_t reserve_due_ms;
 };
 
@@ -48,7 +48,7 @@ static struct server *open_server(const struct provisioner_database *database, c
     return server;
 }
 
-static void disconnect(struct server *server)
+static void disconnect_server(struct server *server)
 {
     PQfinish(server->connection);
     server->connection = NULL;
@@ -59,38 +59,38 @@ static void close_server(struct server *server)
     if (server == NULL)
         return;
     close_server(server->reserve);
-    disconnect(server);
+    disconnect_server(server);
     free(server);
 }
 
-/* ---- One message to the server, and its answer in time */
+/* --- Statements with a timeout ------------------------------------------------------------------------------------ */
 
-static lapse_result fail(enum lapse_code code, const char *said, struct lapse_error *error)
+static lapse_result convert_error(enum lapse_code code, const char *message, struct lapse_error *error)
 {
     char line[LAPSE_ERROR_MESSAGE_SIZE];
-    pg_one_line(said, line, sizeof line);
+    pg_one_line(message, line, sizeof line);
     return lapse_fail(error, code, "PostgreSQL: %s", line);
 }
 
-/* After a question was sent. `out`: to be cleared by the caller; NULL: not wanted. */
-static lapse_result finish(struct server *server, int sent, PGresult **out, struct lapse_error *error)
+/* Waits for the result of a statement that was sent. The caller clears `*out`. Pass NULL to discard it. */
+static lapse_result await_result(struct server *server, int sent, PGresult **out, struct lapse_error *error)
 {
-    /* The server's own limit comes first. */
+    /* Wait longer than statement_timeout, so that the server's timeout fires first. */
     PGresult *answer =
         sent ? pg_receive(server->connection, clock_boot_ms() + LIMIT_PROVISIONER_STATEMENT_MS * 5 / 4) : NULL;
     ExecStatusType status = PQresultStatus(answer);
     lapse_result result = lapse_ok();
     server->state[0] = '\0';
     if (answer == NULL || PQstatus(server->connection) != CONNECTION_OK) {
-        const char *said = PQerrorMessage(server->connection);
-        result = fail(LAPSE_UNAVAILABLE, *said == '\0' ? "no answer in time" : said, error);
-        disconnect(server);
+        const char *message = PQerrorMessage(server->connection);
+        result = convert_error(LAPSE_UNAVAILABLE, *message == '\0' ? "no answer in time" : message, error);
+        disconnect_server(server);
     } else if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK) {
         const char *state = PQresultErrorField(answer, PG_DIAG_SQLSTATE);
         (void)snprintf(server->state, sizeof server->state, "%s", state == NULL ? "" : state);
-        result = fail(LAPSE_FAILED_PRECONDITION, PQresultErrorMessage(answer), error);
+        result = convert_error(LAPSE_FAILED_PRECONDITION, PQresultErrorMessage(answer), error);
         if (PQtransactionStatus(server->connection) != PQTRANS_IDLE)
-            disconnect(server); /* which rolls back */
+            disconnect_server(server); /* This rolls the transaction back. */
     }
     if (lapse_is_ok(result) && out != NULL)
         *out = answer;
@@ -99,39 +99,40 @@ static lapse_result finish(struct server *server, int sent, PGresult **out, stru
     return result;
 }
 
-/* Names in our statements are PostgreSQL's own, whatever schemas its users make. */
+/* Sets search_path to pg_catalog, so that no user's schema can shadow the names in these statements. */
 static lapse_result connect_server(struct server *server, struct lapse_error *error)
 {
     char sql[128];
     if (server->connection != NULL && PQstatus(server->connection) == CONNECTION_OK)
         return lapse_ok();
-    disconnect(server);
+    disconnect_server(server);
     lapse_result result = connect_postgresql(server->follows == NULL ? server->database->server : server->follows,
                                              "lapse provisioner", &server->connection, error);
     if (!lapse_is_ok(result))
         return result;
     (void)snprintf(sql, sizeof sql, "SET statement_timeout = %u; SET lock_timeout = %u; SET search_path = pg_catalog",
                    LIMIT_PROVISIONER_STATEMENT_MS, LOCK_MS);
-    return finish(server, PQsendQuery(server->connection, sql), NULL, error);
+    return await_result(server, PQsendQuery(server->connection, sql), NULL, error);
 }
 
-/* One statement, with texts for $1 and $2. */
-static lapse_result ask(struct server *server, const char *sql, const char *first, const char *second, PGresult **rows,
-                        struct lapse_error *error)
+/* Runs one statement with up to two string parameters. */
+static lapse_result run_query(struct server *server, const char *sql, const char *first, const char *second,
+                              PGresult **rows, struct lapse_error *error)
 {
     const char *const values[] = {first, second};
     int n = first == NULL ? 0 : second == NULL ? 1 : 2;
     lapse_result result = connect_server(server, error);
     if (!lapse_is_ok(result))
         return result;
-    return finish(server, PQsendQueryParams(server->connection, sql, n, NULL, values, NULL, NULL, 0), rows, error);
+    return await_result(server, PQsendQueryParams(server->connection, sql, n, NULL, values, NULL, NULL, 0), rows,
+                        error);
 }
 
-/* ---- Statements that take no parameters */
+/* --- Statements without parameters -------------------------------------------------------------------------------- */
 
 struct quoted {
-    char *account, *role; /* identifiers */
-    char *name;           /* the account's, as a literal */
+    char *account, *role; /* Quoted as identifiers. */
+    char *name;           /* The account, quoted as a literal. */
 };
 
 static void free_quoted(struct quoted *quoted)
@@ -141,29 +142,30 @@ static void free_quoted(struct quoted *quoted)
     PQfreemem(quoted->name);
 }
 
-/* Connected afterwards; `quoted` is to be freed. */
-static lapse_result quote(struct server *server, const struct server_access *access, struct quoted *quoted,
-                          struct lapse_error *error)
+/* Connects if necessary, and quotes the names. Release them with free_quoted. */
+static lapse_result quote_names(struct server *server, const struct server_access *access, struct quoted *quoted,
+                                struct lapse_error *error)
 {
     lapse_result result = connect_server(server, error);
     if (!lapse_is_ok(result))
         return result;
     PGconn *connection = server->connection;
-    struct quoted made = {.account = PQescapeIdentifier(connection, access->account, strlen(access->account)),
-                          .role = PQescapeIdentifier(connection, access->role, strlen(access->role)),
-                          .name = PQescapeLiteral(connection, access->account, strlen(access->account))};
-    if (made.account != NULL && made.role != NULL && made.name != NULL) {
-        *quoted = made;
+    struct quoted escaped = {.account = PQescapeIdentifier(connection, access->account, strlen(access->account)),
+                             .role = PQescapeIdentifier(connection, access->role, strlen(access->role)),
+                             .name = PQescapeLiteral(connection, access->account, strlen(access->account))};
+    if (escaped.account != NULL && escaped.role != NULL && escaped.name != NULL) {
+        *quoted = escaped;
         return lapse_ok();
     }
-    free_quoted(&made);
-    return fail(LAPSE_FAILED_PRECONDITION, "a name can't be written in the connection's encoding", error);
+    free_quoted(&escaped);
+    return convert_error(LAPSE_FAILED_PRECONDITION, "a name can't be written in the connection's encoding", error);
 }
 
-/* Several statements make one message. */
-static lapse_result tell(struct server *server, PGresult **rows, struct lapse_error *error, const char *format, ...)
-    LAPSE_PRINTF(4, 5);
-static lapse_result tell(struct server *server, PGresult **rows, struct lapse_error *error, const char *format, ...)
+/* Formats one or more statements and sends them in one message. */
+static lapse_result execute_format(struct server *server, PGresult **rows, struct lapse_error *error,
+                                   const char *format, ...) LAPSE_PRINTF(4, 5);
+static lapse_result execute_format(struct server *server, PGresult **rows, struct lapse_error *error,
+                                   const char *format, ...)
 {
     char sql[STATEMENT_SIZE];
     va_list args;
@@ -171,12 +173,13 @@ static lapse_result tell(struct server *server, PGresult **rows, struct lapse_er
     int len = vsnprintf(sql, sizeof sql, format, args);
     va_end(args);
     CHECK(len >= 0 && (size_t)len < sizeof sql);
-    return finish(server, PQsendQuery(server->connection, sql), rows, error);
+    return await_result(server, PQsendQuery(server->connection, sql), rows, error);
 }
 
-/* ---- A connection that works when the server has no room for locks: client/enforce/db/postgres/pg_locks.h */
+/* --- A connection that works when the lock table is full (client/enforce/db/postgres/pg_locks.h) ------------------ */
 
-/* It can't be the one for REVOKE, which has to commit. Without it access ends as well, unless somebody takes all locks. */
+/* Maintains the reserve connection. It cannot be the one that runs REVOKE, which has to commit. Terminations also work
+ * without it, unless a user exhausts the lock table. */
 static uint32_t stand_by(struct server *server, bool is_needed)
 {
     struct lapse_error ignored;
@@ -192,23 +195,23 @@ static uint32_t stand_by(struct server *server, bool is_needed)
         return PG_LOCKS_GIVE_WAY_MS;
     struct server *reserve = server->reserve;
     const bool has_locks = PQtransactionStatus(reserve->connection) == PQTRANS_INTRANS &&
-                           lapse_is_ok(tell(reserve, &rows, &ignored, "%s", pg_locks_in_the_way)) &&
+                           lapse_is_ok(execute_format(reserve, &rows, &ignored, "%s", pg_locks_in_the_way)) &&
                            PQntuples(rows) == 0;
     PQclear(rows);
     server->reserve_due_ms = clock_boot_ms() + PG_LOCKS_GIVE_WAY_MS / 2;
     if (!has_locks &&
         !(lapse_is_ok(connect_server(reserve, &ignored)) &&
-          lapse_is_ok(tell(reserve, NULL, &ignored, "%s%s; COMMIT; BEGIN ISOLATION LEVEL READ COMMITTED; %s",
-                           PQtransactionStatus(reserve->connection) == PQTRANS_IDLE ? "BEGIN; " : "",
-                           pg_locks_no_timeout, pg_locks_take))))
-        server->reserve_due_ms = clock_boot_ms() + RESERVE_AGAIN_MS;
+          lapse_is_ok(execute_format(reserve, NULL, &ignored, "%s%s; COMMIT; BEGIN ISOLATION LEVEL READ COMMITTED; %s",
+                                     PQtransactionStatus(reserve->connection) == PQTRANS_IDLE ? "BEGIN; " : "",
+                                     pg_locks_no_timeout, pg_locks_take))))
+        server->reserve_due_ms = clock_boot_ms() + RESERVE_RETRY_MS;
     return PG_LOCKS_GIVE_WAY_MS;
 }
 
-/* ---- Beginning */
+/* --- Giving roles ------------------------------------------------------------------------------------------------- */
 
-/* A role that somebody has for other reasons would not end with the grant. By the roles that we give they may well have
- * others: one who may write often has the role of those who read. */
+/* Checks whether the account has the role for another reason, in which case it would outlast the grant. Inheritance
+ * through the provisioner's own roles is fine, because a writer role often includes the reader role. */
 static lapse_result find_other_way(struct server *server, const struct server_access *access, bool *has_it,
                                    struct lapse_error *error)
 {
@@ -217,7 +220,7 @@ static lapse_result find_other_way(struct server *server, const struct server_ac
         "WHERE m.member = a.oid AND g.rolname <> current_user AND pg_has_role(m.roleid, r.oid, 'MEMBER')) "
         "FROM pg_roles a, pg_roles r WHERE a.rolname = $1 AND r.rolname = $2";
     PGresult *rows = NULL;
-    lapse_result result = ask(server, sql, access->account, access->role, &rows, error);
+    lapse_result result = run_query(server, sql, access->account, access->role, &rows, error);
     if (lapse_is_ok(result) && PQntuples(rows) == 0)
         result =
             lapse_fail(error, LAPSE_NOT_FOUND, "PostgreSQL has no account %s, or no role %s: CREATE ROLE makes them",
@@ -237,8 +240,9 @@ static lapse_result check_is_free(struct server *server, const struct server_acc
     return has_it ? server_refuse_role(access, error) : result;
 }
 
-/* An account with other rights may be an application's, whatever the grant calls it, and so may one that is at work
- * without any. People still own the tables that they leave behind, so tables count only while somebody is connected. */
+/* An account may belong to an application, regardless of the grant's subject, if it has other privileges or is running
+ * a statement without any. People still own the tables that they created earlier, so tables count only while the
+ * account is connected. */
 #define HAS_OTHER_RIGHTS                                                                                               \
     "(a.rolcreaterole OR a.rolcreatedb OR a.rolreplication OR a.rolbypassrls OR EXISTS (SELECT FROM pg_auth_members "  \
     "m JOIN pg_roles g ON g.oid = m.grantor WHERE m.member = a.oid AND g.rolname <> current_user) OR EXISTS (SELECT "  \
@@ -247,7 +251,7 @@ static lapse_result check_is_free(struct server *server, const struct server_acc
     "pg_stat_activity s WHERE s.usesysid = a.oid)))) OR EXISTS (SELECT FROM pg_stat_activity s WHERE s.usesysid = "    \
     "a.oid AND s.state = 'active' AND s.query_start < now() - interval '1 s'))"
 
-static const char is_nobodys[] =
+static const char is_not_personal[] =
     "SELECT FROM pg_roles a WHERE a.rolname = $1 AND CASE WHEN $2 <> '' THEN NOT EXISTS (SELECT FROM pg_roles p WHERE "
     "p.rolname = $2 AND pg_has_role(a.oid, p.oid, 'MEMBER')) ELSE " HAS_OTHER_RIGHTS " END";
 
@@ -257,45 +261,45 @@ static lapse_result check_is_a_persons(struct server *server, const struct serve
     PGresult *rows = NULL;
     if (access->is_known || provisioner_names_account(server->database, access->account))
         return lapse_ok();
-    lapse_result result = ask(server, is_nobodys, access->account, server->database->people, &rows, error);
+    lapse_result result = run_query(server, is_not_personal, access->account, server->database->people, &rows, error);
     if (lapse_is_ok(result) && PQntuples(rows) > 0)
         result = server_refuse_account(server->database, access, error);
     PQclear(rows);
     return result;
 }
 
-static lapse_result admit(struct server *server, const struct server_access *access, struct lapse_error *error)
+static lapse_result admit_account(struct server *server, const struct server_access *access, struct lapse_error *error)
 {
     lapse_result result = check_is_free(server, access, error);
     return lapse_is_ok(result) ? check_is_a_persons(server, access, error) : result;
 }
 
-static lapse_result begin(struct server *server, const struct server_access *access, struct lapse_error *error)
+static lapse_result give_role(struct server *server, const struct server_access *access, struct lapse_error *error)
 {
     struct quoted q;
     char until[32];
-    (void)stand_by(server, true); /* before anybody can take locks */
+    (void)stand_by(server, true); /* Reserve the locks before the user can exhaust them. */
     if (server->follows != NULL)
         return lapse_ok();
-    lapse_result result = quote(server, access, &q, error);
+    lapse_result result = quote_names(server, access, &q, error);
     if (!lapse_is_ok(result))
         return result;
-    /* VALID UNTIL stops passwords only, and only new logins: a net for the time in which no provisioner runs. */
+    /* VALID UNTIL affects only passwords and new logins. It is a fallback for times when no provisioner runs. */
     time_t deadline_s = (time_t)(access->deadline_ms / 1000) + 1;
     struct tm tm;
     if (access->deadline_ms == 0 || gmtime_r(&deadline_s, &tm) == NULL ||
         strftime(until, sizeof until, "%Y-%m-%d %H:%M:%S+00", &tm) == 0)
         (void)snprintf(until, sizeof until, "infinity");
     if (server->database->login)
-        result = tell(server, NULL, error, "GRANT %s TO %s; ALTER ROLE %s LOGIN VALID UNTIL '%s'", q.role, q.account,
-                      q.account, until);
+        result = execute_format(server, NULL, error, "GRANT %s TO %s; ALTER ROLE %s LOGIN VALID UNTIL '%s'", q.role,
+                                q.account, q.account, until);
     else
-        result = tell(server, NULL, error, "GRANT %s TO %s", q.role, q.account);
+        result = execute_format(server, NULL, error, "GRANT %s TO %s", q.role, q.account);
     free_quoted(&q);
     return result;
 }
 
-/* ---- Ending */
+/* --- Termination -------------------------------------------------------------------------------------------------- */
 
 #define MICROSECONDS(time) "(extract(epoch FROM " time ") * 1000000)::bigint"
 #define END_SESSIONS                                                                                                   \
@@ -315,7 +319,8 @@ static lapse_result write_revoke(const struct server *server, const struct quote
     return result;
 }
 
-/* Whoever still has the role at a standby gets in there again. */
+/* Checks that the revocation has replicated, because an account that still has the role on a standby could reconnect
+ * there. */
 static lapse_result check_has_arrived(struct server *server, const struct server_end *ends, uint32_t n,
                                       struct lapse_error *error)
 {
@@ -326,7 +331,7 @@ static lapse_result check_has_arrived(struct server *server, const struct server
         PGresult *rows = NULL;
         if (ends[i].keeps == SERVER_KEEPS_ROLE)
             continue;
-        result = ask(server, sql, ends[i].access->account, ends[i].access->role, &rows, error);
+        result = run_query(server, sql, ends[i].access->account, ends[i].access->role, &rows, error);
         if (lapse_is_ok(result) && PQntuples(rows) > 0)
             result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s still has the role %s at a standby",
                                 ends[i].access->account, ends[i].access->role);
@@ -335,8 +340,9 @@ static lapse_result check_has_arrived(struct server *server, const struct server
     return result;
 }
 
-/* BEGIN; REVOKE ...; COMMIT; SELECT ... WHERE usename IN (...). `is_held`: somebody's open transaction is in the way, which may
- * be their own, such as of ALTER ROLE dev1 PASSWORD: then the connections end first, too. */
+/* Writes "BEGIN; REVOKE ...; COMMIT; SELECT ... WHERE usename IN (...)". `is_held` means that an open transaction
+ * blocks the REVOKE. It may be the user's own, for example with ALTER ROLE dev1 PASSWORD, so the connections are then
+ * also terminated beforehand. */
 static lapse_result write_ends(struct server *server, const struct server_end *ends, uint32_t n, bool is_held,
                                struct buf *sql, struct lapse_error *error)
 {
@@ -346,7 +352,7 @@ static lapse_result write_ends(struct server *server, const struct server_end *e
     buf_init(&revokes, STATEMENTS_MAX);
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < n && lapse_is_ok(result); i++) {
-        result = quote(server, ends[i].access, &q, error);
+        result = quote_names(server, ends[i].access, &q, error);
         if (!lapse_is_ok(result))
             break;
         result = write_revoke(server, &q, ends[i].keeps, &revokes);
@@ -364,74 +370,76 @@ static lapse_result write_ends(struct server *server, const struct server_end *e
     return result;
 }
 
-static lapse_result tell_ends(struct server *server, const struct server_end *ends, uint32_t n, bool is_held,
-                              PGresult **rows, struct lapse_error *error)
+static lapse_result send_terminations(struct server *server, const struct server_end *ends, uint32_t n, bool is_held,
+                                      PGresult **rows, struct lapse_error *error)
 {
     struct buf sql;
     buf_init(&sql, 2 * STATEMENTS_MAX);
     lapse_result result = write_ends(server, ends, n, is_held, &sql, error);
     if (lapse_is_ok(result))
-        result = finish(server, PQsendQuery(server->connection, (const char *)sql.data), rows, error);
+        result = await_result(server, PQsendQuery(server->connection, (const char *)sql.data), rows, error);
     buf_free(&sql);
     return result;
 }
 
-/* Their locks go with their sessions, and the next attempt has room. */
-static void end_by_reserve(struct server *reserve, const struct server_end *ends, uint32_t n)
+/* Terminates the sessions through the reserve connection. That releases their locks, so the next attempt can
+ * succeed. */
+static void terminate_by_reserve(struct server *reserve, const struct server_end *ends, uint32_t n)
 {
     struct lapse_error ignored;
     for (uint32_t i = 0; i < n && PQtransactionStatus(reserve->connection) == PQTRANS_INTRANS; i++) {
         struct quoted q;
-        if (!lapse_is_ok(quote(reserve, ends[i].access, &q, &ignored)))
+        if (!lapse_is_ok(quote_names(reserve, ends[i].access, &q, &ignored)))
             continue;
-        (void)tell(reserve, NULL, &ignored, "SELECT pg_stat_clear_snapshot(); " END_SESSIONS "= %s", q.name);
+        (void)execute_format(reserve, NULL, &ignored, "SELECT pg_stat_clear_snapshot(); " END_SESSIONS "= %s", q.name);
         free_quoted(&q);
     }
 }
 
-static lapse_result end(struct server *server, const struct server_end *ends, uint32_t n, int64_t *moment,
-                        struct lapse_error *error)
+static lapse_result terminate_accesses(struct server *server, const struct server_end *ends, uint32_t n,
+                                       int64_t *moment, struct lapse_error *error)
 {
     PGresult *rows = NULL;
     lapse_result result = server->follows == NULL ? lapse_ok() : check_has_arrived(server, ends, n, error);
     if (lapse_is_ok(result))
-        result = tell_ends(server, ends, n, false, &rows, error);
+        result = send_terminations(server, ends, n, false, &rows, error);
     if (!lapse_is_ok(result) && strcmp(server->state, LOCK_NOT_AVAILABLE) == 0)
-        result = tell_ends(server, ends, n, true, &rows, error);
-    /* Without room for locks a statement is refused, and so is a new connection. */
+        result = send_terminations(server, ends, n, true, &rows, error);
+    /* A full lock table makes both statements and new connections fail. */
     if (server->reserve != NULL && (result.code == LAPSE_UNAVAILABLE || strcmp(server->state, OUT_OF_MEMORY) == 0))
-        end_by_reserve(server->reserve, ends, n);
-    /* When the role was dropped there is nothing to take away, but there may be connections. */
+        terminate_by_reserve(server->reserve, ends, n);
+    /* If the role was dropped, there is nothing to revoke, but connections may remain. */
     if (!lapse_is_ok(result) && n == 1 && strcmp(server->state, UNDEFINED_OBJECT) == 0)
-        result = ask(server, END_SESSIONS "= $1", ends->access->account, NULL, &rows, error);
+        result = run_query(server, END_SESSIONS "= $1", ends->access->account, NULL, &rows, error);
     if (lapse_is_ok(result))
         *moment = strtoll(PQgetvalue(rows, 0, 0), NULL, 10);
     PQclear(rows);
     return result;
 }
 
-static lapse_result connections(struct server *server, server_connection_cb each, void *arg, struct lapse_error *error)
+static lapse_result list_connections(struct server *server, server_connection_cb each, void *arg,
+                                     struct lapse_error *error)
 {
     PGresult *rows = NULL;
-    lapse_result result = ask(server,
-                              "SELECT usename, " MICROSECONDS("backend_start") " FROM pg_stat_activity "
-                                                                               "WHERE usename IS NOT NULL",
-                              NULL, NULL, &rows, error);
+    lapse_result result = run_query(server,
+                                    "SELECT usename, " MICROSECONDS("backend_start") " FROM pg_stat_activity "
+                                                                                     "WHERE usename IS NOT NULL",
+                                    NULL, NULL, &rows, error);
     for (int i = 0; lapse_is_ok(result) && i < PQntuples(rows); i++)
         (void)each(arg, PQgetvalue(rows, i, 0), "", strtoll(PQgetvalue(rows, i, 1), NULL, 10));
     PQclear(rows);
     return result;
 }
 
-/* ---- Where access can go on that has no connection here */
+/* --- Access that continues without a connection to this server ---------------------------------------------------- */
 
-/* A sentence for each row of one text. `array`: for $1. */
+/* Reports a message for each row of a one-column query. `array` is the value of $1. */
 static lapse_result report_each(struct server *server, const char *sql, const char *array, const char *before,
                                 const char *after, struct faults *faults, struct lapse_error *error)
 {
     PGresult *rows = NULL;
     char sentence[LAPSE_ERROR_MESSAGE_SIZE];
-    lapse_result result = ask(server, sql, array, NULL, &rows, error);
+    lapse_result result = run_query(server, sql, array, NULL, &rows, error);
     for (int i = 0; lapse_is_ok(result) && i < PQntuples(rows); i++) {
         (void)snprintf(sentence, sizeof sentence, "%s%s%s", before, PQgetvalue(rows, i, 0), after);
         server_tell(faults->each, faults->arg, sentence);
@@ -440,7 +448,7 @@ static lapse_result report_each(struct server *server, const char *sql, const ch
     return result;
 }
 
-/* {"dev1","orders_read"} */
+/* Appends to an array literal such as {"dev1","orders_read"}. */
 static void append_name(struct buf *array, const char *name)
 {
     bool is_first = array->len == 0;
@@ -456,7 +464,7 @@ static const char *end_array(struct buf *array)
     return (const char *)array->data;
 }
 
-/* Its address, and while it takes writes its timeline, which changes when a standby takes over. */
+/* Identifies the server by its address and, on a primary, by its timeline, which changes when a standby is promoted. */
 static const char which_server[] =
     "SELECT concat_ws(' ', inet_server_addr(), inet_server_port(), CASE WHEN NOT pg_is_in_recovery() THEN "
     "left(pg_walfile_name(pg_current_wal_lsn()), 8) END)";
@@ -482,7 +490,7 @@ static const char open_roles[] =
     "SELECT format('process %s has logged in as the role %I: SELECT pg_terminate_backend(%s)', pid, usename, pid) FROM "
     "pg_stat_activity a JOIN pg_roles r ON r.oid = a.usesysid WHERE usename = ANY ($1::text[]) AND NOT r.rolcanlogin";
 
-/* `sql`: for an array of all roles. */
+/* Runs `sql` with an array of all managed roles as $1. */
 static lapse_result find_in_roles(struct server *server, const char *sql, struct faults *faults,
                                   struct lapse_error *error)
 {
@@ -495,7 +503,7 @@ static lapse_result find_in_roles(struct server *server, const char *sql, struct
     return result;
 }
 
-/* `sql`: for an array of the account and the role. */
+/* Runs `sql` with an array of the account and the role as $1. */
 static lapse_result find_of_access(struct server *server, const struct server_access *access, const char *sql,
                                    const char *before, const char *after, struct faults *faults,
                                    struct lapse_error *error)
@@ -509,8 +517,9 @@ static lapse_result find_of_access(struct server *server, const struct server_ac
     return result;
 }
 
-/* What somebody has left where their own account may create things: it reads on as the role that owns it. A rule makes a view.
- * And whom a role that may has given another one. */
+/* Finds objects that keep running with the privileges of the role that owns them. A user can leave them wherever their
+ * own account may create objects. A rule has the same effect as a view. Also finds memberships that a managed role has
+ * granted. */
 static const char left_behind[] =
     "SELECT format('%s works on with the rights of %I: DROP it, or give it another owner', d.what, r.rolname) FROM "
     "pg_roles r, LATERAL (SELECT pg_describe_object('pg_proc'::regclass, p.oid, 0) FROM pg_proc p WHERE p.proowner = "
@@ -532,7 +541,7 @@ static const char given_away[] =
     "($1::text[])[2] AND x.grantor = r.oid AND x.grantee IN (0, a.oid) AND has_database_privilege(a.oid, "
     "current_database(), 'CONNECT')";
 
-/* It runs as whoever changes the table, an application say, and does what its owner wants. */
+/* A trigger runs its owner's code as the user that changes the table, such as an application. */
 static const char triggers[] =
     "SELECT format('the trigger %I of %s runs %s, which is %I''s: DROP it', t.tgname, c.oid::regclass, "
     "p.oid::regprocedure, o.rolname) FROM pg_trigger t JOIN pg_class c ON c.oid = t.tgrelid JOIN pg_proc p ON p.oid = "
@@ -545,9 +554,9 @@ static const char orphaned_sessions[] = "SELECT format('process %s of a dropped 
                                         "pg_terminate_backend(%s)', pid, pid) "
                                         "FROM pg_stat_activity WHERE usesysid IS NOT NULL AND usename IS NULL";
 
-/* It may have been given while the grant went on. */
-static lapse_result find_rest(struct server *server, const struct server_access *access, struct faults *faults,
-                              struct lapse_error *error)
+/* Finds remnants of one access. The role may have been granted in another way during the grant. */
+static lapse_result find_remnants(struct server *server, const struct server_access *access, struct faults *faults,
+                                  struct lapse_error *error)
 {
     bool has_it = false;
     struct lapse_error why;
@@ -566,12 +575,12 @@ static lapse_result find_rest(struct server *server, const struct server_access 
     return result;
 }
 
-static lapse_result elsewhere(struct server *server, const struct server_access *access, server_fault_cb each,
-                              void *arg, struct lapse_error *error)
+static lapse_result find_remaining_access(struct server *server, const struct server_access *access,
+                                          server_fault_cb each, void *arg, struct lapse_error *error)
 {
     struct faults faults = {each, arg};
     if (access != NULL)
-        return find_rest(server, access, &faults, error);
+        return find_remnants(server, access, &faults, error);
     if (server->follows != NULL)
         return lapse_ok();
     lapse_result result = find_in_roles(server, open_roles, &faults, error);
@@ -581,7 +590,7 @@ static lapse_result elsewhere(struct server *server, const struct server_access 
 static lapse_result other_servers(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
 {
     PGresult *rows = NULL;
-    lapse_result result = ask(server, which_server, NULL, NULL, &rows, error);
+    lapse_result result = run_query(server, which_server, NULL, NULL, &rows, error);
     if (lapse_is_ok(result))
         server_compare_identity(server->identity, PQgetvalue(rows, 0, 0), each, arg);
     PQclear(rows);
@@ -612,7 +621,7 @@ static bool has_local_host(const char *hosts)
     return false;
 }
 
-static bool describe(const char *address, char description[SERVER_DESCRIPTION_SIZE])
+static bool describe_server(const char *address, char description[SERVER_DESCRIPTION_SIZE])
 {
     PQconninfoOption *options = PQconninfoParse(address, NULL);
     if (options == NULL) { /* It is a database name, or it is invalid and may contain a password. */
@@ -632,10 +641,10 @@ static bool describe(const char *address, char description[SERVER_DESCRIPTION_SI
     return is_local;
 }
 
-/* ---- What there is */
+/* --- Listing roles ------------------------------------------------------------------------------------------------ */
 
-/* The provisioner's memberships are those that it has granted itself: others stay. */
-static lapse_result list(struct server *server, server_access_cb each, void *arg, struct lapse_error *error)
+/* Lists only the memberships that the provisioner itself has granted. Others are left alone. */
+static lapse_result list_accesses(struct server *server, server_access_cb each, void *arg, struct lapse_error *error)
 {
     static const char sql[] = "SELECT a.rolname FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.roleid JOIN "
                               "pg_roles a ON a.oid = m.member "
@@ -645,7 +654,7 @@ static lapse_result list(struct server *server, server_access_cb each, void *arg
         struct server_access access = {.is_ours = true};
         PGresult *rows = NULL;
         memcpy(access.role, server->database->roles[i].name, sizeof access.role);
-        result = ask(server, sql, access.role, NULL, &rows, error);
+        result = run_query(server, sql, access.role, NULL, &rows, error);
         for (int row = 0; lapse_is_ok(result) && row < PQntuples(rows); row++) {
             (void)snprintf(access.account, sizeof access.account, "%s", PQgetvalue(rows, row, 0));
             each(arg, &access);
@@ -655,7 +664,7 @@ static lapse_result list(struct server *server, server_access_cb each, void *arg
     return result;
 }
 
-/* ---- Whether it can do its work. The server makes the sentences, since it knows what is missing. */
+/* --- Setup checks. The SQL builds the messages, because the server knows what is missing -------------------------- */
 
 static const char check_self[] =
     "SELECT format('%I is a superuser: make a role of its own for the provisioner', rolname) FROM pg_roles "
@@ -682,40 +691,42 @@ static const char check_role[] =
     "m.member JOIN pg_roles g ON g.oid = m.grantor "
     "WHERE r.rolname = $1 AND a.rolcanlogin AND a.rolname <> current_user AND g.rolname <> current_user";
 
-static lapse_result report(struct server *server, const char *sql, const char *role, server_fault_cb each, void *arg,
-                           struct lapse_error *error)
+static lapse_result report_rows(struct server *server, const char *sql, const char *role, server_fault_cb each,
+                                void *arg, struct lapse_error *error)
 {
     PGresult *rows = NULL;
-    lapse_result result = ask(server, sql, role, NULL, &rows, error);
+    lapse_result result = run_query(server, sql, role, NULL, &rows, error);
     for (int i = 0; lapse_is_ok(result) && i < PQntuples(rows); i++)
         server_tell(each, arg, PQgetvalue(rows, i, 0));
     PQclear(rows);
     return result;
 }
 
-static lapse_result check(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+static lapse_result check_setup(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
 {
-    lapse_result result = report(server, check_self, NULL, each, arg, error);
+    lapse_result result = report_rows(server, check_self, NULL, each, arg, error);
     if (lapse_is_ok(result))
         result = other_servers(server, each, arg, error);
     if (lapse_is_ok(result))
-        result = elsewhere(server, NULL, each, arg, error);
+        result = find_remaining_access(server, NULL, each, arg, error);
     if (!lapse_is_ok(result) || server->follows != NULL)
         return result;
     if (server->database->login)
-        result = report(server, check_login, NULL, each, arg, error);
+        result = report_rows(server, check_login, NULL, each, arg, error);
     for (uint32_t i = 0; i < server->database->n_roles && lapse_is_ok(result); i++)
-        result = report(server, check_role, server->database->roles[i].name, each, arg, error);
+        result = report_rows(server, check_role, server->database->roles[i].name, each, arg, error);
     return result;
 }
 
-static lapse_result others(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+static lapse_result list_privileged_accounts(struct server *server, server_fault_cb each, void *arg,
+                                             struct lapse_error *error)
 {
     static const char sql[] = "SELECT a.rolname FROM pg_roles a WHERE a.rolcanlogin AND NOT a.rolsuper AND a.rolname "
                               "<> current_user AND " HAS_OTHER_RIGHTS " ORDER BY 1";
-    return report(server, sql, NULL, each, arg, error);
+    return report_rows(server, sql, NULL, each, arg, error);
 }
 
-const struct server_kind server_postgresql = {open_server,  admit,     begin,         end,     SERVER_ENDS_MAX,
-                                              connections,  elsewhere, list,          check,   others,
-                                              close_server, stand_by,  other_servers, describe};
+const struct server_kind server_postgresql = {
+    open_server,           admit_account,  give_role,   terminate_accesses,       SERVER_ENDS_MAX, list_connections,
+    find_remaining_access, list_accesses,  check_setup, list_privileged_accounts, close_server,    stand_by,
+    other_servers,         describe_server};

@@ -15,24 +15,24 @@
 #include "client/enforce/db/provisioner/origin.h"
 #include "client/enforce/db/provisioner/servers.h"
 
-#define END_MS_MAX 1500u     /* for an access to end, before it is reported as failed */
-#define REPORT_MS_MAX 10000u /* for the report, which waits for a statement that is under way */
+#define END_MS_MAX 1500u     /* Maximum time for a termination before it is reported as failed. */
+#define REPORT_MS_MAX 10000u /* Maximum time for that report, which waits for a running statement. */
 
 struct provisioner {
     struct point point;
     const char *file;
     struct provisioner_config *config;
     struct active_grants grants;
-    _Atomic(bool) has_databases; /* callbacks may look at them */
+    _Atomic(bool) has_databases; /* Callbacks may access `databases`. */
     struct database *databases[LIMIT_PROVISIONER_DATABASES];
     _Atomic(bool) wants_scan;     /* on_scan was called, and the databases have not received the request yet */
     _Atomic(uint32_t) n_scanning; /* databases whose scan is not complete */
-    struct scanner *scanners[LIMIT_PROVISIONER_DATABASES]; /* NULL: a program switches access there */
+    struct scanner *scanners[LIMIT_PROVISIONER_DATABASES]; /* NULL for a database of kind exec. */
 };
 
-/* ---- What the guard calls back, on its own thread */
+/* --- Callbacks on the guard's thread ------------------------------------------------------------------------------ */
 
-static void look(struct provisioner *provisioner)
+static void notify_databases(struct provisioner *provisioner)
 {
     for (uint32_t i = 0; provisioner->has_databases && i < provisioner->config->n_databases; i++)
         database_look(provisioner->databases[i]);
@@ -58,14 +58,14 @@ static void on_scan(void *point)
 static void on_state(void *point, enum lapse_guard_state state, const char *message)
 {
     (void)state, (void)message;
-    look(CONTAINER_OF(point, struct provisioner, point));
+    notify_databases(CONTAINER_OF(point, struct provisioner, point));
 }
 
 static void on_grant(void *point, const struct lapse_grant *grant)
 {
     struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
     active_grants_take(&provisioner->grants, grant);
-    look(provisioner);
+    notify_databases(provisioner);
 }
 
 static void on_grant_removed(void *point, const char *grant)
@@ -73,9 +73,9 @@ static void on_grant_removed(void *point, const char *grant)
     active_grants_remove(&CONTAINER_OF(point, struct provisioner, point)->grants, grant);
 }
 
-/* ---- What the point calls back */
+/* --- Callbacks of the point --------------------------------------------------------------------------------------- */
 
-static lapse_result reload(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
+static lapse_result reload_config(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
 {
     const struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
     struct provisioner_config *fresh = mem_calloc(1, sizeof *fresh);
@@ -126,9 +126,9 @@ static void write_metrics(void *point, struct exposition *page)
     scanners_write_metrics(CONTAINER_OF(point, struct provisioner, point)->scanners, LIMIT_PROVISIONER_DATABASES, page);
 }
 
-/* ---- From beginning to end */
+/* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
 
-static lapse_result begin(struct provisioner *provisioner, bool accept_new_history, struct lapse_error *error)
+static lapse_result start_point(struct provisioner *provisioner, bool accept_new_history, struct lapse_error *error)
 {
     const struct provisioner_config *config = provisioner->config;
     const char *scope[LIMIT_PROVISIONER_DATABASES];
@@ -146,8 +146,9 @@ static lapse_result begin(struct provisioner *provisioner, bool accept_new_histo
                   .locations = locations.items,
                   .n_locations = locations.n,
                   .termination = LAPSE_TERMINATION_WHILE_RUNNING,
-                  .incomplete_usage = true, /* people log in at the server, which is only looked at from time to time */
-                  /* Less than the lease, after which the cluster records a failure by itself, without our reason. */
+                  .incomplete_usage = true, /* Users log in at the server, which is only polled periodically. */
+                  /* Stay below the lease, after which the cluster records a failure without the provisioner's
+                   * reason. */
                   .terminate_timeout_ms = (uint32_t)min_i64(config->point.lease_ms * 5 / 6, REPORT_MS_MAX)},
         .callbacks = {.guard = {.on_state = on_state,
                                 .on_terminate_session = database_on_end_session,
@@ -155,7 +156,7 @@ static lapse_result begin(struct provisioner *provisioner, bool accept_new_histo
                                 .on_grant = on_grant,
                                 .on_grant_removed = on_grant_removed,
                                 .on_scan = on_scan},
-                      .reload = reload,
+                      .reload = reload_config,
                       .stop = on_stop,
                       .tick = on_tick,
                       .tick_ms = 500,
@@ -166,7 +167,7 @@ static lapse_result begin(struct provisioner *provisioner, bool accept_new_histo
     return result;
 }
 
-/* On a database's thread. */
+/* Runs on a database's thread. */
 static void on_scanned(void *arg)
 {
     struct provisioner *provisioner = arg;
@@ -187,7 +188,7 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
     for (uint32_t i = 0; i < config->n_databases; i++)
         if (config->databases[i].kind != PROVISIONER_EXEC)
             provisioner.scanners[i] = scanner_start(provisioner_standing_target(config, i));
-    lapse_result result = begin(&provisioner, accept_new_history, error);
+    lapse_result result = start_point(&provisioner, accept_new_history, error);
     if (lapse_is_ok(result)) {
         for (uint32_t i = 0; i < config->n_databases; i++) {
             const struct database_options options = {.config = &config->databases[i],
@@ -203,7 +204,7 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
         }
         provisioner.has_databases = true;
         start_scan_if_wanted(&provisioner);
-        look(&provisioner);
+        notify_databases(&provisioner);
         result = point_serve(&provisioner.point, error);
         for (uint32_t i = 0; i < config->n_databases; i++)
             database_stop(provisioner.databases[i]);
@@ -220,7 +221,7 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
 
 struct checking {
     struct origin origin;
-    bool is_silent; /* the cluster */
+    bool is_silent; /* The cluster did not respond. */
     const struct provisioner_database *database;
     const char *follower; /* NULL: the first server */
     provisioner_fault_cb each;
@@ -237,7 +238,7 @@ static void on_fault(void *arg, const char *fault)
     checking->n++;
 }
 
-/* Roles that somebody else has given stay, and no grant can end them. */
+/* Reports roles that were given outside Lapse. They remain, and no revocation removes them. */
 static void on_access(void *arg, const struct server_access *found)
 {
     struct checking *checking = arg;
@@ -256,7 +257,7 @@ static void on_access(void *arg, const struct server_access *found)
     on_fault(arg, fault);
 }
 
-/* ", app, dev1", cut off where it is full. */
+/* A list such as ", app, dev1", truncated if it is too long. */
 struct names {
     const struct provisioner_database *database;
     char text[512];
@@ -272,8 +273,10 @@ static void append_name(void *arg, const char *name)
         memcpy(names->text + sizeof names->text - 4, "...", 4);
 }
 
-/* Every server with an application has some, so that isn't a fault. */
-static lapse_result tell_who_gets_nothing(struct checking *checking, struct server *server, struct lapse_error *error)
+/* Lists the accounts for which grants have no effect. Every server with an application has some, so this is not a
+ * fault. */
+static lapse_result report_excluded_accounts(struct checking *checking, struct server *server,
+                                             struct lapse_error *error)
 {
     const struct server_kind *kind = server_kind_of(checking->database);
     struct names names = {.database = checking->database};
@@ -291,7 +294,7 @@ static lapse_result tell_who_gets_nothing(struct checking *checking, struct serv
     return result;
 }
 
-/* `follower` NULL: the first server. */
+/* Checks a follower, or the first server if `follower` is NULL. */
 static void check_server(struct checking *checking, const struct provisioner_server *follower)
 {
     struct lapse_error error;
@@ -302,7 +305,7 @@ static void check_server(struct checking *checking, const struct provisioner_ser
     if (lapse_is_ok(result) && follower == NULL)
         result = kind->list(server, on_access, checking, &error);
     if (lapse_is_ok(result) && follower == NULL)
-        result = tell_who_gets_nothing(checking, server, &error);
+        result = report_excluded_accounts(checking, server, &error);
     if (!lapse_is_ok(result))
         on_fault(checking, error.message);
     kind->close(server);

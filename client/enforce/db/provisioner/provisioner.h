@@ -1,29 +1,32 @@
-/* `lapse provisioner`: an enforcement point for servers in front of which nothing can stand. While a grant is active
- * its person has a role there; when it ends the role goes, and all their connections with it.
+/* `lapse provisioner` is an enforcement point for servers that cannot be put behind a proxy. While a grant is active,
+ * its subject has a role on the server. When the grant is revoked or expires, the role is removed and all of the
+ * subject's connections are terminated.
  *
- *   the guard (lapse_guard.h) --on_grant--------> database.c: gives roles --------.
- *                             --on_terminate_session--> database_end.c: takes them away --+--> postgresql.c, mariadb.c, exec.c
- *                                                 origin.c: is a role that was found at the server from a grant?
+ *   the guard --on_grant--------------> database.c: gives roles ------.
+ *             --on_terminate_session--> database_end.c: removes them --+--> postgresql.c, mariadb.c, exec.c
+ *                                       origin.c: determines whether a role on the server came from a grant
  *
- * Nobody asks it, so it has to take away what is over: also when it has not heard from the cluster for its lease. It
- * ends sessions while it runs, and registers as that. What a killed one leaves behind, the next one finds at the
- * server. */
+ * The server sends it no checks, so it must actively remove roles, also when its own lease expires. It terminates
+ * sessions only while it runs, and registers accordingly. After a crash, the next provisioner finds the leftover roles
+ * on the server. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_PROVISIONER_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_PROVISIONER_H
 
 #include "client/enforce/db/provisioner/config.h"
 #include "client/enforce/db/scanner/scanner.h"
 
-/* Runs until SIGTERM or SIGINT; SIGHUP reads `file` anew, where `config` came from. Logs to standard error, tells
- * systemd. Roles stay as they are when it ends. A failure says why it could not start, or why it may not go on. */
+/* Runs until SIGTERM or SIGINT. SIGHUP reloads `file`, from which `config` was loaded. Logs to standard error and
+ * notifies systemd. Roles are left unchanged on exit. On failure, `error` explains why it could not start or
+ * continue. */
 lapse_result provisioner_run(const char *file, struct provisioner_config *config, bool accept_new_history,
                              struct lapse_error *error) LAPSE_MUST_USE;
 
 typedef void (*provisioner_fault_cb)(void *arg, const char *database, const char *fault);
-/* What would keep it from doing its work at the servers; returns how many faults there are. */
+/* Reports problems on the servers that would prevent the provisioner from working. Returns the number of faults. */
 uint32_t provisioner_check(const struct provisioner_config *config, provisioner_fault_cb each, void *arg);
 
-/* For a scan of database `i`, of PostgreSQL or MariaDB; points into `config`. */
+/* Returns the target for a standing access scan of database `i`, which must be PostgreSQL or MariaDB. It points into
+ * `config`. */
 struct standing_target provisioner_standing_target(const struct provisioner_config *config, uint32_t i);
 
 #endif

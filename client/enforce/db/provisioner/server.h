@@ -1,8 +1,9 @@
-/* What a server must be able to do, whatever it is: PostgreSQL, MariaDB, or a program that does it (exec).
+/* The interface that every kind of server implements: PostgreSQL, MariaDB, or an external program (exec).
  *
- * On the thread of its database alone. Each function may block, for some LIMIT_PROVISIONER_STATEMENT_MS at most; a
- * connection that is lost is made again with the next call. Failures: FAILED_PRECONDITION, the server refuses;
- * UNAVAILABLE, it is not known what it did. Names from outside are quoted by the server's own library. */
+ * Only the database's thread may use a server. Each function may block for a few multiples of
+ * LIMIT_PROVISIONER_STATEMENT_MS. A lost connection is reopened by the next call. FAILED_PRECONDITION means that the
+ * server refused, and UNAVAILABLE that the outcome is unknown. External names are quoted by the server's client
+ * library. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_SERVER_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_SERVER_H
 
@@ -11,24 +12,26 @@
 
 struct server;
 
-/* Somebody's role. The grant's side is for programs and records; it is empty when only the server knows of the role. */
+/* One account's role. The members from the grant are for external programs and records. They are empty if the role is
+ * known only from the server. */
 struct server_access {
     char account[LIMIT_PROVISIONER_NAME + 1];
     char role[LIMIT_PROVISIONER_NAME + 1];
     char subject[LIMIT_SUBJECT + 1], action[LIMIT_ACTION + 1];
     char grant[27];
-    int64_t deadline_ms; /* milliseconds since 1970; 0: not known */
-    bool is_ours;        /* it is from here, or may be: an earlier process has given it, or it was tried */
-    bool is_known;       /* the account has another role from here, so it is a person's */
-    /* In a list, without `is_ours`: it is from here only if its grant began before. Milliseconds since 1970. */
+    int64_t deadline_ms; /* Milliseconds since 1970, or 0 if unknown. */
+    bool is_ours;        /* Lapse gave the role or may have, in an earlier process or an unconfirmed attempt. */
+    bool is_known;       /* The account has another role from Lapse, so it is a person's. */
+    /* For a listed role without `is_ours`: it can come from Lapse only if its grant was activated before this time, in
+     * milliseconds since 1970. */
     int64_t began_before_ms;
 };
 
-/* What goes on under the same account when an access ends. */
+/* What an account keeps when one of its accesses is terminated. */
 enum server_keeps {
-    SERVER_KEEPS_NOTHING, /* it may not even log in any more, if logins are switched */
-    SERVER_KEEPS_ACCOUNT, /* it has another role */
-    SERVER_KEEPS_ROLE     /* another grant allows the same */
+    SERVER_KEEPS_NOTHING, /* Nothing. Its login is disabled too, if logins are managed. */
+    SERVER_KEEPS_ACCOUNT, /* It has another role. */
+    SERVER_KEEPS_ROLE     /* Another grant allows the same role. */
 };
 
 struct server_end {
@@ -39,29 +42,31 @@ struct server_end {
 #define SERVER_DESCRIPTION_SIZE (2 * AGENT_PATH_SIZE)
 
 typedef void (*server_access_cb)(void *arg, const struct server_access *access);
-/* `account` NULL: it can't be known yet whose it is; `listed_as` is what the server says. `began`: comparable with the
- * moment of an end. Returns whether it has to end: it may have escaped that. */
+/* Called for each connection. `account` is NULL if the owner cannot be determined yet, and `listed_as` describes how
+ * the server lists it. `began` is comparable with the `moment` of a termination. Returns true if the connection must be
+ * terminated, because it may have escaped the termination. */
 typedef bool (*server_connection_cb)(void *arg, const char *account, const char *listed_as, int64_t began);
 typedef void (*server_fault_cb)(void *arg, const char *fault);
 
-/* Accounts and roles are made at the first server of a database; others have them from there, and are followers: `begin`
- * gives nothing there, and `end` takes nothing, but fails until the first server's word has arrived. */
+/* Accounts and roles are created on a database's first server, and replicate to the other servers, called followers. On
+ * a follower, `begin` grants nothing. `end` revokes nothing there, but fails until the first server's revocation has
+ * replicated. */
 struct server_kind {
-    /* Doesn't connect yet. `address`: of a follower; NULL: the first server. */
+    /* Creates a server without connecting. `address` is a follower's address, or NULL for the first server. */
     struct server *(*open)(const struct provisioner_database *database, const char *address);
-    /* Whether the account may get the role. Refused when it has it by somebody else, or when it may not be a person's: the
-     * end of a grant ends all that an account does. Called before the first `begin`, and before a scan terminates a role that
-     * `list` omits. */
+    /* Checks whether the account may get the role. Refuses if it already has the role from another source, or may not
+     * be a person's account, because a termination closes all of an account's connections. Called before the first
+     * `begin`, and before a scan terminates a role that `list` omits. */
     lapse_result (*admit)(struct server *server, const struct server_access *access, struct lapse_error *error);
-    /* The account has the role. It may have it already. */
+    /* Gives the account the role. It is idempotent. */
     lapse_result (*begin)(struct server *server, const struct server_access *access, struct lapse_error *error);
-    /* The accounts have these roles no more, then all their connections are told to end: in one message, so that a
-     * provisioner that is killed meanwhile leaves no connection of which nobody knows. `moment`: when that was, by the
-     * server's own count; never 0. After FAILED_PRECONDITION with several the caller tries each by itself. */
+    /* Revokes the roles and then terminates all connections of the accounts. Both happen in one message, so that a
+     * crash of the provisioner leaves no untracked connection. Sets `moment` to that time by the server's own counter,
+     * which is never 0. If a batch fails with FAILED_PRECONDITION, the caller retries each access individually. */
     lapse_result (*end)(struct server *server, const struct server_end *ends, uint32_t n, int64_t *moment,
                         struct lapse_error *error);
-    uint32_t ends_max; /* at a time; at most SERVER_ENDS_MAX */
-    /* Who is connected. */
+    uint32_t ends_max; /* Maximum batch size of `end`, at most SERVER_ENDS_MAX. */
+    /* Lists the current connections. */
     lapse_result (*connections)(struct server *server, server_connection_cb each, void *arg, struct lapse_error *error);
     /* Reports the ways in which access remains usable without a connection, such as a second GRANT or a view. `access` NULL:
      * the ways that concern all accounts. NOT_FOUND: the account was dropped or renamed. */
@@ -69,14 +74,14 @@ struct server_kind {
                               void *arg, struct lapse_error *error);
     /* Lists the accounts that have a role which this provisioner may have granted. */
     lapse_result (*list)(struct server *server, server_access_cb each, void *arg, struct lapse_error *error);
-    /* What would keep the provisioner from doing its work there, as sentences that say what to do. */
+    /* Reports problems that would prevent the provisioner from working, each with its fix. */
     lapse_result (*check)(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error);
-    /* The names of accounts with other rights, to which `admit` gives nothing unless the file says whose they are. NULL: it
-     * never refuses for that. */
+    /* Lists the accounts with other privileges, which `admit` refuses unless the configuration assigns them. NULL if
+     * `admit` never refuses for that reason. */
     lapse_result (*others)(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error);
     void (*close)(struct server *server); /* accepts NULL */
-    /* Keeps ready what it takes to end an access while `is_needed`, and lets it go afterwards. Returns within how many
-     * milliseconds it must be called again; 0: never. NULL: it takes nothing. */
+    /* Holds the resources for a termination while `is_needed`, and releases them afterwards. Returns the milliseconds
+     * within which it must be called again, or 0 for no limit. NULL if no resources are needed. */
     uint32_t (*stand_by)(struct server *server, bool is_needed);
     /* Reports other servers on which the provisioner cannot terminate sessions, such as a standby that is not configured.
      * NULL: there are none. */
@@ -90,14 +95,16 @@ extern const struct server_kind server_postgresql, server_mariadb, server_exec;
 const struct server_kind *server_kind_of(const struct provisioner_database *database);
 /* Returns true if both have the same account and role. */
 bool server_access_is_same(const struct server_access *a, const struct server_access *b);
-/* A sentence with names from the server, whose people choose them: it can be read wherever it is shown. */
+/* Escapes `sentence` for display and passes it to `each`. Use it for messages with names that the server's users
+ * choose. */
 void server_tell(server_fault_cb each, void *arg, const char *sentence);
-/* For `other_servers`: a sentence when this isn't the server that it was. */
+/* For `other_servers`: reports a fault if the server's identity differs from `kept`, and updates `kept`. */
 #define SERVER_IDENTITY_SIZE 128
 void server_compare_identity(char kept[SERVER_IDENTITY_SIZE], const char *now, server_fault_cb each, void *arg);
-/* The account has the role anyway, by somebody else: no grant can end it. FAILED_PRECONDITION, and what to do. */
+/* Returns FAILED_PRECONDITION, with the fix, for an account that has the role from another source, which no revocation
+ * can remove. */
 lapse_result server_refuse_role(const struct server_access *access, struct lapse_error *error) LAPSE_MUST_USE;
-/* For `begin`: it isn't known that the account is a person's. FAILED_PRECONDITION, and what to do. */
+/* For `admit`: returns FAILED_PRECONDITION, with the fix, for an account that is not known to be a person's. */
 lapse_result server_refuse_account(const struct provisioner_database *database, const struct server_access *access,
                                    struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 
-#define SILENT_MS 5000
+#define BACKOFF_MS 5000
 
 void servers_open(struct servers *servers, const struct provisioner_database *config)
 {
@@ -53,19 +53,19 @@ const struct lapse_error *servers_silence(const struct servers *servers, uint32_
 
 void servers_note(struct servers *servers, uint32_t i, lapse_result result, const struct lapse_error *error)
 {
-    bool was_silent = servers->all[i].again_us != 0, is_silent = result.code == LAPSE_UNAVAILABLE;
+    bool was_unreachable = servers->all[i].again_us != 0, is_unreachable = result.code == LAPSE_UNAVAILABLE;
     const char *name = servers->all[i].name;
     struct lapse_error *why = &servers->all[i].silent;
     if (i == 0)
         return;
-    if (is_silent)
+    if (is_unreachable)
         (void)lapse_fail(why, LAPSE_UNAVAILABLE, "the server %s is silent: %s", name, error->message);
-    if (is_silent && !was_silent)
+    if (is_unreachable && !was_unreachable)
         log_error("the server can't be used; it is tried again", LOG_STR("database", servers->config->name),
                   LOG_STR("error", why->message));
-    else if (!is_silent && was_silent)
+    else if (!is_unreachable && was_unreachable)
         log_info("the server can be used again", LOG_STR("database", servers->config->name), LOG_STR("server", name));
-    servers->all[i].again_us = is_silent ? clock_boot_us() + SILENT_MS * 1000 : 0;
+    servers->all[i].again_us = is_unreachable ? clock_boot_us() + BACKOFF_MS * 1000 : 0;
 }
 
 void servers_append(void *text, const char *where)
@@ -89,19 +89,19 @@ lapse_result servers_look_elsewhere(struct servers *servers, struct lapse_error 
     int64_t now_us = clock_boot_us();
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < servers->n; i++) {
-        const struct lapse_error *silence = servers_silence(servers, i);
+        const struct lapse_error *unreachable = servers_silence(servers, i);
         struct lapse_error why;
-        lapse_result asked = {.code = LAPSE_UNAVAILABLE};
-        if (silence == NULL) {
+        lapse_result checked = {.code = LAPSE_UNAVAILABLE};
+        if (unreachable == NULL) {
             struct server *server = servers->all[i].server;
-            asked = servers->kind->elsewhere(server, NULL, servers_append, remaining, &why);
-            if (lapse_is_ok(asked) && servers->kind->other_servers != NULL)
-                asked = servers->kind->other_servers(server, servers_append, unmanaged, &why);
-            servers_note(servers, i, asked, &why);
+            checked = servers->kind->elsewhere(server, NULL, servers_append, remaining, &why);
+            if (lapse_is_ok(checked) && servers->kind->other_servers != NULL)
+                checked = servers->kind->other_servers(server, servers_append, unmanaged, &why);
+            servers_note(servers, i, checked, &why);
         }
-        if (!lapse_is_ok(asked)) {
-            *error = silence == NULL ? why : *silence;
-            result = asked;
+        if (!lapse_is_ok(checked)) {
+            *error = unreachable == NULL ? why : *unreachable;
+            result = checked;
         }
     }
     if (unmanaged[0] != '\0') {

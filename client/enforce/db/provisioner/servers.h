@@ -1,5 +1,5 @@
-/* The servers of one database: the first, where roles are given, and its followers, which have the roles from there. A
- * follower that is silent is left alone for a while, since everybody else would wait for it. */
+/* The servers of one database: the first server, on which roles are given, and its followers, which replicate them. An
+ * unresponsive follower is skipped for a while, because it would delay all other work. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_SERVERS_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_SERVERS_H
 
@@ -15,9 +15,9 @@ struct servers {
     const struct server_kind *kind;
     struct {
         struct server *server;
-        const char *name;          /* of a follower */
-        int64_t again_us;          /* it is silent, and not asked before; 0: it answers */
-        struct lapse_error silent; /* why */
+        const char *name;          /* Set only for a follower. */
+        int64_t again_us;          /* An unresponsive follower is skipped until then; 0 if it responds. */
+        struct lapse_error silent; /* Its last error. */
     } all[SERVERS_MAX];
     uint32_t n;
     /* Results of servers_look_elsewhere. A session on another server can outlive the finding, so `unmanaged` is kept. */
@@ -26,21 +26,22 @@ struct servers {
     int64_t unmanaged_us, looked_us; /* times of that finding and of the last successful check; 0: never */
 };
 
-/* Connects to none yet. */
+/* Initializes the servers without connecting. */
 void servers_open(struct servers *servers, const struct provisioner_database *config);
 void servers_close(struct servers *servers);
 /* Adds the locations that a scan of this database covers: each role on the first server, and each follower. A scan
  * derives accounts and roles from grants, so each location also includes the settings that determine them. */
 void servers_add_locations(const struct provisioner_database *config, struct server_locations *locations);
 
-/* Why follower `i` isn't to be asked now; NULL: it may be. The first server always may. */
+/* Returns the error of follower `i` while it is being skipped, or NULL. The first server is never skipped. */
 const struct lapse_error *servers_silence(const struct servers *servers, uint32_t i);
-/* After each question to server `i`. */
+/* Records the result of a request to server `i`. Call it after each one. */
 void servers_note(struct servers *servers, uint32_t i, lapse_result result, const struct lapse_error *error);
 
-/* Whether access can go on where no connection is seen; the log is told of news. UNAVAILABLE: one of them didn't answer. */
+/* Checks whether access can continue without a visible connection, and logs new findings. Returns UNAVAILABLE if a
+ * server did not respond. */
 lapse_result servers_look_elsewhere(struct servers *servers, struct lapse_error *error);
-/* A server_fault_cb that appends to a text of ELSEWHERE_SIZE. */
+/* A server_fault_cb that appends to a string of ELSEWHERE_SIZE bytes. */
 void servers_append(void *text, const char *where);
 
 #endif

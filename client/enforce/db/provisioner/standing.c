@@ -1,4 +1,5 @@
-/* How the provisioner looks for standing access: at the first server of a database, since the others have its accounts. */
+/* The provisioner's scan for standing access. It scans only a database's first server, because the others replicate its
+ * accounts. */
 #include <libpq-fe.h>
 #ifdef LAPSE_MARIADB
 #include <mysql.h>
@@ -13,8 +14,9 @@
 #ifdef LAPSE_MARIADB
 #define BY_HAND_MAX (512u * 1024)
 
-/* Who has one of Lapse's roles at MariaDB from somebody else. A server that was started again has lost the provisioner's
- * traces; then an active grant explains a role. One that has ended doesn't: a role that was known to be somebody else's stays. */
+/* Collects the MariaDB accounts that got a managed role outside Lapse. A restart erases the provisioner's markers, and
+ * an active grant then explains a role. A terminal grant does not, because the provisioner keeps a role that it knew to
+ * be foreign. */
 struct by_hand {
     const struct provisioner_database *database;
     struct origin origin;
@@ -35,9 +37,8 @@ static void on_access(void *arg, const struct server_access *found)
         by_hand->result = lapse_fail(&by_hand->error, LAPSE_RESOURCE_EXHAUSTED, "too many accounts have them by hand");
 }
 
-static lapse_result look_at_mariadb(const struct provisioner_database *database, const struct point_config *point,
-                                    const struct standing_own *own, struct findings *findings,
-                                    struct lapse_error *error)
+static lapse_result scan_mariadb(const struct provisioner_database *database, const struct point_config *point,
+                                 const struct standing_own *own, struct findings *findings, struct lapse_error *error)
 {
     struct by_hand by_hand = {
         .database = database, .origin = {.point = point, .only_active = true}, .result = lapse_ok()};
@@ -61,8 +62,8 @@ static lapse_result look_at_mariadb(const struct provisioner_database *database,
 }
 #endif
 
-static lapse_result look(const void *section, const struct point_config *point, struct findings *findings,
-                         struct lapse_error *error)
+static lapse_result scan_database(const void *section, const struct point_config *point, struct findings *findings,
+                                  struct lapse_error *error)
 {
     const struct provisioner_database *database = section;
     const struct standing_own own = {database->roles, database->n_roles, .gives_roles = true,
@@ -70,7 +71,7 @@ static lapse_result look(const void *section, const struct point_config *point, 
     PGconn *connection = NULL;
 #ifdef LAPSE_MARIADB
     if (database->kind == PROVISIONER_MARIADB)
-        return look_at_mariadb(database, point, &own, findings, error);
+        return scan_mariadb(database, point, &own, findings, error);
 #else
     (void)point;
 #endif
@@ -93,7 +94,7 @@ struct standing_target provisioner_standing_target(const struct provisioner_conf
                                                     sizeof *database,
                                                     offsetof(struct provisioner_database, resource),
                                                     offsetof(struct provisioner_database, standing),
-                                                    look,
+                                                    scan_database,
                                                     subject_of};
     return (struct standing_target){&program, database, &config->point};
 }

@@ -1,4 +1,4 @@
-/* lapse proxy --check: what would let somebody past the proxy, or keep it from its work. */
+/* `lapse proxy --check` finds settings that let a user bypass the proxy or that prevent it from working. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,7 +11,7 @@
 #include "client/enforce/db/proxy/proxy.h"
 #include "client/enforce/db/proxy/server.h"
 
-/* A balancer that leads connections to several servers shows itself by then. */
+/* Number of connections opened to detect a load balancer in front of several servers. */
 #define CONNECTIONS 6
 
 struct checking {
@@ -19,12 +19,12 @@ struct checking {
     proxy_fault_cb each;
     void *arg;
     uint32_t n;
-    bool asks_only;   /* by one connection */
-    char known[4096]; /* standbys that somebody has named: an array of PostgreSQL */
+    bool asks_only;   /* Run only the checks that need a single connection. */
+    char known[4096]; /* The configured standbys and servers, as a PostgreSQL array. */
 };
 
-static void fault(struct checking *checking, const char *format, ...) LAPSE_PRINTF(2, 3);
-static void fault(struct checking *checking, const char *format, ...)
+static void report_fault(struct checking *checking, const char *format, ...) LAPSE_PRINTF(2, 3);
+static void report_fault(struct checking *checking, const char *format, ...)
 {
     char text[3 * LAPSE_ERROR_MESSAGE_SIZE];
     va_list args;
@@ -37,7 +37,7 @@ static void fault(struct checking *checking, const char *format, ...)
 
 /* ---- Roles */
 
-/* Each asks for faults of role $1, one a row; $2 is the role that ends sessions. */
+/* Each query returns faults of the role $1, one per row. $2 is the role that terminates sessions. */
 static const char *const of_role[] = {
     "select 'the role ' || $1 || ' does not exist: CREATE ROLE ' || quote_ident($1) || ' LOGIN'"
     " where not exists (select from pg_roles where rolname = $1) and $2 <> ''",
@@ -51,19 +51,19 @@ static const char *const of_role[] = {
     "select 'the role ' || $1 || ' has been given settings that concern everybody who uses it (' ||"
     " array_to_string(s.setconfig, ', ') || '): ALTER ROLE ' || quote_ident($1) || ' RESET ALL'"
     " from pg_db_role_setting s join pg_roles r on r.oid = s.setrole where r.rolname = $1 and $2 <> ''",
-    /* A role can change its own password, but not until when that is valid. */
+    /* A role can change its own password, but not the password's expiry. */
     "select 'whoever has worked as ' || $1 || ' can have given it a password, and needs no proxy then: ALTER ROLE ' ||"
     " quote_ident($1) || ' VALID UNTIL ''1970-01-01'''"
     " from pg_roles where rolname = $1 and $2 <> '' and (rolvaliduntil < now()) is not true",
-    /* Up to PostgreSQL 14 whoever works as a role can grant it. From 16 on its maker is a member that administers it
-     * only. */
+    /* Up to PostgreSQL 14, a session that runs as a role can grant that role. From version 16, its creator is a member
+     * that can only administer it. */
     "select string_agg(m.member::regrole::text, ', ') || ' can become ' || $1 || ' without the proxy: REVOKE ' ||"
     " quote_ident($1) || ' FROM ' || string_agg(m.member::regrole::text, ', ')"
     " from pg_auth_members m join pg_roles r on r.oid = m.roleid, to_jsonb(m) j where r.rolname = $1 and $2 <> ''"
     " and coalesce((j->>'set_option')::bool or (j->>'inherit_option')::bool, true)",
 };
-/* Objects created as role $1 remain when their creator's access has ended. That is right for an action that is meant to
- * create. */
+/* Objects created as role $1 remain after their creator has lost access. That is correct for an action that is meant to
+ * create objects. */
 static const char *const of_what_stays[] = {
     "select 'what is created as ' || $1 || ' stays, in ' || string_agg(place, ', ') ||"
     " ': unless its action is meant to create, REVOKE CREATE there from it and from PUBLIC'"
@@ -76,7 +76,7 @@ static const char *const of_what_stays[] = {
     " where refclassid = 'pg_authid'::regclass and refobjid = r.oid and deptype = 'o'"
     " and dbid = (select oid from pg_database where datname = current_database())) d(what)"
     " where rolname = $1 and $2 <> '' and what !~ ' pg_temp_'",
-    /* GRANT ALL gives it. The server doesn't know who has made a trigger. */
+    /* GRANT ALL includes TRIGGER. The server does not record who created a trigger. */
     "select 'whoever works as ' || $1 || ' can leave triggers behind, which run for everybody who writes, on ' ||"
     " min(c.oid::regclass::text) || case when count(*) > 1 then ' and ' || count(*) - 1 || ' more' else '' end ||"
     " ': REVOKE TRIGGER there from it and from PUBLIC' from pg_roles r, pg_class c where r.rolname = $1 and $2 <> ''"
@@ -90,40 +90,40 @@ static const char *const of_control[] = {
     " where current_setting('server_version_num')::int < 140000 and $1 <> '' and $2 <> ''",
 };
 
-static void ask_each(struct checking *checking, PGconn *server, const char *const *questions, size_t n,
-                     const char *role)
+static void run_checks(struct checking *checking, PGconn *server, const char *const *queries, size_t n,
+                       const char *role)
 {
     char answer[LAPSE_ERROR_MESSAGE_SIZE];
     struct lapse_error error;
     const char *const parameters[] = {role, checking->database->control};
     for (size_t i = 0; i < n; i++) {
-        if (!lapse_is_ok(server_ask(server, questions[i], parameters, 2, answer, sizeof answer, &error)))
-            fault(checking, "%s", error.message);
+        if (!lapse_is_ok(server_ask(server, queries[i], parameters, 2, answer, sizeof answer, &error)))
+            report_fault(checking, "%s", error.message);
         else if (answer[0] != '\0')
-            fault(checking, "%s", answer);
+            report_fault(checking, "%s", answer);
     }
 }
 
-/* The proxy's way in must not be one that people can take. */
+/* Checks that the proxy does not log in by a method that users could also use. */
 static void check_login(struct checking *checking, const char *role)
 {
     PGconn *server = NULL;
     struct lapse_error error;
     const struct server_login login = {.role = role, .application = "lapse proxy: check", .for_people = true};
     if (!lapse_is_ok(server_connect(checking->database, &login, &server, &error))) {
-        fault(checking, "%s", error.message);
+        report_fault(checking, "%s", error.message);
     } else if (PQconnectionUsedPassword(server)) {
-        fault(checking,
-              "the proxy is let in as %s by a password, which whoever works as it can change, and use without "
-              "the proxy: let it in by its certificate, or by the server's socket (peer)",
-              role);
+        report_fault(checking,
+                     "the proxy is let in as %s by a password, which whoever works as it can change, and use without "
+                     "the proxy: let it in by its certificate, or by the server's socket (peer)",
+                     role);
     }
     PQfinish(server);
 }
 
-/* ---- Servers: can sessions be ended where they are, and is that the only place? */
+/* --- Servers: check that sessions can be terminated and cannot run elsewhere -------------------------------------- */
 
-/* `at`: as for server_login. NULL: it is a fault. */
+/* `at` is as in struct server_login. Reports a fault and returns NULL on failure. */
 static PGconn *connect_as_control(struct checking *checking, const char *at)
 {
     PGconn *server = NULL;
@@ -132,20 +132,20 @@ static PGconn *connect_as_control(struct checking *checking, const char *at)
         .role = checking->database->control, .application = "lapse proxy: check", .at = at};
     if (lapse_is_ok(server_connect(checking->database, &login, &server, &error)))
         return server;
-    fault(checking, "%s: %s", *at == '\0' ? checking->database->server : at, error.message);
+    report_fault(checking, "%s: %s", *at == '\0' ? checking->database->server : at, error.message);
     return NULL;
 }
 
-/* All rows as one text. True: there are some. */
-static bool ask(struct checking *checking, PGconn *server, const char *sql, const char *parameter, char *answer,
-                size_t size)
+/* Runs a query and joins its rows into one string. Returns true if there are any. */
+static bool query_joined(struct checking *checking, PGconn *server, const char *sql, const char *parameter,
+                         char *answer, size_t size)
 {
     char all[2048];
     struct lapse_error error;
     (void)snprintf(all, sizeof all, "with found(name) as (%s) select string_agg(name, ', ') from found", sql);
     if (lapse_is_ok(server_ask(server, all, &parameter, parameter == NULL ? 0 : 1, answer, size, &error)))
         return answer[0] != '\0';
-    fault(checking, "%s", error.message);
+    report_fault(checking, "%s", error.message);
     return false;
 }
 
@@ -153,9 +153,9 @@ static bool is_pooled(struct checking *checking, PGconn *server)
 {
     char pid[16], answer[LAPSE_ERROR_MESSAGE_SIZE];
     (void)snprintf(pid, sizeof pid, "%d", PQbackendPID(server));
-    if (!ask(checking, server, pg_pooler, pid, answer, sizeof answer))
+    if (!query_joined(checking, server, pg_pooler, pid, answer, sizeof answer))
         return false;
-    fault(checking, "sessions can't be ended: %s. Let `server` name the server itself", answer);
+    report_fault(checking, "sessions can't be ended: %s. Let `server` name the server itself", answer);
     return true;
 }
 
@@ -163,9 +163,10 @@ static bool is_over_network(struct checking *checking, PGconn *server)
 {
     static const char sql[] = "select host(inet_server_addr()) where inet_client_addr() is not null";
     char address[64];
-    if (!proxy_database_is_beside(checking->database) || !ask(checking, server, sql, NULL, address, sizeof address))
+    if (!proxy_database_is_beside(checking->database) ||
+        !query_joined(checking, server, sql, NULL, address, sizeof address))
         return false;
-    fault(checking, "the socket leads over the network, to %s: name that server as HOST:PORT", address);
+    report_fault(checking, "the socket leads over the network, to %s: name that server as HOST:PORT", address);
     return true;
 }
 
@@ -173,23 +174,24 @@ static bool is_balanced(struct checking *checking, PGconn *first)
 {
     PGconn *others[CONNECTIONS] = {NULL};
     char which[96], other[96];
-    bool differs = false, known = ask(checking, first, pg_which_server, NULL, which, sizeof which);
+    bool differs = false, known = query_joined(checking, first, pg_which_server, NULL, which, sizeof which);
     for (int i = 0; i < CONNECTIONS && known && !differs; i++) {
         others[i] = connect_as_control(checking, "");
-        known = others[i] != NULL && ask(checking, others[i], pg_which_server, NULL, other, sizeof other);
+        known = others[i] != NULL && query_joined(checking, others[i], pg_which_server, NULL, other, sizeof other);
         differs = known && strcmp(which, other) != 0;
     }
     for (int i = 0; i < CONNECTIONS; i++)
         PQfinish(others[i]);
     if (differs)
-        fault(checking,
-              "%s leads to several servers: there is a balancer in between, and sessions may be where they can't "
-              "be ended. Let `server` name the servers themselves, with commas between them",
-              checking->database->server);
+        report_fault(
+            checking,
+            "%s leads to several servers: there is a balancer in between, and sessions may be where they can't "
+            "be ended. Let `server` name the servers themselves, with commas between them",
+            checking->database->server);
     return differs;
 }
 
-static void each_server(struct checking *checking, void (*look)(struct checking *checking, PGconn *server))
+static void each_server(struct checking *checking, void (*visit)(struct checking *checking, PGconn *server))
 {
     char at[AGENT_PATH_SIZE];
     const char *servers = checking->database->server;
@@ -198,28 +200,29 @@ static void each_server(struct checking *checking, void (*look)(struct checking 
         (void)snprintf(at, sizeof at, "%.*s", (int)len, servers);
         PGconn *server = connect_as_control(checking, at);
         if (server != NULL)
-            look(checking, server);
+            visit(checking, server);
         PQfinish(server);
         servers += len + (servers[len] == ',');
     }
 }
 
-static void know_address(struct checking *checking, PGconn *server)
+static void add_known_address(struct checking *checking, PGconn *server)
 {
     char address[64];
     (void)server_add_name(checking->known, sizeof checking->known, slice_str(PQhost(server)));
-    if (ask(checking, server, "select host(inet_server_addr())", NULL, address, sizeof address))
+    if (query_joined(checking, server, "select host(inet_server_addr())", NULL, address, sizeof address))
         (void)server_add_name(checking->known, sizeof checking->known, slice_str(address));
 }
 
 static void find_standbys(struct checking *checking, PGconn *server)
 {
     char names[LAPSE_ERROR_MESSAGE_SIZE];
-    if (ask(checking, server, pg_other_standbys, checking->known, names, sizeof names))
-        fault(checking,
-              "there are standbys, which have the same roles, and where this proxy ends nothing: %s. See that their "
-              "pg_hba.conf lets nobody in either, and name them: standbys = ADDRESS",
-              names);
+    if (query_joined(checking, server, pg_other_standbys, checking->known, names, sizeof names))
+        report_fault(
+            checking,
+            "there are standbys, which have the same roles, and where this proxy ends nothing: %s. See that their "
+            "pg_hba.conf lets nobody in either, and name them: standbys = ADDRESS",
+            names);
 }
 
 static void find_prepared(struct checking *checking, PGconn *server)
@@ -227,13 +230,13 @@ static void find_prepared(struct checking *checking, PGconn *server)
     char answer[LAPSE_ERROR_MESSAGE_SIZE], roles[SERVER_NAMES_SIZE(LIMIT_DATABASE_ROLES)] = "";
     for (uint32_t i = 0; i < checking->database->n_roles; i++)
         (void)server_add_name(roles, sizeof roles, slice_str(checking->database->roles[i].name));
-    if (ask(checking, server, pg_prepared_transactions, roles, answer, sizeof answer))
-        fault(checking, "there are prepared transactions, which hold their locks without a session: %s", answer);
-    if (ask(checking, server, pg_prepared_max, NULL, answer, sizeof answer))
-        fault(checking,
-              "prepared transactions outlive their session, and the proxy has to roll them back: set "
-              "max_prepared_transactions to 0, it is %s",
-              answer);
+    if (query_joined(checking, server, pg_prepared_transactions, roles, answer, sizeof answer))
+        report_fault(checking, "there are prepared transactions, which hold their locks without a session: %s", answer);
+    if (query_joined(checking, server, pg_prepared_max, NULL, answer, sizeof answer))
+        report_fault(checking,
+                     "prepared transactions outlive their session, and the proxy has to roll them back: set "
+                     "max_prepared_transactions to 0, it is %s",
+                     answer);
 }
 
 static void check_database(struct checking *checking)
@@ -243,26 +246,26 @@ static void check_database(struct checking *checking)
     struct lapse_error error;
     const struct server_login login = {.role = database->control, .application = "lapse proxy: check"};
     if (!lapse_is_ok(server_connect(database, &login, &server, &error))) {
-        fault(checking, "%s", error.message);
+        report_fault(checking, "%s", error.message);
         return;
     }
-    ask_each(checking, server, of_control, ARRAY_LEN(of_control), database->control);
+    run_checks(checking, server, of_control, ARRAY_LEN(of_control), database->control);
     if (!checking->asks_only && !is_pooled(checking, server) && !is_over_network(checking, server) &&
         !is_balanced(checking, server)) {
         checking->known[0] = '\0';
         server_add_list(checking->known, sizeof checking->known, database->standbys);
-        each_server(checking, know_address);
+        each_server(checking, add_known_address);
         each_server(checking, find_standbys);
         find_prepared(checking, server);
     }
     for (uint32_t i = 0; i < database->n_roles; i++) {
-        ask_each(checking, server, of_role, ARRAY_LEN(of_role), database->roles[i].name);
+        run_checks(checking, server, of_role, ARRAY_LEN(of_role), database->roles[i].name);
         if (checking->asks_only)
             continue;
         check_login(checking, database->roles[i].name);
-        /* Worth knowing, but not a fault. */
+        /* Report these findings without counting them as faults. */
         uint32_t n = checking->n;
-        ask_each(checking, server, of_what_stays, ARRAY_LEN(of_what_stays), database->roles[i].name);
+        run_checks(checking, server, of_what_stays, ARRAY_LEN(of_what_stays), database->roles[i].name);
         checking->n = n;
     }
     PQfinish(server);

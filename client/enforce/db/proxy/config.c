@@ -127,7 +127,7 @@ static const char *missing_in(const struct proxy_database *database)
     return database->n_roles == 0 ? "role.ACTION must be set: which role does an action stand for?" : NULL;
 }
 
-static lapse_result complete(const char *file, const struct proxy_config *config, struct lapse_error *error)
+static lapse_result validate_config(const char *file, const struct proxy_config *config, struct lapse_error *error)
 {
     if (strchr(config->listen, ':') == NULL)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
@@ -148,20 +148,20 @@ static lapse_result complete(const char *file, const struct proxy_config *config
 
 lapse_result proxy_config_load(const char *file, struct proxy_config *config, struct lapse_error *error)
 {
-    struct proxy_config *made = mem_calloc(1, sizeof *made);
+    struct proxy_config *loaded = mem_calloc(1, sizeof *loaded);
     const struct settings_part parts[] = {
-        {of_proxy, made, .last_counts = true},
-        {of_database, made, .prefix = "database ", .get = get_database, .last_counts = true}};
-    made->connections_max = LIMIT_PROXY_CONNECTIONS_DEFAULT;
-    made->person_connections_max = LIMIT_PROXY_PERSON_CONNECTIONS_DEFAULT;
-    lapse_result result = point_config_load(file, parts, ARRAY_LEN(parts), &made->point, error);
+        {of_proxy, loaded, .last_counts = true},
+        {of_database, loaded, .prefix = "database ", .get = get_database, .last_counts = true}};
+    loaded->connections_max = LIMIT_PROXY_CONNECTIONS_DEFAULT;
+    loaded->person_connections_max = LIMIT_PROXY_PERSON_CONNECTIONS_DEFAULT;
+    lapse_result result = point_config_load(file, parts, ARRAY_LEN(parts), &loaded->point, error);
     if (lapse_is_ok(result))
-        result = point_config_resolve_stale(file, &made->point, END_WHEN_STALE_YES, error);
+        result = point_config_resolve_stale(file, &loaded->point, END_WHEN_STALE_YES, error);
     if (lapse_is_ok(result))
-        result = complete(file, made, error);
+        result = validate_config(file, loaded, error);
     if (lapse_is_ok(result))
-        *config = *made;
-    free(made);
+        *config = *loaded;
+    free(loaded);
     return result;
 }
 

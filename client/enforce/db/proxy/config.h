@@ -1,6 +1,6 @@
-/* What `lapse proxy` is told: one file, lapse-proxy(5). [cluster], [point], [log] and [metrics] are every point's
- * (client/enforce/common/config.h). Each [database NAME] is one that people reach through the proxy; its resource is in the
- * point's scope. */
+/* The settings of `lapse proxy`, which are in one file: lapse-proxy(5). [cluster], [point], [log] and [metrics] are
+ * shared by all enforcement points (client/enforce/common/config.h). Each [database NAME] section describes a database
+ * that users reach through the proxy. Its resource is part of the point's scope. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_CONFIG_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROXY_CONFIG_H
 
@@ -9,7 +9,7 @@
 #include "client/enforce/db/proxy/limits.h"
 #include "client/enforce/db/scanner/findings.h"
 
-/* set.NAME = VALUE: sent when a session begins, so it outranks what the database has been given. */
+/* The setting set.NAME = VALUE. It is sent at the start of a session, so it overrides the database's own settings. */
 struct proxy_setting {
     char name[LIMIT_DATABASE_NAME + 1];
     char value[LIMIT_DATABASE_SETTING + 1];
@@ -17,45 +17,47 @@ struct proxy_setting {
 
 struct proxy_database {
     char name[LIMIT_DATABASE_NAME +
-              1]; /* by which clients call it; and at the server, unless `database` says otherwise */
+              1]; /* The name that clients use, and the default of `database`, the name on the server. */
     char database[LIMIT_DATABASE_NAME + 1];
     uint32_t line;
     char resource[LIMIT_RESOURCE + 1];
-    char server[AGENT_PATH_SIZE];          /* unix:/DIRECTORY/.s.PGSQL.PORT, or HOST:PORT with commas between several */
-    char standbys[AGENT_PATH_SIZE];        /* that have been seen to: addresses or names, with commas between them */
-    char control[LIMIT_DATABASE_NAME + 1]; /* as whom the proxy ends sessions there */
+    char server[AGENT_PATH_SIZE];   /* unix:/DIRECTORY/.s.PGSQL.PORT, or a comma-separated list of HOST:PORT. */
+    char standbys[AGENT_PATH_SIZE]; /* Comma-separated addresses or names of standbys that an operator has secured. */
+    char control[LIMIT_DATABASE_NAME + 1]; /* The role with which the proxy terminates sessions. */
     char certificate[AGENT_PATH_SIZE], key[AGENT_PATH_SIZE], authorities[AGENT_PATH_SIZE], passwords[AGENT_PATH_SIZE];
-    char statements[AGENT_PATH_SIZE]; /* "": not written down */
-    bool keeps_values;                /* with what is bound to them */
+    char statements[AGENT_PATH_SIZE]; /* Path of the statement log, or "" for none. */
+    bool keeps_values;                /* Also log the values bound to statements. */
     uint32_t n_roles;
     struct database_role roles[LIMIT_DATABASE_ROLES];
     uint32_t n_settings;
     struct proxy_setting settings[LIMIT_PROXY_SETTINGS];
     char user[LIMIT_PROVISIONER_NAME +
-              1]; /* how an account is called that a person has at the server, beside the proxy */
+              1]; /* Template for the name of a person's own server account, which bypasses the proxy. */
     struct standing_settings standing;
 };
 
 struct proxy_config {
     struct point_config point;
     char listen[AGENT_PATH_SIZE];  /* HOST:PORT */
-    char address[AGENT_PATH_SIZE]; /* where programs reach it: postgresql://HOST:PORT; "": nobody is told */
+    char address[AGENT_PATH_SIZE]; /* Advertised address, postgresql://HOST:PORT, or "" for none. */
     uint32_t connections_max, person_connections_max;
     struct proxy_database databases[LIMIT_PROXY_DATABASES];
     uint32_t n_databases;
 };
 
-/* FAILED_PRECONDITION with "FILE:LINE: ..."; `config` is untouched then. Nothing has to be released. */
+/* Reads `file`. On failure, returns FAILED_PRECONDITION with "FILE:LINE: ..." and leaves `config` unchanged. Nothing
+ * has to be released. */
 lapse_result proxy_config_load(const char *file, struct proxy_config *config, struct lapse_error *error) LAPSE_MUST_USE;
-/* As settings_take_live: roles, settings, limits, and how the proxy shows itself to a server can change. A database keeps
- * its roles if `fresh` names a role that is not in `registered`, the configuration with which the proxy started. */
+/* Like settings_take_live. Roles, settings, limits and the proxy's server credentials can change. A database keeps its
+ * roles if `fresh` names a role that is not in `registered`, the configuration with which the proxy started. */
 void proxy_config_take_live(struct proxy_config *config, const struct proxy_config *registered,
                             struct proxy_config *fresh, struct buf *changed, struct buf *held);
-/* It could be the name of a setting of PostgreSQL, and nothing else that options can have. */
+/* Returns true if `name` has the syntax of a PostgreSQL setting, so that it cannot inject anything else into
+ * `options`. */
 bool proxy_setting_is_name(const char *name);
-/* The server is on this machine, and reached by a socket that the network has no part in. */
+/* Returns true if the server is on this machine and is reached through a Unix socket. */
 bool proxy_database_is_beside(const struct proxy_database *database);
-/* To begin with. */
+/* An example configuration. */
 extern const char proxy_config_example[];
 
 #endif

@@ -6,7 +6,7 @@
 #include "client/limits.h"
 #include "client/enforce/db/postgres/pg_elsewhere.h"
 
-/* Only its owner may roll one back, so that is who logs in. */
+/* Logs in as the role, because only its owner may roll a prepared transaction back. */
 bool leftovers_roll_back_role(const struct proxy_database *database, const struct place *place, const char *role,
                               const char *since, const char *until, struct lapse_error *error)
 {
@@ -31,8 +31,8 @@ bool leftovers_roll_back_role(const struct proxy_database *database, const struc
     return done;
 }
 
-/* `error` says why they are left; names them, too. */
-static void name(struct place *place, const char *role, struct lapse_error *error)
+/* Adds the names of the remaining transactions to `error`, which holds the reason why they remain. */
+static void name_transactions(struct place *place, const char *role, struct lapse_error *error)
 {
     char roles[SERVER_NAMES_SIZE(1)] = "", what[200] = "", why[80];
     const char *const parameters[] = {roles};
@@ -43,7 +43,8 @@ static void name(struct place *place, const char *role, struct lapse_error *erro
     (void)lapse_fail(error, LAPSE_UNAVAILABLE, "a prepared transaction may go on: %s (%s)", what, why);
 }
 
-/* Whoever can become another role can have prepared some as that, and whose those are can't be known. */
+/* A session that can switch to another role may have prepared transactions as that role, and these cannot be attributed
+ * to a session. */
 static bool is_left_as_another(struct place *place, const char *const whose[2], struct lapse_error *error)
 {
     static const char others[] =
@@ -56,7 +57,7 @@ static bool is_left_as_another(struct place *place, const char *const whose[2], 
     if (owner[0] == '\0')
         return false;
     (void)lapse_fail(error, LAPSE_UNAVAILABLE, "the session's role can become its owner");
-    name(place, owner, error);
+    name_transactions(place, owner, error);
     return true;
 }
 
@@ -77,6 +78,6 @@ bool leftovers_roll_back(const struct proxy_database *database, struct place *pl
         (void)lapse_fail(error, LAPSE_UNAVAILABLE, "another session that has prepared transactions is open");
     else if (leftovers_roll_back_role(database, place, role, transactions->since, "infinity", error))
         return !is_left_as_another(place, whose, error);
-    name(place, role, error);
+    name_transactions(place, role, error);
     return false;
 }

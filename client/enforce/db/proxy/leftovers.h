@@ -10,13 +10,13 @@
 bool leftovers_roll_back_role(const struct proxy_database *database, const struct place *place, const char *role,
                               const char *since, const char *until, struct lapse_error *error);
 
-/* Those that a session can have prepared. */
+/* Selects the transactions that a session may have prepared. */
 struct left_transactions {
-    unsigned role;     /* the server's number of its role */
-    const char *since; /* seconds by the server's clock */
+    unsigned role;     /* The OID of the session's role. */
+    const char *since; /* In seconds by the server's clock. */
     bool may_be_others;
 };
-/* Rolls them back. False: some are left, and `error` names them. */
+/* Rolls the transactions back. Returns false, and names them in `error`, if some are left. */
 bool leftovers_roll_back(const struct proxy_database *database, struct place *place,
                          const struct left_transactions *transactions, struct lapse_error *error);
 

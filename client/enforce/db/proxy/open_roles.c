@@ -19,11 +19,11 @@ struct open_role {
     char grant[GRANT_ID_TEXT_SIZE];
     char role[LIMIT_DATABASE_NAME + 1];
     char why[LIMIT_SESSION_DESCRIPTION + 1];
-    int64_t failed_us; /* when its access ended; 0: it has not */
+    int64_t failed_us; /* When it lost access, or 0. */
 };
 
 struct open_roles {
-    pthread_mutex_t lock; /* the guard's may be taken within, never the other way round */
+    pthread_mutex_t lock; /* Acquire it before the guard's lock, never after. */
     TAILQ_HEAD(, open_role) all;
 };
 
@@ -35,7 +35,7 @@ struct open_roles *open_roles_new(void)
     return roles;
 }
 
-static void drop(struct open_roles *roles, struct open_role *role)
+static void drop_role(struct open_roles *roles, struct open_role *role)
 {
     TAILQ_REMOVE(&roles->all, role, entry);
     free(role);
@@ -46,7 +46,7 @@ void open_roles_free(struct open_roles *roles)
     if (roles == NULL)
         return;
     while (!TAILQ_EMPTY(&roles->all))
-        drop(roles, TAILQ_FIRST(&roles->all));
+        drop_role(roles, TAILQ_FIRST(&roles->all));
     CHECK(pthread_mutex_destroy(&roles->lock) == 0);
     free(roles);
 }
@@ -77,7 +77,7 @@ lapse_result open_roles_add(struct open_roles *roles, struct lapse_guard *guard,
             result =
                 lapse_fail(error, LAPSE_PERMISSION_DENIED, "no access to the role: %s", reason_text(decision.verdict));
         if (!lapse_is_ok(result))
-            drop(roles, role);
+            drop_role(roles, role);
     }
     CHECK(pthread_mutex_unlock(&roles->lock) == 0);
     return result;
@@ -127,7 +127,7 @@ void open_roles_release(struct open_roles *roles, int64_t scan_started_us)
     while ((role = find_failed(roles, scan_started_us)) != NULL) {
         struct lapse_guard_session *session = role->session;
         CHECK(pthread_mutex_lock(&roles->lock) == 0);
-        drop(roles, role);
+        drop_role(roles, role);
         CHECK(pthread_mutex_unlock(&roles->lock) == 0);
         lapse_guard_session_close(session, NULL); /* waits for callbacks, which take the lock */
     }

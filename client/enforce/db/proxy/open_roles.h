@@ -1,7 +1,8 @@
-/* Tracks the grants under which a user has worked as a role that accepts passwords. The user may have set a password, and
- * can then bypass the proxy after the grant has ended. Each such grant therefore has one more guard session.
+/* Tracks the grants under which a user has worked as a role that accepts passwords. The user may have set a password,
+ * and can then bypass the proxy after the grant is revoked or expires. Each such grant therefore has an additional
+ * guard session.
  *
- *   login --> open --access ends--> failed, with the SQL that fixes the role --a later scan succeeds--> verified
+ *   login --> open --loses access--> failed, with the SQL that fixes the role --a later scan succeeds--> verified
  *
  * A scan (scan.h) succeeds only if no role accepts passwords, so it also covers the sessions of an earlier process. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_OPEN_ROLES_H
@@ -12,13 +13,13 @@
 struct open_roles;
 
 struct open_roles *open_roles_new(void);
-void open_roles_free(struct open_roles *roles); /* after the guard was closed; accepts NULL */
-/* Before somebody works as `role`, by `query` and under `grant`. Fails when that has ended, or the guard has no room.
- * Any thread. */
+void open_roles_free(struct open_roles *roles); /* Call it after the guard has been closed. Accepts NULL. */
+/* Call it before a user works as `role` under `grant`, which allows `query`. Fails if the grant is no longer active or
+ * the guard has too many sessions. Thread-safe. */
 lapse_result open_roles_add(struct open_roles *roles, struct lapse_guard *guard, const struct lapse_guard_query *query,
                             const char *grant, const char *role, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* The guard's callbacks. Its sessions from here have no data (lapse_guard_session_data). */
+/* The guard's callbacks. Sessions of this module have no data (lapse_guard_session_data). */
 void open_roles_on_move(struct open_roles *roles, const struct lapse_guard_session *session, const char *grant);
 void open_roles_on_end(struct open_roles *roles, const struct lapse_guard_session *session);
 

@@ -10,10 +10,10 @@
 #include "client/enforce/db/postgres/pg_elsewhere.h"
 #include "client/enforce/db/postgres/pg_locks.h"
 
-/* So long an attempt to reach a lost server again may take. */
-#define TRY_MS 5000
+/* Timeout of an attempt to reconnect to a lost server. */
+#define RECONNECT_TIMEOUT_MS 5000
 
-static void lose(struct place *place)
+static void drop_connection(struct place *place)
 {
     if (place->connection != NULL)
         place->lost_ms = clock_boot_ms();
@@ -21,7 +21,7 @@ static void lose(struct place *place)
     place->connection = NULL;
 }
 
-/* Why: client/enforce/db/postgres/pg_locks.h. */
+/* Reserves the locks, as explained in client/enforce/db/postgres/pg_locks.h. */
 static bool keep_locks(struct place *place, struct lapse_error *error)
 {
     static const char *const steps[] = {pg_locks_no_timeout, "begin", pg_locks_take};
@@ -31,7 +31,8 @@ static bool keep_locks(struct place *place, struct lapse_error *error)
     return place->keeps_locks;
 }
 
-/* Without room for them it works on, as long as it remembers what it has read of the roles. */
+/* If the lock table is full, the connection keeps working without the locks while the roles remain in its catalog
+ * cache. */
 static void renew_locks(struct place *place)
 {
     struct lapse_error ignored;
@@ -39,7 +40,7 @@ static void renew_locks(struct place *place)
     if (lapse_is_ok(result) && !keep_locks(place, &ignored))
         result = server_ask(place->connection, "rollback", NULL, 0, NULL, 0, &ignored);
     if (!lapse_is_ok(result))
-        lose(place);
+        drop_connection(place);
 }
 
 bool place_ask(struct place *place, const char *sql, const char *const *parameters, int n, char *value, size_t size,
@@ -48,14 +49,15 @@ bool place_ask(struct place *place, const char *sql, const char *const *paramete
     if (place->connection == NULL)
         return false;
     lapse_result result = lapse_ok();
-    if (place->keeps_locks) /* its transaction would go on seeing the sessions that it has seen once */
+    if (place->keeps_locks) /* Otherwise its open transaction would keep seeing an old list of sessions. */
         result = server_ask(place->connection, "select pg_stat_clear_snapshot()", NULL, 0, NULL, 0, error);
     if (lapse_is_ok(result))
         result = server_ask(place->connection, sql, parameters, n, value, size, error);
     if (lapse_is_ok(result))
         return true;
     if (result.code != LAPSE_RESOURCE_EXHAUSTED)
-        lose(place); /* a server that has no memory left would let nobody in again */
+        drop_connection(
+            place); /* Keep the connection if the server is out of memory, because it would reject a new one. */
     else if (place->keeps_locks)
         renew_locks(place);
     return false;
@@ -74,22 +76,22 @@ void places_give_way(struct places *places)
             (pid[0] != '\0' || !place->keeps_locks))
             renew_locks(place);
         if (place->connection != NULL)
-            PQclear(PQexec(place->connection, "select")); /* by the simple protocol, which lets the snapshot go */
+            PQclear(PQexec(place->connection, "select")); /* Use the simple protocol, which releases the snapshot. */
     }
 }
 
-/* False: the server has closed the connection. An idle connection notices that only when somebody looks. */
+/* Returns false if the server has closed the connection. An idle connection detects that only when it is polled. */
 static bool is_connected(struct place *place)
 {
     if (place->connection != NULL && PQconsumeInput(place->connection) && PQstatus(place->connection) == CONNECTION_OK)
         return true;
-    lose(place);
+    drop_connection(place);
     return false;
 }
 
-/* ---- What is there */
+/* --- Inspecting a server ------------------------------------------------------------------------------------------ */
 
-static bool say_whats_wrong(struct place *place, const struct proxy_database *database, struct lapse_error *error)
+static bool find_problem(struct place *place, const struct proxy_database *database, struct lapse_error *error)
 {
     static const char over_network[] =
         "select 'the socket leads over the network, to ' || inet_server_addr() || ': name the server as HOST:PORT'"
@@ -110,7 +112,7 @@ static bool say_whats_wrong(struct place *place, const struct proxy_database *da
     return place->connection == NULL || fault[0] != '\0';
 }
 
-static bool learn_which(struct place *place, struct lapse_error *error)
+static bool identify_server(struct place *place, struct lapse_error *error)
 {
     static const char line[] = "select case when pg_is_in_recovery() then 'standby'"
                                " else left(pg_walfile_name(pg_current_wal_lsn()), 8) end";
@@ -122,9 +124,9 @@ static bool learn_which(struct place *place, struct lapse_error *error)
     return known;
 }
 
-/* Takes over the connection. */
-static lapse_result look(const struct places *places, PGconn *connection, struct place *place,
-                         struct lapse_error *error)
+/* Validates and identifies the server. Takes ownership of the connection. */
+static lapse_result inspect_server(const struct places *places, PGconn *connection, struct place *place,
+                                   struct lapse_error *error)
 {
     struct lapse_error fault;
     *place = (struct place){.connection = connection};
@@ -132,22 +134,22 @@ static lapse_result look(const struct places *places, PGconn *connection, struct
     if (strchr(places->database->server, ',') != NULL)
         (void)snprintf(place->at, sizeof place->at, strchr(host, ':') != NULL ? "[%s]:%s" : "%s:%s", host,
                        PQport(connection));
-    if (!say_whats_wrong(place, places->database, &fault) && learn_which(place, &fault) && keep_locks(place, &fault))
+    if (!find_problem(place, places->database, &fault) && identify_server(place, &fault) && keep_locks(place, &fault))
         return lapse_ok();
     PQfinish(place->connection);
     return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", fault.message);
 }
 
-/* Wherever new sessions are led. */
-static lapse_result reach(const struct places *places, struct place *place, struct lapse_error *error)
+/* Connects to the server that new sessions would reach. */
+static lapse_result connect_current(const struct places *places, struct place *place, struct lapse_error *error)
 {
     const struct server_login login = {.role = places->database->control, .application = places->application};
     PGconn *connection = NULL;
     lapse_result result = server_connect(places->database, &login, &connection, error);
-    return lapse_is_ok(result) ? look(places, connection, place, error) : result;
+    return lapse_is_ok(result) ? inspect_server(places, connection, place, error) : result;
 }
 
-/* ---- Which of them it is */
+/* --- Matching servers to slots ------------------------------------------------------------------------------------ */
 
 static bool is_alive(struct place *place)
 {
@@ -156,32 +158,32 @@ static bool is_alive(struct place *place)
     return place_ask(place, "select 1", NULL, 0, value, sizeof value, &error) || place->connection != NULL;
 }
 
-/* The same database, started again: what it had not committed is rolled back, and nobody of before is there. A standby
- * that has taken over has another line; two standbys can't be told apart like that. */
-static bool has_started_again(struct place *old, const struct place *fresh)
+/* Returns true if `fresh` is the same server after a restart, which has rolled back its transactions and closed all
+ * sessions. A promoted standby has another timeline. Two standbys cannot be distinguished in this way. */
+static bool has_restarted(struct place *old, const struct place *fresh)
 {
     size_t id = strcspn(old->which, " ");
     return strncmp(old->which, fresh->which, id + 1) == 0 && strcmp(old->line, fresh->line) == 0 &&
            strcmp(old->line, "standby") != 0 && !is_alive(old);
 }
 
-static struct place *find(struct places *places, const struct place *fresh)
+static struct place *find_slot(struct places *places, const struct place *fresh)
 {
     struct place *unused = NULL;
     for (int i = PLACES_MAX - 1; i >= 0; i--) {
         struct place *place = &places->items[i];
         if (place->which[0] == '\0')
             unused = place;
-        else if (strcmp(place->which, fresh->which) == 0 || has_started_again(place, fresh))
+        else if (strcmp(place->which, fresh->which) == 0 || has_restarted(place, fresh))
             return place;
     }
     return unused;
 }
 
-/* Takes over the connection. -1: there is no room for one more. */
-static int keep(struct places *places, struct place *fresh)
+/* Stores the server and takes ownership of its connection. Returns its slot, or -1 if none is free. */
+static int store_server(struct places *places, struct place *fresh)
 {
-    struct place *place = find(places, fresh);
+    struct place *place = find_slot(places, fresh);
     if (place == NULL || (place->connection != NULL && strcmp(place->which, fresh->which) == 0)) {
         PQfinish(fresh->connection);
         return place == NULL ? -1 : (int)(place - places->items);
@@ -194,15 +196,15 @@ static int keep(struct places *places, struct place *fresh)
     return (int)(place - places->items);
 }
 
-/* ---- Where new sessions are */
+/* --- The current server ------------------------------------------------------------------------------------------- */
 
 lapse_result places_connect(struct places *places, struct lapse_error *error)
 {
     struct place fresh;
     if (is_connected(&places->items[places->current]))
         return lapse_ok();
-    lapse_result result = reach(places, &fresh, error);
-    int kept = lapse_is_ok(result) ? keep(places, &fresh) : -1;
+    lapse_result result = connect_current(places, &fresh, error);
+    int kept = lapse_is_ok(result) ? store_server(places, &fresh) : -1;
     if (kept >= 0)
         places->current = kept;
     else if (lapse_is_ok(result))
@@ -217,7 +219,7 @@ void places_look_anew(struct places *places)
 {
     struct place fresh;
     struct lapse_error error;
-    int kept = lapse_is_ok(reach(places, &fresh, &error)) ? keep(places, &fresh) : -1;
+    int kept = lapse_is_ok(connect_current(places, &fresh, &error)) ? store_server(places, &fresh) : -1;
     if (kept >= 0)
         places->current = kept;
 }
@@ -232,9 +234,9 @@ void places_rename(struct places *places)
                             sizeof value, &error);
 }
 
-/* ---- Lost ones */
+/* --- Lost servers ------------------------------------------------------------------------------------------------- */
 
-static void go_on_trying(struct places *places, struct place *place)
+static void poll_reconnect(struct places *places, struct place *place)
 {
     struct pollfd file = {.fd = PQsocket(place->trying),
                           .events = place->step == PGRES_POLLING_READING ? POLLIN : POLLOUT};
@@ -247,12 +249,12 @@ static void go_on_trying(struct places *places, struct place *place)
         return;
     PGconn *made = place->trying;
     place->trying = NULL;
-    if (lapse_is_ok(look(places, made, &fresh, &error)))
-        (void)keep(places, &fresh);
+    if (lapse_is_ok(inspect_server(places, made, &fresh, &error)))
+        (void)store_server(places, &fresh);
 }
 
-/* True: there is more to do in a moment. */
-static bool search(struct places *places, struct place *place)
+/* Advances the reconnection. Returns true if it must be called again soon. */
+static bool step_reconnect(struct places *places, struct place *place)
 {
     if (clock_boot_ms() >= place->again_ms) {
         const struct server_login login = {
@@ -260,9 +262,9 @@ static bool search(struct places *places, struct place *place)
         PQfinish(place->trying);
         place->trying = server_begin(places->database, &login);
         place->step = PGRES_POLLING_WRITING;
-        place->again_ms = clock_boot_ms() + TRY_MS;
+        place->again_ms = clock_boot_ms() + RECONNECT_TIMEOUT_MS;
     } else if (place->trying != NULL && PQstatus(place->trying) != CONNECTION_BAD) {
-        go_on_trying(places, place);
+        poll_reconnect(places, place);
     }
     return place->trying != NULL && PQstatus(place->trying) != CONNECTION_BAD;
 }
@@ -275,7 +277,7 @@ bool places_tend(struct places *places)
         if (place->which[0] == '\0' || i == places->current)
             continue;
         if (place->n > 0) {
-            more = (!is_connected(place) && search(places, place)) || more;
+            more = (!is_connected(place) && step_reconnect(places, place)) || more;
             continue;
         }
         PQfinish(place->connection);

@@ -1,8 +1,8 @@
-/* The servers at which a database's sessions are, as the watchdog sees them: with a connection of its own to each.
+/* The watchdog's view of the servers on which a database's sessions run, with one connection to each.
  *
- * Usually there is one. After a failover the address leads to another one, while sessions at the old one may go on:
- * that is kept until nothing of them is left. What is where is asked there, and known by what the server says of
- * itself, not by its address. All of it may block for some seconds. */
+ * Usually there is one server. After a failover the address leads to another one, while sessions may continue on the
+ * old one. The old server is tracked until none of its sessions is left. A server is identified by what it reports
+ * about itself, not by its address. All functions may block for a few seconds. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_PLACES_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROXY_PLACES_H
 
@@ -11,43 +11,44 @@
 #define PLACES_MAX 8
 
 struct place {
-    PGconn *connection; /* NULL: lost, or never there */
-    char which[96];     /* pg_which_server; "": free */
-    char line[16];      /* of its history: a standby that takes over begins another one */
-    char at[300];       /* HOST:PORT, when several are named */
-    bool prepares;      /* transactions that outlive their session */
-    bool keeps_locks;   /* in a transaction that stays open */
-    bool anew;          /* it has been started again: the caller's to take back */
-    uint32_t n;         /* the caller's: sessions there */
-    PGconn *trying;     /* lost: on the way to another connection */
+    PGconn *connection; /* NULL if it is lost or was never opened. */
+    char which[96];     /* Result of pg_which_server, or "" if this slot is unused. */
+    char line[16];      /* PostgreSQL timeline, which changes when a standby is promoted. */
+    char at[300];       /* HOST:PORT, if several servers are configured. */
+    bool prepares;      /* Prepared transactions, which outlive their session, are enabled. */
+    bool keeps_locks;   /* The connection holds the reserved locks in an open transaction. */
+    bool anew;          /* Set when a restart is detected. The caller clears it. */
+    uint32_t n;         /* Number of sessions on this server, which the caller maintains. */
+    PGconn *trying;     /* Reconnection attempt in progress, or NULL. */
     PostgresPollingStatusType step;
-    int64_t lost_ms, again_ms; /* since when; when `trying` is given up */
+    int64_t lost_ms, again_ms; /* When the connection was lost, and when `trying` times out. */
 };
 
 struct places {
     const struct proxy_database *database;
     const char *application; /* application_name of its connections */
     struct place items[PLACES_MAX];
-    int current; /* where new sessions should be */
+    int current; /* Index of the server on which new sessions are expected. */
     int64_t give_way_ms;
 };
 
-/* The current one is connected afterwards. UNAVAILABLE with what is wrong there: also when a pooler answers for it. */
+/* Connects to the current server if necessary. Returns UNAVAILABLE with the cause, also if a pooler is in between. */
 lapse_result places_connect(struct places *places, struct lapse_error *error) LAPSE_MUST_USE;
-/* Where do new connections lead now? That is the current one from here on. */
+/* Opens a new connection, and makes the server that it reaches the current one. */
 void places_look_anew(struct places *places);
-/* Takes a step towards those that are lost, without waiting: a dead machine doesn't answer, and others have sessions to
- * be ended. Those without sessions are given up. True: there is more to do in a moment. */
+/* Advances the reconnection to lost servers. It does not wait, because a dead machine would delay terminations on other
+ * servers. Servers without sessions are dropped. Returns true if it must be called again soon. */
 bool places_tend(struct places *places);
 
-/* Now and then: lets those go first who wait for the locks that the connections keep. */
+/* Renews the reserved locks if another session is waiting for them. Call it periodically. */
 void places_give_way(struct places *places);
 
-/* The proxy has gone: the next one doesn't take this watchdog for one that looks after sessions. */
+/* Renames the connections after the proxy has exited, so that the next proxy does not mistake this watchdog for one
+ * that supervises sessions. */
 void places_rename(struct places *places);
 
-/* One statement there; the first value of its answer. False: `error` says why, and it is lost now, unless the server
- * has only run out of something. */
+/* Runs one statement and copies the first value of its result. On failure, returns false and sets `error`. The
+ * connection is then dropped, unless the server has only run out of a resource. */
 bool place_ask(struct place *place, const char *sql, const char *const *parameters, int n, char *value, size_t size,
                struct lapse_error *error);
 

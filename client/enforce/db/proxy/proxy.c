@@ -16,11 +16,11 @@
 #include "client/enforce/db/proxy/session.h"
 #include "client/enforce/common/limits.h"
 
-/* After a revocation the server has so long to end a session, before the session becomes an exposure. */
+/* Time that the server has to terminate a session after a revocation, before the session becomes an exposure. */
 #define SESSION_END_MS 2000u
 
-/* A client that doesn't read has so long to take the last message. */
-#define LAST_WORDS_MS 3000u
+/* Time that a client has to read the final message. */
+#define FINAL_MESSAGE_MS 3000u
 
 /* Time that a stopping proxy gives the watchdogs to terminate or abandon lost sessions. */
 #define LOST_DRAIN_MS 1000
@@ -28,10 +28,10 @@
 struct proxy {
     struct point point;
     const char *file;
-    const struct proxy_config *registered; /* the configuration at the start */
+    const struct proxy_config *registered; /* The configuration at startup. */
     struct session_host host;
     struct tls_identity *identity;
-    struct tls_listener *listener; /* NULL: it has stopped listening */
+    struct tls_listener *listener; /* NULL after the proxy has stopped listening. */
     uv_prepare_t before_poll;
     uv_poll_t watchdogs[LIMIT_PROXY_DATABASES];
     uint32_t n_watchdogs;
@@ -47,7 +47,7 @@ static const struct proxy_config *config_of(const struct proxy *proxy)
     return &proxy->host.settings->config;
 }
 
-/* ---- What the guard calls back, on its own thread */
+/* --- Callbacks on the guard's thread ------------------------------------------------------------------------------ */
 
 static void on_move_session(void *point, struct lapse_guard_session *session, const char *grant)
 {
@@ -134,8 +134,8 @@ static void on_watchdog(uv_poll_t *poll, int status, int events)
                  LOG_STR("database", config_of(proxy)->databases[i].name), LOG_STR("error", trouble));
 }
 
-/* The orders of this turn leave together. A watchdog that has died can't say any more that a session is over, so nobody
- * waits for that. */
+/* Flushes this loop iteration's orders together. While draining, does not wait for a dead watchdog, which can no longer
+ * confirm terminations. */
 static void before_poll(uv_prepare_t *prepare)
 {
     struct proxy *proxy = prepare->data;
@@ -168,10 +168,10 @@ static lapse_result listen_for_clients(struct proxy *proxy, struct lapse_error *
     char host[AGENT_PATH_SIZE];
     const char *colon = strrchr(config->listen, ':');
     bool bracketed = config->listen[0] == '[';
-    /* A person may page through a result for an hour; the end of their access doesn't wait for that. */
+    /* A user may page through a result for an hour. Termination does not wait for that. */
     const struct tls_options options = {.alpn = "postgresql",
                                         .stall_timeout_ms = 3600 * 1000,
-                                        .drain_timeout_ms = LAST_WORDS_MS,
+                                        .drain_timeout_ms = FINAL_MESSAGE_MS,
                                         .pending_max = LIMIT_PENDING_CONNECTIONS,
                                         .opening = session_open_in_clear,
                                         .foreign_clients = true};
@@ -192,7 +192,7 @@ static void on_renewed(struct point *point)
     struct tls_identity *fresh = NULL;
     struct lapse_error error;
     if (!lapse_is_ok(load_identity(config_of(proxy), &fresh, &error)))
-        return; /* the guard has said what is wrong */
+        return; /* The guard's reload has logged the error. */
     if (proxy->listener != NULL)
         tls_listener_set_identity(proxy->listener, fresh);
     tls_identity_unref(proxy->identity);
@@ -207,10 +207,10 @@ static void stop_listening(struct proxy *proxy)
     proxy->listener = NULL;
 }
 
-/* ---- What the point calls back */
+/* --- Callbacks of the point --------------------------------------------------------------------------------------- */
 
-/* Also for whoever has renamed the files of statements. Open sessions go on with the settings that they began with. */
-static lapse_result reload(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
+/* Also reopens the statement logs, for log rotation. Open sessions keep the settings that they started with. */
+static lapse_result reload_config(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
 {
     struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
     struct proxy_settings *old = proxy->host.settings, *fresh;
@@ -278,10 +278,10 @@ static void write_metrics(void *point, struct exposition *page)
     scanners_write_metrics(CONTAINER_OF(point, struct proxy, point)->scanners, LIMIT_PROXY_DATABASES, page);
 }
 
-/* ---- From beginning to end */
+/* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
 
-static lapse_result begin(struct proxy *proxy, const struct proxy_config *config, bool accept_new_history,
-                          struct lapse_error *error)
+static lapse_result start_point(struct proxy *proxy, const struct proxy_config *config, bool accept_new_history,
+                                struct lapse_error *error)
 {
     uint32_t most_ms = config->point.lease_ms * 5 / 6;
     const char *scope[LIMIT_PROXY_DATABASES];
@@ -306,7 +306,7 @@ static lapse_result begin(struct proxy *proxy, const struct proxy_config *config
                                 .on_move_session = on_move_session,
                                 .on_warn_session = session_on_warn,
                                 .on_scan = on_scan},
-                      .reload = reload,
+                      .reload = reload_config,
                       .renewed = on_renewed,
                       .stop = on_stop,
                       .tick = on_tick,
@@ -318,7 +318,7 @@ static lapse_result begin(struct proxy *proxy, const struct proxy_config *config
     return result;
 }
 
-static lapse_result serve(struct proxy *proxy, struct lapse_error *error)
+static lapse_result serve_clients(struct proxy *proxy, struct lapse_error *error)
 {
     session_host_init(&proxy->host, &proxy->point);
     CHECK(uv_prepare_init(&proxy->point.loop, &proxy->before_poll) == 0);
@@ -335,7 +335,8 @@ static lapse_result serve(struct proxy *proxy, struct lapse_error *error)
     if (lapse_is_ok(result))
         result = point_serve(&proxy->point, error);
     if (!session_host_is_drained(&proxy->host)) {
-        /* As after a crash: all connections close at once, and the next start ends what is left at the server. */
+        /* Exit as in a crash. All connections close at once, and the next start terminates what is left on the
+         * server. */
         log_error("the process that ends sessions at the server has died: start the proxy again");
         _exit(EXIT_FAILURE);
     }
@@ -369,7 +370,7 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
     random_bytes(id, sizeof id);
     slice_to_hex(slice_of(id, sizeof id), application + strlen(WATCHDOG_APPLICATION));
     lapse_result result = lapse_ok();
-    /* Before there are threads: each watchdog is a copy of this process. */
+    /* Fork the watchdogs before any thread starts. */
     for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++)
         result = watchdog_start(&config->databases[i], application, &upstreams[i].watchdog, error);
     for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++) {
@@ -382,9 +383,9 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
     for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++)
         proxy->scanners[i] = scanner_start(proxy_standing_target(config, i));
     if (lapse_is_ok(result))
-        result = begin(proxy, config, accept_new_history, error);
+        result = start_point(proxy, config, accept_new_history, error);
     if (lapse_is_ok(result))
-        result = serve(proxy, error);
+        result = serve_clients(proxy, error);
     for (uint32_t i = 0; i < config->n_databases; i++) {
         watchdog_stop(upstreams[i].watchdog);
         statement_log_close(upstreams[i].log);

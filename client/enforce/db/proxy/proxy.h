@@ -1,13 +1,15 @@
-/* `lapse proxy`: an enforcement point in front of PostgreSQL. Who connects shows a certificate, or a grant's token as
- * the password; the proxy logs in at the server as the role that the action stands for, and passes on what both say.
+/* `lapse proxy` is an enforcement point in front of PostgreSQL. A client presents a certificate, or a grant's token as
+ * its password. The proxy logs in to the server as the role that the action maps to, and relays traffic in both
+ * directions.
  *
  *   psql --TLS--> session.c --libpq's login--> server
- *                    |  \--- statement_log.c: who ran what
+ *                    |  \--- statement_log.c: logs each user's statements
  *                    |
- *   the guard: may they? access has ended! --> watchdog.c, a process of its own: ends the server's
+ *   the guard: checks access, requests terminations --> watchdog.c, a separate process: terminates the backend
  *
- * When access ends, the server's process for it is ended first; a revocation is confirmed when that has gone. One loop
- * for all connections, a few workers that log in, the guard's thread, and a watchdog for each database. */
+ * When a session loses access, its backend is terminated first, and a revocation is confirmed once the backend has
+ * exited. There is one loop for all connections, a few workers for logins, the guard's thread, and one watchdog per
+ * database. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_PROXY_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROXY_PROXY_H
 
@@ -15,20 +17,20 @@
 #include "client/enforce/db/proxy/config.h"
 #include "client/enforce/db/scanner/scanner.h"
 
-/* Runs until it is told to stop: SIGTERM lets sessions end by themselves, SIGINT ends them. SIGHUP reads `file` anew.
- * Logs to standard error, tells systemd. `accept_new_history`: as for the agent. A failure says why it could not start.
- * */
+/* Runs until it is stopped. SIGTERM waits for sessions to close, and SIGINT terminates them. SIGHUP reloads `file`.
+ * Logs to standard error and notifies systemd. `accept_new_history` is as for the agent. On failure, `error` explains
+ * why the proxy could not start. */
 lapse_result proxy_run(const char *file, const struct proxy_config *config, bool accept_new_history,
                        struct lapse_error *error) LAPSE_MUST_USE;
 
-/* lapse proxy --check: tells of each thing that is wrong at the servers, and returns how many there are. */
+/* Implements `lapse proxy --check`. Reports each problem on the servers, and returns the number of faults. */
 typedef void (*proxy_fault_cb)(void *arg, const char *database, const char *fault);
 uint32_t proxy_check(const struct proxy_config *config, proxy_fault_cb each, void *arg);
-/* What is wrong with the roles, on a worker, into the log, for a proxy that runs: it takes one connection. Copies
+/* Checks the roles on a worker while the proxy runs, and logs the faults. It uses one connection, and copies
  * `config`. */
 void proxy_check_aside(const struct proxy_config *config, struct worker_pool *pool);
 
-/* For a scan of database `i`; points into `config`. */
+/* Returns the target for a standing access scan of database `i`. It points into `config`. */
 struct standing_target proxy_standing_target(const struct proxy_config *config, uint32_t i);
 
 #endif

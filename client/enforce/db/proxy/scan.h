@@ -19,7 +19,7 @@ struct scan;
 void scan_add_locations(const struct proxy_database *database, struct server_locations *locations);
 /* Borrows `config`, which has the registered roles, and `watchdog`, the application_name of this proxy's watchdogs. */
 struct scan *scan_new(const struct proxy_config *config, uint32_t database, const char *watchdog);
-/* Call it after the login workers have ended. Accepts NULL. */
+/* Call it after the login workers have stopped. Accepts NULL. */
 void scan_free(struct scan *scan);
 /* Continues the running scan, unless that started before `since_us`; otherwise starts one. Call it periodically. */
 void scan_step(struct scan *scan, const struct session_host *host, int64_t since_us);

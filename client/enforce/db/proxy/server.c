@@ -11,7 +11,8 @@
 #include "net/resolver.h"
 
 #define CONNECT_TIMEOUT_S "5"
-/* A server that has gone, or a network that has, is noticed within it, and as long after a connection fell silent. */
+/* A dead server or network is detected within this time, or within this time after the connection has been idle for
+ * TCP_SILENCE_S. */
 #define TCP_TIMEOUT_MS "10000"
 #define TCP_SILENCE_S "10"
 /* How long to wait for the resolver before a name is left to libpq. */
@@ -24,7 +25,7 @@ struct parameters {
     size_t n;
 };
 
-static void add(struct parameters *parameters, const char *name, const char *value)
+static void add_parameter(struct parameters *parameters, const char *name, const char *value)
 {
     CHECK(parameters->n < ARRAY_LEN(parameters->names) - 1);
     if (*value == '\0')
@@ -33,7 +34,7 @@ static void add(struct parameters *parameters, const char *name, const char *val
     parameters->values[parameters->n++] = value;
 }
 
-/* ---- Where */
+/* --- Addresses ---------------------------------------------------------------------------------------------------- */
 
 /* The values of libpq's parameters host, hostaddr and port: comma-separated lists of equal length. */
 struct address {
@@ -62,7 +63,7 @@ static void append_host(struct address *place, struct slice host, struct slice p
     }
 }
 
-/* "a:1,[::1]:2" as libpq has it: "a,::1" and "1,2". */
+/* Converts "a:1,[::1]:2" to libpq's format, "a,::1" and "1,2". */
 static void split_hosts(const char *server, struct address *place)
 {
     while (*server != '\0') {
@@ -80,7 +81,7 @@ static void split_hosts(const char *server, struct address *place)
 static void split_socket(const char *server, struct address *place)
 {
     const char *path = server + strlen("unix:"), *name = strstr(path, "/.s.PGSQL.");
-    CHECK(name != NULL); /* config.c */
+    CHECK(name != NULL); /* config.c has validated this. */
     append_item(&place->hosts, true, slice_of(path, (size_t)(name - path)));
     append_item(&place->ports, true, slice_str(name + strlen("/.s.PGSQL.")));
 }
@@ -88,11 +89,11 @@ static void split_socket(const char *server, struct address *place)
 static void add_list(struct parameters *parameters, const char *name, struct buf *list)
 {
     CHECK(lapse_is_ok(buf_append(list, "", 1)));
-    add(parameters, name, (const char *)list->data);
+    add_parameter(parameters, name, (const char *)list->data);
 }
 
-static void add_place(struct parameters *parameters, const struct proxy_database *database, const char *at,
-                      struct address *place)
+static void add_address(struct parameters *parameters, const struct proxy_database *database, const char *at,
+                        struct address *place)
 {
     bool beside = proxy_database_is_beside(database);
     const char *server = at == NULL || *at == '\0' ? database->server : at;
@@ -100,35 +101,36 @@ static void add_place(struct parameters *parameters, const struct proxy_database
     add_list(parameters, "host", &place->hosts);
     add_list(parameters, "hostaddr", &place->numeric_hosts);
     add_list(parameters, "port", &place->ports);
-    add(parameters, "passfile", database->passwords);
+    add_parameter(parameters, "passfile", database->passwords);
     if (beside)
         return;
-    add(parameters, "sslmode", "verify-full");
-    add(parameters, "sslrootcert", database->authorities);
-    add(parameters, "sslcert", database->certificate);
-    add(parameters, "sslkey", database->key);
-    add(parameters, "tcp_user_timeout", TCP_TIMEOUT_MS);
-    add(parameters, "keepalives_idle", TCP_SILENCE_S);
-    add(parameters, "keepalives_interval", "2");
+    add_parameter(parameters, "sslmode", "verify-full");
+    add_parameter(parameters, "sslrootcert", database->authorities);
+    add_parameter(parameters, "sslcert", database->certificate);
+    add_parameter(parameters, "sslkey", database->key);
+    add_parameter(parameters, "tcp_user_timeout", TCP_TIMEOUT_MS);
+    add_parameter(parameters, "keepalives_idle", TCP_SILENCE_S);
+    add_parameter(parameters, "keepalives_interval", "2");
     if (strchr(server, ',') != NULL)
-        add(parameters, "target_session_attrs", "read-write");
+        add_parameter(parameters, "target_session_attrs", "read-write");
 }
 
-/* ---- How */
+/* --- Connecting --------------------------------------------------------------------------------------------------- */
 
-/* Settings for the proxy's own connections: whatever has been set for the database or the role is meant for people. A
- * serializable transaction may wait for other transactions before a SELECT begins, and a COMMIT may wait for a standby
- * that is gone. */
-static const struct proxy_setting own[] = {{"search_path", "pg_catalog"},
-                                           {"statement_timeout", "0"},
-                                           {"lock_timeout", "0"},
-                                           {"idle_session_timeout", "0"},
-                                           {"idle_in_transaction_session_timeout", "0"},
-                                           {"default_transaction_isolation", "read committed"},
-                                           {"synchronous_commit", "local"},
-                                           {"local_preload_libraries", ""}};
+/* Settings for the proxy's own connections. They override those of the database and the role, which are meant for
+ * users. A serializable transaction may wait for other transactions before a SELECT starts, and a COMMIT may wait for a
+ * standby that is down. */
+static const struct proxy_setting own_settings[] = {{"search_path", "pg_catalog"},
+                                                    {"statement_timeout", "0"},
+                                                    {"lock_timeout", "0"},
+                                                    {"idle_session_timeout", "0"},
+                                                    {"idle_in_transaction_session_timeout", "0"},
+                                                    {"default_transaction_isolation", "read committed"},
+                                                    {"synchronous_commit", "local"},
+                                                    {"local_preload_libraries", ""}};
 
-/* "-c NAME=VALUE"; a backslash before what would end the value, and begin an option that the client has made up. */
+/* Appends "-c NAME=VALUE". Escapes whitespace and backslashes, so that a client cannot inject another option through a
+ * value. */
 static void write_option(struct buf *out, const char *name, const char *value)
 {
     lapse_result result = buf_printf(out, "%s-c %s=", out->len == 0 ? "" : " ", name);
@@ -138,19 +140,20 @@ static void write_option(struct buf *out, const char *name, const char *value)
         if (lapse_is_ok(result))
             result = buf_append(out, value, 1);
     }
-    CHECK(lapse_is_ok(result)); /* each of them has its limit */
+    CHECK(lapse_is_ok(result)); /* Every option has a size limit. */
 }
 
-static lapse_result fail(const char *said, struct lapse_error *error)
+static lapse_result convert_error(const char *message, struct lapse_error *error)
 {
     char line[LAPSE_ERROR_MESSAGE_SIZE];
-    pg_one_line(said, line, sizeof line);
+    pg_one_line(message, line, sizeof line);
     return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", line);
 }
 
 typedef PGconn *(*connect_cb)(const char *const *names, const char *const *values, int expand);
 
-static PGconn *make(const struct proxy_database *database, const struct server_login *login, connect_cb connect)
+static PGconn *open_connection(const struct proxy_database *database, const struct server_login *login,
+                               connect_cb connect)
 {
     struct parameters parameters = {.n = 0};
     struct address place;
@@ -159,26 +162,26 @@ static PGconn *make(const struct proxy_database *database, const struct server_l
     buf_init(&place.numeric_hosts, LIST_BYTES_MAX);
     buf_init(&place.ports, LIST_BYTES_MAX);
     buf_init(&options, 256 * 1024);
-    /* PostgreSQL takes the last of several values, so the person's wishes come after the file's settings. */
-    const char *wish = login->wishes == NULL ? "" : login->wishes;
+    /* PostgreSQL uses the last of several values, so the client's settings follow those of the file. */
+    const char *setting = login->wishes == NULL ? "" : login->wishes;
     for (uint32_t i = 0; i < database->n_settings && login->for_people; i++)
         write_option(&options, database->settings[i].name, database->settings[i].value);
-    for (; *wish != '\0'; wish += strlen(wish) + 1) {
-        const char *value = strchr(wish, '=');
+    for (; *setting != '\0'; setting += strlen(setting) + 1) {
+        const char *value = strchr(setting, '=');
         char name[LIMIT_DATABASE_NAME + 1];
-        if (slice_to_cstr(slice_of(wish, (size_t)(value - wish)), name, sizeof name))
+        if (slice_to_cstr(slice_of(setting, (size_t)(value - setting)), name, sizeof name))
             write_option(&options, name, value + 1);
     }
-    for (size_t i = 0; i < ARRAY_LEN(own) && !login->for_people; i++)
-        write_option(&options, own[i].name, own[i].value);
+    for (size_t i = 0; i < ARRAY_LEN(own_settings) && !login->for_people; i++)
+        write_option(&options, own_settings[i].name, own_settings[i].value);
     CHECK(lapse_is_ok(buf_append(&options, "", 1)));
-    add_place(&parameters, database, login->at, &place);
-    add(&parameters, "user", login->role);
-    add(&parameters, "dbname", database->database);
-    add(&parameters, "application_name", login->application);
-    add(&parameters, "options", (const char *)options.data);
-    add(&parameters, "connect_timeout", CONNECT_TIMEOUT_S);
-    add(&parameters, "gssencmode", "disable");
+    add_address(&parameters, database, login->at, &place);
+    add_parameter(&parameters, "user", login->role);
+    add_parameter(&parameters, "dbname", database->database);
+    add_parameter(&parameters, "application_name", login->application);
+    add_parameter(&parameters, "options", (const char *)options.data);
+    add_parameter(&parameters, "connect_timeout", CONNECT_TIMEOUT_S);
+    add_parameter(&parameters, "gssencmode", "disable");
     PGconn *made = connect(parameters.names, parameters.values, 0);
     buf_free(&options);
     buf_free(&place.hosts);
@@ -190,19 +193,19 @@ static PGconn *make(const struct proxy_database *database, const struct server_l
 lapse_result server_connect(const struct proxy_database *database, const struct server_login *login,
                             PGconn **connection, struct lapse_error *error)
 {
-    PGconn *made = make(database, login, PQconnectdbParams);
+    PGconn *made = open_connection(database, login, PQconnectdbParams);
     if (PQstatus(made) == CONNECTION_OK) {
         *connection = made;
         return lapse_ok();
     }
-    lapse_result result = fail(made == NULL ? "out of memory" : PQerrorMessage(made), error);
+    lapse_result result = convert_error(made == NULL ? "out of memory" : PQerrorMessage(made), error);
     PQfinish(made);
     return result;
 }
 
 PGconn *server_begin(const struct proxy_database *database, const struct server_login *login)
 {
-    return make(database, login, PQconnectStartParams);
+    return open_connection(database, login, PQconnectStartParams);
 }
 
 lapse_result server_ask(PGconn *connection, const char *sql, const char *const *parameters, int n, char *value,
@@ -213,7 +216,7 @@ lapse_result server_ask(PGconn *connection, const char *sql, const char *const *
     bool good = status == PGRES_TUPLES_OK || status == PGRES_COMMAND_OK;
     const char *sqlstate = PQresultErrorField(answer, PG_DIAG_SQLSTATE);
     bool has_run_out = sqlstate != NULL && strncmp(sqlstate, "53", 2) == 0;
-    lapse_result result = good ? lapse_ok() : fail(PQerrorMessage(connection), error);
+    lapse_result result = good ? lapse_ok() : convert_error(PQerrorMessage(connection), error);
     if (!good && has_run_out)
         result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the server has run out of something: %s",
                             PQresultErrorField(answer, PG_DIAG_MESSAGE_PRIMARY));
@@ -228,7 +231,7 @@ bool server_add_name(char *array, size_t size, struct slice name)
     size_t len = strlen(array);
     if (len + 2 * name.len + 5 > size)
         return false;
-    len = len == 0 ? 0 : len - 1; /* its "}" */
+    len = len == 0 ? 0 : len - 1; /* Overwrite the closing brace. */
     len += (size_t)snprintf(array + len, size - len, "%s\"", len == 0 ? "{" : ",");
     for (size_t i = 0; i < name.len; i++) {
         if (name.data[i] == '"' || name.data[i] == '\\')

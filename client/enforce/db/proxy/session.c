@@ -1,4 +1,4 @@
-/* A session's life, its client's connection, and what other threads have told about it. */
+/* A session's life cycle, its client connection, and notifications from other threads. */
 #include <openssl/crypto.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,13 +10,13 @@
 #include "client/enforce/db/proxy/limits.h"
 #include "client/enforce/db/proxy/session_internal.h"
 
-/* When a client has left, its server process has so long to end by itself. */
+/* Time that a backend gets to exit by itself after its client has disconnected. */
 #define LEFT_MS 100
-/* Grace period before a lost session becomes an exposure. The watchdog may need another session of the same revocation to
- * end first. */
+/* Grace period before a lost session becomes an exposure. The watchdog may need another session of the same revocation
+ * to terminate first. */
 #define LOST_GRACE_MS 600
 
-/* ---- Beginning and end */
+/* --- Releasing sessions ------------------------------------------------------------------------------------------- */
 
 void proxy_settings_unref(struct proxy_settings *settings)
 {
@@ -24,7 +24,7 @@ void proxy_settings_unref(struct proxy_settings *settings)
         free(settings);
 }
 
-/* The only place where a session is freed: when nobody has it any more. */
+/* This is the only function that frees a session. */
 void session_settle(struct session *session)
 {
     struct session_host *host = session->host;
@@ -46,9 +46,10 @@ void session_settle(struct session *session)
     free(session);
 }
 
-/* ---- Words to the client */
+/* --- Messages to the client --------------------------------------------------------------------------------------- */
 
-/* A client that doesn't read isn't told: its connection ends soon, or has ended. */
+/* Ignores write errors. A client that does not read misses the message, and its connection is or will soon be
+ * closed. */
 void session_send(struct stream *stream, const struct buf *bytes)
 {
     lapse_result sent = stream == NULL ? lapse_ok() : stream_write(stream, buf_slice(bytes));
@@ -64,7 +65,6 @@ void session_say(struct session *session, const struct pg_complaint *complaint)
     buf_free(&out);
 }
 
-/* Nothing is open at the server. */
 void session_refuse(struct session *session, const char *sqlstate, const char *message, const char *hint)
 {
     session_say(session, &(struct pg_complaint){"FATAL", sqlstate, message, hint});
@@ -103,22 +103,22 @@ static void on_client_data(struct stream *client, struct slice bytes)
         session_hear_early(session, bytes);
 }
 
-/* A server process that waits for a statement ends by itself when it is told goodbye; any other is ended by the
- * watchdog. After half a message the server would take the goodbye for the other half, and run what the client never
- * finished: so there is none. */
+/* An idle backend exits when it receives Terminate, and the watchdog terminates any other. Terminate is not sent after
+ * a partial message, because the server would read it as the rest of that message and execute something that the client
+ * never completed. */
 static void on_client_closed(struct stream *client, const struct lapse_error *why)
 {
     struct session *session = client->owner;
-    struct buf goodbye;
+    struct buf terminate;
     (void)why;
     session->client = NULL;
     if (session->state == SESSION_OPEN) {
-        buf_init(&goodbye, 16);
+        buf_init(&terminate, 16);
         session_finish(session);
         session->end_at_ms = clock_boot_ms() + LEFT_MS;
-        if (pg_frames_is_between(&session->from_client) && lapse_is_ok(pg_write(&goodbye, 'X', slice_of(NULL, 0))))
-            session_send(session->server, &goodbye);
-        buf_free(&goodbye);
+        if (pg_frames_is_between(&session->from_client) && lapse_is_ok(pg_write(&terminate, 'X', slice_of(NULL, 0))))
+            session_send(session->server, &terminate);
+        buf_free(&terminate);
     }
     session_settle(session);
 }
@@ -148,7 +148,7 @@ bool session_accept(void *arg, struct stream *client, const char *address)
     return true;
 }
 
-/* ---- News from other threads: the guard's, and the workers' */
+/* --- Notifications from the guard's thread and the workers -------------------------------------------------------- */
 
 void session_news_end(struct session *session)
 {
@@ -183,7 +183,7 @@ void session_on_move(struct lapse_guard_session *access, const char *grant)
 void session_on_warn(void *point, struct lapse_guard_session *access, const struct lapse_guard_termination *ending)
 {
     struct session *session = lapse_guard_session_data(access);
-    char end[DURATION_END_SIZE]; /* a program may show it later */
+    char end[DURATION_END_SIZE]; /* An absolute time, because a client may display the warning later. */
     (void)point;
     if (session == NULL)
         return;
@@ -195,7 +195,7 @@ void session_on_warn(void *point, struct lapse_guard_session *access, const stru
     session_news_end(session);
 }
 
-/* One session's news after the other's, until there are none. */
+/* Processes the notifications of one session after another, until none is left. */
 static void on_notified(struct async_notify *notify)
 {
     struct session_host *host = CONTAINER_OF(notify, struct session_host, notify);
@@ -228,11 +228,11 @@ static void on_notified(struct async_notify *notify)
             session_end_for(session, news.why);
         }
         if (news.logged_in)
-            session_on_logged_in(session); /* it may be gone behind this */
+            session_on_logged_in(session); /* This may free the session. */
     }
 }
 
-/* ---- All of them */
+/* --- All sessions ------------------------------------------------------------------------------------------------- */
 
 void session_host_init(struct session_host *host, struct point *point)
 {

@@ -1,12 +1,12 @@
-/* One client's connection, from its first byte until nothing of it is left at the server.
+/* One client connection, from its first byte until nothing of it remains on the server.
  *
  *   OPENING --> STARTUP --> (PASSWORD) --> LOGIN --> OPEN --> ENDING --> OVER
- *   TLS         who, where   a token       a worker   relay    the server's     the last words
- *               and what                   logs in             process ends     to the client
+ *   TLS         user and     a token       a worker   relay    the backend      the final message
+ *               database                   logs in             terminates       to the client
  *
- * On the way to OPEN it may end anywhere, with a reason for the person. From LOGIN on it is a session at the guard,
- * which is over only when the server has closed its side: PostgreSQL does that last, when nothing of a session is left.
- * All on the proxy's loop; the guard's callbacks leave a note (session_on_*). */
+ * Before OPEN, the session may be refused at any step, with a reason for the user. From LOGIN on it is a guard session,
+ * which is closed only when the watchdog has verified that nothing of it remains on the server. Everything runs on the
+ * proxy's loop. The guard's callbacks (session_on_*) only queue a notification. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_SESSION_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROXY_SESSION_H
 
@@ -26,37 +26,37 @@
 struct session;
 TAILQ_HEAD(session_list, session);
 
-/* What all sessions at one database share; the same from the proxy's start to its end. */
+/* State that all sessions of one database share. It lasts for the lifetime of the proxy. */
 struct upstream {
     struct watchdog *watchdog;
-    struct statement_log *log; /* NULL: statements aren't written down */
+    struct statement_log *log; /* NULL if statements are not logged. */
     struct worker_pool *logins;
     struct open_roles *open_roles;
 };
 
-/* A configuration lives as long as a session that began with it. */
+/* A reference-counted configuration, which lives as long as any session that started with it. */
 struct proxy_settings {
     struct proxy_config config;
     uint32_t refs;
 };
 
-/* What a session needs of its proxy. */
+/* The parts of the proxy that sessions use. */
 struct session_host {
     struct point *point;
     struct proxy_settings *settings;
     struct upstream upstreams[LIMIT_PROXY_DATABASES];
     struct session_list sessions;
     uint32_t n_sessions;
-    bool draining; /* nobody new is let in */
+    bool draining; /* New sessions are refused. */
 
-    /* Notes from other threads. */
+    /* Notifications from other threads. */
     pthread_mutex_t lock;
     struct session_list noted;
     struct async_notify notify;
     bool is_closed; /* `notify` must not be used */
 };
 
-/* Borrows the point, which has begun. */
+/* Borrows `point`, which must have been started. */
 void session_host_init(struct session_host *host, struct point *point);
 /* Returns true if no session is left but lost ones, which have no connection and whose termination is not verified. */
 bool session_host_is_drained(const struct session_host *host);
@@ -69,23 +69,23 @@ void session_host_free(struct session_host *host);
 bool session_host_list_backends(const struct session_host *host, const struct upstream *upstream, int64_t since_us,
                                 struct buf *pids);
 
-/* tls_accept_cb and tls_opening_cb of the proxy's listener; `arg` is the host. */
+/* The tls_accept_cb and tls_opening_cb of the proxy's listener. `arg` is the host. */
 bool session_accept(void *arg, struct stream *client, const char *address);
 enum tls_opening session_open_in_clear(struct stream *client, struct slice *bytes, struct buf *answer);
 
-/* The guard's callbacks. Its sessions without data are of open_roles.h: nothing to end there. */
+/* The guard's callbacks. Guard sessions without data belong to open_roles.h and have no connection to terminate. */
 void session_on_end(struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
 void session_on_move(struct lapse_guard_session *session, const char *grant);
 void session_on_warn(void *point, struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
 
-/* The watchdogs' word about a session: a watchdog_word_cb. */
+/* A watchdog_word_cb that handles a watchdog's report about a session. */
 void session_on_word(void *session, enum watchdog_word word, const char *why);
 
-/* Every now and then: what can't be ended is tried again. */
+/* Retries pending terminations. Call it periodically. */
 void session_host_tick(struct session_host *host);
 /* Sends the watchdog the time at which it must terminate all sessions if this process freezes. */
 void session_host_renew_watchdog(const struct session_host *host, struct watchdog *watchdog);
-/* Ends all that there are; `why` is told to the people. */
+/* Terminates all sessions, and sends `why` to their clients. */
 void session_end_all(struct session_host *host, const char *why);
 
 void proxy_settings_unref(struct proxy_settings *settings);

@@ -1,13 +1,13 @@
-/* The end of a session, and the proof of it.
+/* Terminates a session and verifies the termination.
  *
- *   access ends (the guard), or the client leaves
- *     --> session_end_for, session_finish: nobody is served any more; the watchdog ends the server's process
- *     --> session_on_server_closed: the client hears why; the watchdog looks whether anything is left
- *     --> session_on_word(GONE): the guard hears that the session has ended, and so does the revocation
+ *   the guard requests a termination, or the client disconnects
+ *     --> session_end_for, session_finish: relaying stops; the watchdog terminates the backend
+ *     --> session_on_server_closed: the client receives the reason; the watchdog checks for remnants
+ *     --> session_on_word(GONE): the guard session is closed, which confirms the revocation
  *
- * A connection that has closed proves nothing: what it ran may go on at the server. So only the watchdog's word counts,
- * also at the beginning: a session that the watchdog doesn't see at the server is not begun, because nobody could end
- * it. */
+ * A closed connection proves nothing, because its statement may still be running on the server. Only the watchdog's
+ * report counts. For the same reason, a session is not started unless the watchdog finds it on the server, because it
+ * could not be terminated otherwise. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -23,7 +23,6 @@
 /* The estimate of a deadline changes with each lease renewal. Smaller changes are not sent to the watchdog. */
 #define DEADLINE_TOLERANCE_MS 250
 
-/* From here on nobody is served, and the server's process has to end. Does nothing when the session ends already. */
 void session_finish(struct session *session)
 {
     if (session->state != SESSION_OPEN)
@@ -32,7 +31,7 @@ void session_finish(struct session *session)
     if (session->client != NULL)
         stream_pause_reading(session->client, true);
     if (session->server != NULL)
-        stream_pause_reading(session->server, false); /* its end must be seen */
+        stream_pause_reading(session->server, false); /* Keep reading to detect the close. */
     session->end_at_ms = 0;
 }
 
@@ -42,21 +41,20 @@ void session_end_backend(struct session *session)
     session->end_at_ms = clock_boot_ms() + 1000;
 }
 
-/* The guard says that access has ended. That can come at any moment of the session's life. */
 void session_end_for(struct session *session, const char *why)
 {
     if (session->why[0] == '\0')
         (void)snprintf(session->why, sizeof session->why, "%s", why);
     if (session->state != SESSION_OPEN)
-        return; /* a login that is under way looks at `why` when it is done */
+        return; /* A login in progress checks `why` when it completes. */
     session_finish(session);
     session_end_backend(session);
 }
 
-/* The record for the audit is "backend=4711 session=... statements=12 sha256=...". */
+/* The audit record has the form "backend=4711 session=... statements=12 sha256=...". */
 void session_end_access(struct session *session, const char *failure)
 {
-    char record[513]; /* as much as the guard takes */
+    char record[513]; /* The guard's limit for a record. */
     const char *standbys;
     int len = snprintf(record, sizeof record, "backend=%d ", session->backend);
     if (watchdog_is_ready(session->upstream->watchdog, &standbys) && *standbys != '\0')
@@ -96,13 +94,13 @@ static void send_termination_error(struct session *session)
     session_say(session, &(struct pg_complaint){"FATAL", "57P01", message, is_code ? hint : NULL});
 }
 
-/* Tells the person at once. The guard is told when the watchdog has looked for what is left at the server. */
+/* Notifies the client immediately. The guard is notified after the watchdog has checked the server for remnants. */
 void session_on_server_closed(struct stream *server, const struct lapse_error *why)
 {
     struct session *session = server->owner;
     (void)why;
     session->server = NULL;
-    /* The watchdog may have ended the session before the guard's word came. */
+    /* The watchdog may have terminated the session before the guard's notification arrived. */
     if (session->why[0] == '\0' && session->state == SESSION_OPEN && !lapse_guard_session_is_valid(session->access)) {
         struct lapse_guard_session_status status;
         lapse_guard_session_get_status(session->access, &status);
@@ -121,7 +119,7 @@ void session_on_server_closed(struct stream *server, const struct lapse_error *w
     watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_LEFT, .session = session});
 }
 
-/* ---- The watchdog's word */
+/* --- The watchdog's reports --------------------------------------------------------------------------------------- */
 
 /* Sends the session's deadline to the watchdog if it has changed. Otherwise a frozen proxy that keeps its sessions without
  * a lease would keep them past their deadlines. */
@@ -155,7 +153,7 @@ static void on_unseen(struct session *session, const char *why)
         session_refuse(session, "08001", why, "Who operates the proxy finds out more by: lapse proxy --check");
 }
 
-/* Cuts the person off. The session counts as open until the watchdog sees that it is gone. */
+/* Disconnects the client. The session counts as open until the watchdog verifies that it is gone. */
 static void on_lost(struct session *session, const char *why)
 {
     log_error("a session may go on at the server", LOG_STR("grant", session->grant),
@@ -208,7 +206,7 @@ void session_on_word(void *arg, enum watchdog_word word, const char *why)
     session_settle(session);
 }
 
-/* Opens an exposure for a lost session whose access has ended. WATCHDOG_GONE resolves it. */
+/* Opens an exposure for a lost session that no longer has access. WATCHDOG_GONE resolves it. */
 static void report_lost(struct session *session)
 {
     char failure[FAILURE_SIZE];

@@ -1,10 +1,11 @@
-/* What the parts of a session share. Nobody else includes this.
+/* Declarations shared by the files that implement a session. No other file includes this header.
  *
- *   session.c           its life, the client's connection, news from other threads
- *   session_startup.c   what a client says before it is let in
- *   session_login.c     may they? and the login at the server
- *   session_relay.c     what both say is passed on
- *   session_end.c       its end, and the proof that nothing is left at the server */
+ *   session.c           the life cycle, the client's connection, notifications from other threads
+ *   session_startup.c   the client's messages before admission
+ *   session_login.c     the access check and the login on the server
+ *   session_relay.c     relaying in both directions
+ *   session_end.c       termination, and verification that nothing remains on the server
+ */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_SESSION_INTERNAL_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROXY_SESSION_INTERNAL_H
 
@@ -15,20 +16,21 @@
 #include "client/enforce/db/proxy/session.h"
 #include "proto/grant/grant.h"
 
-/* What a client may ask to be set. */
+/* Maximum total size of the settings that a client may request at startup. */
 #define SESSION_WISHES_MAX 1024u
-/* A message that is held back until it is complete, so that the last words stand between two. */
+/* Maximum size of a server message that is buffered until it is complete, so that the final error can be sent at a
+ * message boundary. */
 #define SESSION_HOLD_MAX (32u * 1024)
 
-/* What other threads have told, under the host's lock. */
+/* Notifications from other threads, protected by the host's lock. */
 struct session_news {
     bool logged_in, must_end, warned;
-    char grant[GRANT_ID_TEXT_SIZE]; /* it goes on under this one; "": no change */
+    char grant[GRANT_ID_TEXT_SIZE]; /* The grant under which the session now continues, or "" if unchanged. */
     char why[128], warning[200];
-    uint64_t revision; /* of its grant's end */
+    uint64_t revision; /* The revision at which its grant became terminal. */
 };
 
-/* session.h draws them. */
+/* See the diagram in session.h. */
 enum session_state {
     SESSION_OPENING,
     SESSION_STARTUP,
@@ -49,91 +51,92 @@ struct session {
     TAILQ_ENTRY(session) entry;
 
     /* The client. */
-    struct stream *client; /* NULL: it has left */
+    struct stream *client; /* NULL after the client has disconnected. */
     struct stream_peer peer;
     char address[64];                   /* without the port */
-    struct buf input;                   /* what came before OPEN */
-    char wishes[SESSION_WISHES_MAX];    /* settings, as server_login has them */
-    size_t n_wishes;                    /* bytes of them */
-    char application[31];               /* what it calls itself; "": nothing */
-    char user[LIMIT_DATABASE_NAME + 1]; /* as it said: an action, or anything */
+    struct buf input;                   /* Data received before OPEN. */
+    char wishes[SESSION_WISHES_MAX];    /* Requested settings, in the format of struct server_login. */
+    size_t n_wishes;                    /* Bytes used in `wishes`. */
+    char application[31];               /* The client's application_name, or "". */
+    char user[LIMIT_DATABASE_NAME + 1]; /* The client's user parameter, which may name an action. */
     uint8_t token_sha256[SHA256_BYTES];
     bool has_token, asked_minor;
     uint16_t minor;
 
     /* Its access. */
-    struct lapse_guard_session *access; /* NULL: none yet, or over */
+    struct lapse_guard_session *access; /* NULL before it begins and after it is closed. */
     char subject[LIMIT_PRINCIPAL + 1];
-    char requester[LIMIT_PRINCIPAL + 1]; /* who may have come with its token instead; "": nobody */
+    char requester[LIMIT_PRINCIPAL + 1]; /* Another principal that may be using the grant's token, or "". */
     char grant[GRANT_ID_TEXT_SIZE];
     char id[17];
-    char why[128];     /* it ends, for the person */
-    uint64_t revision; /* at which its grant ended; 0: it hasn't, or at its deadline */
+    char why[128];     /* The reason for the termination, for the user. */
+    uint64_t revision; /* The revision at which its grant became terminal; 0 if it is active or reached its deadline. */
 
-    /* Getting access and logging in: a worker's while `working`. */
+    /* The access check and the login. A worker owns these members while `working` is set. */
     struct worker_job job;
     bool working;
     int64_t login_us; /* when the login was submitted */
     struct lapse_guard_decision decision;
-    int64_t deciding_us; /* so long has it taken */
+    int64_t deciding_us; /* Time spent on the decision. */
     PGconn *connection;
-    bool takes_passwords; /* its role does, at the server */
+    bool takes_passwords; /* The server accepts passwords for its role. */
     struct lapse_error fault;
-    bool failed; /* with that */
+    bool failed; /* `fault` is set. */
 
     /* The server. */
-    struct stream *server; /* NULL: not yet, or gone */
+    struct stream *server; /* NULL before the login and after the close. */
     int backend;
     uint32_t secret;
     struct pg_frames from_client, from_server;
-    struct buf held;                     /* the beginning of a message */
-    bool halfway;                        /* a longer one is being passed on */
-    bool watched;                        /* the watchdog knows it, and will say so when it is gone */
-    char lost[LAPSE_ERROR_MESSAGE_SIZE]; /* why it may go on at the server; "": it doesn't */
-    int64_t report_lost_ms;              /* when `lost` is reported to the guard; 0: its access has not ended */
+    struct buf held;                     /* The start of an incomplete server message. */
+    bool halfway;                        /* A message too long to buffer has been partly forwarded. */
+    bool watched;                        /* The watchdog tracks it, and will report when it is gone. */
+    char lost[LAPSE_ERROR_MESSAGE_SIZE]; /* Why it may still be running on the server, or "". */
+    int64_t report_lost_ms;              /* When `lost` is reported to the guard; 0 while it has access. */
     bool is_lost_reported;
     int64_t watchdog_deadline_ms; /* the last ORDER_DEADLINE; 0 if none was sent */
     struct pg_trace *trace;
-    int64_t heard_us; /* what is being traced */
+    int64_t heard_us; /* Arrival time of the data being traced. */
     struct statement_lines *lines;
-    int64_t end_at_ms; /* ENDING: when the watchdog is told (again) */
+    int64_t end_at_ms; /* ENDING: when the next ORDER_END is sent. */
 
     struct session_news news;
-    bool noted; /* it is in the host's list of those with news */
+    bool noted; /* It is in the host's list of sessions with notifications. */
     TAILQ_ENTRY(session) note;
 };
 
 /* session.c */
-/* Frees it when nobody has it any more: the last thing that a callback does. */
+/* Frees the session if nothing refers to it any more. Call it last in a callback. */
 void session_settle(struct session *session);
-/* To the client, between two messages. Who doesn't read isn't told. `stream` may be NULL. */
+/* Send data to the client, at a message boundary. A client that does not read misses it. `stream` may be NULL. */
 void session_send(struct stream *stream, const struct buf *bytes);
 void session_say(struct session *session, const struct pg_complaint *complaint);
-/* The last words to a client that has nothing open at the server. */
+/* Sends a fatal error and closes a client that has nothing open on the server. */
 void session_refuse(struct session *session, const char *sqlstate, const char *message, const char *hint);
-/* The guard's session is over; both texts may be NULL. */
+/* Closes the guard session. `record` and `failure` may be NULL. */
 void session_leave_access(struct session *session, const char *record, const char *failure);
-/* `news` was changed, under the host's lock: lets the lock go, and wakes the loop, which reads them. */
+/* Call it with the host's lock held, after changing `news`. Releases the lock and wakes the loop. */
 void session_news_end(struct session *session);
 
-/* session_startup.c: what the client says in STARTUP and PASSWORD. */
+/* session_startup.c: processes the client's data in STARTUP and PASSWORD. */
 void session_hear_early(struct session *session, struct slice bytes);
 
-/* session_login.c: it is known who they are and what they want. */
+/* session_login.c: decides access once the client's identity and target are known. */
 void session_decide(struct session *session);
-/* The worker is done. */
+/* Continues after the login worker has finished. */
 void session_on_logged_in(struct session *session);
 
 /* session_relay.c */
-/* The watchdog has seen the session at the server: from here on both sides are heard. */
+/* Starts relaying, after the watchdog has found the session on the server. */
 void session_serve(struct session *session);
 void session_hear(struct session *session, struct slice bytes);
 void session_on_client_drained(struct stream *client);
 
 /* session_end.c */
-/* Access has ended, at any moment of the session's life. */
+/* Terminates the session for the reason `why`. It may be called in any state. */
 void session_end_for(struct session *session, const char *why);
-/* Nobody is served any more, and the server's process has to end: by itself, or by session_end_backend. */
+/* session_finish stops relaying, and does nothing unless the session is OPEN. The backend must then exit by itself, or
+ * be terminated by session_end_backend. */
 void session_finish(struct session *session);
 void session_end_backend(struct session *session);
 /* Closes the statement log, and releases the guard session. `failure` abandons it; NULL: the termination is verified. */

@@ -1,4 +1,4 @@
-/* May they, and as which role? Then a worker logs in at the server. */
+/* Checks access and chooses the role. A worker then logs in to the server. */
 #include <stdio.h>
 #include <strings.h>
 
@@ -30,7 +30,7 @@ static void write_query(const struct session *session, const char *action, struc
         query->token_sha256 = (struct lapse_bytes){session->token_sha256, sizeof session->token_sha256};
 }
 
-/* The session at the guard begins before the login, so that no end comes in between. A grant that counts its uses
+/* Begins the guard session before the login, so that no revocation in between is missed. A grant that counts uses
  * spends one for each connection. */
 static lapse_result begin_access(struct session *session)
 {
@@ -57,7 +57,7 @@ static lapse_result begin_access(struct session *session)
 
 static lapse_result log_in(struct session *session)
 {
-    /* PostgreSQL takes 63 bytes of ASCII. The end must be the session's id, by which the watchdog finds it. */
+    /* PostgreSQL accepts 63 bytes of ASCII. The name must end with the session's ID, by which the watchdog finds it. */
     char application[64];
     const char *client = session->application;
     struct lapse_guard_query query;
@@ -82,11 +82,11 @@ static lapse_result log_in(struct session *session)
     return result;
 }
 
-/* On a worker. */
+/* Runs on a worker. */
 static void run_login(struct worker_job *job)
 {
     struct session *session = CONTAINER_OF(job, struct session, job);
-    /* Denials are counted where the client is told. */
+    /* Denials are counted when they are sent to the client. */
     int64_t began_us = clock_boot_us();
     lapse_result result = begin_access(session);
     session->deciding_us += clock_boot_us() - began_us;
@@ -101,7 +101,7 @@ static void run_login(struct worker_job *job)
     session_news_end(session);
 }
 
-static void deny(struct session *session)
+static void deny_session(struct session *session)
 {
     char message[LIMIT_RESOURCE + 200], hint[REASON_MESSAGE_SIZE];
     const char *verdict = session->decision.verdict;
@@ -120,9 +120,9 @@ static void deny(struct session *session)
 void session_on_logged_in(struct session *session)
 {
     session->working = false;
-    if (session->grant[0] == '\0') /* it has not been moved since */
+    if (session->grant[0] == '\0') /* The session has not moved to another grant in the meantime. */
         (void)snprintf(session->grant, sizeof session->grant, "%s", session->decision.grant);
-    if (session->connection != NULL) { /* the client waits until the watchdog has seen the session at the server */
+    if (session->connection != NULL) { /* The client waits until the watchdog has found the session on the server. */
         struct order take = {.kind = ORDER_TAKE, .pid = PQbackendPID(session->connection), .session = session};
         memcpy(take.id, session->id, sizeof take.id);
         session->backend = take.pid;
@@ -137,12 +137,12 @@ void session_on_logged_in(struct session *session)
         session_refuse(session, "08001", session->fault.message,
                        "Who operates the proxy finds out more by: lapse proxy --check");
     } else {
-        deny(session);
+        deny_session(session);
     }
     session_settle(session);
 }
 
-/* ---- STARTUP: who may what */
+/* --- STARTUP: the access check ------------------------------------------------------------------------------------ */
 
 static const struct database_role *role_named(const struct proxy_database *database, const char *action)
 {
@@ -152,30 +152,31 @@ static const struct database_role *role_named(const struct proxy_database *datab
     return NULL;
 }
 
-static bool check(struct session *session, const struct database_role *role)
+static bool check_role(struct session *session, const struct database_role *role)
 {
     struct lapse_guard_query query;
     session->role = role;
     write_query(session, role->action, &query);
-    query.dry_run = true; /* the session that follows is the use */
+    query.dry_run = true; /* The session that follows counts as the use. */
     (void)lapse_guard_check(session->host->point->guard, &query, &session->decision);
     return session->decision.permit || strcmp(session->decision.verdict, "USE_REQUIRED") == 0;
 }
 
-/* The action that the client names as its user; else the first, so the smallest, that the person has. */
+/* Chooses the action that the client names as its user. Otherwise chooses the first, and thus least privileged, action
+ * that the subject may perform. */
 static bool choose_role(struct session *session)
 {
     const struct proxy_database *database = session->database;
     const struct database_role *named = role_named(database, session->user);
     if (named != NULL)
-        return check(session, named);
+        return check_role(session, named);
     for (uint32_t i = 0; i < database->n_roles; i++)
-        if (check(session, &database->roles[i]))
+        if (check_role(session, &database->roles[i]))
             return true;
-    return check(session, &database->roles[0]);
+    return check_role(session, &database->roles[0]);
 }
 
-/* Counts the connections of people who were let in; the others have a limit of their own. `own`: this person's at this
+/* Counts the admitted connections. Others have a separate limit. Sets `own` to this person's connections to this
  * database. */
 static uint32_t count_connections(const struct session *session, uint32_t *own)
 {
@@ -185,14 +186,14 @@ static uint32_t count_connections(const struct session *session, uint32_t *own)
     TAILQ_FOREACH (other, &session->host->sessions, entry)
         if (other->state >= SESSION_LOGIN && other->state < SESSION_OVER && other->lost[0] == '\0') {
             n++;
-            /* Whoever comes with a token that somebody else asked for takes no places from the person themselves. */
+            /* A requester who uses a token for another subject does not consume that subject's quota. */
             *own += other->upstream == session->upstream && strcmp(other->subject, session->subject) == 0 &&
                     strcmp(other->requester, session->requester) == 0;
         }
     return n;
 }
 
-static bool has_room(struct session *session)
+static bool has_capacity(struct session *session)
 {
     char message[200];
     const struct proxy_config *config = &session->settings->config;
@@ -220,7 +221,7 @@ static void start_login(struct session *session)
     (void)snprintf(session->subject, sizeof session->subject, "%s", session->decision.subject);
     write_query(session, session->role->action, &query);
     lapse_guard_requester(session->host->point->guard, &query, session->requester);
-    if (!has_room(session))
+    if (!has_capacity(session))
         return;
     random_bytes(id, sizeof id);
     slice_to_hex(slice_of(id, sizeof id), session->id);
@@ -236,7 +237,7 @@ static void start_login(struct session *session)
     session_refuse(session, "53300", "too many are logging in at once: try again in a moment", NULL);
 }
 
-static bool can_be_ended(struct session *session)
+static bool can_start_session(struct session *session)
 {
     const char *trouble = "";
     char message[LAPSE_ERROR_MESSAGE_SIZE + 100];
@@ -254,7 +255,7 @@ static bool can_be_ended(struct session *session)
 
 void session_decide(struct session *session)
 {
-    if (!can_be_ended(session))
+    if (!can_start_session(session))
         return;
     int64_t began_us = clock_boot_us();
     bool chosen = choose_role(session);
@@ -262,5 +263,5 @@ void session_decide(struct session *session)
     if (chosen)
         start_login(session);
     else
-        deny(session);
+        deny_session(session);
 }

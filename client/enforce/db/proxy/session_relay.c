@@ -1,4 +1,4 @@
-/* OPEN: what client and server say is passed on, and statements are written down. */
+/* The state OPEN: relays data between client and server, and logs statements. */
 #include <fcntl.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -11,7 +11,7 @@
 #include "net/tcp_stream.h"
 #include "net/tls/tls_adopt.h"
 
-/* ---- OPEN: what both say */
+/* --- OPEN: relaying ----------------------------------------------------------------------------------------------- */
 
 static void on_statement(void *arg, const struct pg_statement *statement)
 {
@@ -20,21 +20,21 @@ static void on_statement(void *arg, const struct pg_statement *statement)
         session_end_for(session, "statements can't be written down now");
 }
 
-/* The client has to wait until the server has taken what it said, and has answered most of it. */
+/* Returns true if the client must wait until the server has read its data and responded to most of it. */
 static bool is_ahead(const struct session *session)
 {
     return stream_pending(session->server) >= LIMIT_STREAM_LOW_WATER ||
            (session->trace != NULL && pg_trace_is_full(session->trace));
 }
 
-static void let_client_speak(const struct session *session)
+static void resume_client(const struct session *session)
 {
     if (session->client != NULL && session->state == SESSION_OPEN && !is_ahead(session))
         stream_pause_reading(session->client, false);
 }
 
-/* Backpressure: more is read when the other side has taken this. */
-static void pass(struct session *session, struct stream *from, struct stream *to, struct slice bytes)
+/* Forwards data with backpressure. Reading pauses until the other side has accepted it. */
+static void forward_bytes(struct session *session, struct stream *from, struct stream *to, struct slice bytes)
 {
     if (bytes.len == 0 || to == NULL)
         return;
@@ -53,7 +53,7 @@ void session_on_client_drained(struct stream *client)
 
 static void on_server_drained(struct stream *server)
 {
-    let_client_speak(server->owner);
+    resume_client(server->owner);
 }
 
 static void on_client_message(void *arg, char type, struct slice front, uint32_t len)
@@ -66,14 +66,14 @@ static void on_client_message(void *arg, char type, struct slice front, uint32_t
 void session_hear(struct session *session, struct slice bytes)
 {
     if (!lapse_guard_session_is_valid(session->access))
-        return; /* on_terminate_session tells why */
+        return; /* on_terminate_session will deliver the reason. */
     session->heard_us = clock_boot_us();
     (void)pg_frames_take(&session->from_client, bytes, on_client_message, session);
     if (session->trace != NULL && (session->from_client.broken || !pg_trace_can_follow(session->trace)))
         session_end_for(session, "the client sent a message that can't be written down");
     if (session->state != SESSION_OPEN)
-        return; /* also when its text could not be written down */
-    pass(session, NULL, session->server, bytes);
+        return; /* This includes a failure to log the statement. */
+    forward_bytes(session, NULL, session->server, bytes);
     if (is_ahead(session))
         stream_pause_reading(session->client, true);
 }
@@ -88,17 +88,17 @@ static void on_server_message(void *arg, char type, struct slice front, uint32_t
         pg_trace_server(session->trace, type, front, session->heard_us);
 }
 
-/* Keeps the beginning of a message, unless that is long, or has gone out already. */
-static void hold(struct session *session, struct slice rest)
+/* Buffers the start of a message, unless it is too long or has already been partly forwarded. */
+static void hold_partial(struct session *session, struct slice rest)
 {
     if (!session->halfway && session->held.len + rest.len <= SESSION_HOLD_MAX) {
         CHECK(lapse_is_ok(buf_append(&session->held, rest.data, rest.len)));
         return;
     }
     session->halfway = true;
-    pass(session, session->server, session->client, buf_slice(&session->held));
+    forward_bytes(session, session->server, session->client, buf_slice(&session->held));
     buf_clear(&session->held);
-    pass(session, session->server, session->client, rest);
+    forward_bytes(session, session->server, session->client, rest);
 }
 
 static void on_server_data(struct stream *server, struct slice bytes)
@@ -110,42 +110,42 @@ static void on_server_data(struct stream *server, struct slice bytes)
     if (session->state != SESSION_OPEN || !lapse_guard_session_is_valid(session->access))
         return;
     if (complete > 0) {
-        pass(session, session->server, session->client, buf_slice(&session->held));
+        forward_bytes(session, session->server, session->client, buf_slice(&session->held));
         buf_clear(&session->held);
-        pass(session, session->server, session->client, slice_of(bytes.data, complete));
+        forward_bytes(session, session->server, session->client, slice_of(bytes.data, complete));
         session->halfway = false;
     }
     if (complete < bytes.len && session->state == SESSION_OPEN)
-        hold(session, slice_of(bytes.data + complete, bytes.len - complete));
+        hold_partial(session, slice_of(bytes.data + complete, bytes.len - complete));
     if (session->held.len == 0)
         buf_free(&session->held); /* an idle session holds no buffer */
     if (was_full)
-        let_client_speak(session);
+        resume_client(session);
 }
 
-/* ---- LOGIN is done: from here on both sides are heard */
+/* --- After LOGIN: starting the relay ------------------------------------------------------------------------------ */
 
-/* What a client expects of a server that let it in. */
-static void welcome(struct session *session)
+/* Sends the messages that a client expects after a successful login. */
+static void send_welcome(struct session *session)
 {
-    static const char *const told[] = {"server_version",  "server_encoding",
-                                       "client_encoding", "application_name",
-                                       "DateStyle",       "IntervalStyle",
-                                       "TimeZone",        "integer_datetimes",
-                                       "is_superuser",    "session_authorization",
-                                       "in_hot_standby",  "default_transaction_read_only",
-                                       "search_path",     "standard_conforming_strings"};
+    static const char *const reported[] = {"server_version",  "server_encoding",
+                                           "client_encoding", "application_name",
+                                           "DateStyle",       "IntervalStyle",
+                                           "TimeZone",        "integer_datetimes",
+                                           "is_superuser",    "session_authorization",
+                                           "in_hot_standby",  "default_transaction_read_only",
+                                           "search_path",     "standard_conforming_strings"};
     uint8_t key[8];
     struct buf out, body;
     buf_init(&out, 64 * 1024);
     buf_init(&body, 8 * 1024);
     lapse_result result = pg_write_number(&out, 'R', 0);
-    for (size_t i = 0; i < ARRAY_LEN(told) && lapse_is_ok(result); i++) {
-        const char *value = PQparameterStatus(session->connection, told[i]);
+    for (size_t i = 0; i < ARRAY_LEN(reported) && lapse_is_ok(result); i++) {
+        const char *value = PQparameterStatus(session->connection, reported[i]);
         buf_clear(&body);
         if (value == NULL)
             continue;
-        result = buf_printf(&body, "%s%c%s%c", told[i], '\0', value, '\0');
+        result = buf_printf(&body, "%s%c%s%c", reported[i], '\0', value, '\0');
         if (lapse_is_ok(result))
             result = pg_write(&out, 'S', buf_slice(&body));
     }
@@ -181,7 +181,7 @@ static void begin_lines(struct session *session)
     session->trace = pg_trace_new(on_statement, session);
     if (session->database->keeps_values)
         pg_trace_keep_values(session->trace);
-    /* Statements can read these settings, and run them. */
+    /* Log the startup settings, because a statement can read them and execute them as SQL. */
     struct buf text;
     buf_init(&text, sizeof session->wishes);
     for (const char *wish = session->wishes; *wish != '\0'; wish += strlen(wish) + 1)
@@ -198,26 +198,26 @@ static void finish_connection(void *connection)
     PQfinish(connection);
 }
 
-/* The server's side as a stream. Over TLS libpq's connection lives on in it. */
-static lapse_result take_server(struct session *session)
+/* Wraps the server connection in a stream. With TLS, the stream takes ownership of libpq's connection. */
+static lapse_result adopt_server(struct session *session)
 {
     const struct stream_handler handler = {
         .on_data = on_server_data, .on_drain = on_server_drained, .on_close = session_on_server_closed};
-    /* Rows may wait for hours until a client reads on: a person with a pager. */
+    /* Rows may wait for hours until the client reads them, for example in a pager. */
     const struct tcp_options options = {.stall_timeout_ms = UINT32_MAX, .send_max = LIMIT_STREAM_SEND};
     PGconn *connection = session->connection;
     uv_loop_t *loop = &session->host->point->loop;
-    (void)PQsetnonblocking(connection, 1); /* its goodbye waits for nobody */
+    (void)PQsetnonblocking(connection, 1); /* PQfinish must not block when it sends Terminate. */
     if (PQsslInUse(connection))
         return tls_adopt(loop, PQsslStruct(connection, "OpenSSL"), PQsocket(connection), finish_connection, connection,
                          handler, session, &session->server, &session->fault);
-    /* libpq's connection would keep some 40 KiB for each session. So the socket is taken out of it, and libpq says
-     * goodbye to /dev/null. */
-    int fd = fcntl(PQsocket(connection), F_DUPFD_CLOEXEC, 3), nobody = open("/dev/null", O_RDWR | O_CLOEXEC);
-    if (fd >= 0 && nobody >= 0)
-        CHECK(dup3(nobody, PQsocket(connection), O_CLOEXEC) >= 0);
-    if (nobody >= 0)
-        (void)close(nobody);
+    /* libpq's connection would use about 40 KiB per session. Take its socket, and let libpq send its Terminate to
+     * /dev/null. */
+    int fd = fcntl(PQsocket(connection), F_DUPFD_CLOEXEC, 3), null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
+    if (fd >= 0 && null_fd >= 0)
+        CHECK(dup3(null_fd, PQsocket(connection), O_CLOEXEC) >= 0);
+    if (null_fd >= 0)
+        (void)close(null_fd);
     if (fd < 0)
         return lapse_fail(&session->fault, LAPSE_RESOURCE_EXHAUSTED, "the proxy has no file descriptors left");
     return tcp_adopt(loop, fd, &options, handler, session, &session->server, &session->fault);
@@ -225,7 +225,7 @@ static lapse_result take_server(struct session *session)
 
 void session_serve(struct session *session)
 {
-    if (!lapse_is_ok(take_server(session))) {
+    if (!lapse_is_ok(adopt_server(session))) {
         session_leave_access(session, "the server's connection could not be used", NULL);
         session_refuse(session, "53300", session->fault.message, "Try again later.");
         return;
@@ -235,9 +235,9 @@ void session_serve(struct session *session)
     log_info("session began", LOG_STR("grant", session->grant), LOG_STR("subject", session->subject),
              LOG_STR("session", session->id), LOG_STR("role", session->role->name),
              LOG_U64("backend", session->backend), LOG_STR("address", session->peer.address));
-    welcome(session);
+    send_welcome(session);
     if (PQsslInUse(session->connection))
-        session->connection = NULL; /* the stream's */
+        session->connection = NULL; /* The stream owns it. */
     if (session->client == NULL || session->why[0] != '\0') {
         session_finish(session);
         session_end_backend(session);

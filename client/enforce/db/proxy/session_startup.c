@@ -1,4 +1,4 @@
-/* What a client says before it is let in: TLS, who it is, and which database and settings it wants. */
+/* Processes a client's messages before admission: TLS, its identity, and the database and settings that it requests. */
 #include <stdio.h>
 #include <strings.h>
 
@@ -7,14 +7,14 @@
 #include "client/enforce/db/proxy/session_internal.h"
 
 #define TLS_RECORD_HANDSHAKE 0x16
-/* What ends a word of PostgreSQL's `options`. */
+/* Characters that separate words in PostgreSQL's `options`. */
 #define PG_BLANKS " \t\n\v\f\r"
 
-/* ---- What a client says before it is let in */
+/* --- Startup parameters ------------------------------------------------------------------------------------------- */
 
-/* What a client can set when it begins, the server judges as the role, as it judges a SET afterwards. These it would
- * not let anybody SET, or they would say who somebody is. */
-static bool may_wish(const char *name)
+/* The server checks startup settings against the role's privileges, as it does for SET. The settings refused here
+ * either cannot be changed by SET at all, or would change the session's identity. */
+static bool is_setting_allowed(const char *name)
 {
     static const char *const refused[] = {"role", "session_authorization", "ignore_system_indexes", "post_auth_delay",
                                           "local_preload_libraries"};
@@ -24,34 +24,35 @@ static bool may_wish(const char *name)
     return proxy_setting_is_name(name);
 }
 
-static void keep(char *out, size_t size, const char *value)
+static void copy_value(char *out, size_t size, const char *value)
 {
     (void)snprintf(out, size, "%s", value);
 }
 
-/* Where a client wants to be. */
+/* The database that a client requests. */
 struct target {
     char database[LIMIT_RESOURCE + 1];
-    char resource[LIMIT_RESOURCE + 1]; /* and nowhere else; "": wherever it may */
+    char resource[LIMIT_RESOURCE + 1]; /* Restricts the connection to this resource; "" allows any. */
 };
 
-/* False: refused. */
-static bool take_wish(struct session *session, const char *name, const char *value)
+/* Stores a startup setting. Returns false if the session was refused. */
+static bool add_startup_setting(struct session *session, const char *name, const char *value)
 {
     char message[300];
     size_t len = strlen(name) + strlen(value) + 2;
-    if (may_wish(name) && session->n_wishes + len < sizeof session->wishes) {
+    if (is_setting_allowed(name) && session->n_wishes + len < sizeof session->wishes) {
         (void)snprintf(session->wishes + session->n_wishes, len, "%s=%s", name, value);
         session->n_wishes += len;
         return true;
     }
     (void)snprintf(message, sizeof message, "a connection can't begin with %.100s set%s", name,
-                   may_wish(name) ? ": its settings are too long" : "");
+                   is_setting_allowed(name) ? ": its settings are too long" : "");
     session_refuse(session, "0A000", message, "SET it after connecting.");
     return false;
 }
 
-/* The next word of PostgreSQL's `options`, where a backslash keeps what follows it. False: there is none. */
+/* Reads the next word of PostgreSQL's `options`, in which a backslash escapes the next character. Returns false at the
+ * end. */
 static bool next_option(const char **options, char *out, size_t size)
 {
     size_t len = 0;
@@ -67,8 +68,8 @@ static bool next_option(const char **options, char *out, size_t size)
     return is_there;
 }
 
-/* "-c NAME=VALUE", "-cNAME=VALUE" or "--NAME=VALUE", again and again. False: refused. */
-static bool take_options(struct session *session, const char *options)
+/* Parses a sequence of "-c NAME=VALUE", "-cNAME=VALUE" or "--NAME=VALUE". Returns false if the session was refused. */
+static bool parse_options(struct session *session, const char *options)
 {
     char word[SESSION_WISHES_MAX];
     while (next_option(&options, word, sizeof word)) {
@@ -84,30 +85,30 @@ static bool take_options(struct session *session, const char *options)
         *value = '\0';
         for (char *dash = name; (dash = strchr(dash, '-')) != NULL;)
             *dash = '_';
-        if (!take_wish(session, name, value + 1))
+        if (!add_startup_setting(session, name, value + 1))
             return false;
     }
     return true;
 }
 
-/* False: refused. */
-static bool take_parameter(struct session *session, const struct pg_parameter *parameter, struct target *target)
+/* Returns false if the session was refused. */
+static bool parse_parameter(struct session *session, const struct pg_parameter *parameter, struct target *target)
 {
     const char *name = parameter->name, *value = parameter->value;
     if (strcmp(name, "user") == 0) {
-        keep(session->user, sizeof session->user, value);
+        copy_value(session->user, sizeof session->user, value);
     } else if (strcmp(name, "database") == 0) {
-        keep(target->database, sizeof target->database, value);
+        copy_value(target->database, sizeof target->database, value);
     } else if (strcmp(name, PG_ONLY_RESOURCE) == 0) {
-        keep(target->resource, sizeof target->resource, value);
+        copy_value(target->resource, sizeof target->resource, value);
     } else if (strcmp(name, "application_name") == 0) {
-        keep(session->application, sizeof session->application, value);
+        copy_value(session->application, sizeof session->application, value);
     } else if (strncmp(name, "_pq_.", 5) == 0) {
-        session->asked_minor = true; /* it is told that there is none of that */
+        session->asked_minor = true; /* The response will report that no protocol extension is supported. */
     } else if (strcmp(name, "options") == 0) {
-        return take_options(session, value);
+        return parse_options(session, value);
     } else if (strcmp(name, "replication") != 0) {
-        return take_wish(session, name, value);
+        return add_startup_setting(session, name, value);
     } else if (*value != '\0') {
         session_refuse(session, "0A000", "replication does not go through the proxy",
                        "A grant allows work in the database, not a copy of it. Use pg_dump, or ask the database's "
@@ -117,7 +118,7 @@ static bool take_parameter(struct session *session, const struct pg_parameter *p
     return true;
 }
 
-static void ask_for_token(struct session *session)
+static void request_token(struct session *session)
 {
     struct buf out;
     buf_init(&out, 64);
@@ -127,8 +128,8 @@ static void ask_for_token(struct session *session)
     session->state = SESSION_PASSWORD;
 }
 
-/* By `lapse connect`, which has access to one resource: another database is another resource's, beside it if we don't
- * know better. */
+/* Refuses a connection from `lapse connect`, which is limited to one resource, to another database. If that database is
+ * unknown, the hint assumes a sibling resource. */
 static void refuse_other(struct session *session, const struct target *target, const struct proxy_database *other)
 {
     char message[2 * LIMIT_RESOURCE + 100], hint[2 * LIMIT_RESOURCE + LIMIT_DATABASE_NAME + 100];
@@ -141,7 +142,7 @@ static void refuse_other(struct session *session, const struct target *target, c
     session_refuse(session, "3D000", message, hint);
 }
 
-/* False: refused. */
+/* Finds the requested database. Returns false if the session was refused. */
 static bool find_target(struct session *session, const struct target *target)
 {
     char message[LIMIT_RESOURCE + 100];
@@ -170,13 +171,13 @@ static void on_startup(struct session *session, const struct pg_opening *opening
     struct slice rest = opening->parameters;
     session->minor = opening->minor;
     while (pg_parameter_next(&rest, &parameter))
-        if (!take_parameter(session, &parameter, &target))
+        if (!parse_parameter(session, &parameter, &target))
             return;
     if (!find_target(session, &target))
         return;
-    /* A client of a newer minor version is told that 3.0 is spoken. */
+    /* Inform a client with a newer minor version that the proxy supports only 3.0. */
     struct buf out;
-    const uint8_t body[8] = {0, 0, 0, 0, 0, 0, 0, 0}; /* the newest minor version; how many options aren't known */
+    const uint8_t body[8] = {0, 0, 0, 0, 0, 0, 0, 0}; /* The newest minor version, and the number of unknown options. */
     buf_init(&out, 64);
     if (session->minor > 0 || session->asked_minor)
         CHECK(lapse_is_ok(pg_write(&out, 'v', slice_of(body, sizeof body))));
@@ -186,11 +187,10 @@ static void on_startup(struct session *session, const struct pg_opening *opening
     if (session->peer.principal[0] != '\0')
         session_decide(session);
     else
-        ask_for_token(session);
+        request_token(session);
 }
 
-/* Somebody wants to stop what another connection of theirs runs: who knows its key is taken for its owner, as at the
- * server. */
+/* Handles a request to cancel another connection's statement. As on the server, knowing the key proves ownership. */
 static void on_cancel(struct session_host *host, const struct pg_opening *opening)
 {
     struct session *other;
@@ -200,8 +200,8 @@ static void on_cancel(struct session_host *host, const struct pg_opening *openin
             watchdog_order(other->upstream->watchdog, &(struct order){.kind = ORDER_CANCEL, .session = other});
 }
 
-/* Returns how many bytes it took; 0: more has to come. */
-static size_t take_startup(struct session *session)
+/* Returns the number of bytes consumed, or 0 if the packet is incomplete. */
+static size_t parse_startup(struct session *session)
 {
     struct pg_opening opening;
     struct lapse_error error;
@@ -219,7 +219,7 @@ static size_t take_startup(struct session *session)
     return used;
 }
 
-static size_t take_password(struct session *session)
+static size_t parse_password(struct session *session)
 {
     const struct buf *input = &session->input;
     uint32_t len = input->len < PG_HEADER_BYTES ? 0 : pg_number(input->data + 1);
@@ -248,7 +248,7 @@ void session_hear_early(struct session *session, struct slice bytes)
     }
     while (used > 0 && session->input.len > 0 &&
            (session->state == SESSION_STARTUP || session->state == SESSION_PASSWORD)) {
-        used = session->state == SESSION_STARTUP ? take_startup(session) : take_password(session);
+        used = session->state == SESSION_STARTUP ? parse_startup(session) : parse_password(session);
         buf_consume(&session->input, used <= session->input.len ? used : session->input.len);
     }
 }
@@ -266,7 +266,7 @@ static enum tls_opening on_first_packet(struct session *session, const struct pg
         lapse_result written =
             pg_write_complaint(answer, &(struct pg_complaint){"FATAL", "28000", "the proxy speaks TLS only",
                                                               "Connect with sslmode=verify-ca."});
-        (void)written; /* without room for it the connection ends all the same */
+        (void)written; /* The connection is closed even if the error does not fit. */
         return TLS_OPENING_REFUSED;
     }
     default:
@@ -282,9 +282,9 @@ enum tls_opening session_open_in_clear(struct stream *client, struct slice *byte
     struct lapse_error error;
     enum tls_opening outcome = TLS_OPENING_CONTINUES;
     if (session->input.len == 0 && bytes->data[0] == TLS_RECORD_HANDSHAKE)
-        return TLS_OPENING_IS_OVER; /* at once, as newer clients may */
+        return TLS_OPENING_IS_OVER; /* Newer clients may start TLS directly. */
     while (bytes->len > 0 && outcome == TLS_OPENING_CONTINUES) {
-        /* Byte by byte, so that nothing behind the last packet is taken: it belongs to TLS. */
+        /* Read byte by byte, because anything after the last packet belongs to TLS. */
         size_t used = 0;
         lapse_result result = buf_append(&session->input, bytes->data, 1);
         *bytes = slice_of(bytes->data + 1, bytes->len - 1);

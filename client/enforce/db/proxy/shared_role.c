@@ -7,21 +7,21 @@
 #include "client/limits.h"
 #include "client/enforce/db/postgres/pg_message.h"
 
-/* Somebody who is at work may set them again in between. */
+/* Maximum login attempts. An active session may change the settings again after a reset. */
 #define ATTEMPTS 3
 #define NAMES_SIZE 300
 #define WISHES_MAX (64u * 1024)
 
 #define IS " operator(pg_catalog.=) "
 
-/* What this very session got from its role, and whether no password is valid for that, asked of the server in one round
- * trip. Its search_path may be somebody's who has an operator of their own, and its isolation level one that waits for
- * others' transactions. A setting that only superusers can make was made by one, and holds. PL/pgSQL's aren't listed
- * before it is used.
+/* Fetches, in one round trip, the settings that this session inherited from its role and whether the role's password
+ * has expired. All names are qualified, because search_path may lead to a user's operators. The isolation level is set,
+ * because the inherited one may wait for other transactions. A superuser-only setting was made by a superuser, and is
+ * kept. PL/pgSQL's settings are not listed until it has been loaded.
  *
- * A server process that works notices only in this way that its client has gone and nobody is left to end it; who has
- * set the interval knows better. */
-static const char look[] =
+ * The query also enables client_connection_check_interval, unless that is already configured. It is the only way for a
+ * busy backend to detect that its client is gone when no watchdog is left to terminate it. */
+static const char inspect_session[] =
     "set transaction isolation level read committed;"
     " select pg_catalog.concat_ws(', ', pg_catalog.string_agg(name, ', ') filter (where context" IS "'user'"
     " and source" IS "any ('{user,database user}'::pg_catalog.text[])),"
@@ -34,32 +34,34 @@ static const char look[] =
     "  where rolname" IS "current_user)"
     " from pg_catalog.pg_settings";
 
-/* The settings that somebody who works as the role $1 can have changed for it, each with the value that holds without
- * the change; NULL: that value isn't known here. */
+/* Lists the settings that a session of the role $1 may have changed for that role. Each comes with the value that
+ * applies without the change, or NULL if that is unknown here. */
 static const char values_without_role[] =
     "select distinct split_part(c, '=', 1), p.reset_val from pg_db_role_setting s join pg_roles r on r.oid = s.setrole,"
     " unnest(s.setconfig) c left join pg_settings p on p.name = split_part(c, '=', 1)"
     " where r.rolname = $1 and (p.context = 'user' or starts_with(c, 'plpgsql.extra'))";
 
-/* PL/pgSQL's can be reset only where it is in use. */
+/* PL/pgSQL's settings can be reset only in a session that has loaded it. */
 static const char reset[] = "begin read write; set local lock_timeout = '3s'; do $$begin end$$;"
                             " alter role current_user reset all;"
                             " alter role current_user in database %s reset all; commit%c";
 
-/* A session that has changed them in a transaction that stays open would keep everybody else out. */
-static const char end_who_holds_them[] =
+/* A session that has changed the settings in an open transaction would block all other logins. */
+static const char terminate_lock_holders[] =
     "rollback; do $$begin perform pg_terminate_backend(a.pid, 1000) from pg_locks l join pg_stat_activity a using (pid)"
     " where l.relation = 'pg_db_role_setting'::regclass and l.mode = 'RowExclusiveLock' and a.usename = current_user"
     " and a.xact_start < now() - interval '2.9s'; end$$";
 
-/* One or more statements without parameters; the rest is for `look`. */
-static lapse_result run(PGconn *connection, const char *sql, char names[NAMES_SIZE], bool *takes_passwords,
-                        struct lapse_error *error)
+/* Runs one or more statements without parameters. `names` and `takes_passwords` receive the result of
+ * `inspect_session`. */
+static lapse_result run_statements(PGconn *connection, const char *sql, char names[NAMES_SIZE], bool *takes_passwords,
+                                   struct lapse_error *error)
 {
     char said[LAPSE_ERROR_MESSAGE_SIZE];
     PGresult *answer = PQexec(connection, sql);
-    bool told = PQresultStatus(answer) == PGRES_TUPLES_OK, good = told || PQresultStatus(answer) == PGRES_COMMAND_OK;
-    if (told) {
+    bool has_rows = PQresultStatus(answer) == PGRES_TUPLES_OK,
+         good = has_rows || PQresultStatus(answer) == PGRES_COMMAND_OK;
+    if (has_rows) {
         (void)snprintf(names, NAMES_SIZE, "%s", PQgetvalue(answer, 0, 0));
         *takes_passwords = *PQgetvalue(answer, 0, 2) != 't';
     }
@@ -70,14 +72,16 @@ static lapse_result run(PGconn *connection, const char *sql, char names[NAMES_SI
     return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", said);
 }
 
-/* `names`: the settings that this session has from its role; "": none, and it is the caller's. */
-static lapse_result try(const struct proxy_database *database, const struct server_login *login, char names[NAMES_SIZE],
-                        PGconn **connection, bool *takes_passwords, struct lapse_error *error)
+/* Logs in once, and writes the settings that the session inherited from its role to `names`. Sets `*connection` only if
+ * there are none. */
+static lapse_result try_login(const struct proxy_database *database, const struct server_login *login,
+                              char names[NAMES_SIZE], PGconn **connection, bool *takes_passwords,
+                              struct lapse_error *error)
 {
     PGconn *made = NULL;
     lapse_result result = server_connect(database, login, &made, error);
     if (lapse_is_ok(result))
-        result = run(made, look, names, takes_passwords, error);
+        result = run_statements(made, inspect_session, names, takes_passwords, error);
     if (lapse_is_ok(result) && *names == '\0')
         *connection = made;
     else
@@ -85,8 +89,8 @@ static lapse_result try(const struct proxy_database *database, const struct serv
     return result;
 }
 
-/* `wishes`: for a login that the role's settings can't disturb. `names`: of these; "": there are none. False: the
- * server can't be asked. */
+/* Writes the names of the role's settings to `names` ("" if none), and overrides for a login that they cannot affect to
+ * `wishes`. Returns false if the query fails. */
 static bool read_settings(const struct proxy_database *database, const char *role, struct buf *wishes,
                           struct buf *names)
 {
@@ -115,15 +119,15 @@ static lapse_result reset_as(PGconn *connection, const struct proxy_database *da
     CHECK(quoted != NULL);
     buf_init(&sql, sizeof reset + 2 * LIMIT_DATABASE_NAME + 16);
     CHECK(lapse_is_ok(buf_printf(&sql, reset, quoted, '\0')));
-    lapse_result result = run(connection, (const char *)sql.data, NULL, NULL, error);
-    if (!lapse_is_ok(result) && lapse_is_ok(run(connection, end_who_holds_them, NULL, NULL, error)))
-        result = run(connection, (const char *)sql.data, NULL, NULL, error);
+    lapse_result result = run_statements(connection, (const char *)sql.data, NULL, NULL, error);
+    if (!lapse_is_ok(result) && lapse_is_ok(run_statements(connection, terminate_lock_holders, NULL, NULL, error)))
+        result = run_statements(connection, (const char *)sql.data, NULL, NULL, error);
     PQfreemem(quoted);
     buf_free(&sql);
     return result;
 }
 
-/* Somebody else who logs in may be faster. False: the server can't be asked. */
+/* Resets the role's settings. A concurrent login may do so first. Returns false if the server cannot be queried. */
 static bool reset_settings(const struct proxy_database *database, const char *role)
 {
     struct buf wishes, names;
@@ -155,12 +159,12 @@ lapse_result shared_role_log_in(const struct proxy_database *database, const str
                                 PGconn **connection, bool *takes_passwords, struct lapse_error *error)
 {
     char names[NAMES_SIZE] = "";
-    lapse_result result = try(database, login, names, connection, takes_passwords, error);
+    lapse_result result = try_login(database, login, names, connection, takes_passwords, error);
     for (int i = 1; i < ATTEMPTS && (!lapse_is_ok(result) || *names != '\0'); i++) {
         if (!reset_settings(database, login->role))
             break;
         *names = '\0';
-        result = try(database, login, names, connection, takes_passwords, error);
+        result = try_login(database, login, names, connection, takes_passwords, error);
     }
     if (lapse_is_ok(result) && *names != '\0')
         return lapse_fail(error, LAPSE_UNAVAILABLE,

@@ -1,19 +1,18 @@
-/* The role that an action stands for. Everybody with the action works as it, and may change its own settings: whoever
- * comes next would have them, too, and with some nobody could work any more.
+/* Logs in as the role that an action maps to. All users with that action share the role, and each may change the role's
+ * settings. Later sessions would inherit those settings, and some values would make the role unusable.
  *
- *   log in --> does a setting come from the role? --no--> the connection is the person's
- *     ^          | yes, or it broke off by one
- *     '-- reset them (as the role, which may), and say so in the log
+ *   log in --> does a setting come from the role? --no--> the connection is handed to the user
+ *     ^          | yes, or the login failed because of one
+ *     '-- reset the settings (logged in as the role) and log a warning
  *
- * So the settings of the server, of the database (ALTER DATABASE ... SET) and of the proxy's file hold, and nobody
- * else's. */
+ * Only the settings of the server, the database (ALTER DATABASE ... SET) and the proxy's file therefore apply. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_SHARED_ROLE_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROXY_SHARED_ROLE_H
 
 #include "client/enforce/db/proxy/server.h"
 
-/* As server_connect, for people. `*takes_passwords`: whoever has worked as the role may have given it one, and get in
- * beside the proxy. */
+/* Like server_connect, for a user's session. Sets `*takes_passwords` if the role accepts passwords, so that a previous
+ * user may have set one and could bypass the proxy. */
 lapse_result shared_role_log_in(const struct proxy_database *database, const struct server_login *login,
                                 PGconn **connection, bool *takes_passwords, struct lapse_error *error) LAPSE_MUST_USE;
 

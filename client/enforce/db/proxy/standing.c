@@ -1,10 +1,10 @@
-/* How the proxy looks for standing access: as the role that ends sessions, by one more connection. */
+/* The proxy's scan for standing access. It uses an additional connection, as the role that terminates sessions. */
 #include "client/enforce/db/proxy/proxy.h"
 #include "client/enforce/db/proxy/server.h"
 #include "client/enforce/db/scanner/servers.h"
 
-static lapse_result look(const void *section, const struct point_config *point, struct findings *findings,
-                         struct lapse_error *error)
+static lapse_result scan_database(const void *section, const struct point_config *point, struct findings *findings,
+                                  struct lapse_error *error)
 {
     const struct proxy_database *database = section;
     const struct server_login login = {.role = database->control, .application = "lapse proxy: scan"};
@@ -26,8 +26,11 @@ static bool subject_of(const void *section, const char *account, char out[LIMIT_
 struct standing_target proxy_standing_target(const struct proxy_config *config, uint32_t i)
 {
     const struct proxy_database *database = &config->databases[i];
-    static const struct standing_program program = {
-        "proxy", sizeof *database, offsetof(struct proxy_database, resource), offsetof(struct proxy_database, standing),
-        look,    subject_of};
+    static const struct standing_program program = {"proxy",
+                                                    sizeof *database,
+                                                    offsetof(struct proxy_database, resource),
+                                                    offsetof(struct proxy_database, standing),
+                                                    scan_database,
+                                                    subject_of};
     return (struct standing_target){&program, database, &config->point};
 }

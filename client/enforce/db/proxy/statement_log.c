@@ -16,27 +16,27 @@
 #include "client/enforce/db/postgres/pg_passwords.h"
 #include "client/enforce/db/proxy/limits.h"
 
-/* A statement with all that is kept of it. */
+/* Maximum size of a statement with all its stored data. */
 #define KEY_MAX (3 * PG_TRACE_TEXT_MAX + 256)
 
-/* What one person may still write, in bytes: it grows with time, up to LIMIT_STATEMENTS_BYTES. */
+/* One person's remaining quota in bytes. It refills over time, up to LIMIT_STATEMENTS_BYTES. */
 struct share {
     char subject[LIMIT_PRINCIPAL + 1];
     int64_t left, since_ms;
-    uint32_t refs; /* sessions */
+    uint32_t refs; /* Number of sessions that use it. */
     LIST_ENTRY(share) entry;
 };
 
 struct statement_log {
     char path[AGENT_PATH_SIZE];
     int fd;
-    int failed; /* errno of the last write; 0: it went well */
+    int failed; /* errno of the last write, or 0 if it succeeded. */
     LIST_HEAD(, share) shares;
 };
 
-/* What isn't in a session's lines, by what is missing. */
+/* Counts of what is missing from a session's lines. */
 struct gaps {
-    uint64_t values, data, texts; /* statements */
+    uint64_t values, data, texts; /* Numbers of statements that lack these parts. */
     uint64_t statements, lines;
 };
 
@@ -48,8 +48,8 @@ struct statement_lines {
     EVP_MD_CTX *digest;
     uint64_t n;
     struct gaps gaps;
-    struct buf last;         /* the statement that was written last, while the person is over their share */
-    uint64_t again, skipped; /* since then: the same once more, and others */
+    struct buf last;         /* The last statement written, while less than half of the quota remains. */
+    uint64_t again, skipped; /* Statements since then: repetitions of it, and others. */
 };
 
 /* ---- The file */
@@ -59,7 +59,7 @@ static int open_file(const char *path)
     return open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0640);
 }
 
-static lapse_result fail(const char *path, struct lapse_error *error)
+static lapse_result fail_with_errno(const char *path, struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_UNAVAILABLE, "statements can't be written to %s: %s", path, strerror(errno));
 }
@@ -68,7 +68,7 @@ lapse_result statement_log_open(const char *path, struct statement_log **out, st
 {
     int fd = open_file(path);
     if (fd < 0)
-        return fail(path, error);
+        return fail_with_errno(path, error);
     struct statement_log *log = mem_calloc(1, sizeof *log);
     CHECK(slice_to_cstr(slice_str(path), log->path, sizeof log->path));
     log->fd = fd;
@@ -90,13 +90,13 @@ lapse_result statement_log_reopen(struct statement_log *log, struct lapse_error 
 {
     int fd = open_file(log->path);
     if (fd < 0)
-        return fail(log->path, error);
+        return fail_with_errno(log->path, error);
     (void)close(log->fd);
     log->fd = fd;
     return lapse_ok();
 }
 
-/* A line that was written in part is ended, so that the next one stands alone. */
+/* Terminates a partly written line, so that the next line can be parsed. */
 static bool write_line(struct statement_log *log, const char *line, size_t len)
 {
     ssize_t n = write(log->fd, line, len);
@@ -119,9 +119,9 @@ bool statement_log_works(struct statement_log *log, const char **trouble)
     return log->failed == 0;
 }
 
-/* ---- Shares */
+/* --- Quotas ------------------------------------------------------------------------------------------------------- */
 
-static bool has_share(struct share *share)
+static bool refill_quota(struct share *share)
 {
     int64_t now_ms = clock_boot_ms(), grown = (now_ms - share->since_ms) * (LIMIT_STATEMENTS_BYTES_PER_SECOND / 1000);
     share->left = share->left + grown < LIMIT_STATEMENTS_BYTES ? share->left + grown : LIMIT_STATEMENTS_BYTES;
@@ -129,15 +129,15 @@ static bool has_share(struct share *share)
     return share->left > 0;
 }
 
-/* Those whom nobody uses, and that are whole again, go. */
-static struct share *take_share(struct statement_log *log, const char *subject)
+/* Finds or creates a subject's quota. Also frees quotas that are unused and full. */
+static struct share *acquire_quota(struct statement_log *log, const char *subject)
 {
     struct share *share = LIST_FIRST(&log->shares), *next, *found = NULL;
     for (; share != NULL; share = next) {
         next = LIST_NEXT(share, entry);
         if (strcmp(share->subject, subject) == 0) {
             found = share;
-        } else if (share->refs == 0 && has_share(share) && share->left == LIMIT_STATEMENTS_BYTES) {
+        } else if (share->refs == 0 && refill_quota(share) && share->left == LIMIT_STATEMENTS_BYTES) {
             LIST_REMOVE(share, entry);
             free(share);
         }
@@ -152,7 +152,7 @@ static struct share *take_share(struct statement_log *log, const char *subject)
     return found;
 }
 
-/* What a person types may be anything: bytes that are no UTF-8 are shown by their numbers. */
+/* Converts arbitrary input to a JSON string. If it is not UTF-8, unprintable bytes are written as \xNN. */
 static json_t *text_of(struct slice text)
 {
     json_t *made = json_stringn(text.len == 0 ? "" : (const char *)text.data, text.len);
@@ -170,7 +170,7 @@ static json_t *text_of(struct slice text)
 
 /* ---- Values */
 
-static uint32_t take_number(struct slice *rest, size_t size)
+static uint32_t read_number(struct slice *rest, size_t size)
 {
     uint32_t number = 0;
     size_t n = size < rest->len ? size : rest->len;
@@ -180,7 +180,7 @@ static uint32_t take_number(struct slice *rest, size_t size)
     return number;
 }
 
-/* Binary ones as bytea is written. */
+/* Binary values are written in bytea's hex format. */
 static json_t *value_of(struct slice value, bool binary)
 {
     if (!binary)
@@ -193,19 +193,19 @@ static json_t *value_of(struct slice value, bool binary)
     return made;
 }
 
-/* As the protocol's Bind has them: formats (none: all text; one: of all), and each value behind its length. Fewer than
- * there were when they were cut off. */
+/* Decodes values in the format of Bind: the formats (none means all text, and one applies to all), then each value with
+ * its length. Returns fewer values if the data was truncated. */
 static json_t *values_of(struct slice bound)
 {
     json_t *values = json_array();
-    uint32_t n_formats = take_number(&bound, 2);
+    uint32_t n_formats = read_number(&bound, 2);
     struct slice formats = slice_of(bound.data, bound.len < 2 * n_formats ? bound.len : 2 * n_formats);
     bool binary = false;
     bound = slice_of(bound.data + formats.len, bound.len - formats.len);
-    for (uint32_t n = take_number(&bound, 2); n > 0 && bound.len >= 4; n--) {
-        uint32_t len = take_number(&bound, 4);
+    for (uint32_t n = read_number(&bound, 2); n > 0 && bound.len >= 4; n--) {
+        uint32_t len = read_number(&bound, 4);
         if (formats.len > 0)
-            binary = take_number(&formats, 2) == 1;
+            binary = read_number(&formats, 2) == 1;
         if (len != UINT32_MAX && len > bound.len)
             break;
         (void)json_array_append_new(values,
@@ -218,7 +218,7 @@ static json_t *values_of(struct slice bound)
 
 /* ---- A session's lines */
 
-/* What stands in each of them, without braces. */
+/* Returns the members that are common to all of a session's lines, without braces. */
 static char *write_head(const struct statement_author *author)
 {
     json_t *head =
@@ -241,7 +241,7 @@ struct statement_lines *statement_lines_new(struct statement_log *log, const str
     struct statement_lines *lines = mem_calloc(1, sizeof *lines);
     *lines = (struct statement_lines){
         .log = log,
-        .share = take_share(log, author->requester == NULL ? author->subject : author->requester),
+        .share = acquire_quota(log, author->requester == NULL ? author->subject : author->requester),
         .head = write_head(author),
         .digest = EVP_MD_CTX_new()};
     (void)snprintf(lines->session, sizeof lines->session, "%s", author->session);
@@ -250,7 +250,7 @@ struct statement_lines *statement_lines_new(struct statement_log *log, const str
     return lines;
 }
 
-static void tell_missing(json_t *line, bool is_missing, const char *what, uint64_t *n)
+static void note_missing(json_t *line, bool is_missing, const char *what, uint64_t *n)
 {
     if (!is_missing)
         return;
@@ -260,11 +260,11 @@ static void tell_missing(json_t *line, bool is_missing, const char *what, uint64
     ++*n;
 }
 
-static json_t *pack(struct statement_lines *lines, const char *grant, const struct pg_statement *statement)
+static json_t *pack_statement(struct statement_lines *lines, const char *grant, const struct pg_statement *statement)
 {
     struct buf shown;
     buf_init(&shown, 4 * statement->text.len + 16);
-    bool shows_all = pg_hide_passwords(statement->text, &shown); /* but passwords */
+    bool shows_all = pg_hide_passwords(statement->text, &shown); /* Apart from passwords. */
     json_t *line =
         json_pack("{s:s,s:o,s:I,s:o}", "grant", grant, "statement", text_of(buf_slice(&shown)), "us",
                   (json_int_t)statement->took_us, statement->failed ? "error" : "result", text_of(statement->result));
@@ -276,14 +276,15 @@ static json_t *pack(struct statement_lines *lines, const char *grant, const stru
         (void)json_object_set_new(line, "data", text_of(statement->data));
     if (is_cut)
         (void)json_object_set_new(line, "bytes", json_integer(statement->len));
-    tell_missing(line, is_cut || !shows_all, "text", &lines->gaps.texts);
-    tell_missing(line, json_array_size(values) < statement->n_values, "values", &lines->gaps.values);
-    tell_missing(line, statement->copied > statement->data.len, "data", &lines->gaps.data);
+    note_missing(line, is_cut || !shows_all, "text", &lines->gaps.texts);
+    note_missing(line, json_array_size(values) < statement->n_values, "values", &lines->gaps.values);
+    note_missing(line, statement->copied > statement->data.len, "data", &lines->gaps.data);
     buf_free(&shown);
     return line;
 }
 
-/* Takes `object` over: what is of this line alone. It began `took_us` ago. */
+/* Writes a line, and takes ownership of `object`, which has the line's own members. The statement started `took_us`
+ * ago. */
 static bool write_object(struct statement_lines *lines, int64_t took_us, json_t *object)
 {
     char time[40], *text = json_dumps(object, JSON_COMPACT);
@@ -309,9 +310,9 @@ static bool write_object(struct statement_lines *lines, int64_t took_us, json_t 
     return written;
 }
 
-/* ---- A flood */
+/* --- Rate limiting ------------------------------------------------------------------------------------------------ */
 
-/* What tells a statement from another one: pieces, with a NUL between two. */
+/* The key that identifies a statement consists of several pieces, separated by NULs. */
 #define KEY_PIECES 9
 static void key_of(const char *grant, const struct pg_statement *statement, struct slice pieces[KEY_PIECES])
 {
@@ -324,7 +325,7 @@ static void key_of(const char *grant, const struct pg_statement *statement, stru
 static bool is_last(const struct statement_lines *lines, const char *grant, const struct pg_statement *statement)
 {
     struct slice pieces[KEY_PIECES], rest = buf_slice(&lines->last);
-    /* Two statements that begin alike may end differently. */
+    /* Truncated statements cannot be compared, because they may differ later. */
     if (statement->len > statement->text.len || statement->values.len >= PG_TRACE_TEXT_MAX ||
         (statement->data.len > 0 && statement->copied > statement->data.len))
         return false;
@@ -353,7 +354,7 @@ static bool write_counts(struct statement_lines *lines, const char *grant)
 
 bool statement_lines_write(struct statement_lines *lines, const char *grant, const struct pg_statement *statement)
 {
-    bool has_some = has_share(lines->share), saves = lines->share->left < LIMIT_STATEMENTS_BYTES / 2;
+    bool has_quota = refill_quota(lines->share), saves = lines->share->left < LIMIT_STATEMENTS_BYTES / 2;
     bool again = saves && is_last(lines, grant, statement);
     if (again) {
         lines->again++;
@@ -361,11 +362,12 @@ bool statement_lines_write(struct statement_lines *lines, const char *grant, con
         lines->gaps.data += statement->copied > statement->data.len;
         return true;
     }
-    if (!has_some) {
+    if (!has_quota) {
         lines->skipped++;
         return true;
     }
-    bool written = write_counts(lines, grant) && write_object(lines, statement->took_us, pack(lines, grant, statement));
+    bool written =
+        write_counts(lines, grant) && write_object(lines, statement->took_us, pack_statement(lines, grant, statement));
     if (saves) {
         struct slice pieces[KEY_PIECES];
         key_of(grant, statement, pieces);
@@ -378,7 +380,7 @@ bool statement_lines_write(struct statement_lines *lines, const char *grant, con
     return written;
 }
 
-/* " incomplete: 200 not written, 3 without values" */
+/* Appends one item of " incomplete: 200 not written, 3 without values". */
 static void add_gap(struct buf *out, uint64_t n, const char *what)
 {
     if (n > 0)

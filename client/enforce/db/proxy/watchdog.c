@@ -1,4 +1,4 @@
-/* The proxy's side. */
+/* The proxy's side of the watchdog protocol. */
 #include "client/enforce/db/proxy/watchdog.h"
 
 #include <errno.h>
@@ -12,10 +12,10 @@
 #include "base/clock.h"
 #include "client/enforce/db/proxy/watchdog_wire.h"
 
-/* Orders that the watchdog has not taken: with so many it is stuck. Orders that the proxy repeats anyway may fill only
- * half. */
+/* Buffer limit for unsent orders, at which the watchdog counts as stuck. Orders that the proxy repeats anyway may fill
+ * only half of it. */
 #define UNSENT_MAX (4u * 1024 * 1024)
-#define SILENT_MS (5 * WATCHDOG_REPORT_MS)
+#define STUCK_TIMEOUT_MS (5 * WATCHDOG_REPORT_MS)
 #define STUCK "the process that ends sessions does not answer"
 
 struct watchdog {
@@ -24,7 +24,7 @@ struct watchdog {
     bool ready;
     char trouble[LAPSE_ERROR_MESSAGE_SIZE];
     int64_t heard_ms;
-    struct buf unsent, heard; /* `heard`: the beginning of a word */
+    struct buf unsent, heard; /* `heard` holds an incomplete report. */
 };
 
 lapse_result watchdog_start(const struct proxy_database *database, const char *application, struct watchdog **out,
@@ -68,10 +68,10 @@ int watchdog_fd(const struct watchdog *watchdog)
     return watchdog->fd;
 }
 
-/* ---- What it says */
+/* --- Reports ------------------------------------------------------------------------------------------------------ */
 
-/* Returns the bytes of whole words. */
-static size_t take_words(struct watchdog *watchdog, struct slice bytes, watchdog_word_cb each, bool *changed)
+/* Processes all complete reports, and returns the number of bytes consumed. */
+static size_t process_reports(struct watchdog *watchdog, struct slice bytes, watchdog_word_cb each, bool *changed)
 {
     char why[LAPSE_ERROR_MESSAGE_SIZE];
     struct word word;
@@ -104,24 +104,24 @@ bool watchdog_listen(struct watchdog *watchdog, watchdog_word_cb each, bool *cha
     *changed = false;
     while ((n = recv(watchdog->fd, bytes, sizeof bytes, MSG_DONTWAIT)) > 0) {
         CHECK(lapse_is_ok(buf_append(&watchdog->heard, bytes, (size_t)n)));
-        buf_consume(&watchdog->heard, take_words(watchdog, buf_slice(&watchdog->heard), each, changed));
+        buf_consume(&watchdog->heard, process_reports(watchdog, buf_slice(&watchdog->heard), each, changed));
     }
     return n < 0 && (errno == EAGAIN || errno == EINTR);
 }
 
 bool watchdog_is_ready(const struct watchdog *watchdog, const char **trouble)
 {
-    bool silent = watchdog->ready && clock_boot_ms() - watchdog->heard_ms > SILENT_MS;
+    bool silent = watchdog->ready && clock_boot_ms() - watchdog->heard_ms > STUCK_TIMEOUT_MS;
     *trouble = silent ? STUCK : watchdog->trouble;
     return watchdog->ready && !silent;
 }
 
-/* ---- What it is told */
+/* --- Orders ------------------------------------------------------------------------------------------------------- */
 
 bool watchdog_order(struct watchdog *watchdog, const struct order *order)
 {
-    bool comes_again = order->kind != ORDER_TAKE && order->kind != ORDER_LEFT;
-    if (comes_again && watchdog->unsent.len >= UNSENT_MAX / 2)
+    bool is_repeated = order->kind != ORDER_TAKE && order->kind != ORDER_LEFT;
+    if (is_repeated && watchdog->unsent.len >= UNSENT_MAX / 2)
         return false;
     if (lapse_is_ok(buf_append(&watchdog->unsent, order, sizeof *order)))
         return true;

@@ -1,6 +1,7 @@
-/* The watchdog's own process: one loop that takes orders, asks the servers, and answers.
+/* The watchdog process: one loop that receives orders, queries the servers and sends reports.
  *
- *   TAKE: is it there? --SEEN--> (END: until its connection closes) --LEFT: is it gone?--> GONE */
+ *   TAKE: find the backend --SEEN--> (END: until its connection closes) --LEFT: verify that it is gone--> GONE
+ */
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
@@ -17,38 +18,38 @@
 #include "client/enforce/db/proxy/places.h"
 #include "client/enforce/db/proxy/watchdog_wire.h"
 
-/* Between attempts to reach the server, and to end what is still there. */
-#define AGAIN_MS 500
-/* Between looks while a process that was told to end has closed its connection: it is gone soon. */
+/* Interval between attempts to reach the server and to terminate remaining backends. */
+#define RETRY_MS 500
+/* Poll interval for a backend whose connection has closed, and which should exit soon. */
 #define SOON_MS 20
-/* A server that was started again is back after this time, or one of several is found again. */
+/* Time within which a server is expected to restart, or one of several servers to be found again. */
 #define LOST_MS 5000
 /* The sessions of a server that was replaced, and has been unreachable for this long, are abandoned. */
 #define ABANDON_MS (600 * 1000)
-/* Between looks for standbys. */
+/* Interval between checks for standbys. */
 #define STANDBYS_MS 10000
-/* When the proxy has gone: so long it goes on ending what the proxy has left. */
+/* How long the watchdog keeps terminating sessions after the proxy has exited. */
 #define ALONE_MS 20000
-/* So many sessions are asked for with one statement, and so many orders are read at a time. */
+/* Maximum number of sessions in one statement, and of orders in one read. */
 #define BATCH 512u
-/* Words that the proxy has not taken: a few for each session. */
-#define UNSAID_MAX (64u * 1024 * 1024)
-/* A backend that the servers don't know yet. */
+/* Buffer limit for unsent reports, of which each session has a few. */
+#define UNSENT_MAX (64u * 1024 * 1024)
+/* The `place` of a backend that has not been found on a server yet. */
 #define NOWHERE (-1)
 
 enum wish { WISH_SEE = 1, WISH_END = 2, WISH_LEFT = 4, WISH_CANCEL = 8, WISH_DROP = 16 };
 
 struct backend {
     void *session;
-    int pid;       /* 0: it is gone; what it has prepared may be left */
-    unsigned role; /* the server's number of it */
+    int pid;       /* 0 if the process is gone, although its prepared transactions may remain. */
+    unsigned role; /* The OID of its role. */
     int place;
-    unsigned wishes; /* what is to be done with it */
-    bool prepared;   /* a transaction, at least once */
+    unsigned wishes; /* Pending actions, from enum wish. */
+    bool prepared;   /* It has prepared at least one transaction. */
     bool told_lost;
-    bool in_table; /* it is also in this machine's table of processes */
+    bool in_table; /* It is also visible in this machine's process table. */
     char id[WATCHDOG_ID_SIZE];
-    char since[24];      /* by the server's clock, seconds */
+    char since[24];      /* When it was first seen, in seconds by the server's clock. */
     int64_t deadline_ms; /* from ORDER_DEADLINE; 0 if there is none */
 };
 
@@ -59,19 +60,19 @@ struct keeper {
     struct backend *backends;
     uint32_t n, capacity;
     struct order orders[BATCH];
-    size_t n_bytes; /* of them that have arrived */
+    size_t n_bytes; /* Bytes received in `orders`. */
     struct buf unsaid;
     int64_t allowed_until_ms, again_ms, report_ms, look_again_ms;
     bool is_stopping;   /* the proxy exits soon */
-    bool searches;      /* for a server that is lost */
-    char standbys[160]; /* that nobody has named */
+    bool searches;      /* A reconnection to a lost server is in progress. */
+    char standbys[160]; /* Standbys that are not configured. */
     int64_t standbys_ms;
     char said[LAPSE_ERROR_MESSAGE_SIZE];
 };
 
-/* ---- What it says */
+/* --- Reports ------------------------------------------------------------------------------------------------------ */
 
-static void flush(struct keeper *keeper)
+static void flush_reports(struct keeper *keeper)
 {
     ssize_t n = 1;
     while (keeper->unsaid.len > 0 && n > 0) {
@@ -80,7 +81,7 @@ static void flush(struct keeper *keeper)
     }
 }
 
-static void say(struct keeper *keeper, enum watchdog_word kind, void *session, const char *why)
+static void queue_report(struct keeper *keeper, enum watchdog_word kind, void *session, const char *why)
 {
     const struct word word = {.kind = kind, .len = (uint32_t)strlen(why), .session = session};
     CHECK(lapse_is_ok(buf_append(&keeper->unsaid, &word, sizeof word)));
@@ -89,7 +90,7 @@ static void say(struct keeper *keeper, enum watchdog_word kind, void *session, c
 
 /* ---- Backends */
 
-static struct backend *find(struct keeper *keeper, const void *session)
+static struct backend *find_backend(struct keeper *keeper, const void *session)
 {
     for (uint32_t i = keeper->n; i > 0; i--)
         if (keeper->backends[i - 1].session == session && (keeper->backends[i - 1].wishes & WISH_DROP) == 0)
@@ -102,8 +103,8 @@ static struct place *place_of(struct keeper *keeper, const struct backend *backe
     return backend->place == NOWHERE ? NULL : &keeper->places.items[backend->place];
 }
 
-/* Removes the sessions that are over. */
-static void sweep(struct keeper *keeper)
+/* Removes the backends that are marked as dropped. */
+static void remove_dropped(struct keeper *keeper)
 {
     for (uint32_t i = keeper->n; i > 0; i--) {
         struct backend *backend = &keeper->backends[i - 1];
@@ -115,24 +116,25 @@ static void sweep(struct keeper *keeper)
     }
 }
 
-static void drop(struct keeper *keeper, struct backend *backend, enum watchdog_word last, const char *why)
+static void drop_backend(struct keeper *keeper, struct backend *backend, enum watchdog_word last, const char *why)
 {
     backend->wishes = WISH_DROP;
-    say(keeper, last, backend->session, why);
+    queue_report(keeper, last, backend->session, why);
 }
 
-static void tell_lost(struct keeper *keeper, struct backend *backend, const char *why)
+static void report_lost(struct keeper *keeper, struct backend *backend, const char *why)
 {
     if (!backend->told_lost)
-        say(keeper, WATCHDOG_LOST, backend->session, why);
+        queue_report(keeper, WATCHDOG_LOST, backend->session, why);
     backend->told_lost = true;
 }
 
-/* Those of a place with a wish, from `from` to before `to`, as arrays of PostgreSQL. */
+/* The backends of one server with a pending action, from index `from` up to but excluding `to`, as PostgreSQL
+ * arrays. */
 struct batch {
     uint32_t from, to;
     char pids[BATCH * 12 + 2];
-    char others[BATCH * WATCHDOG_ID_SIZE + 2]; /* their roles; of those that are nowhere yet their ids */
+    char others[BATCH * WATCHDOG_ID_SIZE + 2]; /* Their roles, or the IDs of backends that have not been found yet. */
 };
 
 static bool next_batch(const struct keeper *keeper, int place, unsigned wishes, struct batch *batch)
@@ -155,8 +157,8 @@ static bool next_batch(const struct keeper *keeper, int place, unsigned wishes, 
     return taken > 0;
 }
 
-/* At a server that was started again the old processes are gone, and new ones may have their numbers. */
-static void forget_numbers(struct keeper *keeper)
+/* After a server restart, the old backends are gone and new ones may reuse their PIDs. */
+static void clear_stale_pids(struct keeper *keeper)
 {
     for (uint32_t i = 0; i < keeper->n; i++) {
         const struct place *place = place_of(keeper, &keeper->backends[i]);
@@ -167,18 +169,17 @@ static void forget_numbers(struct keeper *keeper)
         keeper->places.items[i].anew = false;
 }
 
-/* ---- TAKE: is it there? */
+/* --- TAKE: finding new backends ----------------------------------------------------------------------------------- */
 
-/* Each backend leads a session of the system's. Another process with its number, as beside a server in a container,
- * rarely does. */
+/* Each backend is a session leader. An unrelated process with the same PID, for example outside a server's container,
+ * rarely is. */
 static bool is_in_table(int pid)
 {
     return getsid(pid) == pid;
 }
 
-/* Looks at one server for new sessions, by the number of the server's process and the name that the proxy chose for the
- * session. */
-static void look_at(struct keeper *keeper, int place)
+/* Searches one server for new sessions, by the backend's PID and the ID that the proxy chose for the session. */
+static void find_new_on(struct keeper *keeper, int place)
 {
     static const char sql[] =
         "select string_agg(concat_ws(' ', a.pid, a.usesysid, extract(epoch from clock_timestamp()), t.id), ' ')"
@@ -205,12 +206,12 @@ static void look_at(struct keeper *keeper, int place)
                 memcpy(backend->since, seen.since, sizeof seen.since);
                 backend->in_table = proxy_database_is_beside(keeper->database) && is_in_table(seen.pid);
                 keeper->places.items[place].n++;
-                say(keeper, WATCHDOG_SEEN, backend->session, "");
+                queue_report(keeper, WATCHDOG_SEEN, backend->session, "");
             }
     }
 }
 
-static bool has(const struct keeper *keeper, unsigned wishes)
+static bool has_pending(const struct keeper *keeper, unsigned wishes)
 {
     for (uint32_t i = 0; i < keeper->n; i++)
         if ((keeper->backends[i].wishes & wishes) != 0)
@@ -218,30 +219,31 @@ static bool has(const struct keeper *keeper, unsigned wishes)
     return false;
 }
 
-/* Looks for new sessions at the servers that are known, then at the one to which the address leads now: after a
- * failover that is another server, and behind a balancer it may be. */
-static void look_for_new(struct keeper *keeper)
+/* Searches for new sessions on the known servers, then on the server that the address leads to now. That is another
+ * server after a failover, and may be another one behind a load balancer. */
+static void find_new_backends(struct keeper *keeper)
 {
     static const char why[] =
         "the server at which the proxy ends sessions doesn't have this one: there is a pooler or a "
         "balancer in between. Let `server` name the server itself";
-    for (int i = 0; i < PLACES_MAX && has(keeper, WISH_SEE); i++)
+    for (int i = 0; i < PLACES_MAX && has_pending(keeper, WISH_SEE); i++)
         if (keeper->places.items[i].connection != NULL)
-            look_at(keeper, i);
-    if (has(keeper, WISH_SEE) && clock_boot_ms() >= keeper->look_again_ms) {
-        keeper->look_again_ms = clock_boot_ms() + AGAIN_MS;
+            find_new_on(keeper, i);
+    if (has_pending(keeper, WISH_SEE) && clock_boot_ms() >= keeper->look_again_ms) {
+        keeper->look_again_ms = clock_boot_ms() + RETRY_MS;
         places_look_anew(&keeper->places);
-        forget_numbers(keeper);
+        clear_stale_pids(keeper);
         if (keeper->places.items[keeper->places.current].connection != NULL)
-            look_at(keeper, keeper->places.current);
+            find_new_on(keeper, keeper->places.current);
     }
     for (uint32_t i = 0; i < keeper->n; i++)
         if ((keeper->backends[i].wishes & WISH_SEE) != 0)
-            drop(keeper, &keeper->backends[i], WATCHDOG_UNSEEN, why);
-    sweep(keeper);
+            drop_backend(keeper, &keeper->backends[i], WATCHDOG_UNSEEN, why);
+    remove_dropped(keeper);
 }
 
-/* The server doesn't say whose session has prepared a transaction: another one may have that is open. */
+/* The server does not record which session prepared a transaction, so it may belong to another session that is still
+ * open. */
 static bool may_be_others(const struct keeper *keeper, const struct backend *backend)
 {
     for (uint32_t i = 0; i < keeper->n; i++) {
@@ -260,11 +262,11 @@ static bool leaves_nothing(struct keeper *keeper, struct backend *backend)
     struct lapse_error error;
     if (leftovers_roll_back(keeper->database, place_of(keeper, backend), &transactions, &error))
         return true;
-    tell_lost(keeper, backend, error.message);
+    report_lost(keeper, backend, error.message);
     return false;
 }
 
-/* ---- END and LEFT: until it is gone */
+/* --- END and LEFT: terminating backends --------------------------------------------------------------------------- */
 
 static bool is_listed(const char *pids, int pid)
 {
@@ -275,8 +277,8 @@ static bool is_listed(const char *pids, int pid)
     return false;
 }
 
-/* Ends only the backends that were seen: the kernel may have given their numbers to other processes meanwhile. */
-static void end_at(struct keeper *keeper, int at)
+/* Terminates a backend only if its PID and role both match, because the kernel may have reused the PID. */
+static void terminate_on(struct keeper *keeper, int at)
 {
     static const char sql[] =
         "select string_agg(a.pid::text, ' '), count(pg_terminate_backend(a.pid)) from pg_stat_activity a"
@@ -295,14 +297,14 @@ static void end_at(struct keeper *keeper, int at)
                 continue;
             backend->pid = 0;
             if (!place->prepares || leaves_nothing(keeper, backend))
-                drop(keeper, backend, WATCHDOG_GONE, "");
+                drop_backend(keeper, backend, WATCHDOG_GONE, "");
         }
     }
 }
 
-/* Sessions whose server can't be asked. If it is on this machine, the table of processes tells whether they are gone;
- * elsewhere they count as open. */
-static void end_lost(struct keeper *keeper)
+/* Handles sessions whose server is unreachable. For a server on this machine, the process table shows whether they are
+ * gone. Otherwise they count as open. */
+static void handle_unreachable(struct keeper *keeper)
 {
     static const char replaced[] = "its server can't be reached: the address leads to another one by now";
     bool elsewhere = keeper->places.items[keeper->places.current].connection != NULL;
@@ -312,13 +314,13 @@ static void end_lost(struct keeper *keeper)
         if (place == NULL || place->connection != NULL)
             continue;
         if ((backend->wishes & WISH_LEFT) != 0 && backend->in_table && !place->prepares && !is_in_table(backend->pid))
-            drop(keeper, backend, WATCHDOG_GONE, "");
+            drop_backend(keeper, backend, WATCHDOG_GONE, "");
         /* A successor would scan the new server, so only an operator can resolve this session. */
         else if (elsewhere && (backend->wishes & WISH_LEFT) != 0 &&
                  (keeper->is_stopping || clock_boot_ms() >= place->lost_ms + ABANDON_MS))
-            drop(keeper, backend, WATCHDOG_ABANDONED, replaced);
+            drop_backend(keeper, backend, WATCHDOG_ABANDONED, replaced);
         else if (clock_boot_ms() >= place->lost_ms + LOST_MS)
-            tell_lost(keeper, backend, elsewhere ? replaced : "its server can't be reached");
+            report_lost(keeper, backend, elsewhere ? replaced : "its server can't be reached");
     }
 }
 
@@ -333,16 +335,16 @@ static bool ends_soon(struct keeper *keeper)
     return false;
 }
 
-static void end_backends(struct keeper *keeper)
+static void terminate_backends(struct keeper *keeper)
 {
     for (int i = 0; i < PLACES_MAX; i++)
-        end_at(keeper, i);
-    end_lost(keeper);
-    sweep(keeper);
-    keeper->again_ms = clock_boot_ms() + (ends_soon(keeper) ? SOON_MS : AGAIN_MS);
+        terminate_on(keeper, i);
+    handle_unreachable(keeper);
+    remove_dropped(keeper);
+    keeper->again_ms = clock_boot_ms() + (ends_soon(keeper) ? SOON_MS : RETRY_MS);
 }
 
-/* Cancels statements: one query for all of them, after what ends access. */
+/* Cancels statements in batches. This runs after the terminations. */
 static void cancel_statements(struct keeper *keeper)
 {
     static const char sql[] =
@@ -361,10 +363,10 @@ static void cancel_statements(struct keeper *keeper)
         keeper->backends[i].wishes &= ~(unsigned)WISH_CANCEL;
 }
 
-/* ---- Beginning */
+/* --- Connecting --------------------------------------------------------------------------------------------------- */
 
-/* `server` may name them, too; by which addresses they come isn't known here, so they are counted. */
-static void look_for_standbys(struct keeper *keeper, struct place *place)
+/* `server` may list standbys too. Their replication addresses are unknown here, so they are only counted. */
+static void check_standbys(struct keeper *keeper, struct place *place)
 {
     char sql[2048], known[4096] = "";
     const char *const parameters[] = {known};
@@ -390,27 +392,27 @@ static void connect_to_server(struct keeper *keeper)
     struct place *place = &keeper->places.items[keeper->places.current];
     keeper->searches = places_tend(&keeper->places);
     places_give_way(&keeper->places);
-    forget_numbers(keeper);
+    clear_stale_pids(keeper);
     if (ready)
-        look_for_standbys(keeper, place);
+        check_standbys(keeper, place);
     const char *now = ready ? keeper->standbys : error.message;
     if ((strcmp(now, keeper->said) == 0 && clock_boot_ms() < keeper->report_ms) || keeper->unsaid.len > BATCH)
         return;
     (void)snprintf(keeper->said, sizeof keeper->said, "%s", now);
     keeper->report_ms = clock_boot_ms() + WATCHDOG_REPORT_MS;
-    say(keeper, ready ? WATCHDOG_READY : WATCHDOG_TROUBLE, NULL, now);
+    queue_report(keeper, ready ? WATCHDOG_READY : WATCHDOG_TROUBLE, NULL, now);
 }
 
 /* ---- Orders */
 
-/* Returns what there is to do at the server then. */
-static unsigned carry_out(struct keeper *keeper, const struct order *order)
+/* Applies an order, and returns the actions that it requires on the server. */
+static unsigned apply_order(struct keeper *keeper, const struct order *order)
 {
     static const unsigned wishes[] = {
         [ORDER_TAKE] = WISH_SEE, [ORDER_END] = WISH_END, [ORDER_LEFT] = WISH_LEFT, [ORDER_CANCEL] = WISH_CANCEL,
         [ORDER_PREPARED] = 0,    [ORDER_DEADLINE] = 0,   [ORDER_ALLOW] = 0};
     struct backend *backend =
-        order->kind == ORDER_ALLOW || order->kind == ORDER_TAKE ? NULL : find(keeper, order->session);
+        order->kind == ORDER_ALLOW || order->kind == ORDER_TAKE ? NULL : find_backend(keeper, order->session);
     if (order->kind == ORDER_ALLOW) {
         keeper->allowed_until_ms = order->until_ms;
         keeper->is_stopping = order->is_stopping;
@@ -431,9 +433,9 @@ static unsigned carry_out(struct keeper *keeper, const struct order *order)
     return wishes[order->kind];
 }
 
-/* Everything that has arrived is taken before anything is ended, so that a thousand are ended with two statements.
- * False: the proxy has gone. */
-static bool take_orders(struct keeper *keeper, unsigned *wishes)
+/* Reads all pending orders before terminating anything, so that a thousand sessions need only two statements. Returns
+ * false if the proxy has exited. */
+static bool read_orders(struct keeper *keeper, unsigned *wishes)
 {
     uint8_t *bytes = (uint8_t *)keeper->orders;
     ssize_t n;
@@ -441,14 +443,14 @@ static bool take_orders(struct keeper *keeper, unsigned *wishes)
         keeper->n_bytes += (size_t)n;
         size_t whole = keeper->n_bytes / sizeof *keeper->orders;
         for (size_t i = 0; i < whole; i++)
-            *wishes |= carry_out(keeper, &keeper->orders[i]);
+            *wishes |= apply_order(keeper, &keeper->orders[i]);
         keeper->n_bytes -= whole * sizeof *keeper->orders;
         memmove(bytes, keeper->orders + whole, keeper->n_bytes);
     }
     return n < 0 && (errno == EAGAIN || errno == EINTR);
 }
 
-/* Marks the backends that must be terminated without an order. Returns the wishes that it has added. */
+/* Marks the backends that must be terminated without an order. Returns the actions that it has added. */
 static unsigned mark_overdue(struct keeper *keeper, bool proxy_is_there)
 {
     const int64_t now_ms = clock_boot_ms();
@@ -471,8 +473,8 @@ static void wait_for_orders(const struct keeper *keeper, bool proxy_is_there)
     struct pollfd files[] = {{.fd = proxy_is_there ? keeper->fd : -1, .events = events}, {.fd = -1, .events = POLLIN}};
     PGconn *server = keeper->places.items[keeper->places.current].connection;
     if (server != NULL)
-        files[1].fd = PQsocket(server); /* it says when it shuts down: places_connect listens */
-    int64_t now_ms = clock_boot_ms(), wait_ms = AGAIN_MS;
+        files[1].fd = PQsocket(server); /* The server announces its shutdown here, and places_connect handles that. */
+    int64_t now_ms = clock_boot_ms(), wait_ms = RETRY_MS;
     if (keeper->searches)
         wait_ms = SOON_MS;
     int64_t lease_ms = keeper->allowed_until_ms - now_ms + 1;
@@ -483,12 +485,13 @@ static void wait_for_orders(const struct keeper *keeper, bool proxy_is_there)
     (void)poll(files, ARRAY_LEN(files), wait_ms < 1 ? 1 : (int)wait_ms);
 }
 
-static void be_alone(int fd)
+static void isolate_process(int fd)
 {
-    /* Among others the sockets of other watchdogs, which would never see their proxy's end. */
+    /* This includes the sockets of other watchdogs, which would otherwise never detect the proxy's exit. */
     (void)close_range(STDERR_FILENO + 1, (unsigned)fd - 1, 0);
     (void)close_range((unsigned)fd + 1, ~0u, 0);
-    const int ignored[] = {SIGTERM, SIGINT, SIGHUP, SIGPIPE}; /* systemd tells all processes; it ends with its proxy */
+    /* systemd signals all processes, but the watchdog exits only after its proxy. */
+    const int ignored[] = {SIGTERM, SIGINT, SIGHUP, SIGPIPE};
     for (size_t i = 0; i < ARRAY_LEN(ignored); i++)
         (void)signal(ignored[i], SIG_IGN);
     (void)prctl(PR_SET_NAME, "lapse-watchdog");
@@ -502,27 +505,27 @@ _Noreturn void watchdog_run(int fd, const struct proxy_database *database, const
     keeper.fd = fd;
     keeper.database = keeper.places.database = database;
     keeper.places.application = application;
-    buf_init(&keeper.unsaid, UNSAID_MAX);
-    be_alone(fd);
+    buf_init(&keeper.unsaid, UNSENT_MAX);
+    isolate_process(fd);
     while (proxy_is_there || (keeper.n > 0 && clock_boot_ms() < alone_until_ms)) {
         unsigned wishes = 0;
         connect_to_server(&keeper);
-        flush(&keeper);
+        flush_reports(&keeper);
         wait_for_orders(&keeper, proxy_is_there);
-        if (proxy_is_there && !take_orders(&keeper, &wishes)) {
+        if (proxy_is_there && !read_orders(&keeper, &wishes)) {
             proxy_is_there = false;
             alone_until_ms = clock_boot_ms() + ALONE_MS;
             places_rename(&keeper.places);
         }
         wishes |= mark_overdue(&keeper, proxy_is_there);
         if ((wishes & (WISH_END | WISH_LEFT)) != 0 || (keeper.n > 0 && clock_boot_ms() >= keeper.again_ms))
-            end_backends(&keeper);
+            terminate_backends(&keeper);
         if ((wishes & WISH_SEE) != 0)
-            look_for_new(&keeper);
+            find_new_backends(&keeper);
         if ((wishes & WISH_CANCEL) != 0)
             cancel_statements(&keeper);
-        sweep(&keeper);
-        flush(&keeper);
+        remove_dropped(&keeper);
+        flush_reports(&keeper);
     }
     _exit(0);
 }

@@ -35,7 +35,7 @@ char *findings_show(const char *text, size_t max)
 
 void findings_add(struct findings *findings, enum finding_kind kind, const char *name, const char *detail)
 {
-    /* An account may be called PUBLIC, and MariaDB's anonymous one has no name. */
+    /* Quote these names, because an account may be called PUBLIC, and MariaDB's anonymous account has no name. */
     const char *account = name == NULL                   ? EVERYBODY
                           : strcmp(name, EVERYBODY) == 0 ? "\"" EVERYBODY "\""
                           : *name == '\0'                ? "\"\""
@@ -58,7 +58,7 @@ void findings_add_row(struct findings *findings, const char *kind, const char *n
 
 static bool is_listed(const char *list, const struct finding *finding)
 {
-    /* The word PUBLIC means everybody, never an account of that name. */
+    /* PUBLIC in the list means all users, never an account of that name. */
     const char *name = finding->name == NULL ? EVERYBODY : finding->name;
     if (finding->name != NULL && strcmp(name, EVERYBODY) == 0)
         return false;
@@ -71,7 +71,7 @@ static bool is_listed(const char *list, const struct finding *finding)
     return false;
 }
 
-/* The same finding, as the cluster sees it. */
+/* Compares the members by which the cluster identifies a finding. */
 static int compare_identity(const void *first, const void *second)
 {
     const struct finding *a = first, *b = second;
@@ -85,7 +85,7 @@ static int compare_urgency(const void *first, const void *second)
     return a->expected != b->expected ? (int)a->expected - (int)b->expected : compare_identity(a, b);
 }
 
-static void release(struct finding *finding)
+static void free_finding(struct finding *finding)
 {
     free(finding->name);
     free(finding->account);
@@ -103,17 +103,17 @@ void findings_finish(struct findings *findings, const struct standing_settings *
         finding->expected = finding->kind != FINDING_LEFT &&
                             (is_listed(settings->expected_superusers, finding) ||
                              (finding->kind != FINDING_SUPERUSER && is_listed(settings->expected, finding)));
-        const bool is_again = n > 0 && compare_identity(&findings->all[n - 1], finding) == 0;
-        if (is_again)
+        const bool is_duplicate = n > 0 && compare_identity(&findings->all[n - 1], finding) == 0;
+        if (is_duplicate)
             findings->all[n - 1].expected = findings->all[n - 1].expected && finding->expected;
-        if (is_again || finding->kind == FINDING_ACCOUNT)
-            release(finding);
+        if (is_duplicate || finding->kind == FINDING_ACCOUNT)
+            free_finding(finding);
         else
             findings->all[n++] = *finding;
     }
     qsort(findings->all, n, sizeof *findings->all, compare_urgency);
     for (; n > LIMIT_STANDING_FINDINGS_PER_SCAN; n--) {
-        release(&findings->all[n - 1]);
+        free_finding(&findings->all[n - 1]);
         findings->is_cut = true;
     }
     findings->n = n;
@@ -122,7 +122,7 @@ void findings_finish(struct findings *findings, const struct standing_settings *
 void findings_free(struct findings *findings)
 {
     for (size_t i = 0; i < findings->n; i++)
-        release(&findings->all[i]);
+        free_finding(&findings->all[i]);
     free(findings->all);
     *findings = (struct findings){.n = 0};
 }

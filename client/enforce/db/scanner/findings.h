@@ -1,9 +1,9 @@
-/* What accounts have at one database without Lapse: the result of one scan. Pure.
+/* The result of one scan: the access that accounts have to a database without Lapse. These functions are pure.
  *
- *   the server's rows --findings_add--> who has left is added --findings_finish--> sorted, each once, not too many
+ *   the server's rows --findings_add--> leavers are added --findings_finish--> sorted, deduplicated and limited
  *
- * Whoever may create a role or a table chooses its name. So names are compared as the server has them, and everything else
- * gets them as base/text.h shows them. */
+ * Any user who may create a role or a table chooses its name. Names are therefore compared in their raw form, and
+ * escaped by base/text.h for every other purpose. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_SCANNER_FINDINGS_H
 #define LAPSE_CLIENT_ENFORCE_DB_SCANNER_FINDINGS_H
 
@@ -14,7 +14,7 @@
 #include "base/result.h"
 #include "client/limits.h"
 
-/* The more urgent come first. A server's statement gives these numbers. */
+/* In order of decreasing urgency. The scan's SQL returns these numbers. */
 enum finding_kind {
     FINDING_LEFT,
     FINDING_SUPERUSER,
@@ -24,23 +24,24 @@ enum finding_kind {
     FINDING_DEFAULT,
     FINDING_RIGHT,
     FINDING_KINDS,
-    FINDING_ACCOUNT = FINDING_KINDS /* no finding: it can log in, so it counts when its person has left */
+    FINDING_ACCOUNT = FINDING_KINDS /* Not a finding. The account can log in, which matters if its owner is a leaver. */
 };
 extern const char *const finding_kinds[FINDING_KINDS];
 
-/* Rows that a statement may return. With more than the cluster keeps, the most urgent ones can be chosen. */
+/* Maximum rows that a statement may return. It exceeds what the cluster stores, so that the most urgent findings can be
+ * chosen. */
 #define FINDINGS_ROWS_MAX (8 * LIMIT_STANDING_FINDINGS_PER_SCAN)
 
 #define STANDING_EXPECTED_SIZE (LIMIT_STANDING_EXPECTED * (LIMIT_DATABASE_NAME + 2))
 
-/* Part of a section [database NAME]. The lists have commas between names. */
+/* Part of a [database NAME] section. The lists are comma-separated. */
 struct standing_settings {
     uint32_t every_ms;
-    char expected[STANDING_EXPECTED_SIZE];            /* all that they have, but the powers of a superuser */
-    char expected_superusers[STANDING_EXPECTED_SIZE]; /* those, too */
+    char expected[STANDING_EXPECTED_SIZE]; /* Accounts whose access is expected, except for superuser privileges. */
+    char expected_superusers[STANDING_EXPECTED_SIZE]; /* Accounts whose superuser privileges are expected too. */
 };
 
-/* The rows of a table of settings, for a struct with a member `standing`. */
+/* Rows of a settings table, for a struct with a member `standing`. */
 #define STANDING_SETTINGS(type)                                                                                        \
     {NULL,                                                                                                             \
      "standing-interval-ms",                                                                                           \
@@ -58,28 +59,29 @@ struct standing_settings {
 
 struct finding {
     enum finding_kind kind;
-    char *name;             /* of the account, as the server has it; NULL: everybody */
-    char *account, *detail; /* as they are shown */
+    char *name;             /* The account's raw name, or NULL for PUBLIC. */
+    char *account, *detail; /* Escaped for display. */
     bool expected;
 };
 
-/* Begins zeroed. */
+/* Zero-initialize it. */
 struct findings {
     struct finding *all;
     size_t n, capacity;
-    bool is_cut; /* there are more */
+    bool is_cut; /* The list is truncated. */
 };
 
-/* Copies the texts. `name` NULL: everybody. */
+/* Adds a finding and copies its strings. `name` is NULL for PUBLIC. */
 void findings_add(struct findings *findings, enum finding_kind kind, const char *name, const char *detail);
-/* A row of a server's statement: the kind is a digit. */
+/* Adds a row of the scan's SQL, in which the kind is a digit. */
 void findings_add_row(struct findings *findings, const char *kind, const char *name, const char *detail);
-/* Marks what is expected, sorts that to the end, and drops each FINDING_ACCOUNT and what the cluster has no room for. */
+/* Marks expected findings and sorts them last. Drops duplicates, every FINDING_ACCOUNT, and findings beyond the
+ * cluster's limit. */
 void findings_finish(struct findings *findings, const struct standing_settings *settings);
 void findings_free(struct findings *findings);
 
-/* Returns `text` as one line without invisible characters, of at most `max` bytes; free() it. One that is cut ends with
- * a hash of the whole, so that different texts stay different. */
+/* Returns `text` as one line without invisible characters, of at most `max` bytes. The caller frees it. A truncated
+ * result ends with a hash of the whole string, so that different strings stay different. */
 char *findings_show(const char *text, size_t max);
 
 #endif

@@ -1,5 +1,5 @@
-/* Standing access at MariaDB, in all its databases. The table with global rights and locked accounts has the hashes of
- * passwords, too. So it is read through the view lapse.accounts, which lapse-provisioner(5) shows. */
+/* Scans all databases of a MariaDB server for standing access. The table of global privileges and locked accounts also
+ * holds password hashes, so it is read through the view lapse.accounts, which lapse-provisioner(5) defines. */
 #include <mysql.h>
 #include <mysqld_error.h>
 #include <stdio.h>
@@ -11,8 +11,8 @@
 #define STATEMENT_MAX (1024u * 1024)
 
 /* clang-format off */
-/* Of the server's bits for global rights: what the provisioner needs (PROCESS, SHOW VIEW, CONNECTION ADMIN), and what
- * leads to all others (FILE, GRANT OPTION, SUPER, CREATE USER, SET USER). */
+/* Masks of global privileges. NEEDED is what the provisioner requires (PROCESS, SHOW VIEW, CONNECTION ADMIN). POWERS
+ * are those that lead to all others (FILE, GRANT OPTION, SUPER, CREATE USER, SET USER). */
 #define NEEDED "(1 << 8 | 1 << 22 | 1 << 32)"
 #define POWERS "(1 << 9 | 1 << 10 | 1 << 15 | 1 << 25 | 1 << 30)"
 #define GLOBAL_RIGHTS                                                                                                  \
@@ -23,8 +23,8 @@
     "'REPLICATION SLAVE ADMIN', 'REPLICATION MASTER ADMIN', 'BINLOG ADMIN', 'BINLOG REPLAY', 'SLAVE MONITOR', 'SHOW CREATE ROUTINE'"
 #define IF_HAS(column, name) "IF(" column "_priv = 'Y', '" name "', NULL)"
 
-/* It follows `given`, with Lapse's roles, and `by_hand`. Names are compared in hexadecimal digits, whatever their
- * character set is. A role has no host. */
+/* This follows the CTEs `given`, which lists Lapse's roles, and `by_hand`. Names are compared in hexadecimal to be
+ * independent of their character set. A role has no host. */
 static const char *const statement[] = {
     "accounts AS (SELECT User, Host, is_locked, access & ~IF(CONCAT(User, '@', Host) = CURRENT_USER(), " NEEDED " | @logins << 25, 0) AS access,"
     "  access & 0x3FFFFBFF = 0x3FFFFBFF AS has_all, CONCAT(User, '@', Host) = CURRENT_USER() AS is_me,"
@@ -33,7 +33,8 @@ static const char *const statement[] = {
     "  WHERE NOT (HEX(m.Role) IN (SELECT * FROM given) AND m.Host <> '' AND (CONCAT(m.User, '@', m.Host) = CURRENT_USER()"
     "    OR m.Admin_option = 'N' AND CONCAT(HEX(m.User), '-', HEX(m.Role)) NOT IN (SELECT * FROM by_hand)))"
     "  UNION SELECT h.User, h.Host, m.Role, h.via, 0 FROM has h JOIN mysql.roles_mapping m ON m.User = h.Role AND m.Host = ''),"
-    /* What the provisioner has to read is its own; mariadb.sys, which is locked, serves the view mysql.user. */
+    /* Exclude the provisioner's own read privileges, and the locked account mariadb.sys, which defines the view
+     * mysql.user. */
     "on_tables AS (SELECT t.* FROM (SELECT User, Host, Db, Table_name, 'table' AS what, CONCAT(Table_name) AS name, CONCAT(Table_priv) AS rights FROM mysql.tables_priv WHERE Table_priv <> ''"
     "  UNION ALL SELECT User, Host, Db, Table_name, 'column', CONCAT(Table_name, '.', Column_name), CONCAT(Column_priv) FROM mysql.columns_priv"
     "  UNION ALL SELECT User, Host, Db, '', 'routine', CONVERT(Routine_name USING utf8mb3) COLLATE utf8mb3_bin, CONCAT(Proc_priv) FROM mysql.procs_priv) t LEFT JOIN accounts a USING (User, Host)"
@@ -41,9 +42,9 @@ static const char *const statement[] = {
     "  AND NOT (a.is_me IS TRUE AND t.rights = 'Select' AND (CONCAT(t.Db, '.', t.Table_name) IN ('mysql.roles_mapping', 'mysql.db', 'mysql.tables_priv',"
     "    'mysql.columns_priv', 'mysql.procs_priv', 'mysql.proxies_priv', 'performance_schema.threads', 'lapse.accounts')"
     "    OR t.what = 'column' AND t.Db = 'mysql' AND t.name NOT IN ('user.Password', 'user.authentication_string') AND t.Table_name IN ('user', 'event', 'proc')))),"
-    /* Many of a kind are one finding, so that one application doesn't fill the list. */
+    /* Merge many similar rows into one finding, so that one application does not fill the list. */
     "counted AS (SELECT *, COUNT(*) OVER (PARTITION BY User, Host, Db, what, rights) AS n FROM on_tables),"
-    /* What is written there becomes a right at the server's next start. */
+    /* Rows written to the grant tables become privileges at the server's next start. */
     "writes_rights AS (SELECT User, Host FROM accounts WHERE access & (1 << 1 | 1 << 2)"
     "  UNION SELECT User, Host FROM mysql.db WHERE 'mysql' LIKE Db AND 'Y' IN (Insert_priv, Update_priv)"
     "  UNION SELECT User, Host FROM on_tables WHERE Db = 'mysql' AND rights RLIKE 'Insert|Update'"
@@ -66,8 +67,8 @@ static const char *const statement[] = {
          IF_HAS("Create_routine", "CREATE ROUTINE") "," IF_HAS("Alter_routine", "ALTER ROUTINE") "," IF_HAS("Execute", "EXECUTE") ","
          IF_HAS("Event", "EVENT") "," IF_HAS("Trigger", "TRIGGER") "," IF_HAS("Delete_history", "DELETE HISTORY") "), ' on database ', Db) FROM mysql.db"
     "  UNION SELECT 6, User, Host, CONCAT(UPPER(REPLACE(rights, ',', ', ')), ' on ', IF(n > 20, CONCAT(n, ' ', what, 's in database ', Db), CONCAT(what, ' ', Db, '.', name))) FROM counted),"
-    /* A superuser has everything: one finding says so. An account without any right sees nothing when it logs in.
-     * A right can name a user and host that no account has, and still apply. */
+    /* A superuser has every privilege, and gets a single finding. An account without privileges sees nothing when it
+     * logs in. A privilege can apply even if no account has exactly its user and host. */
     "found(kind, User, Host, detail) AS ("
     "  SELECT kind, User, Host, detail FROM held LEFT JOIN accounts USING (User, Host) WHERE (has_all OR is_lapses) IS NOT TRUE"
     "  UNION SELECT 1, User, Host, 'is a superuser' FROM accounts WHERE has_all AND NOT is_lapses"
@@ -83,7 +84,7 @@ _Static_assert(FINDING_RIGHT == 6 && FINDING_ACCOUNT == 7, "the statement's numb
 
 #define HEX_SIZE (2 * LIMIT_PROVISIONER_NAME + 1)
 
-static const char *hex(const char *name, char out[HEX_SIZE])
+static const char *to_hex(const char *name, char out[HEX_SIZE])
 {
     (void)mysql_hex_string(out, name, strnlen(name, LIMIT_PROVISIONER_NAME));
     return out;
@@ -92,7 +93,7 @@ static const char *hex(const char *name, char out[HEX_SIZE])
 lapse_result standing_add_by_hand(struct buf *by_hand, const char *account, const char *role)
 {
     char first[HEX_SIZE], second[HEX_SIZE];
-    return buf_printf(by_hand, " UNION ALL SELECT '%s-%s'", hex(account, first), hex(role, second));
+    return buf_printf(by_hand, " UNION ALL SELECT '%s-%s'", to_hex(account, first), to_hex(role, second));
 }
 
 static lapse_result write_statement(const struct standing_own *own, struct slice by_hand, struct buf *sql)
@@ -100,7 +101,7 @@ static lapse_result write_statement(const struct standing_own *own, struct slice
     char name[HEX_SIZE];
     lapse_result result = buf_printf(sql, "WITH RECURSIVE given AS (SELECT '-' AS name");
     for (uint32_t i = 0; i < own->n_roles && lapse_is_ok(result); i++)
-        result = buf_printf(sql, " UNION ALL SELECT '%s'", hex(own->roles[i].name, name));
+        result = buf_printf(sql, " UNION ALL SELECT '%s'", to_hex(own->roles[i].name, name));
     if (lapse_is_ok(result))
         result = buf_printf(sql, "), by_hand AS (SELECT '' AS pair%.*s), %s%s%s%u", (int)by_hand.len,
                             by_hand.len == 0 ? "" : (const char *)by_hand.data, statement[0], statement[1],
@@ -117,7 +118,7 @@ lapse_result standing_scan_mariadb(MYSQL *connection, const struct standing_own 
     MYSQL_ROW row;
     buf_init(&sql, STATEMENT_MAX);
     (void)snprintf(setup, sizeof setup, "SET tx_read_only = 1, @logins = %d, @people = '%s'", own->switches_logins,
-                   hex(own->people, people));
+                   to_hex(own->people, people));
     const bool fits = lapse_is_ok(write_statement(own, by_hand, &sql));
     if (fits && mysql_query(connection, setup) == 0 &&
         mysql_real_query(connection, (const char *)sql.data, sql.len) == 0)

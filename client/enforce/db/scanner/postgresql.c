@@ -1,5 +1,5 @@
-/* Standing access at PostgreSQL: the roles of the server, and the rights in the database that the connection is to. Any
- * role may read these catalogs. */
+/* Scans PostgreSQL for standing access: the server's roles, and the privileges in the connected database. Any role may
+ * read these catalogs. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -10,15 +10,16 @@
 #include "client/enforce/db/scanner/servers.h"
 
 /* clang-format off */
-/* $1: Lapse's roles; $2: it gives them; $3: it switches logins; $4: the role of people; $5: the most rows.
- * It follows `parameters`, the rights on settings. */
+/* The parameters are Lapse's roles ($1), whether Lapse grants them ($2), whether it manages logins ($3), the people
+ * role ($4) and the row limit ($5). This follows the CTE `parameters`, which lists the privileges on settings. */
 static const char *const statement[] = {
-    /* One of Lapse's roles is like any account while somebody can log in as it with a password. */
+    /* One of Lapse's roles is treated like any other account while it accepts password logins. */
     "roles AS (SELECT oid, rolname, rolsuper, rolcanlogin, rolcreaterole, rolreplication, rolbypassrls,"
     "  rolname = current_user AS is_me, rolname = ANY (string_to_array($1, E'\\n')) AS is_named,"
     "  rolname = ANY (string_to_array($1, E'\\n')) AND NOT (rolcanlogin AND (rolvaliduntil < now()) IS NOT TRUE) AS is_lapses"
     "  FROM pg_roles),"
-    /* Given by Lapse is only what it gives that way, and so takes back: one of its roles, without the right to pass it on. */
+    /* A membership counts as Lapse's only if it has the form that Lapse grants and revokes: one of its roles, without
+     * the admin option. */
     "edges AS (SELECT m.member, m.roleid, m.admin_option,"
     "  $2::bool AND r.is_named AND NOT m.admin_option AND pg_get_userbyid(m.grantor) = current_user AS is_given,"
     "  a.is_me AND (r.rolname IN ('pg_signal_backend', 'pg_read_all_stats') OR $2::bool AND r.is_named) AS is_setup"
@@ -29,8 +30,9 @@ static const char *const statement[] = {
     "db AS (SELECT * FROM pg_database WHERE datname = current_database()),"
     "connects AS (SELECT x.grantee FROM db, aclexplode(coalesce(datacl, acldefault('d', datdba))) x WHERE x.privilege_type = 'CONNECT'),",
 
-    /* All that has an owner and rights. Everybody may run a new routine. That counts when it has its owner's rights, or the
-     * server's: in a language such as C, unless it is a part of an extension or a type. */
+    /* All objects with an owner and privileges. PUBLIC may execute a new routine by default. That counts if the routine
+     * runs with its owner's privileges, or with the server's. The latter applies to a language such as C, unless the
+     * routine is part of an extension or a type. */
     "routines AS (SELECT p.*, CASE WHEN prosecdef THEN 'SECURITY DEFINER routine' WHEN p.oid >= 16384 AND prokind <> 'a' AND NOT lanpltrusted"
     "    AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_proc'::regclass AND objid = p.oid AND deptype IN ('e', 'i'))"
     "    THEN 'untrusted routine' ELSE 'routine' END AS what FROM pg_proc p JOIN pg_language l ON l.oid = prolang),"
@@ -51,7 +53,8 @@ static const char *const statement[] = {
     "  UNION ALL SELECT 'pg_foreign_data_wrapper'::regclass, oid, 0, 'foreign data wrapper', NULL, quote_ident(fdwname), fdwowner, fdwacl FROM pg_foreign_data_wrapper"
     "  UNION ALL SELECT 'pg_largeobject'::regclass, oid, 0, 'large object', NULL, oid::text, lomowner, lomacl FROM pg_largeobject_metadata),",
 
-    /* Not what the server or an extension came with, and not what shows no data by itself. CONNECT counts as a login. */
+    /* Exclude the initial privileges of the server and of extensions, and privileges that reveal no data by themselves.
+     * CONNECT counts as a login. */
     "rights(kind, account, verb, what, schema, name) AS ("
     "  SELECT 6, x.grantee, string_agg(DISTINCT x.privilege_type || CASE WHEN x.is_grantable THEN ' WITH GRANT OPTION' ELSE '' END, ', ') || ' on',"
     "    o.what, o.schema, o.name FROM objects o CROSS JOIN aclexplode(o.acl) x"
@@ -61,7 +64,7 @@ static const char *const statement[] = {
     "    AND (o.what = 'schema' OR NOT EXISTS (SELECT FROM aclexplode(i.initprivs) y WHERE (y.grantee, y.privilege_type) = (x.grantee, x.privilege_type)))"
     "    GROUP BY x.grantee, o.what, o.schema, o.name"
     "  UNION ALL SELECT 4, owner, 'owns', what, schema, name FROM objects WHERE what NOT IN ('column', 'sequence') AND pg_get_userbyid(owner) !~ '^pg_'),"
-    /* Many of a kind are one finding, so that one application doesn't fill the list. */
+    /* Merge many similar rows into one finding, so that one application does not fill the list. */
     "counted AS (SELECT *, count(*) OVER (PARTITION BY kind, account, verb, what, schema) AS n FROM rights),"
     "held(kind, account, what, detail) AS ("
     "  SELECT kind, account, what, CASE WHEN n > 20 THEN format('%s %s %ss%s', verb, n, what, ' in schema ' || quote_ident(schema))"
@@ -71,11 +74,12 @@ static const char *const statement[] = {
     "    pg_get_userbyid(d.defaclrole), ' in schema ' || nullif(d.defaclnamespace, 0)::regnamespace)"
     "    FROM pg_default_acl d, aclexplode(d.defaclacl) x WHERE x.grantee <> d.defaclrole AND NOT (x.grantee = 0 AND d.defaclobjtype IN ('f', 'T'))"
     "    GROUP BY x.grantee, d.defaclobjtype, d.defaclrole, d.defaclnamespace"
-    /* Who may change the server's settings can have it run a program, or switch its checks off. */
+    /* A role that may change the server's settings can make it run a program or disable its checks. */
     "  UNION SELECT 1, x.grantee, '', format('has %s on parameter %s', x.privilege_type, parname) FROM parameters, aclexplode(paracl) x),",
 
-    /* A superuser has everything: one finding says so. A member of a role can use its powers. What runs with the rights of one of
-     * Lapse's roles can be called without a right on it, by an aggregate or a trigger. */
+    /* A superuser has every privilege, and gets a single finding. A member of a role can use that role's attributes. A
+     * routine that runs as one of Lapse's roles can be called without a privilege on it, through an aggregate or a
+     * trigger. */
     "found(kind, name, detail) AS ("
     "  SELECT 1, rolname, CASE WHEN rolsuper THEN 'is a superuser' ELSE 'has ' || power END FROM roles,"
     "    LATERAL (VALUES ('', rolsuper), ('CREATEROLE', rolcreaterole AND NOT (is_me AND $3::bool)), ('REPLICATION', rolreplication), ('BYPASSRLS', rolbypassrls)) p(power, is_set)"
@@ -96,15 +100,15 @@ static const char *const statement[] = {
 /* clang-format on */
 _Static_assert(FINDING_OWNER == 4 && FINDING_RIGHT == 6 && FINDING_ACCOUNT == 7, "the statement's numbers");
 
-/* `rows`: to be cleared, also after a failure. */
-static lapse_result finish(PGconn *connection, int sent, PGresult **rows, struct lapse_error *error)
+/* Waits for a statement's result. The caller clears `*rows`, also after a failure. */
+static lapse_result await_result(PGconn *connection, int sent, PGresult **rows, struct lapse_error *error)
 {
     char line[LAPSE_ERROR_MESSAGE_SIZE];
     *rows = sent ? pg_receive(connection, clock_boot_ms() + LIMIT_STANDING_STATEMENT_MS * 5 / 4) : NULL;
     if (PQresultStatus(*rows) == PGRES_TUPLES_OK || PQresultStatus(*rows) == PGRES_COMMAND_OK)
         return lapse_ok();
-    const char *said = *rows != NULL ? PQresultErrorMessage(*rows) : PQerrorMessage(connection);
-    pg_one_line(*said == '\0' ? "no answer in time" : said, line, sizeof line);
+    const char *message = *rows != NULL ? PQresultErrorMessage(*rows) : PQerrorMessage(connection);
+    pg_one_line(*message == '\0' ? "no answer in time" : message, line, sizeof line);
     return lapse_fail(error, LAPSE_UNAVAILABLE, "PostgreSQL: %s", line);
 }
 
@@ -115,13 +119,13 @@ lapse_result standing_scan_postgresql(PGconn *connection, const struct standing_
     PGresult *rows = NULL;
     for (uint32_t i = 0; i < own->n_roles; i++)
         end = stpcpy(stpcpy(end, i == 0 ? "" : "\n"), own->roles[i].name);
-    /* It gives up rather than wait in a lock's queue, and leaves the server's memory and processors to others. */
+    /* Fail instead of queuing for a lock, and leave the server's memory and CPUs to other sessions. */
     (void)snprintf(
         sql, sizeof sql,
         "SET search_path = pg_catalog, pg_temp; SET statement_timeout = %u; SET lock_timeout = 1000; SET jit = off; "
         "SET max_parallel_workers_per_gather = 0; SET default_transaction_read_only = on",
         LIMIT_STANDING_STATEMENT_MS);
-    lapse_result result = finish(connection, PQsendQuery(connection, sql), &rows, error);
+    lapse_result result = await_result(connection, PQsendQuery(connection, sql), &rows, error);
     PQclear(rows);
     if (!lapse_is_ok(result))
         return result;
@@ -133,8 +137,8 @@ lapse_result standing_scan_postgresql(PGconn *connection, const struct standing_
     (void)snprintf(most, sizeof most, "%u", FINDINGS_ROWS_MAX + 1);
     const char *const values[] = {roles, own->gives_roles ? "t" : "f", own->switches_logins ? "t" : "f", own->people,
                                   most};
-    result = finish(connection, PQsendQueryParams(connection, sql, ARRAY_LEN(values), NULL, values, NULL, NULL, 0),
-                    &rows, error);
+    result = await_result(
+        connection, PQsendQueryParams(connection, sql, ARRAY_LEN(values), NULL, values, NULL, NULL, 0), &rows, error);
     for (int i = 0; lapse_is_ok(result) && i < PQntuples(rows); i++)
         findings_add_row(findings, PQgetvalue(rows, i, 0), PQgetisnull(rows, i, 1) ? NULL : PQgetvalue(rows, i, 1),
                          PQgetvalue(rows, i, 2));

@@ -9,10 +9,11 @@
 #include "client/enforce/common/point.h"
 
 #define CALL_MS 3000
-/* How often the cluster hears that nothing has changed, unless scans are rarer. */
-#define STILL_SO_MS (3600u * 1000)
+/* Interval at which an unchanged result is reported to the cluster, unless scans are less frequent. */
+#define UNCHANGED_REPORT_MS (3600u * 1000)
 #define KEY_SIZE (LIMIT_POLICY + LIMIT_STANDING_ACCOUNT + LIMIT_REASON + 3)
-/* For the changes of one report; the rest is for its other fields. Each change has some bytes beside its texts. */
+/* Bytes available for the changes in one report. The rest is for its other fields. Each change has some overhead in
+ * addition to its strings. */
 #define CHANGES_BYTES (LIMIT_STANDING_REPORT_BYTES - 2048)
 #define CHANGE_OVERHEAD 32
 
@@ -24,9 +25,9 @@ static void set_problem(struct scan *scan, const char *what, const char *why)
     scan->problem = findings_show(text, LIMIT_REASON);
 }
 
-/* ---- Who has left */
+/* --- Leavers ------------------------------------------------------------------------------------------------------ */
 
-/* Asks about the next names in `accounts`, an object of account names and their subjects, and moves `*at` on. */
+/* Queries the next batch of `accounts`, which maps account names to subjects, and advances `*at`. */
 static lapse_result add_some_leavers(struct scan *scan, json_t *accounts, void **at, struct lapse_error *error)
 {
     const char *names[LIMIT_STANDING_BATCH], *subjects[LIMIT_STANDING_BATCH];
@@ -55,7 +56,7 @@ static lapse_result add_leavers(struct scan *scan, struct lapse_error *error)
     json_t *accounts = json_object();
     for (size_t i = 0; i < scan->findings.n; i++) {
         const char *name = scan->findings.all[i].name;
-        /* jansson refuses what isn't UTF-8, and nobody has such a name. */
+        /* jansson rejects names that are not UTF-8. No subject has such a name. */
         if (name != NULL && scan->target->program->subject_of(scan->target->database, name, subject) &&
             !text_has_hidden(slice_str(subject)))
             (void)json_object_set_new(accounts, name, json_string(subject));
@@ -97,7 +98,7 @@ void scan_end(struct scan *scan)
     free(scan->problem);
 }
 
-/* ---- What the cluster has */
+/* --- The cluster's stored findings -------------------------------------------------------------------------------- */
 
 static const char *key_of(const char *kind, const char *account, const char *detail, char key[KEY_SIZE])
 {
@@ -111,16 +112,16 @@ json_t *scan_kept_of(const struct scan *scan, const struct finding *finding)
     return json_object_get(scan->kept, key_of(finding_kinds[finding->kind], finding->account, finding->detail, key));
 }
 
-/* A report without changes. */
-static struct lapse_standing_scan describe(const struct scan *scan)
+/* Returns a report without changes. */
+static struct lapse_standing_scan describe_scan(const struct scan *scan)
 {
     const struct standing_target *target = scan->target;
-    return (struct lapse_standing_scan){.resource = (const char *)target->database + target->program->resource_at,
-                                        .program = target->program->name,
-                                        .database = target->database,
-                                        .interval_ms =
-                                            (uint32_t)max_i64(standing_settings_of(target)->every_ms, STILL_SO_MS),
-                                        .problem = scan->problem == NULL ? "" : scan->problem};
+    return (struct lapse_standing_scan){
+        .resource = (const char *)target->database + target->program->resource_at,
+        .program = target->program->name,
+        .database = target->database,
+        .interval_ms = (uint32_t)max_i64(standing_settings_of(target)->every_ms, UNCHANGED_REPORT_MS),
+        .problem = scan->problem == NULL ? "" : scan->problem};
 }
 
 static lapse_result read_findings(struct scan *scan, const char *name, struct lapse_error *error)
@@ -147,7 +148,7 @@ static lapse_result read_findings(struct scan *scan, const char *name, struct la
 lapse_result scan_read_kept(struct scan *scan, struct lapse_error *error)
 {
     _Static_assert(LIMIT_STANDING_SCANS_PER_PRINCIPAL <= LIMIT_PAGE, "one page has all");
-    const struct lapse_standing_scan now = describe(scan);
+    const struct lapse_standing_scan now = describe_scan(scan);
     struct lapse_standing_scan_list list;
     lapse_result result = lapse_list_standing_scans(
         scan->client, &(struct lapse_list_objects_args){.page_size = LIMIT_PAGE, .mine = true}, CALL_MS, &list, error);
@@ -157,7 +158,7 @@ lapse_result scan_read_kept(struct scan *scan, struct lapse_error *error)
         if (strcmp(it->resource, now.resource) != 0 || strcmp(it->program, now.program) != 0 ||
             strcmp(it->database, now.database) != 0)
             continue;
-        /* The next scan must not be too late for the promise. */
+        /* The stored report is current only if the next scan comes within its announced interval. */
         scan->is_current =
             !it->more && it->interval_ms == now.interval_ms && strcmp(it->problem, now.problem) == 0 &&
             list.time_ms - it->reported_ms + standing_settings_of(scan->target)->every_ms < now.interval_ms;
@@ -169,7 +170,8 @@ lapse_result scan_read_kept(struct scan *scan, struct lapse_error *error)
 
 /* ---- The difference */
 
-/* What is gone comes first, since it makes room. Returns how many; the texts are borrowed from the scan. */
+/* Computes the changes, with removals first because they free capacity. Returns their number. The strings are borrowed
+ * from the scan. */
 static size_t find_changes(struct scan *scan, struct lapse_standing_finding *changes)
 {
     const char *key;
@@ -195,7 +197,7 @@ static size_t find_changes(struct scan *scan, struct lapse_standing_finding *cha
     return n;
 }
 
-/* How many of the changes go into one report. When the list is full, what is gone goes without what is new. */
+/* Returns how many changes fit into one report. If the list is full, removals are sent separately from additions. */
 static size_t count_batch(const struct lapse_standing_finding *changes, size_t n, bool is_full)
 {
     size_t bytes = 0, i = 0;
@@ -211,10 +213,10 @@ lapse_result scan_report(struct scan *scan, struct lapse_error *error)
 {
     const size_t n_kept = json_object_size(scan->kept);
     struct lapse_standing_finding *changes = mem_calloc(n_kept + scan->findings.n + 1, sizeof *changes);
-    struct lapse_report_standing_args args = {.scan = describe(scan)};
+    struct lapse_report_standing_args args = {.scan = describe_scan(scan)};
     struct lapse_change change;
     lapse_result result = lapse_ok();
-    /* A scan that has failed says nothing about what is gone. */
+    /* A failed scan is no evidence that a finding is gone. */
     const size_t n = scan->has_looked ? find_changes(scan, changes) : 0;
     args.scan.more = n > 0 || !scan->is_current;
     for (size_t done = 0; args.scan.more && lapse_is_ok(result); done += args.scan.n_changes) {
@@ -228,10 +230,10 @@ lapse_result scan_report(struct scan *scan, struct lapse_error *error)
     free(changes);
     if (result.code != LAPSE_RESOURCE_EXHAUSTED || n == 0)
         return result;
-    /* The cluster's list is out of date now, and must not look complete. It hears so once. */
+    /* The cluster's list is now out of date and must not appear complete. Report that once. */
     struct lapse_error ignored;
     set_problem(scan, "the list is out of date", error->message);
-    args.scan = describe(scan);
+    args.scan = describe_scan(scan);
     if (lapse_is_ok(scan_read_kept(scan, &ignored)) && !scan->is_current &&
         lapse_is_ok(lapse_report_standing(scan->client, &args, CALL_MS, &change, &ignored)))
         lapse_change_free(&change);

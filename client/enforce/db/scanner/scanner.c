@@ -11,12 +11,12 @@
 #include "base/thread.h"
 #include "client/enforce/db/scanner/scan.h"
 
-/* After a scan that has failed, the next one comes within this time. */
-#define AGAIN_MS 60000
-/* Lines of --check for one database. */
+/* Maximum delay before a failed scan is retried. */
+#define RETRY_MS 60000
+/* Maximum number of findings that --check prints for one database. */
 #define CHECK_LINES 200u
 
-/* A target's settings. */
+/* A copy of a target's settings. */
 struct copy {
     struct point_config point;
     max_align_t database[];
@@ -26,17 +26,19 @@ struct scanner {
     const struct standing_program *program;
     char label[2 * LIMIT_POINT_ID + sizeof "database=\"\""];
     pthread_t thread;
-    pthread_mutex_t lock; /* guards the rest; never held while anybody waits for a server */
+    pthread_mutex_t lock; /* Protects the members below. Never held while waiting for a server. */
     pthread_cond_t wake;
-    struct copy *next; /* settings that the thread hasn't taken yet */
+    struct copy *next; /* New settings that the thread has not applied yet. */
     bool stops;
     bool has_counts, is_complete;
-    uint32_t counts[FINDING_KINDS][2]; /* of the last scan that could look; [1]: expected */
+    /* From the last scan that reached the server. Index [1] counts expected findings. */
+    uint32_t counts[FINDING_KINDS][2];
 };
 
 /* ---- The thread */
 
-/* Returns whether all went well. The log gets a problem once, and the numbers when they change. */
+/* Runs one scan, and returns false if it should be retried early. Logs each problem once, and the counts when they
+ * change. */
 static bool scan_once(struct scanner *scanner, const struct standing_target *target, char **logged)
 {
     struct scan scan;
@@ -52,7 +54,7 @@ static bool scan_once(struct scanner *scanner, const struct standing_target *tar
         n_expected += scan.findings.all[i].expected;
     }
     const char *problem = scan.problem != NULL ? scan.problem : lapse_is_ok(result) ? "" : error.message;
-    const bool is_news =
+    const bool has_changed =
         scan.has_looked && (!scanner->has_counts || memcmp(counts, scanner->counts, sizeof counts) != 0);
     pthread_mutex_lock(&scanner->lock);
     if (scan.has_looked)
@@ -63,7 +65,7 @@ static bool scan_once(struct scanner *scanner, const struct standing_target *tar
     if (*problem != '\0' && strcmp(problem, *logged) != 0)
         log_warn("the list of standing access is incomplete", LOG_STR("database", (const char *)target->database),
                  LOG_STR("error", problem));
-    else if (*problem == '\0' && (is_news || **logged != '\0'))
+    else if (*problem == '\0' && (has_changed || **logged != '\0'))
         log_info("standing access was listed", LOG_STR("database", (const char *)target->database),
                  LOG_U64("findings", scan.findings.n - n_expected), LOG_U64("expected", n_expected));
     free(*logged);
@@ -82,7 +84,7 @@ static struct timespec from_now(clockid_t clock, int64_t ms)
     return (struct timespec){.tv_sec = at.tv_sec + ns / 1000000000, .tv_nsec = ns % 1000000000};
 }
 
-static void *run(void *arg)
+static void *run_scanner(void *arg)
 {
     struct scanner *scanner = arg;
     struct copy *copy = NULL;
@@ -99,7 +101,7 @@ static void *run(void *arg)
         const struct standing_target target = {scanner->program, copy->database, &copy->point};
         const int64_t every_ms = standing_settings_of(&target)->every_ms;
         const bool went_well = scan_once(scanner, &target, &logged);
-        const struct timespec until = from_now(CLOCK_MONOTONIC, went_well ? every_ms : min_i64(every_ms, AGAIN_MS));
+        const struct timespec until = from_now(CLOCK_MONOTONIC, went_well ? every_ms : min_i64(every_ms, RETRY_MS));
         pthread_mutex_lock(&scanner->lock);
         while (!scanner->stops && scanner->next == NULL &&
                pthread_cond_clockwait(&scanner->wake, &scanner->lock, CLOCK_MONOTONIC, &until) == 0)
@@ -111,7 +113,7 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* ---- Its owner */
+/* --- The owner's interface ---------------------------------------------------------------------------------------- */
 
 void scanner_update(struct scanner *scanner, struct standing_target target)
 {
@@ -138,12 +140,13 @@ struct scanner *scanner_start(struct standing_target target)
             *end++ = '\\';
     *end = '"';
     scanner_update(scanner, target);
-    CHECK(thread_start(&scanner->thread, run, scanner) == 0);
+    CHECK(thread_start(&scanner->thread, run_scanner, scanner) == 0);
     return scanner;
 }
 
-/* It runs first of what exit(3) calls. The rest would free what a scan still uses, such as OpenSSL's tables. */
-static void leave_at_once(int status, void *arg)
+/* Runs as the first handler of exit(3), and skips the others. They would free data that a scan still uses, such as
+ * OpenSSL's tables. */
+static void exit_immediately(int status, void *arg)
 {
     (void)arg;
     log_queue_end();
@@ -163,7 +166,7 @@ void scanners_stop(struct scanner *const *scanners, uint32_t n)
         pthread_cond_signal(&scanner->wake);
         pthread_mutex_unlock(&scanner->lock);
         if (pthread_timedjoin_np(scanner->thread, NULL, &until) != 0) {
-            CHECK(pthread_detach(scanner->thread) == 0 && on_exit(leave_at_once, NULL) == 0);
+            CHECK(pthread_detach(scanner->thread) == 0 && on_exit(exit_immediately, NULL) == 0);
             continue;
         }
         free(scanner->next);
