@@ -1,4 +1,4 @@
-/* What an agent says, and the life of a call: see core_internal.h for its states. */
+/* Handles an AI agent's messages and the life cycle of a call. core_internal.h has the state diagram. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -59,9 +59,9 @@ void **mcp_call_data(struct mcp_call *call)
     return &call->data;
 }
 
-/* ---- Ends */
+/* --- Completing calls --------------------------------------------------------------------------------------------- */
 
-/* A model reads a tool's result; an error is an exception of the program around it. */
+/* A model reads a tool's result, whereas a JSON-RPC error becomes an exception in the program that hosts the model. */
 static json_t *failure_new(const struct mcp_message *request, const char *text)
 {
     return strcmp(request->method, "tools/call") == 0 ? mcp_tool_error_new(request->id, text)
@@ -156,7 +156,8 @@ void mcp_call_abandon(struct mcp_call *call)
 
 /* ---- Requests */
 
-/* The request goes on under a number of the core: all clients count their ids from 0, and may share a server's process. */
+/* Forwards the request under an ID that the core assigns, because all clients count their IDs from 0 and may share a
+ * server process. */
 static void send_request(struct mcp_call *call)
 {
     struct mcp_message *request = &call->request;
@@ -170,10 +171,10 @@ static void send_request(struct mcp_call *call)
     if (request->treatment == MCP_LISTEN)
         (void)json_object_del(json_object_get(request->params, "notifications"), "resourceSubscriptions");
     if (request->treatment == MCP_GREETING) {
-        json_t *wish = json_object_get(request->params, "protocolVersion");
+        json_t *requested = json_object_get(request->params, "protocolVersion");
         mcp_capabilities_trim(json_object_get(request->params, "capabilities"));
-        if (json_is_string(wish) && mcp_version_find(json_string_value(wish)) == NULL)
-            CHECK(json_string_set(wish, MCP_VERSION_OLD) == 0);
+        if (json_is_string(requested) && mcp_version_find(json_string_value(requested)) == NULL)
+            CHECK(json_string_set(requested, MCP_VERSION_OLD) == 0);
     }
     if (strcmp(request->method, "initialize") == 0)
         call->session->initialized = false;
@@ -192,10 +193,10 @@ static void on_answer(void *arg, const struct mcp_answer *answer)
         mcp_call_finish(call, LAPSE_TOOL_CALL_NOT_SENT);
     } else if (mcp_ask_may_pass(call->ask)) {
         send_request(call);
-    } /* Otherwise the guard's word is on its way, and says why. */
+    } /* Otherwise the guard's termination callback is pending and will supply the reason. */
 }
 
-static void ask(struct mcp_call *call)
+static void request_access(struct mcp_call *call)
 {
     const struct mcp_message *request = &call->request;
     json_t *ref = json_object_get(request->params, "ref"), *named = ref != NULL ? ref : request->params;
@@ -212,8 +213,9 @@ static void ask(struct mcp_call *call)
     call->ask = mcp_access_ask(call->session->core->options.access, &question, on_answer, call);
 }
 
-/* In the new version a server asks, or demands a header, by answering; the client then calls again. That is one call,
- * and one use: the repetition goes on under the permit of the first round. */
+/* Finds the call that this message continues. In the new version, a server requests input or a header in its response,
+ * and the client then calls again. That counts as one call and one use, so the retry runs under the permit of the first
+ * round. */
 static struct mcp_call *find_repeated(struct mcp_session *session, const struct mcp_agent *agent,
                                       const struct mcp_message *message)
 {
@@ -231,8 +233,8 @@ static struct mcp_call *find_repeated(struct mcp_session *session, const struct 
     return call;
 }
 
-static struct mcp_taken take_request(struct mcp_session *session, const struct mcp_agent *agent,
-                                     const struct mcp_message *message, void *route)
+static struct mcp_taken handle_request(struct mcp_session *session, const struct mcp_agent *agent,
+                                       const struct mcp_message *message, void *route)
 {
     struct mcp_core *core = session->core;
     struct share *share = session->share;
@@ -245,7 +247,7 @@ static struct mcp_taken take_request(struct mcp_session *session, const struct m
                                                                  "one was not made. Wait until some have finished.")};
     }
     if (repeats) {
-        json_t *checked = json_object_get(call->request.params, "arguments"); /* without the agent's reason */
+        json_t *checked = json_object_get(call->request.params, "arguments"); /* These lack the AI agent's reason. */
         if (checked != NULL)
             CHECK(json_object_set(message->params, "arguments", checked) == 0);
         (void)json_object_del(json_object_get(message->params, "_meta"), MCP_REASON_META);
@@ -270,7 +272,7 @@ static struct mcp_taken take_request(struct mcp_session *session, const struct m
     call->route = route;
     call->awaited = true;
     if (message->treatment == MCP_GUARDED && !repeats)
-        ask(call);
+        request_access(call);
     else
         send_request(call);
     return (struct mcp_taken){.call = call};
@@ -278,7 +280,7 @@ static struct mcp_taken take_request(struct mcp_session *session, const struct m
 
 /* ---- Other messages */
 
-static void take_cancellation(struct mcp_session *session, const struct mcp_message *message)
+static void handle_cancellation(struct mcp_session *session, const struct mcp_message *message)
 {
     struct mcp_call *call;
     TAILQ_FOREACH (call, &session->calls, in_session)
@@ -290,8 +292,8 @@ static void take_cancellation(struct mcp_session *session, const struct mcp_mess
     mcp_call_cancel(call, false);
 }
 
-/* An answer lets a tool go on, so it passes only while the call that has asked may. */
-static void take_response(struct mcp_session *session, const struct mcp_message *message)
+/* A response lets a tool continue, so it is forwarded only while the call that caused the request has access. */
+static void handle_response(struct mcp_session *session, const struct mcp_message *message)
 {
     for (uint32_t i = 0; i < session->n_questions; i++) {
         const struct question question = session->questions[i];
@@ -316,7 +318,7 @@ struct mcp_taken mcp_session_take(struct mcp_session *session, const struct mcp_
     if (shown != NULL)
         session->agent = *shown;
     if (message->treatment == MCP_CANCEL) {
-        take_cancellation(session, message);
+        handle_cancellation(session, message);
         return (struct mcp_taken){0};
     }
     lapse_result result = mcp_access_identify(core->options.access, &session->agent, &error);
@@ -325,7 +327,7 @@ struct mcp_taken mcp_session_take(struct mcp_session *session, const struct mcp_
     if (!lapse_is_ok(result))
         return (struct mcp_taken){.answer = message->form == MCP_REQUEST ? failure_new(message, error.message) : NULL};
     if (message->form == MCP_RESPONSE) {
-        take_response(session, message);
+        handle_response(session, message);
     } else if (message->treatment == MCP_UNKNOWN) {
         core->messages_refused++;
         if (message->form == MCP_REQUEST)
@@ -333,9 +335,9 @@ struct mcp_taken mcp_session_take(struct mcp_session *session, const struct mcp_
                                                               "the gateway can't check %s, so it refuses it",
                                                               message->method)};
     } else if (message->form == MCP_REQUEST) {
-        return take_request(session, &session->agent, message, route);
+        return handle_request(session, &session->agent, message, route);
     } else if (!session->initialized) {
-        /* notifications/initialized has nothing to say but its name. It passes once, since no limit counts it. */
+        /* Forward notifications/initialized without its params. Forward it only once, because no limit counts it. */
         session->initialized = true;
         json_t *bare = json_pack("{s:s, s:s}", "jsonrpc", "2.0", "method", message->method);
         mcp_session_send(session, NULL, bare);

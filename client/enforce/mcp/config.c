@@ -16,7 +16,7 @@ static lapse_result set_name(const struct setting *setting, const char *value, v
                                                          : setting_refuse(setting, value, error);
 }
 
-/* Without a password in it: other users read a process's arguments. */
+/* Rejects a URL with credentials, because other users can read a process's arguments. */
 static lapse_result set_url(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
     char *user = NULL;
@@ -67,7 +67,7 @@ static const struct setting settings[] = {
 #undef MEMBER
 };
 
-static lapse_result take_flags(const struct mcp_source *source, struct mcp_config *config, struct lapse_error *error)
+static lapse_result apply_flags(const struct mcp_source *source, struct mcp_config *config, struct lapse_error *error)
 {
     struct lapse_error inner;
     for (const struct mcp_flag *flag = source->flags; flag < ARRAY_END(source->flags, source->n_flags); flag++) {
@@ -96,7 +96,7 @@ lapse_result mcp_config_load(const struct mcp_source *source, struct mcp_config 
         settings_set_defaults(point_settings, &config->point);
     }
     if (lapse_is_ok(result))
-        result = take_flags(source, config, error);
+        result = apply_flags(source, config, error);
     if (lapse_is_ok(result))
         result = point_config_resolve_stale(source->file, &config->point, END_WHEN_STALE_YES, error);
     if (!lapse_is_ok(result))
@@ -136,7 +136,7 @@ lapse_result mcp_config_read_secret(const struct mcp_config *config, struct buf 
     while (file.len > 0 && (file.data[file.len - 1] == '\n' || file.data[file.len - 1] == '\r'))
         file.len--;
     if (lapse_is_ok(result)) {
-        /* A secret with a blank in it names its scheme itself: "Basic ...". */
+        /* A secret that contains a space includes its own scheme, as in "Basic ...". */
         bool usable = file.len > 0 && slice_is_text(buf_slice(&file), false);
         bool bearer = usable && strcasecmp(config->secret_header, "Authorization") == 0 &&
                       memchr(file.data, ' ', file.len) == NULL;

@@ -4,15 +4,15 @@
 
 #include "client/enforce/mcp/access.h"
 
-/* Plain data, and large. */
+/* A large struct of plain data. */
 struct mcp_config {
     struct point_config point;
     struct mcp_access_config access;
     /* [server] */
-    char name[64 + 1]; /* its resources are below mcp/NAME */
+    char name[64 + 1]; /* The server's resources are below mcp/NAME. */
     char url[AGENT_PATH_SIZE];
-    char authorities[AGENT_PATH_SIZE]; /* "": the system's */
-    char secret_file[AGENT_PATH_SIZE]; /* "": the server wants no secret */
+    char authorities[AGENT_PATH_SIZE]; /* CA file, or "" for the system's CA certificates. */
+    char secret_file[AGENT_PATH_SIZE]; /* "" if the server requires no secret. */
     char secret_header[64 + 1];
     /* [agents] */
     char listen[AGENT_PATH_SIZE]; /* "https://ADDRESS:PORT", "http://LOOPBACK:PORT", "unix:/PATH"; or "" */
@@ -20,31 +20,31 @@ struct mcp_config {
     uint32_t calls_max, sessions_max;
 };
 
-/* A setting that a flag gives. */
+/* A setting that a command-line flag supplies. */
 struct mcp_flag {
     const char *name; /* without the dashes */
     const char *section, *key;
     const char *value; /* NULL: it was not given */
 };
 
-/* Where the settings come from; flags go before the file. All of it is borrowed while the gateway runs. */
+/* The sources of the settings. Flags take precedence over the file. All members are borrowed while the gateway runs. */
 struct mcp_source {
-    const char *file; /* NULL: there is none */
+    const char *file; /* NULL if there is none. */
     const struct mcp_flag *flags;
     size_t n_flags;
-    char *const *command; /* the server's, ended by NULL; NULL: the server has a URL */
+    char *const *command; /* The server's NULL-terminated command, or NULL if the server has a URL. */
 };
 
-/* Fills `config`, which begins zeroed. FAILED_PRECONDITION for what is wrong in the file, INVALID_ARGUMENT for what is
- * wrong with a flag or missing without a file. */
+/* Fills `config`, which must be zeroed. Returns FAILED_PRECONDITION for an error in the file, and INVALID_ARGUMENT for
+ * a flag that is invalid or, without a file, missing. */
 lapse_result mcp_config_load(const struct mcp_source *source, struct mcp_config *config,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* As settings_take_live. */
+/* Like settings_take_live. */
 void mcp_config_take_live(struct mcp_config *config, const struct mcp_config *fresh, struct buf *changed,
                           struct buf *held);
 
-/* The header line with the server's secret, which the caller wipes; empty if there is none. Initialises `line`, also
- * when it fails. FAILED_PRECONDITION. */
+/* Writes the header line with the server's secret to `line`, which stays empty if there is no secret. Initializes
+ * `line` even on failure, and the caller wipes it. Fails with FAILED_PRECONDITION. */
 lapse_result mcp_config_read_secret(const struct mcp_config *config, struct buf *line,
                                     struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -1,4 +1,4 @@
-/* Sessions and their limits; and the guard's word that access has ended, which comes on another thread. See core.h. */
+/* Sessions and their limits, and the guard's termination requests, which arrive on another thread. See core.h. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -86,7 +86,7 @@ void mcp_session_close(struct mcp_session *session)
     async_notify_send(&core->notify);
 }
 
-/* Frees a closed session, once its calls are over. */
+/* Frees a closed session once it has no calls left. */
 static void session_reap(struct mcp_session *session)
 {
     if (!TAILQ_EMPTY(&session->calls))
@@ -104,7 +104,7 @@ static void session_reap(struct mcp_session *session)
     free(session);
 }
 
-/* ---- Ends */
+/* --- Termination -------------------------------------------------------------------------------------------------- */
 
 void mcp_core_on_end_session(struct mcp_core *core, struct lapse_guard_session *session,
                              const struct lapse_guard_termination *ending)
@@ -131,7 +131,7 @@ void mcp_core_on_end_session(struct mcp_core *core, struct lapse_guard_session *
     CHECK(pthread_mutex_unlock(&core->lock) == 0);
 }
 
-static void take_endings(struct mcp_core *core)
+static void process_terminations(struct mcp_core *core)
 {
     struct ending_queue endings = STAILQ_HEAD_INITIALIZER(endings);
     CHECK(pthread_mutex_lock(&core->lock) == 0);
@@ -149,7 +149,7 @@ static void take_endings(struct mcp_core *core)
 static void on_notify(struct async_notify *notify)
 {
     struct mcp_core *core = CONTAINER_OF(notify, struct mcp_core, notify);
-    take_endings(core);
+    process_terminations(core);
     for (struct mcp_session *session = TAILQ_FIRST(&core->closed), *next; session != NULL; session = next) {
         next = TAILQ_NEXT(session, entry);
         session_reap(session);
@@ -163,7 +163,7 @@ static void on_notify(struct async_notify *notify)
     core->stopped(core->stopped_arg);
 }
 
-/* `visit` may free its call, and no other. */
+/* `visit` may free its own call, but no other. */
 static void each_call(struct mcp_core *core, void (*visit)(struct mcp_call *call))
 {
     for (size_t i = 0; i < CALL_BUCKETS && core->n_calls > 0; i++) {
@@ -174,7 +174,7 @@ static void each_call(struct mcp_core *core, void (*visit)(struct mcp_call *call
     }
 }
 
-static void look_at(struct mcp_call *call)
+static void check_call(struct mcp_call *call)
 {
     struct lapse_error error;
     bool overdue = clock_boot_ms() - call->since_ms > LIMIT_MCP_CANCELLED_MS;
@@ -189,10 +189,10 @@ static void look_at(struct mcp_call *call)
 
 void mcp_core_tick(struct mcp_core *core)
 {
-    each_call(core, look_at);
+    each_call(core, check_call);
 }
 
-static void end_for_stop(struct mcp_call *call)
+static void stop_for_shutdown(struct mcp_call *call)
 {
     mcp_call_end_access(call,
                         "Lapse has stopped this call, because the gateway is shutting down. The call may have had an "
@@ -205,11 +205,11 @@ void mcp_core_stop(struct mcp_core *core, void (*done)(void *arg), void *arg)
     core->stopping = true;
     core->stopped = done;
     core->stopped_arg = arg;
-    each_call(core, end_for_stop);
+    each_call(core, stop_for_shutdown);
     async_notify_send(&core->notify);
 }
 
-/* ---- From beginning to end */
+/* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
 
 struct mcp_core *mcp_core_new(const struct mcp_core_options *options)
 {
@@ -227,7 +227,7 @@ void mcp_core_free(struct mcp_core *core)
 {
     if (core == NULL)
         return;
-    take_endings(core);
+    process_terminations(core);
     CHECK(pthread_mutex_destroy(&core->lock) == 0);
     free(core);
 }

@@ -1,14 +1,16 @@
-/* The core of `lapse mcp`: it decides which messages pass between agents and one server. It knows no transport.
+/* The core of `lapse mcp` decides which messages pass between AI agents and one server. It is independent of the
+ * transport.
  *
- *   agent --> a front --mcp_session_take--> core --mcp_server_ops--> the server's side --> server
- *   agent <-- a front <--mcp_front_ops----- core <--mcp_server_*---- the server's side <-- server
+ *   AI agent --> a front end --mcp_session_take--> core --mcp_server_ops--> the back end --> server
+ *   AI agent <-- a front end <--mcp_front_ops----- core <--mcp_server_*---- the back end <-- server
  *
- * A *session* is one agent's conversation with the server. A *call* is one request in it, from its arrival until nothing
- * more can be learnt about it. A call that reads or acts is a session of the guard, too. The server never sees an id that
- * an agent has chosen: the core numbers all requests itself.
+ * A *session* is one AI agent's conversation with the server. A *call* is one request in a session, from its arrival
+ * until nothing more can be learned about it. A call that reads data or acts is also a guard session. The core numbers
+ * all requests itself, so the server never sees an ID that an AI agent chose.
  *
- * Everything runs on the point's loop. The core never calls a front back from within a call of that front, but for
- * `dismiss`. Neither side may call the core from within one of its ops, unless that says so or the function only reads. */
+ * Everything runs on the point's loop. The core never calls back into a front end while that front end is calling it,
+ * except for `dismiss`. Neither side may call the core from within one of its ops, unless the op allows it or the
+ * function is read-only. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_CORE_H
 #define LAPSE_CLIENT_ENFORCE_MCP_CORE_H
 
@@ -20,120 +22,126 @@ struct mcp_core;
 struct mcp_session;
 struct mcp_call;
 
-/* ---- What a front sees */
+/* --- The interface for front ends --------------------------------------------------------------------------------- */
 
-/* A `route` is the front's own name for a way back to the agent: one HTTP request, or the one standard output. */
+/* A `route` is the front end's handle for a path back to the AI agent: one HTTP request, or standard output. */
 struct mcp_front_ops {
-    /* A message for the agent; borrowed. `route` is that of the call it belongs to, or NULL: it belongs to the session.
-     * `last`: it is the call's answer, and the core has forgotten the route. A front that can't deliver it drops it. */
+    /* Sends a borrowed message to the AI agent. `route` is the route of its call, or NULL if it belongs to the session.
+     * `last` marks the call's response, after which the core no longer uses the route. A front end drops a message that
+     * it cannot deliver. */
     void (*send)(void *owner, void *route, const json_t *message, bool last);
-    /* The agent has cancelled this route's call, which gets no answer. The core has forgotten the route. */
+    /* The AI agent has cancelled this route's call, which gets no response. The core no longer uses the route. */
     void (*dismiss)(void *owner, void *route);
-    /* The server is gone for this session. Its calls were answered; the front calls mcp_session_close, now or later. */
+    /* The session has lost its server, and its calls have received errors. The front end must call mcp_session_close,
+     * now or later. */
     void (*gone)(void *owner, const char *why);
 };
 
-/* Copies `agent`. NULL: this agent, or all together, have too many. */
+/* Opens a session and copies `agent`. Returns NULL if the limit for this AI agent or the total limit is reached. */
 struct mcp_session *mcp_session_open(struct mcp_core *core, const struct mcp_agent *agent,
                                      const struct mcp_front_ops *ops, void *owner);
-/* Cancels its calls; the front hears nothing more. The core frees it when the calls are over. */
+/* Cancels the session's calls, and sends the front end nothing more. The core frees the session when its calls have
+ * finished. */
 void mcp_session_close(struct mcp_session *session);
 
-/* At most one of the two is set; neither: the message needs no answer. */
+/* At most one member is set. If neither is, the message needs no response. */
 struct mcp_taken {
-    json_t *answer;        /* refused or answered at once: the front sends and frees it */
-    struct mcp_call *call; /* under way; the front may use it until its route is forgotten */
+    json_t *answer;        /* An immediate refusal or response, which the front end sends and frees. */
+    struct mcp_call *call; /* A call in progress. The front end may use it until the core releases its route. */
 };
-/* Takes a message of the agent, which mcp_message_parse has accepted; the front still frees it. `agent`: what was shown
- * with this message, of the same agent; NULL: as when the session was opened. */
+/* Processes an AI agent's message that mcp_message_parse has accepted. The front end still frees it. `agent` holds the
+ * credentials that the same AI agent presented with this message, or is NULL to reuse the session's. */
 struct mcp_taken mcp_session_take(struct mcp_session *session, const struct mcp_agent *agent,
                                   const struct mcp_message *message, void *route);
-/* For a front whose agent opens a stream for messages that belong to no call, and closes it. */
+/* Reports that the AI agent has opened or closed a stream for messages that belong to no call. */
 void mcp_session_listen(struct mcp_session *session, bool listens);
-/* The way back is gone: cancels the call, and forgets its route. */
+/* Cancels a call whose route is gone, and releases the route. */
 void mcp_call_abandon(struct mcp_call *call);
 
-/* ---- What the server's side sees */
+/* --- The interface for back ends ---------------------------------------------------------------------------------- */
 
-/* A `link` is that side's own state for one session: a session id, or a process. */
+/* A `link` is the back end's state for one session: a session ID or a process. */
 struct mcp_server_ops {
-    /* Before the session's first message. It doesn't fail: mcp_server_gone says so later. */
+    /* Called before the session's first message. It cannot fail. Report a failure later with mcp_server_gone. */
     void *(*open)(void *server, struct mcp_session *session);
-    /* A message for the server; borrowed. `call`: it is this request; NULL: a notification or an answer. If a request
-     * can't be written at once, ask mcp_call_may_pass before its last byte. */
+    /* Sends a borrowed message to the server. `call` is the call of a request, or NULL for a notification or a
+     * response. If a request cannot be written immediately, check mcp_call_may_pass before writing its last byte. */
     void (*send)(void *link, struct mcp_call *call, const json_t *message);
-    /* Asks the server to stop a call, in the transport's way (see mcp_call_cancellation).
-     * `enforce` false: the agent has cancelled it; a second stop with `enforce` may follow.
-     * `enforce` true: access has ended, or the session is closed. Unless its result arrives first, call mcp_server_stopped
-     * or mcp_server_stalled within LIMIT_MCP_STOP_MS, or LIMIT_MCP_STOP_UNREAD_MS. */
+    /* Requests that the server stop a call, in the transport's way (see mcp_call_cancellation). If `enforce` is false,
+     * the AI agent has cancelled the call, and a second stop with `enforce` may follow. If it is true, the call has
+     * lost access or the session is closed. Unless the result arrives first, call mcp_server_stopped or
+     * mcp_server_stalled within LIMIT_MCP_STOP_MS or LIMIT_MCP_STOP_UNREAD_MS. */
     void (*stop)(void *link, struct mcp_call *call, bool enforce);
-    /* The core frees a call that was sent. Also from within mcp_server_message, _stopped and _gone. */
+    /* The core releases a call that was sent. It may do so from within mcp_server_message, _stopped and _gone. */
     void (*forget)(void *link, struct mcp_call *call);
-    /* The session is closed and all its calls are forgotten: end the link, and don't use the session any more. Always
+    /* The session is closed and all its calls are released. Close the link, and stop using the session. Always called
      * from the loop, never from within an mcp_server_ function. */
     void (*close)(void *link);
-    /* Whether the agent listens for messages that belong to no call. NULL: they come anyway. */
+    /* Sets whether the AI agent listens for messages that belong to no call. NULL if they arrive regardless. */
     void (*listen)(void *link, bool listens);
-    /* This side can end a call for certain. So it keeps one that the agent has cancelled until its access ends. */
+    /* This back end can reliably terminate a call. The core therefore tracks a cancelled call until it loses access. */
     bool kills;
 };
 
-/* What the server's side knows of a call that it has stopped, or lost. */
+/* What the back end knows about a call that it has stopped or lost. */
 enum mcp_fate {
-    MCP_FATE_UNSENT,  /* the server has never got the whole request */
-    MCP_FATE_DEAD,    /* all processes of the server are dead */
-    MCP_FATE_UNKNOWN, /* it may go on */
+    MCP_FATE_UNSENT,  /* The server never received the complete request. */
+    MCP_FATE_DEAD,    /* All processes of the server are dead. */
+    MCP_FATE_UNKNOWN, /* The call may still be running. */
 };
 
-/* One message from the server, as text. `call`: it came on this call's own stream; NULL: the core finds the call by the
- * message. */
+/* Processes one serialized message from the server. `call` is the call on whose stream it arrived, or NULL if the core
+ * must find the call from the message. */
 void mcp_server_message(struct mcp_session *session, struct mcp_call *call, struct slice text);
-/* Nothing more will come for this call: after `stop`, or because its connection broke. `why` is for an agent that still
- * waits. */
+/* Reports that nothing more will arrive for this call, after `stop` or because its connection broke. `why` is sent to
+ * the AI agent if it is still waiting. */
 void mcp_server_stopped(struct mcp_call *call, enum mcp_fate fate, const char *why);
-/* The server's side has failed to terminate the call, and keeps trying. The agent gets an error, and the call is an exposure
- * until mcp_server_stopped or its result. May be repeated. */
+/* Reports that the back end has failed to terminate the call and keeps trying. The AI agent gets an error, and the call
+ * is an exposure until mcp_server_stopped or its result. May be called repeatedly. */
 void mcp_server_stalled(struct mcp_call *call, const char *why);
 /* Calls mcp_server_stopped for every call of a session whose process has exited, or that the server has discarded. */
 void mcp_server_gone(struct mcp_session *session, enum mcp_fate fate, const char *why);
 
-/* Whether the call's access still holds, by this moment's clock. */
+/* Returns true if the call still has access at the current time. */
 bool mcp_call_may_pass(const struct mcp_call *call);
-/* Returns the status of the call's session that ends first. A call that needs no grant has no deadline. */
+/* Returns the status of whichever of the call's sessions loses access first. A call that needs no grant has no
+ * deadline. */
 struct lapse_guard_session_status mcp_call_get_status(const struct mcp_call *call);
-/* notifications/cancelled for this call. The caller frees it. */
+/* Returns a notifications/cancelled message for this call. The caller frees it. */
 json_t *mcp_call_cancellation(const struct mcp_call *call);
-/* mcp_message.headers of its request; borrowed. May be NULL. */
+/* Returns the borrowed mcp_message.headers of the call's request, which may be NULL. */
 json_t *mcp_call_headers(const struct mcp_call *call);
-/* The old version that `initialize` has agreed on; static. NULL: none. */
+/* Returns the old protocol version that `initialize` negotiated, as a static string, or NULL. */
 const char *mcp_session_version(const struct mcp_session *session);
-/* The server's side now holds so many bytes of this call's incomplete answer. False: that is too much for one agent. */
+/* Records how many bytes of this call's incomplete response the back end buffers. Returns false if that exceeds the AI
+ * agent's limit. */
 bool mcp_call_hold(struct mcp_call *call, size_t bytes);
-/* A place for the server's side; NULL at first. */
+/* Returns a slot for the back end's own pointer, which is initially NULL. */
 void **mcp_call_data(struct mcp_call *call);
 
-/* ---- From beginning to end (gateway.c does this for both forms of the command) */
+/* --- Startup and shutdown, which gateway.c performs for both forms of the command --------------------------------- */
 
 struct mcp_core_options {
-    struct point *point; /* begun, with mcp_core_on_end_session among its guard's callbacks */
+    struct point *point; /* Already started, with mcp_core_on_end_session among its guard's callbacks. */
     struct mcp_access *access;
     const struct mcp_server_ops *server_ops;
     void *server;
-    const char *const *advisory; /* points to why all agents can get past the gateway now, or to NULL */
+    /* Points to the reason why all AI agents can currently bypass the gateway, or to NULL. */
+    const char *const *advisory;
     uint32_t calls_per_agent, sessions_per_agent;
 };
 struct mcp_core *mcp_core_new(const struct mcp_core_options *options);
-/* On the guard's thread. */
+/* Runs on the guard's thread. */
 void mcp_core_on_end_session(struct mcp_core *core, struct lapse_guard_session *session,
                              const struct lapse_guard_termination *ending);
-/* About once a second. */
+/* Call it about once a second. */
 void mcp_core_tick(struct mcp_core *core);
-/* Ends all calls as if their access had ended, and takes no more. `done` comes from the loop when all sessions are closed
- * and freed; the fronts close theirs. */
+/* Terminates all calls as if they had lost access, and accepts no more. The loop calls `done` when all sessions are
+ * closed and freed. The front ends must close their own sessions. */
 void mcp_core_stop(struct mcp_core *core, void (*done)(void *arg), void *arg);
-/* After point_end. Accepts NULL. */
+/* Call it after point_end. Accepts NULL. */
 void mcp_core_free(struct mcp_core *core);
-/* Any thread. */
+/* Thread-safe. */
 void mcp_core_write_metrics(struct mcp_core *core, struct exposition *page);
 
 #endif

@@ -1,5 +1,5 @@
-/* What the files of the core share. core.c: sessions, limits, the guard's word. call.c: the life of a call, from the
- * agent's side. from_server.c: what the server says. */
+/* Declarations shared by the files of the core. core.c handles sessions, limits and the guard's terminations. call.c
+ * handles the AI agent's side of a call, and from_server.c handles the server's messages. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_CORE_INTERNAL_H
 #define LAPSE_CLIENT_ENFORCE_MCP_CORE_INTERNAL_H
 
@@ -8,56 +8,58 @@
 #include "base/async_notify.h"
 #include "client/enforce/mcp/core.h"
 
-/*                        .--a list's result--> LISTING
- *                        |--the server wants it again--> REPEATING --it comes again--.
- *   ASKING --permit--> RUNNING <-----------------------------------------------------'
- *                        |--the agent cancels--> CANCELLED
- *                        |                          |
- *                        '--access ends--------> STOPPING
+/* The states of a call:
  *
- * A call can be over in each state. The server's side says when it has given up on a CANCELLED or STOPPING one;
- * CANCELLED and REPEATING last LIMIT_MCP_CANCELLED_MS at most. */
+ *                        .--a list's result--> LISTING
+ *                        |--the server needs another round--> REPEATING --the client retries--.
+ *   ASKING --permit--> RUNNING <--------------------------------------------------------------'
+ *                        |--the AI agent cancels--> CANCELLED
+ *                        |                             |
+ *                        '--it loses access-------> STOPPING
+ *
+ * A call can finish in any state. The back end reports when it has given up on a CANCELLED or STOPPING call. CANCELLED
+ * and REPEATING last at most LIMIT_MCP_CANCELLED_MS. */
 enum call_state { CALL_ASKING, CALL_RUNNING, CALL_LISTING, CALL_REPEATING, CALL_CANCELLED, CALL_STOPPING };
 
 struct mcp_call {
     struct mcp_session *session;
     TAILQ_ENTRY(mcp_call) in_session;
     LIST_ENTRY(mcp_call) in_bucket;
-    uintptr_t serial;  /* its name at the guard, whose word may come when the call is gone */
-    json_int_t number; /* its id at the server, and its token for progress */
+    uintptr_t serial;  /* Its handle at the guard, whose callback may arrive after the call is freed. */
+    json_int_t number; /* Its request ID and progress token on the server. */
     enum call_state state;
-    int64_t since_ms; /* in this state */
+    int64_t since_ms; /* When it entered this state. */
     struct mcp_agent agent;
-    struct mcp_message request; /* as it goes to the server; `id` is the agent's */
-    json_t *progress_token;     /* the agent's; NULL: it wants no progress */
-    json_t *arguments;          /* as they came, to recognise a repetition */
-    json_t *list;               /* LISTING: the server's answer */
+    struct mcp_message request; /* As it is sent to the server, except that `id` is the AI agent's. */
+    json_t *progress_token;     /* The AI agent's token, or NULL if it requested no progress. */
+    json_t *arguments;          /* As received, to recognize a retry. */
+    json_t *list;               /* LISTING: the server's response */
     uint32_t rounds;
     size_t held;
     void *route;
-    bool awaited;      /* the front waits for its answer */
-    bool sent;         /* the server's side knows it */
-    bool access_ended; /* a revocation may wait for its verdict */
+    bool awaited;      /* The front end is waiting for its response. */
+    bool sent;         /* The back end tracks it. */
+    bool access_ended; /* A revocation may be waiting for its outcome. */
     struct mcp_ask *ask;
-    struct lapse_guard_session *access; /* NULL: it needs none, or has none yet */
+    struct lapse_guard_session *access; /* NULL if it needs no guard session or has none yet. */
     struct lapse_guard_session *twin;   /* see mcp_answer */
     void *data;
 };
 
-/* A request of the server that the agent has not answered. */
+/* A request from the server to which the AI agent has not responded. */
 struct question {
-    json_int_t number; /* its id at the agent */
-    json_t *id;        /* the server's */
-    uintptr_t call;    /* serial of the call that it belongs to; 0: none */
+    json_int_t number; /* Its ID as sent to the AI agent. */
+    json_t *id;        /* The server's ID for it. */
+    uintptr_t call;    /* Serial of the call that it belongs to, or 0. */
 };
 
-/* What the sessions of one subject have together. */
+/* The combined usage of one subject's sessions. */
 struct share {
     LIST_ENTRY(share) entry;
     char subject[LIMIT_PRINCIPAL + 1];
-    uint32_t refs; /* sessions, closed ones too */
+    uint32_t refs; /* Number of sessions, including closed ones. */
     uint32_t sessions, calls;
-    size_t bytes, held; /* of requests, and of answers that aren't complete */
+    size_t bytes, held; /* Bytes of requests, and of incomplete responses. */
 };
 
 struct mcp_session {
@@ -65,13 +67,14 @@ struct mcp_session {
     TAILQ_ENTRY(mcp_session) entry;
     struct share *share;
     struct mcp_agent agent;
-    const struct mcp_front_ops *front; /* NULL: closed */
+    const struct mcp_front_ops *front; /* NULL if the session is closed. */
     void *owner;
     void *link;
-    bool linked; /* the server's side has opened `link`, and not closed it */
+    bool linked; /* The back end has opened `link`, and not closed it. */
     bool gone;
-    bool initialized; /* the server was told so */
-    /* A call whose access has ended may go on in it. What the server says outside of calls could come from that one. */
+    bool initialized; /* notifications/initialized has been sent to the server. */
+    /* A call that has lost access may still be running in this session. Server messages outside any call could come
+     * from it. */
     bool haunted;
     const char *version;
     TAILQ_HEAD(, mcp_call) calls; /* the newest first */
@@ -92,8 +95,8 @@ struct mcp_core {
     bool stopping;
     void (*stopped)(void *arg);
     void *stopped_arg;
-    struct async_notify notify; /* there are endings, or closed sessions to look at */
-    pthread_mutex_t lock;       /* for the next two */
+    struct async_notify notify; /* Signals pending terminations or closed sessions. */
+    pthread_mutex_t lock;       /* Protects the next two members. */
     STAILQ_HEAD(ending_queue, ending) endings;
     bool deaf; /* `notify` is closed */
     _Atomic(uint32_t) n_sessions, n_calls;
@@ -103,23 +106,23 @@ struct mcp_core {
 /* ---- core.c */
 
 struct mcp_call *mcp_core_find_call(struct mcp_core *core, uintptr_t serial);
-/* Sends the server a message that isn't a call, or `call`. */
+/* Sends a message to the server. `call` is its call, or NULL if it is not a request. */
 void mcp_session_send(struct mcp_session *session, struct mcp_call *call, const json_t *message);
 
 /* ---- call.c */
 
 void mcp_call_set_state(struct mcp_call *call, enum call_state state);
-/* Gives the agent its answer, if it still waits. Takes over `answer`. */
+/* Sends the response to the AI agent if it is still waiting. Takes ownership of `answer`. */
 void mcp_call_answer(struct mcp_call *call, json_t *answer);
-/* The same with a text of the gateway, in the form that the call's method has for failures. */
+/* Like mcp_call_answer, with an error message from the gateway in the form that the call's method uses for failures. */
 void mcp_call_fail(struct mcp_call *call, const char *text);
-/* The server's side forgets it. */
+/* Makes the back end release the call. */
 void mcp_call_release(struct mcp_call *call);
-/* Its access has ended, as `text` tells the agent. May free it. */
+/* Terminates a call that has lost access, and sends `text` to the AI agent. May free the call. */
 void mcp_call_end_access(struct mcp_call *call, const char *text);
-/* Nobody wants its answer any more. `enforce`: see mcp_server_ops.stop. May free it. */
+/* Cancels a call whose response is no longer wanted. See mcp_server_ops.stop for `enforce`. May free the call. */
 void mcp_call_cancel(struct mcp_call *call, bool enforce);
-/* Frees it, and tells the guard what is known of it. */
+/* Reports the call's outcome to the guard, and frees the call. */
 void mcp_call_finish(struct mcp_call *call, enum lapse_tool_call_outcome verdict);
 
 #endif

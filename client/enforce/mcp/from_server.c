@@ -1,5 +1,5 @@
-/* What the server says, and whether the agent hears it. All that a call brings forth (progress, log lines, questions,
- * its result) passes only while the call's access holds. */
+/* Handles the server's messages and decides whether they reach the AI agent. All output of a call (progress, log lines,
+ * requests and its result) is forwarded only while the call has access. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -9,7 +9,7 @@
 
 #define META_SUBSCRIPTION "io.modelcontextprotocol/subscriptionId"
 
-static bool is(const json_t *value, const char *text)
+static bool string_equals(const json_t *value, const char *text)
 {
     return json_is_string(value) && strcmp(json_string_value(value), text) == 0;
 }
@@ -23,7 +23,7 @@ static struct mcp_call *call_by_number(struct mcp_session *session, const json_t
     return call;
 }
 
-/* `holder`: a result, or the params of a notification. */
+/* Restores the AI agent's subscription ID in `holder`, which is a result or the params of a notification. */
 static void restore_subscription(const struct mcp_call *call, json_t *holder)
 {
     json_t *meta = json_object_get(holder, "_meta");
@@ -31,7 +31,7 @@ static void restore_subscription(const struct mcp_call *call, json_t *holder)
         CHECK(json_object_set(meta, META_SUBSCRIPTION, call->request.id) == 0);
 }
 
-/* ---- Answers */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
 static void on_listed(void *arg)
 {
@@ -40,8 +40,8 @@ static void on_listed(void *arg)
     mcp_call_finish(call, LAPSE_TOOL_CALL_COMPLETED);
 }
 
-/* False: the server has chosen a version that the gateway doesn't know. */
-static bool take_greeting(struct mcp_call *call, json_t *result)
+/* Returns false if the server has chosen a version that the gateway does not support. */
+static bool handle_greeting(struct mcp_call *call, json_t *result)
 {
     json_t *offered = json_object_get(result, "supportedVersions");
     mcp_capabilities_trim(json_object_get(result, "capabilities"));
@@ -54,11 +54,11 @@ static bool take_greeting(struct mcp_call *call, json_t *result)
     return call->session->version != NULL;
 }
 
-static void take_answer(struct mcp_call *call, json_t *answer)
+static void handle_response(struct mcp_call *call, json_t *answer)
 {
     struct mcp_core *core = call->session->core;
     json_t *result = json_object_get(answer, "result"), *type = json_object_get(result, "resultType");
-    if (is(type, "task") || json_is_object(json_object_get(result, "task"))) {
+    if (string_equals(type, "task") || json_is_object(json_object_get(result, "task"))) {
         mcp_server_stopped(call, MCP_FATE_UNKNOWN,
                            "it has turned the call into a task, which the gateway can't follow");
         return;
@@ -72,14 +72,14 @@ static void take_answer(struct mcp_call *call, json_t *answer)
                         "call has had its effect. Do not repeat it."
                       : "Lapse has withheld the result of this call, because access has ended. The call has had its "
                         "effect. Do not repeat it or look for another way. Tell the person you work for.");
-        /* Some servers answer a cancellation with an error at once, while the tool goes on. */
+        /* Some servers respond to a cancellation with an immediate error while the tool keeps running. */
         if (result != NULL || call->state == CALL_RUNNING)
             mcp_call_finish(call, LAPSE_TOOL_CALL_COMPLETED);
         return;
     }
     mcp_call_release(call);
     restore_subscription(call, result);
-    /* What one agent may see, and only now, is for no cache. */
+    /* The result is specific to this AI agent and this moment, so it must not be cached. */
     if (json_object_get(result, "cacheScope") != NULL || json_object_get(result, "ttlMs") != NULL)
         CHECK(json_object_update_new(result, json_pack("{s:s, s:i}", "cacheScope", "private", "ttlMs", 0)) == 0);
     if (call->request.treatment == MCP_LIST && result != NULL) {
@@ -88,13 +88,13 @@ static void take_answer(struct mcp_call *call, json_t *answer)
         call->ask = mcp_access_list(core->options.access, &call->agent, result, on_listed, call);
         return;
     }
-    if (call->request.treatment == MCP_GREETING && result != NULL && !take_greeting(call, result))
+    if (call->request.treatment == MCP_GREETING && result != NULL && !handle_greeting(call, result))
         mcp_call_fail(call,
                       "The server speaks a version of the protocol that the gateway doesn't know. Upgrade Lapse.");
     mcp_call_answer(call, json_incref(answer));
     json_t *code = json_object_get(json_object_get(answer, "error"), "code");
     if (call->access != NULL && call->request.version != NULL &&
-        (is(type, "input_required") || json_integer_value(code) == MCP_HEADER_MISMATCH))
+        (string_equals(type, "input_required") || json_integer_value(code) == MCP_HEADER_MISMATCH))
         mcp_call_set_state(call, CALL_REPEATING);
     else
         mcp_call_finish(call, LAPSE_TOOL_CALL_COMPLETED);
@@ -102,7 +102,8 @@ static void take_answer(struct mcp_call *call, json_t *answer)
 
 /* ---- Requests and notifications */
 
-/* For a message that doesn't say which call has caused it: the newest one, if all that may have caused it have access. */
+/* Attributes a message that names no call to the newest running call. Returns NULL unless all calls that could have
+ * caused it still have access. */
 static struct mcp_call *likely_cause(struct mcp_session *session)
 {
     struct mcp_call *call, *found = NULL;
@@ -115,7 +116,7 @@ static struct mcp_call *likely_cause(struct mcp_session *session)
     return session->haunted ? NULL : found;
 }
 
-/* What tells nothing of the server's data, and needs no grant. */
+/* Returns true for a message that reveals none of the server's data and needs no grant. */
 static bool is_harmless(const json_t *method)
 {
     static const char *const methods[] = {"ping",
@@ -125,13 +126,13 @@ static bool is_harmless(const json_t *method)
                                           "notifications/resources/list_changed",
                                           "notifications/subscriptions/acknowledged"};
     for (size_t i = 0; i < ARRAY_LEN(methods); i++)
-        if (is(method, methods[i]))
+        if (string_equals(method, methods[i]))
             return true;
     return false;
 }
 
-/* Gives the server's request an id of the core. False: too many are open. */
-static bool note_question(struct mcp_session *session, const struct mcp_call *call, json_t *message)
+/* Assigns the server's request an ID from the core. Returns false if too many are pending. */
+static bool track_server_request(struct mcp_session *session, const struct mcp_call *call, json_t *message)
 {
     for (uint32_t i = session->n_questions; i-- > 0;) {
         struct question *old = &session->questions[i];
@@ -151,8 +152,8 @@ static bool note_question(struct mcp_session *session, const struct mcp_call *ca
     return true;
 }
 
-/* The server takes a question back. False: none is open by this id. */
-static bool withdraw_question(struct mcp_session *session, json_t *params)
+/* Handles the server's cancellation of its own request. Returns false if no pending request has this ID. */
+static bool cancel_server_request(struct mcp_session *session, json_t *params)
 {
     for (uint32_t i = 0; i < session->n_questions; i++) {
         struct question *question = &session->questions[i];
@@ -167,13 +168,13 @@ static bool withdraw_question(struct mcp_session *session, json_t *params)
     return false;
 }
 
-static bool pass_on(struct mcp_session *session, struct mcp_call *call, json_t *message)
+static bool forward_message(struct mcp_session *session, struct mcp_call *call, json_t *message)
 {
     struct lapse_error error;
     json_t *method = json_object_get(message, "method"), *params = json_object_get(message, "params");
     json_t *subscription = json_object_get(json_object_get(params, "_meta"), META_SUBSCRIPTION);
-    bool harmless = is_harmless(method), progress = is(method, "notifications/progress");
-    if (is(method, "roots/list")) /* see mcp_capabilities_trim */
+    bool harmless = is_harmless(method), progress = string_equals(method, "notifications/progress");
+    if (string_equals(method, "roots/list")) /* see mcp_capabilities_trim */
         return false;
     if (progress || subscription != NULL) {
         call = call_by_number(session, progress ? json_object_get(params, "progressToken") : subscription);
@@ -187,9 +188,9 @@ static bool pass_on(struct mcp_session *session, struct mcp_call *call, json_t *
     if (session->front == NULL || (call != NULL && !mcp_call_may_pass(call)) || !(guarded || harmless) ||
         (!guarded && !lapse_is_ok(mcp_access_identify(session->core->options.access, &session->agent, &error))))
         return false;
-    if (json_object_get(message, "id") != NULL && !note_question(session, call, message))
+    if (json_object_get(message, "id") != NULL && !track_server_request(session, call, message))
         return false;
-    if (is(method, "notifications/cancelled") && !withdraw_question(session, params))
+    if (string_equals(method, "notifications/cancelled") && !cancel_server_request(session, params))
         return false;
     session->front->send(session->owner, call == NULL ? NULL : call->route, message, false);
     return true;
@@ -199,30 +200,30 @@ void mcp_server_message(struct mcp_session *session, struct mcp_call *call, stru
 {
     json_t *message = mcp_message_read(text), *id = json_object_get(message, "id");
     if (json_is_object(id) ||
-        json_is_array(id)) { /* a refusal would repeat it, and numbers grow when they are written */
+        json_is_array(id)) { /* A refusal would echo the ID, and numbers can grow when they are serialized. */
         session->core->messages_dropped++;
     } else if (json_is_string(json_object_get(message, "method"))) {
-        if (!pass_on(session, call, message)) {
+        if (!forward_message(session, call, message)) {
             session->core->messages_dropped++;
-            /* A tool that waits for an answer would wait in vain. */
+            /* Respond with an error, because the tool would otherwise wait forever. */
             json_t *refusal = id == NULL ? NULL : mcp_error_new(id, MCP_REFUSED, "the gateway has not passed this on");
             if (refusal != NULL && !session->gone)
                 mcp_session_send(session, NULL, refusal);
             json_decref(refusal);
         }
     } else {
-        /* On a call's own stream an error may lack the id. */
+        /* On a call's own stream, an error may lack the ID. */
         bool fails = json_is_object(json_object_get(message, "error"));
         struct mcp_call *answered = fails && (id == NULL || json_is_null(id)) ? call : call_by_number(session, id);
         if (answered != NULL && fails != json_is_object(json_object_get(message, "result")))
-            take_answer(answered, message);
+            handle_response(answered, message);
         else
             session->core->messages_dropped++;
     }
     json_decref(message);
 }
 
-/* ---- When nothing more comes */
+/* --- Calls without a response ------------------------------------------------------------------------------------- */
 
 static void fail_unanswered(struct mcp_call *call, enum mcp_fate fate, const char *why)
 {

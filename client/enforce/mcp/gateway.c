@@ -1,7 +1,8 @@
 /* See gateway.h.
  *
- *   serving --SIGTERM--> draining --no call waits--> stopping --the core is empty--> the server's side ends --> uv_stop
- *      '--SIGINT, or another process has the point's id--^ */
+ *   serving --SIGTERM--> draining --no call waits--> stopping --the core is empty--> the back end closes --> uv_stop
+ *      '--SIGINT, or the guard is fenced-----------------^
+ */
 #include "client/enforce/mcp/gateway.h"
 
 #include <signal.h>
@@ -24,12 +25,12 @@
 #include "client/enforce/common/location.h"
 #include "client/enforce/common/own_directory.h"
 
-/* The guard reports a call as failed when its verdict takes longer than this. */
+/* The guard reports a call as failed if its outcome takes longer than this. */
 #define SESSION_END_MS (LIMIT_MCP_STOP_MS + 1500)
 #define SESSION_END_HTTP_MS (LIMIT_MCP_STOP_UNREAD_MS + 1500)
-/* A client sends its first message at once, and gives up after a minute. */
+/* A client sends its first message immediately, and times out after a minute. */
 #define READY_MS 20000
-/* A scan that takes this many attempts logs the obstacles. Keepers normally exit before. */
+/* A scan that takes this many attempts logs the obstacles. Keepers normally exit earlier. */
 #define SCAN_WARNING_ATTEMPT 5
 
 struct gateway {
@@ -37,16 +38,16 @@ struct gateway {
     const struct mcp_source *source;
     struct mcp_config *config;
     struct mcp_access *access;
-    _Atomic(struct mcp_core *) core; /* the thread for metrics runs before it is made */
-    /* One of the two sides, and one of the two fronts. */
+    _Atomic(struct mcp_core *) core; /* Atomic because the metrics thread starts before the core is created. */
+    /* One of the two back ends and one of the two front ends are set. */
     struct http_server *http_server;
     struct stdio_server *stdio_server;
     struct http_front *http_front;
     struct stdio_front *stdio_front;
-    struct mcp_agent agent;        /* on standard input */
-    struct advisory_probe *probe;  /* of a server with a URL */
-    const char *advisory;          /* what it has found */
-    struct server_records records; /* of the servers that the gateway starts */
+    struct mcp_agent agent;        /* The AI agent on standard input. */
+    struct advisory_probe *probe;  /* Set for a server with a URL. */
+    const char *advisory;          /* The probe's result. */
+    struct server_records records; /* Records of the servers that the gateway starts. */
     _Atomic(bool) is_scan_requested;
     uint32_t scan_attempts;
     enum { SERVING, DRAINING, STOPPING } phase;
@@ -96,7 +97,7 @@ static void on_core_stopped(void *arg)
         http_server_close(gateway->http_server, on_server_closed, gateway);
 }
 
-static void stop(void *arg)
+static void stop_gateway(void *arg)
 {
     struct gateway *gateway = arg;
     if (gateway->phase == STOPPING)
@@ -109,7 +110,7 @@ static void stop(void *arg)
     gateway->stdio_front = NULL;
 }
 
-/* ---- What the point calls back */
+/* --- Callbacks of the point --------------------------------------------------------------------------------------- */
 
 static void on_stop(struct point *point, int signal)
 {
@@ -119,7 +120,7 @@ static void on_stop(struct point *point, int signal)
     if (waiting > 0)
         gateway->phase = DRAINING;
     else
-        stop(gateway);
+        stop_gateway(gateway);
 }
 
 static void continue_scan(struct gateway *gateway)
@@ -136,7 +137,7 @@ static void on_tick(struct point *point)
 {
     struct gateway *gateway = gateway_of(point);
     if (point->put_out || (gateway->phase == DRAINING && http_front_drain(gateway->http_front) == 0))
-        stop(gateway);
+        stop_gateway(gateway);
     continue_scan(gateway);
     mcp_core_tick(gateway->core);
     http_front_tick(gateway->http_front);
@@ -146,7 +147,7 @@ static void on_tick(struct point *point)
         advisory_probe_look(gateway->probe);
 }
 
-static lapse_result reload(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
+static lapse_result reload_config(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
 {
     struct gateway *gateway = gateway_of(point);
     struct mcp_config *fresh = mem_calloc(1, sizeof *fresh), *config = gateway->config;
@@ -170,11 +171,11 @@ static void on_renewed(struct point *point)
     http_front_renewed(gateway_of(point)->http_front);
 }
 
-/* ---- From beginning to end */
+/* --- Startup ------------------------------------------------------------------------------------------------------ */
 
-/* Each client starts a gateway of its own from the same settings. This one takes the first number that no other holds, by
- * a socket without a file: the kernel frees it with the process. */
-static lapse_result take_number(struct point_config *config, struct lapse_error *error)
+/* Each client starts its own gateway from the same settings. This appends the first free instance number to the point's
+ * ID. It reserves the number with an abstract socket, which the kernel releases when the process exits. */
+static lapse_result reserve_instance_number(struct point_config *config, struct lapse_error *error)
 {
     const size_t id_len = strnlen(config->id, sizeof config->id - sizeof "-256"),
                  path_len = strlen(config->state_directory);
@@ -196,14 +197,14 @@ static lapse_result take_number(struct point_config *config, struct lapse_error 
                       "%u gateways run with this point.id: end some, or choose another", LIMIT_MCP_SERVERS);
 }
 
-static lapse_result begin(struct gateway *gateway, bool accept_new_history, struct lapse_error *error)
+static lapse_result start_point(struct gateway *gateway, bool accept_new_history, struct lapse_error *error)
 {
     const bool has_url = gateway->source->command == NULL;
     lapse_result result = lapse_ok();
     if (gateway->config->listen[0] == '\0')
         result = stdio_front_agent(&gateway->agent, error);
     if (gateway->config->listen[0] == '\0' && lapse_is_ok(result))
-        result = take_number(&gateway->config->point, error);
+        result = reserve_instance_number(&gateway->config->point, error);
     /* No scan can find the calls at a URL, or the processes of a server without a record. */
     const char *directory = has_url ? "" : gateway->config->point.state_directory;
     const bool can_scan = directory[0] != '\0';
@@ -230,7 +231,7 @@ static lapse_result begin(struct gateway *gateway, bool accept_new_history, stru
                   .advisory = advisory,
                   .terminate_timeout_ms = has_url ? SESSION_END_HTTP_MS : SESSION_END_MS},
         .callbacks = {.guard = {.on_terminate_session = on_terminate_session, .on_scan = can_scan ? on_scan : NULL},
-                      .reload = reload,
+                      .reload = reload_config,
                       .renewed = on_renewed,
                       .stop = on_stop,
                       .tick = on_tick,
@@ -239,7 +240,7 @@ static lapse_result begin(struct gateway *gateway, bool accept_new_history, stru
     return point_begin(&gateway->point, &options, error);
 }
 
-static lapse_result serve(struct gateway *gateway, struct lapse_error *error)
+static lapse_result serve_agents(struct gateway *gateway, struct lapse_error *error)
 {
     const struct mcp_config *config = gateway->config;
     lapse_result result = mcp_access_new(&gateway->point, config->name, &config->access, &gateway->access, error);
@@ -264,14 +265,14 @@ static lapse_result serve(struct gateway *gateway, struct lapse_error *error)
         result =
             http_front_open(&gateway->point.loop, config, gateway->core, gateway->access, &gateway->http_front, error);
     } else {
-        result = stdio_front_open(&gateway->point.loop, gateway->core, &gateway->agent, stop, gateway,
+        result = stdio_front_open(&gateway->point.loop, gateway->core, &gateway->agent, stop_gateway, gateway,
                                   &gateway->stdio_front, error);
         if (lapse_is_ok(result))
             result = lapse_guard_wait_ready(gateway->point.guard, READY_MS, error);
     }
     if (lapse_is_ok(result))
         return point_serve(&gateway->point, error);
-    stop(gateway);
+    stop_gateway(gateway);
     (void)uv_run(&gateway->point.loop, UV_RUN_DEFAULT);
     return result;
 }
@@ -284,15 +285,15 @@ lapse_result mcp_gateway_run(const struct mcp_source *source, struct mcp_config 
     log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
     (void)umask(0007);
-    if (source->command != NULL) /* the server has the same user, and must not change the gateway's memory */
+    if (source->command != NULL) /* The server runs as the same user, and must not modify the gateway's memory. */
         (void)prctl(PR_SET_DUMPABLE, 0);
-    /* A call takes two connections, and the usual soft limit is 1024. */
+    /* A call uses two connections, and the usual soft limit is 1024. */
     CHECK(getrlimit(RLIMIT_NOFILE, &files) == 0);
     (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
-    lapse_result result = begin(&gateway, accept_new_history, error);
+    lapse_result result = start_point(&gateway, accept_new_history, error);
     if (!lapse_is_ok(result))
         return result;
-    result = serve(&gateway, error);
+    result = serve_agents(&gateway, error);
     mcp_access_close(gateway.access);
     point_end(&gateway.point);
     http_server_free(gateway.http_server);

@@ -21,17 +21,17 @@ const char *http_header(const struct http_connection *connection, const char *na
     return json_string_value(json_object_get(connection->headers, name));
 }
 
-/* ---- Answers */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-static void put(struct http_connection *connection, struct slice bytes)
+static void write_bytes(struct http_connection *connection, struct slice bytes)
 {
     connection->since_ms = clock_boot_ms();
     if (connection->state != HTTP_CLOSING && bytes.len > 0 && !lapse_is_ok(stream_write(connection->stream, bytes)))
         http_connection_close(connection, false);
 }
 
-static void put_head(struct http_connection *connection, unsigned status, const char *headers, const char *type,
-                     const char *length)
+static void write_head(struct http_connection *connection, unsigned status, const char *headers, const char *type,
+                       const char *length)
 {
     char head[1024];
     int len =
@@ -41,10 +41,10 @@ static void put_head(struct http_connection *connection, unsigned status, const 
                  type == NULL ? "" : "Content-Type: ", type == NULL ? "" : type, type == NULL ? "" : "\r\n", length,
                  connection->keep_alive ? "" : "Connection: close\r\n");
     CHECK(len > 0 && (size_t)len < sizeof head);
-    put(connection, slice_of(head, (size_t)len));
+    write_bytes(connection, slice_of(head, (size_t)len));
 }
 
-static void end_answer(struct http_connection *connection)
+static void finish_response(struct http_connection *connection)
 {
     if (connection->state != HTTP_CLOSING && connection->keep_alive)
         connection->state = HTTP_READING;
@@ -57,16 +57,16 @@ void http_respond(struct http_connection *connection, unsigned status, const cha
 {
     char length[40];
     (void)snprintf(length, sizeof length, "Content-Length: %zu", body.len);
-    put_head(connection, status, headers, type, length);
+    write_head(connection, status, headers, type, length);
     if (connection->method != HTTP_HEAD)
-        put(connection, body);
-    end_answer(connection);
+        write_bytes(connection, body);
+    finish_response(connection);
 }
 
 void http_begin_events(struct http_connection *connection, const char *headers)
 {
-    /* The second one tells nginx not to hold events back. */
-    put_head(connection, 200, headers, "text/event-stream", "Transfer-Encoding: chunked\r\nX-Accel-Buffering: no");
+    /* X-Accel-Buffering disables nginx's buffering of events. */
+    write_head(connection, 200, headers, "text/event-stream", "Transfer-Encoding: chunked\r\nX-Accel-Buffering: no");
     if (connection->state != HTTP_CLOSING)
         connection->state = HTTP_STREAMING;
 }
@@ -76,25 +76,25 @@ void http_send_event(struct http_connection *connection, struct slice data)
     char begin[64];
     const char *field = data.len == 0 ? ":" : "event: message\ndata: ";
     (void)snprintf(begin, sizeof begin, "%zx\r\n%s", strlen(field) + data.len + 2, field);
-    put(connection, slice_str(begin));
-    put(connection, data);
-    put(connection, slice_str("\n\n\r\n"));
+    write_bytes(connection, slice_str(begin));
+    write_bytes(connection, data);
+    write_bytes(connection, slice_str("\n\n\r\n"));
 }
 
 void http_end_events(struct http_connection *connection)
 {
-    put(connection, slice_str("0\r\n\r\n"));
-    end_answer(connection);
+    write_bytes(connection, slice_str("0\r\n\r\n"));
+    finish_response(connection);
 }
 
-/* ---- The parser's callbacks; -1 ends the connection */
+/* --- The parser's callbacks; -1 closes the connection ------------------------------------------------------------- */
 
 static struct http_connection *connection_of(http_parser *parser)
 {
     return CONTAINER_OF(parser, struct http_connection, parser);
 }
 
-static int keep(struct buf *buf, const char *bytes, size_t len)
+static int append_bytes(struct buf *buf, const char *bytes, size_t len)
 {
     return lapse_is_ok(buf_append(buf, bytes, len)) ? 0 : -1;
 }
@@ -105,13 +105,13 @@ static int on_begin(http_parser *parser)
     buf_clear(&connection->target);
     connection->too_long = false;
     connection->since_ms = clock_boot_ms();
-    /* Who asks on without reading would pile answers up. */
+    /* A client that keeps sending requests without reading would accumulate responses. */
     return connection->state == HTTP_READING && stream_pending(connection->stream) <= LIMIT_STREAM_LOW_WATER ? 0 : -1;
 }
 
 static int on_target(http_parser *parser, const char *bytes, size_t len)
 {
-    return keep(&connection_of(parser)->target, bytes, len);
+    return append_bytes(&connection_of(parser)->target, bytes, len);
 }
 
 static int end_header(struct http_connection *connection)
@@ -124,7 +124,7 @@ static int end_header(struct http_connection *connection)
     for (size_t i = 0; i < name->len; i++)
         name->data[i] = (uint8_t)tolower(name->data[i]);
     if (memchr(name->data, ' ', name->len) != NULL || !slice_is_text(buf_slice(value), false) ||
-        keep(name, "", 1) != 0 || keep(value, "", 1) != 0)
+        append_bytes(name, "", 1) != 0 || append_bytes(value, "", 1) != 0)
         return -1;
     const char *key = (const char *)name->data, *text = (const char *)value->data,
                *before = http_header(connection, key);
@@ -139,14 +139,14 @@ static int end_header(struct http_connection *connection)
 static int on_name(http_parser *parser, const char *bytes, size_t len)
 {
     struct http_connection *connection = connection_of(parser);
-    return end_header(connection) != 0 ? -1 : keep(&connection->name, bytes, len);
+    return end_header(connection) != 0 ? -1 : append_bytes(&connection->name, bytes, len);
 }
 
 static int on_value(http_parser *parser, const char *bytes, size_t len)
 {
     struct http_connection *connection = connection_of(parser);
     connection->in_value = true;
-    return keep(&connection->value, bytes, len);
+    return append_bytes(&connection->value, bytes, len);
 }
 
 static int on_head(http_parser *parser)
@@ -155,7 +155,7 @@ static int on_head(http_parser *parser)
     if (end_header(connection) != 0 || parser->http_major != 1 || parser->http_minor != 1 ||
         parser->method == HTTP_CONNECT)
         return -1;
-    /* Java's client offers HTTP/2 like this. The offer is ignored. */
+    /* Java's client offers HTTP/2 through Upgrade. Ignore the offer. */
     parser->upgrade = 0;
     connection->method = (enum http_method)parser->method;
     connection->keep_alive = http_should_keep_alive(parser) != 0;
@@ -165,14 +165,14 @@ static int on_head(http_parser *parser)
     connection->callbacks->on_head(connection);
     const char *expect = http_header(connection, "expect");
     if (expect != NULL && strcasecmp(expect, "100-continue") == 0)
-        put(connection, slice_str("HTTP/1.1 100 Continue\r\n\r\n"));
+        write_bytes(connection, slice_str("HTTP/1.1 100 Continue\r\n\r\n"));
     return connection->state == HTTP_READING ? 0 : -1;
 }
 
 static int on_body(http_parser *parser, const char *bytes, size_t len)
 {
     struct http_connection *connection = connection_of(parser);
-    connection->too_long = connection->too_long || keep(&connection->body, bytes, len) != 0;
+    connection->too_long = connection->too_long || append_bytes(&connection->body, bytes, len) != 0;
     return 0;
 }
 
@@ -186,7 +186,7 @@ static void forget_request(struct http_connection *connection)
 static int on_complete(http_parser *parser)
 {
     struct http_connection *connection = connection_of(parser);
-    /* Headers behind the body would change what on_head has decided by. */
+    /* Reject trailers, which would change the headers on which on_head based its decision. */
     if (connection->name.len > 0)
         return -1;
     connection->state = HTTP_WAITING;
@@ -213,7 +213,7 @@ static void on_data(struct stream *stream, struct slice bytes)
                                                   .on_body = on_body,
                                                   .on_message_complete = on_complete};
     struct http_connection *connection = stream->owner;
-    if (bytes.len > 0) /* none would mean the end */
+    if (bytes.len > 0) /* The parser treats zero bytes as the end of input. */
         (void)http_parser_execute(&connection->parser, &settings, (const char *)bytes.data, bytes.len);
     if (HTTP_PARSER_ERRNO(&connection->parser) == HPE_OK)
         return;

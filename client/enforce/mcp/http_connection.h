@@ -1,10 +1,11 @@
-/* The server's end of one connection of HTTP/1.1 on a stream, with one request at a time. Unlike libmicrohttpd it runs on
- * the loop, takes the certificates of net/tls, and notices at once when a client that waits hangs up.
+/* The server side of one HTTP/1.1 connection on a stream, with one request at a time. Unlike libmicrohttpd, it runs on
+ * the loop, uses the certificates of net/tls, and immediately detects that a waiting client has disconnected.
  *
  *   READING --the head--> on_head --the body--> on_request --> WAITING --http_respond--------------------> READING
  *                                                                 '--http_begin_events--> STREAMING --end--^
  *
- * A client that sends while it waits or has much to read, or sends what isn't HTTP/1.1, loses its connection. */
+ * A client is disconnected if it sends a request while another is pending or much output is unread, or if it does not
+ * use HTTP/1.1. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_HTTP_CONNECTION_H
 #define LAPSE_CLIENT_ENFORCE_MCP_HTTP_CONNECTION_H
 
@@ -15,49 +16,50 @@
 
 struct http_connection;
 struct http_callbacks {
-    /* The head is complete. Sets `body.max`, which is 0 before: a longer body is read, and thrown away. */
+    /* Called when the head is complete. It sets `body.max`, which starts at 0. A longer body is read and discarded. */
     void (*on_head)(struct http_connection *connection);
-    /* The request is complete. Its parts are valid during the call; the answer may come later. */
+    /* Called when the request is complete. Its parts are valid only during the call, but the response may be sent
+     * later. */
     void (*on_request)(struct http_connection *connection);
-    /* The last one, from the loop. */
+    /* The last callback, which the loop invokes. */
     void (*on_close)(struct http_connection *connection);
 };
 
-/* A member of the owner's struct. */
+/* Embed this in the owner's struct. */
 struct http_connection {
     struct stream *stream;
     const struct http_callbacks *callbacks;
     struct stream_peer peer;
     enum { HTTP_READING, HTTP_WAITING, HTTP_STREAMING, HTTP_CLOSING } state;
-    int64_t since_ms; /* of the last answer or event, or the request's beginning; on the boot clock */
+    int64_t since_ms; /* Boot time of the last response or event, or of the request's start. */
     /* The request. */
     enum http_method method;
     struct buf target;
-    json_t *headers; /* by their names in lower case; those that came twice are joined by a comma */
+    json_t *headers; /* By lower-case name. Repeated headers are joined with a comma. */
     struct buf body;
-    uint64_t announced; /* bytes of the body; UINT64_MAX: not known */
+    uint64_t announced; /* Announced length of the body, or UINT64_MAX if unknown. */
     bool too_long;
-    /* The parser's. */
+    /* The parser's state. */
     http_parser parser;
     struct buf name, value;
     bool in_value, keep_alive;
 };
 
-/* For the callback that accepts `stream`. */
+/* Call it from the callback that accepts `stream`. */
 void http_connection_init(struct http_connection *connection, struct stream *stream,
                           const struct http_callbacks *callbacks);
-/* NULL: the request has none of this name, which is in lower case. */
+/* Returns the request's header with this lower-case name, or NULL. */
 const char *http_header(const struct http_connection *connection, const char *name);
 
-/* These do nothing once the connection is closing. `headers`: more of them, each with its CRLF; or "". `type` NULL: there
- * is no body. */
+/* These functions do nothing once the connection is closing. `headers` holds additional headers, each terminated by
+ * CRLF, or is "". `type` is NULL if there is no body. */
 void http_respond(struct http_connection *connection, unsigned status, const char *headers, const char *type,
                   struct slice body);
 void http_begin_events(struct http_connection *connection, const char *headers);
-/* `data`: one line. Empty: a comment, which keeps the stream from being taken for dead. */
+/* Sends `data`, which must be one line. Empty data sends a comment as a keepalive. */
 void http_send_event(struct http_connection *connection, struct slice data);
 void http_end_events(struct http_connection *connection);
-/* `gently`: what is queued is sent first. */
+/* Closes the connection. With `gently`, queued data is sent first. */
 void http_connection_close(struct http_connection *connection, bool gently);
 
 #endif

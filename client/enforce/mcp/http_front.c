@@ -1,10 +1,10 @@
 /* See http_front.h.
  *
- * A *client* is a connection, and the route of the call that it waits for. A *tenant* is a subject with what it holds:
- * clients and conversations. A *conversation* is a session of the core. It has an id if `initialize` has begun it;
- * messages without an id share one conversation for each token and kind of version.
+ * A *client* is a connection, and the route of the call that it waits for. A *tenant* is a subject with its clients and
+ * conversations. A *conversation* is a session of the core. It has an ID if `initialize` started it. Messages without
+ * an ID share one conversation for each token and kind of version (old or new).
  *
- * An answer is plain JSON, unless something comes before it or it takes long: then it becomes a stream of events. */
+ * A response is plain JSON. It becomes an event stream if another message precedes it or if it takes long. */
 #include "client/enforce/mcp/http_front.h"
 
 #include <stdio.h>
@@ -27,11 +27,11 @@
 #include "net/tls/tls.h"
 
 #define ID_BYTES 16
-/* Proxies and clients give a silent connection up after a minute. */
+/* Proxies and clients close an idle connection after a minute. */
 #define KEEP_ALIVE_MS 15000
-/* A client that doesn't read has so long to take its last answer. */
-#define LAST_WORDS_MS 3000
-/* Each takes two checks of a signature. */
+/* Time that a client has to read its final response. */
+#define FINAL_RESPONSE_MS 3000
+/* Maximum certificates reverified per tick. Each costs two signature checks. */
 #define VERIFIED_PER_TICK 256
 
 struct conversation {
@@ -39,12 +39,12 @@ struct conversation {
     TAILQ_ENTRY(conversation) entry;
     struct mcp_session *session;
     struct mcp_agent agent;
-    char id[2 * ID_BYTES + 1]; /* "": it has none */
-    bool is_new;               /* for the new version */
-    bool over;                 /* nobody finds it any more, and the next tick closes it */
+    char id[2 * ID_BYTES + 1]; /* "" if it has none. */
+    bool is_new;               /* It uses the new protocol version. */
+    bool over;                 /* Lookups no longer find it, and the next tick closes it. */
     int64_t used_ms;
     uint32_t n_waiting;
-    struct client *listener; /* its GET */
+    struct client *listener; /* The client with its GET stream. */
 };
 
 struct tenant {
@@ -53,22 +53,22 @@ struct tenant {
     char subject[LIMIT_PRINCIPAL + 1];
     TAILQ_HEAD(, client) clients;
     uint32_t n_clients;
-    TAILQ_HEAD(, conversation) conversations; /* the longest unused first */
+    TAILQ_HEAD(, conversation) conversations; /* Least recently used first. */
 };
 
 struct client {
     struct http_connection http;
     struct http_front *front;
-    struct tenant *tenant; /* NULL: a stranger, so far */
+    struct tenant *tenant; /* NULL until the client is authenticated. */
     TAILQ_ENTRY(client) in_front, in_tenant, in_strangers;
     bool is_stranger;
     const char *advisory; /* as in mcp_agent */
-    uint32_t verified;    /* the front's `identity_number` under which its certificate was verified */
-    /* Of the request that is read or answered. */
+    uint32_t verified;    /* The `identity_number` under which its certificate was verified. */
+    /* State of the request that is being read or served. */
     struct mcp_agent agent;
     lapse_result admitted;
     struct lapse_error why;
-    struct conversation *conversation; /* while it waits or listens */
+    struct conversation *conversation; /* Set while it waits or listens. */
     struct mcp_call *call;
     bool greets, takes_events, is_subscription;
 };
@@ -87,9 +87,9 @@ struct http_front {
     bool draining, closed;
 };
 
-/* ---- Answers */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-static void respond(struct client *client, unsigned status, const char *headers, const json_t *message, bool last)
+static void send_message(struct client *client, unsigned status, const char *headers, const json_t *message, bool last)
 {
     struct http_connection *http = &client->http;
     struct client *each;
@@ -114,24 +114,24 @@ static void respond(struct client *client, unsigned status, const char *headers,
     buf_free(&text);
 }
 
-/* Takes over `error`. */
+/* Takes ownership of `error`. */
 static void refuse_with(struct client *client, unsigned status, json_t *error)
 {
-    respond(client, status,
-            status == 401   ? "WWW-Authenticate: Bearer realm=\"lapse\"\r\n"
-            : status == 405 ? "Allow: GET, POST, DELETE\r\n"
-                            : "",
-            error, true);
+    send_message(client, status,
+                 status == 401   ? "WWW-Authenticate: Bearer realm=\"lapse\"\r\n"
+                 : status == 405 ? "Allow: GET, POST, DELETE\r\n"
+                                 : "",
+                 error, true);
     json_decref(error);
 }
 
-static void refuse(struct client *client, unsigned status, const char *text)
+static void refuse_request(struct client *client, unsigned status, const char *text)
 {
     refuse_with(client, status, mcp_error_new(NULL, MCP_REFUSED, "%s", text));
 }
 
-/* The client neither waits nor listens any more. */
-static void detach(struct client *client)
+/* Detaches the client from its conversation, so that it neither waits nor listens. */
+static void detach_client(struct client *client)
 {
     struct conversation *conversation = client->conversation;
     if (conversation->listener == client) {
@@ -145,23 +145,24 @@ static void detach(struct client *client)
     client->call = NULL;
 }
 
-/* Ends its answer without a message. */
+/* Completes the client's response without a message. */
 static void dismiss(struct client *client)
 {
-    detach(client);
+    detach_client(client);
     if (client->http.state == HTTP_WAITING)
         http_begin_events(&client->http, "");
     http_end_events(&client->http);
 }
 
-/* ---- What the core calls */
+/* --- Callbacks of the core ---------------------------------------------------------------------------------------- */
 
 static void on_send(void *owner, void *route, const json_t *message, bool last)
 {
     struct conversation *conversation = owner;
     struct client *client = route != NULL ? route : conversation->listener;
     char headers[64] = "";
-    /* The answer to `initialize` is plain JSON: only that says whether there is a session to name in its head. */
+    /* The response to `initialize` is plain JSON, because only the result shows whether its head must name a
+     * session. */
     if (client == NULL || (!last && (client->greets || !client->takes_events)))
         return;
     json_t *error = json_object_get(message, "error");
@@ -170,9 +171,10 @@ static void on_send(void *owner, void *route, const json_t *message, bool last)
         (void)snprintf(headers, sizeof headers, "Mcp-Session-Id: %s\r\n", conversation->id);
     conversation->over |= client->greets && error != NULL;
     if (last)
-        detach(client);
-    respond(client, conversation->is_new && code <= MCP_HEADER_MISMATCH && code >= MCP_UNSUPPORTED_VERSION ? 400 : 200,
-            headers, message, last);
+        detach_client(client);
+    send_message(client,
+                 conversation->is_new && code <= MCP_HEADER_MISMATCH && code >= MCP_UNSUPPORTED_VERSION ? 400 : 200,
+                 headers, message, last);
 }
 
 static void on_dismiss(void *owner, void *route)
@@ -201,35 +203,36 @@ static void conversation_close(struct conversation *conversation)
     free(conversation);
 }
 
-/* NULL: there are too many. Official clients never end their sessions, so one that is idle makes room. */
+/* Returns NULL if there are too many conversations. Official clients never close their sessions, so an idle one is
+ * evicted. */
 static struct conversation *conversation_open(struct client *client, bool is_new, bool named)
 {
     static const struct mcp_front_ops ops = {.send = on_send, .dismiss = on_dismiss, .gone = on_gone};
     struct tenant *tenant = client->tenant;
-    struct conversation *made = mem_alloc(sizeof *made), *idle;
+    struct conversation *created = mem_alloc(sizeof *created), *idle;
     uint8_t id[ID_BYTES];
-    *made = (struct conversation){.tenant = tenant, .agent = client->agent, .is_new = is_new};
-    made->session = mcp_session_open(tenant->front->core, &client->agent, &ops, made);
-    if (made->session == NULL) {
+    *created = (struct conversation){.tenant = tenant, .agent = client->agent, .is_new = is_new};
+    created->session = mcp_session_open(tenant->front->core, &client->agent, &ops, created);
+    if (created->session == NULL) {
         TAILQ_FOREACH (idle, &tenant->conversations, entry)
             if (idle->n_waiting == 0 && (idle->listener == NULL || idle->over))
                 break;
         if (idle != NULL)
             conversation_close(idle);
-        made->session = mcp_session_open(tenant->front->core, &client->agent, &ops, made);
+        created->session = mcp_session_open(tenant->front->core, &client->agent, &ops, created);
     }
-    if (made->session == NULL) {
-        free(made);
+    if (created->session == NULL) {
+        free(created);
         return NULL;
     }
     random_bytes(id, sizeof id);
-    slice_to_hex(slice_of(id, named ? sizeof id : 0), made->id);
-    TAILQ_INSERT_TAIL(&tenant->conversations, made, entry);
-    return made;
+    slice_to_hex(slice_of(id, named ? sizeof id : 0), created->id);
+    TAILQ_INSERT_TAIL(&tenant->conversations, created, entry);
+    return created;
 }
 
-/* Only among those of this subject, and of this token: whoever has asked for a grant in another's name has its token,
- * and must not get at what the other does by a certificate. */
+/* Searches only the conversations of this subject and token. A user who requested a grant for another subject has its
+ * token, and must not access what that subject does with a certificate. */
 static struct conversation *conversation_find(struct client *client, const char *id, bool is_new)
 {
     struct tenant *tenant = client->tenant;
@@ -246,7 +249,7 @@ static struct conversation *conversation_find(struct client *client, const char 
     return found;
 }
 
-/* ---- Who asks */
+/* --- Authentication ----------------------------------------------------------------------------------------------- */
 
 static void leave_lists(struct client *client)
 {
@@ -262,7 +265,7 @@ static void leave_lists(struct client *client)
     client->tenant = NULL;
 }
 
-/* A connection counts for the agent of its latest request. False: that one has too many. */
+/* Counts the connection for the AI agent of its latest request. Returns false if that AI agent has too many. */
 static bool join_tenant(struct client *client)
 {
     struct http_front *front = client->front;
@@ -280,7 +283,8 @@ static bool join_tenant(struct client *client)
         TAILQ_INIT(&tenant->conversations);
         LIST_INSERT_HEAD(&front->tenants, tenant, entry);
     }
-    /* One for each call and each session's stream; as many again for cancellations, and for idle ones of pools. */
+    /* Allow one for each call and each session's stream, and as many again for cancellations and idle pooled
+     * connections. */
     if (tenant->n_clients >= 2 * (front->config->calls_max + front->config->sessions_max))
         return false;
     if (client->is_stranger && front->tls != NULL)
@@ -292,7 +296,7 @@ static bool join_tenant(struct client *client)
     return true;
 }
 
-static lapse_result identify(struct client *client, struct lapse_error *error)
+static lapse_result identify_agent(struct client *client, struct lapse_error *error)
 {
     const struct stream_peer *peer = &client->http.peer;
     const char *authorization = http_header(&client->http, "authorization"), *colon = strrchr(peer->address, ':');
@@ -314,7 +318,7 @@ static lapse_result identify(struct client *client, struct lapse_error *error)
         memcpy(agent->key_sha256, peer->key_sha256, SHA256_BYTES);
         agent->login_signer = peer->login_signer;
     }
-    /* The gateway starts the server, so it matters who the agent is on this machine. Once for each connection. */
+    /* If the gateway starts the server, the AI agent's local user matters. Look it up once per connection. */
     uid_t user;
     if (client->is_stranger && client->front->config->url[0] == '\0' &&
         peer_user_find((client->front->tls != NULL ? tls_stream_socket : tcp_stream_socket)(client->http.stream),
@@ -342,20 +346,21 @@ static bool is_listed(const char *list, const char *item)
     return false;
 }
 
-/* Nothing of a body is kept before this has accepted its head. The code stands for an HTTP status: see on_request. */
-static lapse_result admit(struct client *client, struct lapse_error *why)
+/* No part of a body is stored until this function has accepted the head. on_request maps the error code to an HTTP
+ * status. */
+static lapse_result admit_request(struct client *client, struct lapse_error *why)
 {
     struct http_connection *http = &client->http;
     const char *origin = http_header(http, "origin");
     const struct slice target = buf_slice(&http->target);
     struct client *each;
     size_t own = MIN(http->announced, (uint64_t)LIMIT_MCP_REQUEST_BYTES), held = own;
-    /* A foreign page can make a browser show its certificate, and can reach loopback. */
+    /* A web page from another origin can make a browser present its certificate, and can reach loopback. */
     if (origin != NULL && !is_listed(client->front->config->origins, origin))
         return lapse_fail(why, LAPSE_PERMISSION_DENIED, "this Origin is refused: see agents.origins");
     if (!slice_equal(target, slice_str("/mcp")) && !slice_starts_with(target, slice_str("/mcp?")))
         return lapse_fail(why, LAPSE_NOT_FOUND, "the gateway's path is /mcp");
-    lapse_result result = identify(client, why);
+    lapse_result result = identify_agent(client, why);
     if (!lapse_is_ok(result))
         return result;
     if (!join_tenant(client))
@@ -373,16 +378,16 @@ static lapse_result admit(struct client *client, struct lapse_error *why)
 static void on_head(struct http_connection *http)
 {
     struct client *client = CONTAINER_OF(http, struct client, http);
-    client->admitted = admit(client, &client->why);
-    /* Otherwise whoever has lost a token could keep the connections of its subject. */
+    client->admitted = admit_request(client, &client->why);
+    /* Otherwise a client with an invalid token could keep occupying its subject's connections. */
     http->keep_alive = http->keep_alive && lapse_is_ok(client->admitted);
 }
 
 /* ---- Requests */
 
-/* The headers for the server, made from the body; or the error if the agent's own disagree with it. The gateway decides
- * by the body alone, but whoever stands before it may have decided by a header. */
-static json_t *make_headers(const struct http_connection *http, struct mcp_message *message)
+/* Builds the headers for the server from the body. Returns an error if the AI agent's own headers disagree with the
+ * body. The gateway decides by the body alone, but an intermediary in front of it may have decided by a header. */
+static json_t *build_headers(const struct http_connection *http, struct mcp_message *message)
 {
     const char *version = http_header(http, "mcp-protocol-version"), *method = http_header(http, "mcp-method");
     const char *name = http_header(http, "mcp-name"), *key, *wrong = NULL;
@@ -405,7 +410,7 @@ static json_t *make_headers(const struct http_connection *http, struct mcp_messa
                              wrong);
     if (strcmp(message->method, "initialize") == 0 && !is_new)
         return NULL;
-    /* In a session the version is the one that was agreed. */
+    /* Within a session, the negotiated version applies. */
     bool passes = version != NULL && (is_new || http_header(http, "mcp-session-id") == NULL);
     message->headers = json_pack("{s:s*, s:s*}", "mcp-protocol-version", passes ? version : NULL, "mcp-method",
                                  is_new ? message->method : NULL);
@@ -414,14 +419,14 @@ static json_t *make_headers(const struct http_connection *http, struct mcp_messa
     char *encoded = header_value_encode(message->name);
     CHECK(json_object_set_new(message->headers, "mcp-name", json_string(encoded)) == 0);
     free(encoded);
-    /* Only the server knows which arguments these repeat, and in this version it must compare them. */
+    /* Only the server knows which arguments these headers mirror, and this version requires it to compare them. */
     json_object_foreach (http->headers, key, value)
         if (strncmp(key, "mcp-param-", 10) == 0)
             CHECK(json_object_set(message->headers, key, value) == 0);
     return NULL;
 }
 
-static void take_message(struct client *client, const struct mcp_message *message)
+static void handle_message(struct client *client, const struct mcp_message *message)
 {
     const char *id = http_header(&client->http, "mcp-session-id");
     const char *version = http_header(&client->http, "mcp-protocol-version");
@@ -432,14 +437,14 @@ static void take_message(struct client *client, const struct mcp_message *messag
         id = NULL;
     struct conversation *conversation = client->greets ? NULL : conversation_find(client, id == NULL ? "" : id, is_new);
     if (asks && client->front->draining) {
-        refuse(client, 503, "the gateway is shutting down: try again");
+        refuse_request(client, 503, "the gateway is shutting down: try again");
     } else if (id != NULL && conversation == NULL) {
-        refuse(client, 404, "there is no such session: begin with initialize");
+        refuse_request(client, 404, "there is no such session: begin with initialize");
     } else if (!asks && id == NULL) {
-        /* Without a session an id could be that of any client of this agent. Servers ignore these, too. */
+        /* Without a session, an ID could belong to any client of this AI agent. Servers ignore such messages too. */
         http_respond(&client->http, 202, "", NULL, slice_of(NULL, 0));
     } else if (conversation == NULL && (conversation = conversation_open(client, is_new, client->greets)) == NULL) {
-        refuse(client, 429, "this agent has too many sessions: end one with DELETE");
+        refuse_request(client, 429, "this agent has too many sessions: end one with DELETE");
     } else {
         struct mcp_taken taken = mcp_session_take(conversation->session, &client->agent, message, client);
         conversation->used_ms = clock_boot_ms();
@@ -462,7 +467,7 @@ static void serve_post(struct client *client)
     struct mcp_message message = {0};
     const char *type = http_header(http, "content-type");
     if (type == NULL || strncasecmp(type, "application/json", 16) != 0 || strchr("; ", type[16]) == NULL) {
-        refuse(client, 415, "the Content-Type must be application/json");
+        refuse_request(client, 415, "the Content-Type must be application/json");
         return;
     }
     if (http->too_long) {
@@ -473,9 +478,9 @@ static void serve_post(struct client *client)
     }
     json_t *refusal = mcp_message_parse(buf_slice(&http->body), &message);
     if (refusal == NULL)
-        refusal = make_headers(http, &message);
+        refusal = build_headers(http, &message);
     if (refusal == NULL)
-        take_message(client, &message);
+        handle_message(client, &message);
     else
         refuse_with(client, 400, refusal);
     mcp_message_free(&message);
@@ -491,26 +496,26 @@ static void on_request(struct http_connection *http)
         accept == NULL || strstr(accept, "text/event-stream") != NULL || strstr(accept, "*/*") != NULL;
     if (!lapse_is_ok(client->admitted)) {
         enum lapse_code code = client->admitted.code;
-        refuse(client,
-               code == LAPSE_UNAUTHENTICATED      ? 401
-               : code == LAPSE_PERMISSION_DENIED  ? 403
-               : code == LAPSE_NOT_FOUND          ? 404
-               : code == LAPSE_RESOURCE_EXHAUSTED ? 429
-                                                  : 503,
-               client->why.message);
+        refuse_request(client,
+                       code == LAPSE_UNAUTHENTICATED      ? 401
+                       : code == LAPSE_PERMISSION_DENIED  ? 403
+                       : code == LAPSE_NOT_FOUND          ? 404
+                       : code == LAPSE_RESOURCE_EXHAUSTED ? 429
+                                                          : 503,
+                       client->why.message);
     } else if (http->method == HTTP_POST) {
         serve_post(client);
     } else if ((http->method != HTTP_GET && http->method != HTTP_DELETE) || id == NULL || *id == '\0') {
-        refuse(client, 405, "POST a message; GET and DELETE need an Mcp-Session-Id");
+        refuse_request(client, 405, "POST a message; GET and DELETE need an Mcp-Session-Id");
     } else if ((conversation = conversation_find(client, id, false)) == NULL) {
-        refuse(client, 404, "there is no such session: begin with initialize");
+        refuse_request(client, 404, "there is no such session: begin with initialize");
     } else if (http->method == HTTP_DELETE) {
         conversation_close(conversation);
         http_respond(http, 200, "", NULL, slice_of(NULL, 0));
     } else if (http_header(http, "last-event-id") != NULL) {
-        refuse(client, 400, "streams can't be resumed: a call whose stream has ended was cancelled");
+        refuse_request(client, 400, "streams can't be resumed: a call whose stream has ended was cancelled");
     } else {
-        /* The one before may be dead without our knowing. */
+        /* Replace the previous listener, which may have disconnected unnoticed. */
         if (conversation->listener != NULL)
             dismiss(conversation->listener);
         conversation->listener = client;
@@ -541,7 +546,7 @@ static void on_close(struct http_connection *http)
         mcp_call_abandon(client->call);
     }
     if (client->conversation != NULL)
-        detach(client);
+        detach_client(client);
     leave_lists(client);
     TAILQ_REMOVE(&front->clients, client, in_front);
     front->n_clients--;
@@ -555,7 +560,7 @@ static bool on_accept(void *arg, struct stream *stream)
     struct http_front *front = arg;
     if (front->n_clients >= LIMIT_MCP_CONNECTIONS + LIMIT_MCP_STRANGERS)
         return false;
-    /* With TLS the listener does this, fairly between networks. */
+    /* With TLS, the listener evicts connections, fairly across networks. */
     if (front->tls == NULL && front->n_strangers >= LIMIT_MCP_STRANGERS) {
         struct client *oldest = TAILQ_FIRST(&front->strangers);
         leave_lists(oldest);
@@ -579,15 +584,15 @@ static bool on_tls_accept(void *arg, struct stream *stream, const char *address)
     return on_accept(arg, stream);
 }
 
-/* ---- Time */
+/* --- Timers ------------------------------------------------------------------------------------------------------- */
 
-static void look_at_conversation(struct conversation *conversation, int64_t now_ms)
+static void check_conversation(struct conversation *conversation, int64_t now_ms)
 {
     struct lapse_error error;
     lapse_result known = mcp_access_identify(conversation->tenant->front->access, &conversation->agent, &error);
     if (!lapse_is_ok(known) && conversation->listener != NULL)
         dismiss(conversation->listener);
-    /* Calls that wait get their answers from the core first. */
+    /* Waiting calls first get their responses from the core. */
     if (conversation->n_waiting == 0 &&
         (conversation->over || known.code == LAPSE_UNAUTHENTICATED ||
          (conversation->listener == NULL && now_ms - conversation->used_ms > LIMIT_MCP_SESSION_IDLE_MS)))
@@ -603,11 +608,11 @@ void http_front_tick(struct http_front *front)
         return;
     TAILQ_FOREACH (client, &front->clients, in_front) {
         struct http_connection *http = &client->http;
-        int64_t silent_ms = now_ms - http->since_ms;
+        int64_t idle_ms = now_ms - http->since_ms;
         if (http->state == HTTP_READING &&
-            silent_ms > (client->is_stranger ? LIMIT_PENDING_CONNECTION_MS : LIMIT_MCP_IDLE_MS))
+            idle_ms > (client->is_stranger ? LIMIT_PENDING_CONNECTION_MS : LIMIT_MCP_IDLE_MS))
             http_connection_close(http, true);
-        if (client->conversation != NULL && client->takes_events && !client->greets && silent_ms > KEEP_ALIVE_MS) {
+        if (client->conversation != NULL && client->takes_events && !client->greets && idle_ms > KEEP_ALIVE_MS) {
             if (http->state == HTTP_WAITING)
                 http_begin_events(http, "");
             http_send_event(http, slice_of(NULL, 0));
@@ -623,7 +628,7 @@ void http_front_tick(struct http_front *front)
         other = LIST_NEXT(tenant, entry);
         for (struct conversation *each = TAILQ_FIRST(&tenant->conversations), *next; each != NULL; each = next) {
             next = TAILQ_NEXT(each, entry);
-            look_at_conversation(each, now_ms);
+            check_conversation(each, now_ms);
         }
         if (tenant->n_clients == 0 && TAILQ_EMPTY(&tenant->conversations)) {
             LIST_REMOVE(tenant, entry);
@@ -632,7 +637,7 @@ void http_front_tick(struct http_front *front)
     }
 }
 
-/* ---- From beginning to end */
+/* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
 
 static lapse_result load_identity(const struct point_config *config, struct tls_identity **identity,
                                   struct lapse_error *error)
@@ -647,7 +652,7 @@ void http_front_renewed(struct http_front *front)
     struct tls_identity *fresh = NULL;
     struct lapse_error error;
     if (front == NULL || front->tls == NULL || !lapse_is_ok(load_identity(&front->config->point, &fresh, &error)))
-        return; /* the guard has said what is wrong */
+        return; /* The guard's reload has logged the error. */
     tls_listener_set_identity(front->tls, fresh);
     tls_identity_unref(front->identity);
     front->identity = fresh;
@@ -663,7 +668,7 @@ static lapse_result listen_with_tls(struct http_front *front, uv_loop_t *loop, c
     const struct tls_options options = {.alpn = "http/1.1",
                                         .foreign_clients = true,
                                         .stall_timeout_ms = LIMIT_MCP_IDLE_MS,
-                                        .drain_timeout_ms = LAST_WORDS_MS,
+                                        .drain_timeout_ms = FINAL_RESPONSE_MS,
                                         .send_max = LIMIT_MCP_AGENT_BYTES,
                                         .pending_max = LIMIT_MCP_STRANGERS};
     (void)snprintf(host, sizeof host, "%.*s", (int)(colon - address) - 2 * bracketed, address + bracketed);
@@ -678,24 +683,25 @@ lapse_result http_front_open(uv_loop_t *loop, const struct mcp_config *config, s
                              struct mcp_access *access, struct http_front **front, struct lapse_error *error)
 {
     const char *slashes = strstr(config->listen, "://"), *address = slashes == NULL ? config->listen : slashes + 3;
-    struct http_front *made = mem_calloc(1, sizeof *made);
-    made->config = config;
-    made->core = core;
-    made->access = access;
-    TAILQ_INIT(&made->clients);
-    TAILQ_INIT(&made->strangers);
-    lapse_result result = strncmp(config->listen, "https:", 6) == 0 ? listen_with_tls(made, loop, address, error)
+    struct http_front *created = mem_calloc(1, sizeof *created);
+    created->config = config;
+    created->core = core;
+    created->access = access;
+    TAILQ_INIT(&created->clients);
+    TAILQ_INIT(&created->strangers);
+    lapse_result result = strncmp(config->listen, "https:", 6) == 0 ? listen_with_tls(created, loop, address, error)
                                                                     : listen_clear(address, error);
-    if (lapse_is_ok(result) && made->tls == NULL)
-        result = tcp_listen(loop, address, &(struct tcp_options){.send_max = LIMIT_MCP_AGENT_BYTES}, on_accept, made,
-                            &made->plain, error);
+    if (lapse_is_ok(result) && created->tls == NULL)
+        result = tcp_listen(loop, address, &(struct tcp_options){.send_max = LIMIT_MCP_AGENT_BYTES}, on_accept, created,
+                            &created->plain, error);
     if (!lapse_is_ok(result)) {
-        http_front_close(made);
+        http_front_close(created);
         return result;
     }
-    log_info("listening for agents", LOG_STR("address", config->listen),
-             LOG_U64("port", made->tls != NULL ? tls_listener_port(made->tls) : tcp_listener_port(made->plain)));
-    *front = made;
+    log_info(
+        "listening for agents", LOG_STR("address", config->listen),
+        LOG_U64("port", created->tls != NULL ? tls_listener_port(created->tls) : tcp_listener_port(created->plain)));
+    *front = created;
     return lapse_ok();
 }
 
@@ -705,7 +711,7 @@ uint32_t http_front_drain(struct http_front *front)
     uint32_t n = 0;
     if (front == NULL)
         return 0;
-    /* It still listens: answers to the server's questions, and cancellations, come on new connections. */
+    /* Keep listening, because cancellations and responses to the server's requests arrive on new connections. */
     front->draining = true;
     TAILQ_FOREACH (client, &front->clients, in_front)
         n += client->call != NULL && !client->is_subscription;

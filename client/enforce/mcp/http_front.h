@@ -1,8 +1,8 @@
-/* The front for agents that speak HTTP (Streamable HTTP, old and new versions), at the path /mcp.
+/* The front end for AI agents that use HTTP (Streamable HTTP, old and new versions), at the path /mcp.
  *
- * An agent shows a client certificate, or the token of a grant on this server as "Authorization: Bearer lps_...", with
- * every request. A session's id is made here and is valid only for the agent that it was given to. Events have no ids,
- * so no stream can be resumed. */
+ * With every request, an AI agent presents a client certificate, or the token of a grant on this server as
+ * "Authorization: Bearer lps_...". The gateway generates session IDs, and each is valid only for the AI agent that
+ * received it. Events have no IDs, so streams cannot be resumed. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_HTTP_FRONT_H
 #define LAPSE_CLIENT_ENFORCE_MCP_HTTP_FRONT_H
 
@@ -11,20 +11,20 @@
 
 struct http_front;
 
-/* Listens at config->listen; borrows all. UNAVAILABLE, or what tls_identity_load says. */
+/* Listens on config->listen, and borrows all arguments. Fails with UNAVAILABLE or the error of tls_identity_load. */
 lapse_result http_front_open(uv_loop_t *loop, const struct mcp_config *config, struct mcp_core *core,
                              struct mcp_access *access, struct http_front **front,
                              struct lapse_error *error) LAPSE_MUST_USE;
 
-/* All of these accept NULL. */
+/* The following functions accept NULL. */
 
-/* About once a second. */
+/* Call it about once a second. */
 void http_front_tick(struct http_front *front);
-/* Reads the certificate's files again. Connections of certificates that are no longer accepted end. */
+/* Reloads the certificate files. Connections whose certificates are no longer accepted are closed. */
 void http_front_renewed(struct http_front *front);
-/* Takes no new calls from now on. Returns how many calls agents still wait for. */
+/* Stops accepting new calls. Returns the number of calls that AI agents are still waiting for. */
 uint32_t http_front_drain(struct http_front *front);
-/* Closes its sessions at once, and its connections when their last answers are sent. Frees it from the loop. */
+/* Closes the sessions immediately, and the connections after their final responses. The loop frees the front end. */
 void http_front_close(struct http_front *front);
 
 #endif

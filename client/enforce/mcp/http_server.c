@@ -1,16 +1,17 @@
-/* See http_server.h. A *transfer* is one HTTP request. Libcurl's callbacks only record what has come; the transfer's
- * timer then steps it, so that the core is never called from within libcurl, nor from within one of its own ops.
+/* See http_server.h. A *transfer* is one HTTP request. libcurl's callbacks only record what has arrived, and the
+ * transfer's timer then advances it. The core is therefore never called from within libcurl or from within one of its
+ * own ops.
  *
- * How a call is stopped:
+ * A call is stopped as follows:
  *
- *   not sent completely      the rest is withheld: the server never gets it
- *   old, with a session      notifications/cancelled; again when the call's answer begins, since the first may have
- *                            overtaken the call. Cutting the connection would have no effect
- *   new, or no session       our half of the connection is shut, which the server takes as the cancellation
+ *   not sent completely      the rest is withheld, so the server never receives it
+ *   old, with a session      notifications/cancelled, repeated when the call's response starts, because the first
+ *                            may have overtaken the call. Closing the connection would have no effect
+ *   new, or no session       the connection is half-closed, which the server treats as a cancellation
  *
- * The verdict waits until the server shows that it has read this (it accepts the notification, or closes its half), so
- * that it doesn't begin the call after a revocation has returned; but for STOP_MS at most once the call's answer has
- * begun, and for LIMIT_MCP_STOP_UNREAD_MS before that. */
+ * The outcome is reported only after the server has shown that it read the cancellation, by accepting the notification
+ * or closing its half. This prevents it from starting the call after a revocation has returned. The wait lasts at most
+ * STOP_MS once the call's response has started, and LIMIT_MCP_STOP_UNREAD_MS before that. */
 #include "client/enforce/mcp/http_server.h"
 
 #include <curl/curl.h>
@@ -29,17 +30,17 @@
 #define SET(transfer, option, value) CHECK(curl_easy_setopt((transfer)->easy, option, value) == CURLE_OK)
 
 #define STOP_MS (LIMIT_MCP_STOP_MS * 2 / 3)
-#define TELL_AGAIN_MS 500
+#define CANCEL_RETRY_MS 500
 #define CONNECT_MS 5000
-/* For a message without an answer. */
+/* Timeout of a message that has no response. */
 #define NOTE_MS 10000
-/* Between two attempts to open the stream of a session. */
-#define LISTEN_AGAIN_MS 2000
+/* Interval between attempts to open a session's stream. */
+#define LISTEN_RETRY_MS 2000
 
 enum transfer_kind {
     TRANSFER_CALL,
-    TRANSFER_NOTE,        /* a notification, or an answer to the server */
-    TRANSFER_INITIALIZED, /* that notification: some servers refuse requests that overtake it */
+    TRANSFER_NOTE,        /* A notification, or a response to the server. */
+    TRANSFER_INITIALIZED, /* notifications/initialized. Some servers reject requests that overtake it. */
     TRANSFER_CANCEL,
     TRANSFER_LISTEN,
     TRANSFER_DELETE
@@ -49,18 +50,18 @@ struct transfer {
     struct link *link;
     TAILQ_ENTRY(transfer) entry;
     enum transfer_kind kind;
-    struct mcp_call *call;  /* NULL: it has none, or the core has forgotten it */
-    struct transfer *other; /* of a call its cancellation, and the other way round */
+    struct mcp_call *call;  /* NULL if it has none, or the core has released it. */
+    struct transfer *other; /* Links a call and its cancellation to each other. */
     CURL *easy;
     struct curl_slist *headers, *addresses;
     uv_timer_t timer;
-    uint64_t start_ms, end_ms; /* by the loop's clock: not before; given up then, unless it is 0 */
-    uint64_t again_ms;         /* when to repeat its cancellation; 0: not known yet */
+    uint64_t start_ms, end_ms; /* Earliest start and deadline (0: none), by the loop's clock. */
+    uint64_t again_ms;         /* When to repeat its cancellation; 0 if not scheduled yet. */
     int fd;                    /* -1: not known */
     struct buf request, received;
     size_t sent;
     struct event_reader events;
-    long status;   /* 0 until the answer's head is complete */
+    long status;   /* 0 until the response's head is complete. */
     CURLcode code; /* once it is `done` */
     bool in_session, started, done, is_stream;
     enum { STOP_NONE, STOP_WITHHELD, STOP_SHUT, STOP_TOLD_EARLY, STOP_TOLD_AGAIN, STOP_TOLD } stop;
@@ -68,8 +69,8 @@ struct transfer {
 
 struct link {
     struct http_server *server;
-    struct mcp_session *session; /* NULL: closed; it is freed with its last transfer */
-    char id[LIMIT_MCP_NAME + 1]; /* of the session, as the server calls it; "": it has none */
+    struct mcp_session *session; /* NULL if closed. The link is then freed with its last transfer. */
+    char id[LIMIT_MCP_NAME + 1]; /* The server's session ID, or "". */
     const char *version;
     TAILQ_HEAD(, transfer) transfers;
     uint32_t n_notes, n_initializing;
@@ -83,19 +84,19 @@ struct http_server {
     uv_timer_t timer;
     struct buf secret;
     uint32_t n_links;
-    bool troubled; /* the last failure was logged, and nothing has worked since */
+    bool troubled; /* The last failure was logged, and nothing has succeeded since. */
     void (*closed)(void *arg);
     void *closed_arg;
 };
 
-static void step(uv_timer_t *timer);
+static void step_transfer(uv_timer_t *timer);
 
 static void step_soon(struct transfer *transfer)
 {
-    CHECK(uv_timer_start(&transfer->timer, step, 0, 0) == 0);
+    CHECK(uv_timer_start(&transfer->timer, step_transfer, 0, 0) == 0);
 }
 
-static void give_up_within(struct transfer *transfer, uint64_t ms)
+static void limit_deadline(struct transfer *transfer, uint64_t ms)
 {
     uint64_t end_ms = uv_now(transfer->link->server->loop) + ms;
     if (transfer->end_ms == 0 || end_ms < transfer->end_ms)
@@ -103,7 +104,7 @@ static void give_up_within(struct transfer *transfer, uint64_t ms)
     step_soon(transfer);
 }
 
-/* ---- Libcurl on the loop */
+/* --- libcurl on the loop ------------------------------------------------------------------------------------------ */
 
 struct watched {
     uv_poll_t poll;
@@ -181,7 +182,7 @@ static int on_curl_timer(CURLM *multi, long ms, void *arg)
     return 0;
 }
 
-/* The last look at the guard before the request leaves: connecting may have taken long. */
+/* Checks access once more as the request is sent, because connecting may have taken long. */
 static size_t on_read(char *out, size_t size, size_t n, void *arg)
 {
     struct transfer *transfer = arg;
@@ -195,7 +196,8 @@ static size_t on_read(char *out, size_t size, size_t n, void *arg)
     return len;
 }
 
-/* Libcurl would send a request again when a kept connection ends without an answer. The tool may have run. */
+/* Prevents libcurl from resending a request when a reused connection closes without a response. The tool may have
+ * run. */
 static int refuse_to_rewind(void *arg, curl_off_t offset, int origin)
 {
     (void)arg, (void)offset, (void)origin;
@@ -224,12 +226,12 @@ static size_t on_write(char *bytes, size_t size, size_t n, void *arg)
     return lapse_is_ok(buf_append(&transfer->received, bytes, size * n)) ? size * n : 0;
 }
 
-/* ---- Transfers begin */
+/* --- Starting transfers ------------------------------------------------------------------------------------------- */
 
 static void add_header(struct transfer *transfer, const char *name, const char *value)
 {
     char *line = NULL;
-    /* Libcurl leaves out "Name:", and sends "Name;" as an empty header. */
+    /* libcurl omits "Name:", and sends "Name;" as an empty header. */
     CHECK(asprintf(&line, "%s%s%s", name,
                    value == NULL    ? ":"
                    : *value == '\0' ? ";"
@@ -261,7 +263,7 @@ static void add_headers(struct transfer *transfer, const json_t *message)
         CHECK(curl_slist_append(transfer->headers, (const char *)link->server->secret.data) != NULL);
 }
 
-/* `message`: NULL for a request without a body. */
+/* `message` is NULL for a request without a body. */
 static struct transfer *transfer_new(struct link *link, enum transfer_kind kind, struct mcp_call *call,
                                      const json_t *message)
 {
@@ -280,15 +282,15 @@ static struct transfer *transfer_new(struct link *link, enum transfer_kind kind,
     SET(transfer, CURLOPT_RESOLVE, transfer->addresses);
     SET(transfer, CURLOPT_PROTOCOLS_STR, "http,https");
     SET(transfer, CURLOPT_PROXY, "");
-    /* A call has its connection to itself, since the connection's end is its cancellation. */
+    /* A call needs its own connection, because closing the connection cancels it. */
     SET(transfer, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-    /* Servers close a kept connection after 2 s or more, and a request that meets this would fail. */
+    /* Servers close an idle connection after 2 s or more, and a request that coincides with that would fail. */
     SET(transfer, CURLOPT_MAXAGE_CONN, 1L);
     SET(transfer, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
     SET(transfer, CURLOPT_CONNECTTIMEOUT_MS, (long)CONNECT_MS);
     SET(transfer, CURLOPT_TCP_KEEPALIVE, 1L);
     SET(transfer, CURLOPT_NOSIGNAL, 1L);
-    SET(transfer, CURLOPT_QUICK_EXIT, 1L); /* a silent name server must not hold the loop */
+    SET(transfer, CURLOPT_QUICK_EXIT, 1L); /* An unresponsive name server must not block the loop. */
     SET(transfer, CURLOPT_USERAGENT, "lapse-mcp");
     SET(transfer, CURLOPT_HTTPHEADER, transfer->headers);
     SET(transfer, CURLOPT_PRIVATE, transfer);
@@ -301,7 +303,8 @@ static struct transfer *transfer_new(struct link *link, enum transfer_kind kind,
         SET(transfer, CURLOPT_CAPATH, NULL);
     }
     if (message != NULL) {
-        CHECK(lapse_is_ok(mcp_message_write(message, &transfer->request))); /* its weight has room for that */
+        /* The message's weight guarantees that it fits. */
+        CHECK(lapse_is_ok(mcp_message_write(message, &transfer->request)));
         SET(transfer, CURLOPT_POST, 1L);
         SET(transfer, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)transfer->request.len);
         SET(transfer, CURLOPT_READFUNCTION, on_read);
@@ -309,12 +312,12 @@ static struct transfer *transfer_new(struct link *link, enum transfer_kind kind,
         SET(transfer, CURLOPT_SEEKFUNCTION, refuse_to_rewind);
     }
     if (kind != TRANSFER_CALL && kind != TRANSFER_LISTEN)
-        give_up_within(transfer, NOTE_MS);
+        limit_deadline(transfer, NOTE_MS);
     step_soon(transfer);
     return transfer;
 }
 
-static void tell_cancellation(struct transfer *transfer)
+static void send_cancellation(struct transfer *transfer)
 {
     json_t *message = mcp_call_cancellation(transfer->call);
     if (transfer->other != NULL)
@@ -325,7 +328,7 @@ static void tell_cancellation(struct transfer *transfer)
     json_decref(message);
 }
 
-/* ---- Transfers end */
+/* --- Finishing transfers ------------------------------------------------------------------------------------------ */
 
 static void on_server_closed(uv_handle_t *timer)
 {
@@ -381,13 +384,14 @@ static void transfer_free(struct transfer *transfer)
     free_link_when_idle(link);
 }
 
-/* The call's transfer is over, and the core has had no answer. */
+/* Reports a call whose transfer has finished without delivering a response to the core. */
 static void report_loss(struct transfer *transfer)
 {
     char why[200];
     struct http_server *server = transfer->link->server;
-    /* A redirection, or an error of the client's kind, is the server's word that it has done nothing. But 303 follows
-     * what was done; and a proxy says 408, 499, or after our hang-up anything, while the tool behind it goes on. */
+    /* A redirect or a 4xx status asserts that the server has done nothing, with exceptions. 303 follows a completed
+     * action. A proxy may return 408, 499, or any status after the gateway's half-close, while the tool behind it keeps
+     * running. */
     const long status = transfer->stop == STOP_NONE ? transfer->status : 0;
     bool unsent =
         transfer->sent < transfer->request.len || (status > 299 && status < 499 && status != 303 && status != 408);
@@ -410,16 +414,16 @@ static void report_loss(struct transfer *transfer)
         log_warn("the MCP server has not answered a call", LOG_STR("error", why));
     server->troubled |= transfer->stop == STOP_NONE;
     if (transfer->stop == STOP_NONE && transfer->in_session && !unsent)
-        tell_cancellation(transfer);
+        send_cancellation(transfer);
     mcp_server_stopped(transfer->call, unsent ? MCP_FATE_UNSENT : MCP_FATE_UNKNOWN, why);
 }
 
-static void finish(struct transfer *transfer)
+static void finish_transfer(struct transfer *transfer)
 {
     struct link *link = transfer->link;
     if (transfer->call != NULL)
         report_loss(transfer);
-    /* Some servers say 404 to a GET that they don't offer. */
+    /* Some servers return 404 for a GET that they do not support. */
     if (transfer->status == 404 && transfer->in_session && transfer->kind == TRANSFER_CALL && link->session != NULL)
         mcp_server_gone(link->session, MCP_FATE_UNKNOWN, "it has forgotten this session");
     if (link->listening == transfer) {
@@ -427,29 +431,30 @@ static void finish(struct transfer *transfer)
                               ? NULL
                               : transfer_new(link, TRANSFER_LISTEN, NULL, NULL);
         if (link->listening != NULL)
-            link->listening->start_ms = uv_now(link->server->loop) + LISTEN_AGAIN_MS;
+            link->listening->start_ms = uv_now(link->server->loop) + LISTEN_RETRY_MS;
     }
     transfer_free(transfer);
 }
 
 /* ---- Steps */
 
-/* Hands the core what has come, for as long as it wants it. */
-static void deliver(struct transfer *transfer)
+/* Passes the received data to the core, as long as the core still wants it. */
+static void deliver_received(struct transfer *transfer)
 {
     struct link *link = transfer->link;
     struct curl_header *named;
     struct slice bytes = buf_slice(&transfer->received), data;
     if (transfer->call != NULL && transfer->status == 200) {
         link->server->troubled = false;
-        /* Only the answer to `initialize` begins a session, and that is the one request without these headers. */
+        /* Only the response to `initialize` starts a session, and it is the only request without these headers. */
         if (link->id[0] == '\0' && mcp_call_headers(transfer->call) == NULL &&
             curl_easy_header(transfer->easy, "mcp-session-id", 0, CURLH_HEADER, -1, &named) == CURLHE_OK &&
             slice_is_text(slice_str(named->value), false))
             (void)slice_to_cstr(slice_str(named->value), link->id, sizeof link->id);
     }
     if (!transfer->is_stream) {
-        /* An error of the protocol may come with 400 or 404. What a server says of its secret is not for the agent. */
+        /* A protocol error may arrive with status 400 or 404. Responses about the gateway's secret must not reach the
+         * AI agent. */
         if (transfer->done && transfer->code == CURLE_OK && transfer->call != NULL &&
             (transfer->status == 200 || transfer->status == 400 || (transfer->status == 404 && !transfer->in_session)))
             mcp_server_message(link->session, transfer->call, bytes);
@@ -467,40 +472,41 @@ static void deliver(struct transfer *transfer)
     buf_clear(&transfer->received);
 }
 
-static void go_on_stopping(struct transfer *transfer, uint64_t now_ms)
+static void continue_stopping(struct transfer *transfer, uint64_t now_ms)
 {
     bool has_begun = transfer->status != 0 || transfer->done;
     if (has_begun)
         transfer->end_ms = MIN(transfer->end_ms, now_ms + STOP_MS);
     if (has_begun && (transfer->stop == STOP_TOLD_EARLY || transfer->stop == STOP_TOLD_AGAIN)) {
-        tell_cancellation(transfer);
+        send_cancellation(transfer);
     } else if (transfer->stop == STOP_TOLD_EARLY && transfer->other == NULL) {
-        /* The server reads, but says nothing of the call: it may answer in JSON, which begins with the result. */
+        /* The server has accepted the cancellation but not responded to the call. It may use plain JSON, which starts
+         * only with the result. */
         if (transfer->again_ms == 0)
-            transfer->again_ms = now_ms + TELL_AGAIN_MS;
+            transfer->again_ms = now_ms + CANCEL_RETRY_MS;
         if (now_ms < transfer->again_ms)
             return;
-        tell_cancellation(transfer);
+        send_cancellation(transfer);
         transfer->stop = STOP_TOLD_AGAIN;
     }
 }
 
-static void step(uv_timer_t *timer)
+static void step_transfer(uv_timer_t *timer)
 {
     struct transfer *transfer = CONTAINER_OF(timer, struct transfer, timer);
     struct link *link = transfer->link;
     uint64_t now_ms = uv_now(timer->loop), due_ms;
-    deliver(transfer);
+    deliver_received(transfer);
     if (transfer->call != NULL && !mcp_call_hold(transfer->call, transfer->received.len + transfer->events.data.len)) {
         transfer->done = true;
         transfer->code = CURLE_WRITE_ERROR;
     }
     if (transfer->call != NULL && transfer->stop != STOP_NONE)
-        go_on_stopping(transfer, now_ms);
-    bool told = (transfer->stop == STOP_TOLD || transfer->stop == STOP_TOLD_AGAIN) && transfer->other == NULL;
-    if (transfer->done || told || transfer->stop == STOP_WITHHELD ||
+        continue_stopping(transfer, now_ms);
+    bool is_cancelled = (transfer->stop == STOP_TOLD || transfer->stop == STOP_TOLD_AGAIN) && transfer->other == NULL;
+    if (transfer->done || is_cancelled || transfer->stop == STOP_WITHHELD ||
         (transfer->end_ms != 0 && now_ms >= transfer->end_ms)) {
-        finish(transfer);
+        finish_transfer(transfer);
         return;
     }
     due_ms = transfer->again_ms > now_ms ? MIN(transfer->again_ms, transfer->end_ms) : transfer->end_ms;
@@ -511,10 +517,10 @@ static void step(uv_timer_t *timer)
         CHECK(curl_multi_add_handle(link->server->multi, transfer->easy) == CURLM_OK);
     }
     if (due_ms != 0)
-        CHECK(uv_timer_start(timer, step, due_ms - now_ms, 0) == 0);
+        CHECK(uv_timer_start(timer, step_transfer, due_ms - now_ms, 0) == 0);
 }
 
-/* ---- What the core calls */
+/* --- Operations for the core -------------------------------------------------------------------------------------- */
 
 static void *link_open(void *arg, struct mcp_session *session)
 {
@@ -546,11 +552,11 @@ static void link_stop(void *link, struct mcp_call *call, bool enforce)
     (void)link, (void)enforce;
     if (transfer->stop != STOP_NONE)
         return;
-    give_up_within(transfer, LIMIT_MCP_STOP_UNREAD_MS);
+    limit_deadline(transfer, LIMIT_MCP_STOP_UNREAD_MS);
     if (transfer->sent < transfer->request.len) {
         transfer->stop = STOP_WITHHELD;
     } else if (transfer->in_session) {
-        tell_cancellation(transfer);
+        send_cancellation(transfer);
     } else {
         transfer->stop = STOP_SHUT;
         SET(transfer, CURLOPT_FORBID_REUSE, 1L);
@@ -559,13 +565,13 @@ static void link_stop(void *link, struct mcp_call *call, bool enforce)
     }
 }
 
-/* A stream ends just behind its result, and its connection can then serve the next call. */
+/* Let the transfer finish, because a stream closes just after its result, and its connection can then be reused. */
 static void link_forget(void *link, struct mcp_call *call)
 {
     struct transfer *transfer = *mcp_call_data(call);
     (void)link;
     transfer->call = NULL;
-    give_up_within(transfer, STOP_MS);
+    limit_deadline(transfer, STOP_MS);
 }
 
 static void link_listen(void *arg, bool listens)
@@ -574,7 +580,7 @@ static void link_listen(void *arg, bool listens)
     if (listens && link->listening == NULL && link->id[0] != '\0')
         link->listening = transfer_new(link, TRANSFER_LISTEN, NULL, NULL);
     if (!listens && link->listening != NULL) {
-        give_up_within(link->listening, 0);
+        limit_deadline(link->listening, 0);
         link->listening = NULL;
     }
 }
@@ -596,7 +602,7 @@ const struct mcp_server_ops http_server_ops = {.open = link_open,
                                                .close = link_close,
                                                .listen = link_listen};
 
-/* ---- From beginning to end */
+/* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
 
 lapse_result http_server_read_secret(struct http_server *server, const struct mcp_config *config,
                                      struct lapse_error *error)
@@ -612,24 +618,24 @@ lapse_result http_server_read_secret(struct http_server *server, const struct mc
 lapse_result http_server_new(uv_loop_t *loop, const struct mcp_config *config, struct http_server **server,
                              struct lapse_error *error)
 {
-    struct http_server *made = mem_calloc(1, sizeof *made);
-    lapse_result result = http_server_read_secret(made, config, error);
+    struct http_server *created = mem_calloc(1, sizeof *created);
+    lapse_result result = http_server_read_secret(created, config, error);
     if (!lapse_is_ok(result)) {
-        free(made);
+        free(created);
         return result;
     }
     struct curl_slist *addresses;
     (void)http_resolve_url(config->url, 0, &addresses); /* Starts the DNS lookup before the first call needs it. */
     curl_slist_free_all(addresses);
-    made->loop = loop;
-    made->config = config;
-    made->multi = curl_multi_init();
-    CHECK(made->multi != NULL && uv_timer_init(loop, &made->timer) == 0);
-    CHECK(curl_multi_setopt(made->multi, CURLMOPT_SOCKETFUNCTION, on_socket) == CURLM_OK &&
-          curl_multi_setopt(made->multi, CURLMOPT_SOCKETDATA, made) == CURLM_OK &&
-          curl_multi_setopt(made->multi, CURLMOPT_TIMERFUNCTION, on_curl_timer) == CURLM_OK &&
-          curl_multi_setopt(made->multi, CURLMOPT_TIMERDATA, made) == CURLM_OK);
-    *server = made;
+    created->loop = loop;
+    created->config = config;
+    created->multi = curl_multi_init();
+    CHECK(created->multi != NULL && uv_timer_init(loop, &created->timer) == 0);
+    CHECK(curl_multi_setopt(created->multi, CURLMOPT_SOCKETFUNCTION, on_socket) == CURLM_OK &&
+          curl_multi_setopt(created->multi, CURLMOPT_SOCKETDATA, created) == CURLM_OK &&
+          curl_multi_setopt(created->multi, CURLMOPT_TIMERFUNCTION, on_curl_timer) == CURLM_OK &&
+          curl_multi_setopt(created->multi, CURLMOPT_TIMERDATA, created) == CURLM_OK);
+    *server = created;
     return lapse_ok();
 }
 

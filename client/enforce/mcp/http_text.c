@@ -38,7 +38,7 @@ lapse_result event_reader_next(struct event_reader *reader, struct slice *bytes,
             reader->complete = kept->len > 0;
             continue;
         }
-        /* Of "data: TEXT" there stays TEXT and a newline; of other lines, and of an empty TEXT, nothing. */
+        /* Reduce "data: TEXT" to TEXT and a newline. Drop other lines, and lines with an empty TEXT. */
         uint8_t *line = kept->data + reader->line;
         size_t name_len = !slice_starts_with(slice_of(line, line_len), slice_str("data:")) ? line_len
                           : line_len > 5 && line[5] == ' '                                 ? 6
@@ -76,7 +76,7 @@ char *header_value_encode(const char *value)
     return plain ? mem_strdup(value) : in_base64(value);
 }
 
-/* Nothing is decoded: a value has one canonical encoding, and every other one is refused. */
+/* Compares without decoding. A value has one canonical encoding, and all others are rejected. */
 bool header_value_is(const char *header, const char *value)
 {
     if (!looks_encoded(header))

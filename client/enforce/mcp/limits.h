@@ -2,7 +2,8 @@
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_LIMITS_H
 #define LAPSE_CLIENT_ENFORCE_MCP_LIMITS_H
 
-/* Number of threads with which the MCP gateway requests grants (client/enforce/mcp/access.h). As many again report uses. */
+/* Number of threads with which the MCP gateway requests grants (client/enforce/mcp/access.h). The same number of
+ * threads report uses. */
 #define LIMIT_MCP_ACCESS_WORKERS 8u
 /* Timeout of one request from the MCP gateway to the cluster. */
 #define LIMIT_MCP_ACCESS_CALL_MS 5000u
@@ -13,7 +14,8 @@
 #define LIMIT_MCP_ACCESS_IDLE_AGENTS 1024u
 /* Maximum number of grants that the gateway caches for one AI agent. */
 #define LIMIT_MCP_ACCESS_GRANTS 32u
-/* Entries of one page of a list about which the cluster is asked; of the others only those with a grant are shown. */
+/* Maximum number of entries per list page whose availability is queried. Other entries are shown only if they have a
+ * grant. */
 #define LIMIT_MCP_ACCESS_LISTED 1024u
 /* Maximum size of a message from an AI agent. It matches the official MCP servers. */
 #define LIMIT_MCP_REQUEST_BYTES (4u * 1024 * 1024)
@@ -32,7 +34,7 @@
 #define LIMIT_MCP_AGENT_BYTES (64u * 1024 * 1024)
 /* Maximum number of unanswered requests from the MCP server to the AI agent in one session. */
 #define LIMIT_MCP_QUESTIONS 64u
-/* How long the server's side may take to stop a call whose access has ended. Revocations wait for it. */
+/* Time that the back end may take to stop a call that has lost access. Revocations wait for it. */
 #define LIMIT_MCP_STOP_MS 1500u
 /* Time from a cancellation to SIGTERM for a server that the gateway started. It is part of LIMIT_MCP_STOP_MS. */
 #define LIMIT_MCP_CANCEL_MS 100u
@@ -46,9 +48,9 @@
 #define LIMIT_MCP_STOP_UNREAD_MS 5000u
 /* Default of point.max-work-ms for a server at a URL, whose calls the gateway cannot verify as stopped. */
 #define LIMIT_MCP_URL_WORK_MS (60u * 60 * 1000)
-/* Rounds of questions of one call that count as one use. */
+/* Maximum number of rounds of one call that count as a single use. */
 #define LIMIT_MCP_ROUNDS 10u
-/* How long the gateway waits for the result of a call that its agent has cancelled, or for a call's next round. */
+/* How long the gateway waits for the result of a call that its AI agent has cancelled, or for a call's next round. */
 #define LIMIT_MCP_CANCELLED_MS 60000u
 /* Maximum number of authenticated connections to the gateway's HTTP port. */
 #define LIMIT_MCP_CONNECTIONS 16384u

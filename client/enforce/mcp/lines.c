@@ -11,7 +11,7 @@
 #include "client/enforce/mcp/message.h"
 
 #define READ_BYTES (64u * 1024)
-/* A pipe holds no more, unless root has made it larger. */
+/* A pipe holds no more than this, unless root has enlarged it. */
 #define DRAIN_READS 16
 
 struct outgoing {
@@ -22,7 +22,7 @@ struct outgoing {
 };
 
 struct lines {
-    uv_poll_t polls[2]; /* by STDIN_FILENO and STDOUT_FILENO, as are the next two */
+    uv_poll_t polls[2]; /* Indexed by STDIN_FILENO and STDOUT_FILENO, like the next two. */
     int fds[2], flags[2];
     int n_polls;
     const struct lines_callbacks *callbacks;
@@ -36,14 +36,14 @@ struct lines {
 
 /* ---- Reading */
 
-static void end(struct lines *lines, const char *why)
+static void finish_reading(struct lines *lines, const char *why)
 {
     lines->ended = true;
     (void)uv_poll_stop(&lines->polls[STDIN_FILENO]);
     lines->callbacks->on_end(lines->arg, why);
 }
 
-/* False: there is no more for now. */
+/* Returns false if there is no more to read for now. */
 static bool read_some(struct lines *lines)
 {
     struct buf *in = &lines->in;
@@ -51,7 +51,7 @@ static bool read_some(struct lines *lines)
     ssize_t n = read(lines->fds[STDIN_FILENO], in->data + in->len, READ_BYTES);
     if (n <= 0) {
         if (n == 0 || (errno != EAGAIN && errno != EINTR))
-            end(lines, "it has closed its output");
+            finish_reading(lines, "it has closed its output");
         return false;
     }
     size_t begin = 0, from = in->len;
@@ -67,7 +67,7 @@ static bool read_some(struct lines *lines)
     }
     buf_consume(in, begin);
     if (in->len > lines->line_max && !lines->closed)
-        end(lines, "it has sent a message that is too long");
+        finish_reading(lines, "it has sent a message that is too long");
     else if (in->len == 0 && begin > READ_BYTES)
         buf_free(in), buf_init(in, lines->line_max + READ_BYTES);
     return !lines->closed && !lines->ended;
@@ -79,7 +79,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     (void)events;
     (void)read_some(lines);
     if (status < 0 && !lines->closed && !lines->ended)
-        end(lines, uv_strerror(status));
+        finish_reading(lines, uv_strerror(status));
 }
 
 void lines_drain(struct lines *lines)
@@ -90,7 +90,7 @@ void lines_drain(struct lines *lines)
 
 /* ---- Writing */
 
-static void drop(struct lines *lines, struct outgoing *message)
+static void drop_message(struct lines *lines, struct outgoing *message)
 {
     TAILQ_REMOVE(&lines->out, message, entry);
     lines->out_bytes -= message->text.len;
@@ -100,7 +100,7 @@ static void drop(struct lines *lines, struct outgoing *message)
 
 static void on_writable(uv_poll_t *poll, int status, int events);
 
-/* When the other side has closed its input, messages stay where they are: they were not written. */
+/* If the peer has closed its input, messages stay queued, because they were not written. */
 static void write_some(struct lines *lines)
 {
     struct outgoing *message;
@@ -115,7 +115,7 @@ static void write_some(struct lines *lines)
         }
         message->written += (size_t)n;
         if (message->written == message->text.len)
-            drop(lines, message);
+            drop_message(lines, message);
     }
     if (is_full)
         (void)uv_poll_start(&lines->polls[STDOUT_FILENO], UV_WRITABLE, on_writable);
@@ -131,15 +131,16 @@ static void on_writable(uv_poll_t *poll, int status, int events)
 
 bool lines_send(struct lines *lines, const json_t *message, void *tag)
 {
-    struct outgoing *made = mem_calloc(1, sizeof *made);
-    made->tag = tag;
-    buf_init(&made->text, LIMIT_MCP_AGENT_BYTES);
-    bool fits = lapse_is_ok(mcp_message_write(message, &made->text)) && lapse_is_ok(buf_append(&made->text, "\n", 1)) &&
-                lines->out_bytes + made->text.len <= LIMIT_MCP_AGENT_BYTES;
-    TAILQ_INSERT_TAIL(&lines->out, made, entry);
-    lines->out_bytes += made->text.len;
+    struct outgoing *queued = mem_calloc(1, sizeof *queued);
+    queued->tag = tag;
+    buf_init(&queued->text, LIMIT_MCP_AGENT_BYTES);
+    bool fits = lapse_is_ok(mcp_message_write(message, &queued->text)) &&
+                lapse_is_ok(buf_append(&queued->text, "\n", 1)) &&
+                lines->out_bytes + queued->text.len <= LIMIT_MCP_AGENT_BYTES;
+    TAILQ_INSERT_TAIL(&lines->out, queued, entry);
+    lines->out_bytes += queued->text.len;
     if (!fits)
-        drop(lines, made);
+        drop_message(lines, queued);
     write_some(lines);
     return fits;
 }
@@ -153,10 +154,10 @@ bool lines_withdraw(struct lines *lines, void *tag)
     }
     if (message == NULL)
         return false;
-    /* Some servers take a last line without its newline. */
+    /* Some servers accept a last line without its newline. */
     const bool is_whole = message->written + 1 == message->text.len;
     if (message->written == 0) {
-        drop(lines, message);
+        drop_message(lines, message);
     } else {
         lines->out_bytes -= message->text.len - (message->written + 1);
         message->text.len = message->written + 1;
@@ -167,7 +168,7 @@ bool lines_withdraw(struct lines *lines, void *tag)
     return !is_whole;
 }
 
-/* ---- From beginning to end */
+/* --- Opening and closing ------------------------------------------------------------------------------------------ */
 
 static void on_closed(uv_handle_t *poll)
 {
@@ -203,11 +204,11 @@ void lines_close(struct lines *lines)
         return;
     lines->closed = true;
     while (!TAILQ_EMPTY(&lines->out))
-        drop(lines, TAILQ_FIRST(&lines->out));
+        drop_message(lines, TAILQ_FIRST(&lines->out));
     for (int i = 0; i < 2; i++) {
         if (i < lines->n_polls)
             uv_close((uv_handle_t *)&lines->polls[i], on_closed);
-        (void)fcntl(lines->fds[i], F_SETFL, lines->flags[i]); /* a shell may share a terminal with this process */
+        (void)fcntl(lines->fds[i], F_SETFL, lines->flags[i]); /* A shell may share a terminal with this process. */
         (void)close(lines->fds[i]);
     }
     if (lines->n_polls == 0)

@@ -1,4 +1,5 @@
-/* MCP over two file descriptors: one message on each line. For the agent's standard input, and for a server's. */
+/* MCP over two file descriptors, with one message per line. It serves both the AI agent's standard streams and a
+ * server's. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_LINES_H
 #define LAPSE_CLIENT_ENFORCE_MCP_LINES_H
 
@@ -9,27 +10,30 @@
 
 struct lines;
 
-/* From the loop; each may call lines_close, after which none comes. */
+/* The loop invokes these. Each may call lines_close, after which no more callbacks follow. */
 struct lines_callbacks {
-    /* Without its newline, and never empty; borrowed. */
+    /* `line` is borrowed, has no newline, and is never empty. */
     void (*on_line)(void *arg, struct slice line);
-    /* Nothing more is read, since the other side has closed, or a line is too long. Once. */
+    /* Called once when reading stops, because the peer has closed its side or a line is too long. */
     void (*on_end)(void *arg, const char *why);
-    /* Asked right before bytes of a message with a `tag` are written. False: they wait for lines_withdraw. */
+    /* Called just before bytes of a message with a `tag` are written. If it returns false, they wait for
+     * lines_withdraw. */
     bool (*may_write)(void *arg, void *tag);
 };
 
-/* Takes over both descriptors, also when it fails. NULL: one of them is a plain file, which can't be waited for. */
+/* Takes ownership of both descriptors, even on failure. Returns NULL if one is a regular file, which cannot be
+ * polled. */
 struct lines *lines_open(uv_loop_t *loop, int in, int out, size_t line_max, const struct lines_callbacks *callbacks,
                          void *arg);
-/* Writes at once what the other side takes. False: more than LIMIT_MCP_AGENT_BYTES would wait, so it was dropped. */
+/* Queues a message and writes as much as the peer accepts. Drops it and returns false if more than
+ * LIMIT_MCP_AGENT_BYTES would be queued. */
 bool lines_send(struct lines *lines, const json_t *message, void *tag);
-/* Drops the message with this tag. False: it was written whole. One that was written in part is ended so that it isn't
- * JSON. */
+/* Drops the message with this tag. Returns false if it was already written completely. A partly written message is cut
+ * off so that it is not valid JSON. */
 bool lines_withdraw(struct lines *lines, void *tag);
-/* Reads what has arrived, now. */
+/* Immediately reads what has arrived. */
 void lines_drain(struct lines *lines);
-/* Drops what waits. Accepts NULL. */
+/* Closes the descriptors and drops queued messages. Accepts NULL. */
 void lines_close(struct lines *lines);
 
 #endif

@@ -33,7 +33,7 @@ static int cmd_mcp(struct cli *cli)
         return cli_usage_error(cli, "the server's command is missing behind --");
     if (cli->program != NULL && !program_exists(cli->program[0]))
         return cli_usage_error(cli, "there is no program \"%s\": give its whole path", cli->program[0]);
-    /* A person's LAPSE_CERTIFICATE must not take the place of the file's. */
+    /* A user's LAPSE_CERTIFICATE must not override the file's certificate. */
     for (size_t i = 0; i < ARRAY_LEN(flags); i++)
         if (source.file == NULL || strcmp(flags[i].section, "cluster") != 0)
             flags[i].value = cli_text(cli, flags[i].name);

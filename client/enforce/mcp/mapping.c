@@ -20,7 +20,7 @@ static bool is_name(struct slice text)
     return i > 0 && i == text.len && i <= MCP_NAME_MAX;
 }
 
-/* Empty for what is no string. */
+/* Returns an empty slice if `value` is not a string. */
 static struct slice text_of(const json_t *value)
 {
     return slice_of(json_string_value(value), json_string_length(value));
@@ -29,11 +29,11 @@ static struct slice text_of(const json_t *value)
 /* ---- Templates: "${database}/${table}", "${file:path}" */
 
 struct segment {
-    struct slice text; /* as it stands, or an argument's name */
+    struct slice text; /* A literal, or an argument's name. */
     bool is_argument, is_path;
 };
 
-/* Takes the first segment off a template; false: none is left. */
+/* Consumes the first segment of a template. Returns false if none is left. */
 static bool segment_next(const char **template, struct segment *segment)
 {
     const char *at = *template;
@@ -79,7 +79,7 @@ static const struct setting mapping_settings[] = {
     {.key = NULL},
 };
 
-/* Without regard to case. NULL: there is none. */
+/* Finds a tool's mapping, ignoring case. Returns NULL if there is none. */
 static const struct mcp_mapping *mapping_find(const struct mcp_mappings *mappings, const char *tool)
 {
     for (uint32_t i = 0; i < mappings->n; i++)
@@ -116,8 +116,8 @@ struct settings_part mcp_mappings_part(struct mcp_mappings *mappings)
 
 /* ---- Resources */
 
-/* Appends a slash and `text`. False: there is no room, or `text` has a slash and is no path. */
-static bool append(struct mcp_target *target, struct slice text, bool is_path)
+/* Appends a slash and `text`. Returns false if it does not fit, or if `text` has a slash and is not a path. */
+static bool append_segment(struct mcp_target *target, struct slice text, bool is_path)
 {
     size_t len = strlen(target->resource);
     if (text.len == 0 || (!is_path && memchr(text.data, '/', text.len) != NULL) ||
@@ -128,18 +128,19 @@ static bool append(struct mcp_target *target, struct slice text, bool is_path)
     return lapse_is_ok(resource_validate(slice_of(target->resource, len), false, NULL));
 }
 
-/* "/a/b" or "/a/b/"; "/" adds nothing. */
+/* Appends "/a/b" or "/a/b/". The path "/" adds nothing. */
 static bool append_path(struct mcp_target *target, struct slice path)
 {
     if (path.len == 0 || path.data[0] != '/')
         return false;
     if (path.len == 1)
         return true;
-    return append(target, slice_of(path.data + 1, path.len - 1 - (path.data[path.len - 1] == '/')), true);
+    return append_segment(target, slice_of(path.data + 1, path.len - 1 - (path.data[path.len - 1] == '/')), true);
 }
 
-/* Whether a server might take the key for this argument. Some ignore case, "_" and "-", and fold letters outside ASCII. */
-static bool resembles(struct slice key, struct slice name)
+/* Returns true if a server might treat `key` as this argument. Some ignore case, "_" and "-", and fold non-ASCII
+ * letters. */
+static bool key_resembles(struct slice key, struct slice name)
 {
     if (text_plain_length(key) < key.len)
         return true;
@@ -166,7 +167,7 @@ static lapse_result append_argument(struct mcp_target *target, json_t *arguments
         const struct slice key = slice_of(json_object_iter_key(at), json_object_iter_key_len(at));
         if (slice_equal(key, segment->text))
             value = json_object_iter_value(at);
-        else if (resembles(key, segment->text))
+        else if (key_resembles(key, segment->text))
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                               "another argument could be taken for \"%.*s\"; spell the names as the tool's schema does",
                               len, name);
@@ -174,7 +175,7 @@ static lapse_result append_argument(struct mcp_target *target, json_t *arguments
     struct slice text = text_of(value);
     if (json_is_integer(value))
         text = slice_of(number, (size_t)snprintf(number, sizeof number, "%lld", (long long)json_integer_value(value)));
-    if (segment->is_path ? text.len > 1 && append_path(target, text) : append(target, text, false))
+    if (segment->is_path ? text.len > 1 && append_path(target, text) : append_segment(target, text, false))
         return lapse_ok();
     return lapse_fail(
         error, LAPSE_INVALID_ARGUMENT,
@@ -183,8 +184,8 @@ static lapse_result append_argument(struct mcp_target *target, json_t *arguments
                          : "one name or whole number that has no slash");
 }
 
-/* Whether ".." stands in it as a segment. */
-static bool climbs(struct slice text)
+/* Returns true if ".." appears as a segment. */
+static bool has_parent_segment(struct slice text)
 {
     for (size_t i = 0; i + 3 <= text.len; i++)
         if (memchr("/\\", text.data[i], 2) != NULL && memcmp(text.data + i + 1, "..", 2) == 0 &&
@@ -193,15 +194,16 @@ static bool climbs(struct slice text)
     return false;
 }
 
-/* SCHEME/HOST/PATH, with "-" for no host. Query and fragment don't count, so they can't lead past a lock. */
+/* Appends SCHEME/HOST/PATH, with "-" for a missing host. The query and fragment are ignored, so they cannot bypass a
+ * lock. */
 static bool append_uri(struct mcp_target *target, struct slice uri)
 {
     char text[LIMIT_PATH + 1];
     uint8_t decoded[LIMIT_PATH];
     if (uri.len == 0 || memchr(uri.data, '\0', uri.len) != NULL || !slice_to_cstr(uri, text, sizeof text))
         return false;
-    /* A server that only cuts "file://" off takes the query for a part of the path. */
-    if (climbs(text_unescape(uri, decoded)))
+    /* A server that only strips "file://" treats the query as part of the path. */
+    if (has_parent_segment(text_unescape(uri, decoded)))
         return false;
     text[strcspn(text, "?#")] = '\0';
     const size_t scheme = strspn(text, LETTERS "0123456789+.-");
@@ -216,7 +218,8 @@ static bool append_uri(struct mcp_target *target, struct slice uri)
     if (slice_equal(name, slice_str("-")) || memchr(host, '%', name.len) != NULL || strcasestr(path, "%2f") != NULL ||
         strstr(path, "%25") != NULL)
         return false;
-    /* Servers make "https://wiki/a" of "https:wiki/a", "https://wiki:0443/a" and more, which would lead past a lock. */
+    /* Servers normalize "https:wiki/a", "https://wiki:0443/a" and other spellings to "https://wiki/a", which would
+     * bypass a lock. */
     if (strncmp(text, "http:", 5) == 0 || strncmp(text, "https:", 6) == 0) {
         const uint8_t *colon = memrchr(host, ':', name.len);
         const struct slice port =
@@ -230,15 +233,15 @@ static bool append_uri(struct mcp_target *target, struct slice uri)
     if (name.len == 0 || (strncmp(text, "file:", 5) == 0 && slice_equal(name, slice_str("localhost"))))
         name = slice_str("-");
     const struct slice rest = text_unescape(slice_str(path), decoded);
-    if (!append(target, slice_of(text, scheme), false) || !append(target, name, false))
+    if (!append_segment(target, slice_of(text, scheme), false) || !append_segment(target, name, false))
         return false;
-    return rest.len == 0 || (rest.data[0] == '/' ? append_path(target, rest) : append(target, rest, true));
+    return rest.len == 0 || (rest.data[0] == '/' ? append_path(target, rest) : append_segment(target, rest, true));
 }
 
-/* All but what a mapping adds. `*mapping`: NULL if there is none. */
-static lapse_result begin(const struct mcp_mappings *mappings, const char *server, enum mcp_kind kind,
-                          struct slice name, struct mcp_target *target, const struct mcp_mapping **mapping,
-                          struct lapse_error *error)
+/* Builds the target without the mapping's suffix. Sets `*mapping`, to NULL if there is none. */
+static lapse_result build_base_target(const struct mcp_mappings *mappings, const char *server, enum mcp_kind kind,
+                                      struct slice name, struct mcp_target *target, const struct mcp_mapping **mapping,
+                                      struct lapse_error *error)
 {
     static const char *const folders[] = {[MCP_TOOL] = "", [MCP_PROMPT] = "/@prompts", [MCP_RESOURCE] = "/@resources"};
     static const char *const actions[] = {[MCP_TOOL] = "call", [MCP_PROMPT] = "get", [MCP_RESOURCE] = "read"};
@@ -248,7 +251,7 @@ static lapse_result begin(const struct mcp_mappings *mappings, const char *serve
             error, LAPSE_INVALID_ARGUMENT,
             "the uri is missing or unclear; give one that has no \".\", \"..\", \"//\", %%2F or %%25 in its "
             "path");
-    if (kind != MCP_RESOURCE && (!is_name(name) || !append(target, name, false)))
+    if (kind != MCP_RESOURCE && (!is_name(name) || !append_segment(target, name, false)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "a name has 1 to %d of A-Z a-z 0-9 _ . -; take one from the list", MCP_NAME_MAX);
     *mapping = kind == MCP_TOOL ? mapping_find(mappings, (const char *)name.data) : NULL;
@@ -263,7 +266,7 @@ lapse_result mcp_target_of_call(const struct mcp_mappings *mappings, const char 
 {
     const struct mcp_mapping *mapping = NULL;
     const struct slice name = text_of(json_object_get(params, kind == MCP_RESOURCE ? "uri" : "name"));
-    lapse_result result = begin(mappings, server, kind, name, target, &mapping, error);
+    lapse_result result = build_base_target(mappings, server, kind, name, target, &mapping, error);
     struct segment segment;
     for (const char *rest = mapping == NULL ? "" : mapping->below;
          lapse_is_ok(result) && segment_next(&rest, &segment);) {
@@ -285,13 +288,13 @@ bool mcp_target_of_entry(const struct mcp_mappings *mappings, const char *server
     struct slice name =
         text_of(template != NULL ? template : json_object_get(entry, kind == MCP_RESOURCE ? "uri" : "name"));
     const uint8_t *variable = template == NULL || name.len == 0 ? NULL : memchr(name.data, '{', name.len);
-    /* What stands before the first variable, up to its last slash. */
+    /* Use the part before the first variable, up to its last slash. */
     const uint8_t *slash = variable == NULL ? NULL : memrchr(name.data, '/', (size_t)(variable - name.data));
     const uint8_t *last =
         slash != NULL || variable == NULL ? slash : memchr(name.data, ':', (size_t)(variable - name.data));
     if (variable != NULL)
         name.len = last == NULL ? 0 : (size_t)(last + 1 - name.data);
-    if (!lapse_is_ok(begin(mappings, server, kind, name, target, &mapping, NULL)))
+    if (!lapse_is_ok(build_base_target(mappings, server, kind, name, target, &mapping, NULL)))
         return false;
     size_t len = strlen(target->resource);
     if (variable == NULL && (mapping == NULL || mapping->below[0] == '\0'))

@@ -1,10 +1,11 @@
-/* From a call to the resource and action that it takes. Pure.
+/* Maps a call to the resource and action that it requires. These functions are pure.
  *
  *   tools/call      mcp/SERVER/TOOL                   call    [tool NAME] may add segments from the arguments
  *   prompts/get     mcp/SERVER/@prompts/NAME          get
  *   resources/read  mcp/SERVER/@resources/SCHEME/...  read
  *
- * Each thing has one resource, however it is written: what a server could read as another name is refused. */
+ * Each object has one resource, however it is spelled. A spelling that a server could read as another name is
+ * rejected. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_MAPPING_H
 #define LAPSE_CLIENT_ENFORCE_MCP_MAPPING_H
 
@@ -15,12 +16,12 @@
 
 enum mcp_kind { MCP_TOOL, MCP_PROMPT, MCP_RESOURCE };
 
-#define MCP_NAME_MAX 128    /* of a tool or prompt, as the protocol has it */
-#define MCP_MAPPINGS_MAX 64 /* sections [tool NAME] */
+#define MCP_NAME_MAX 128    /* The protocol's limit for the name of a tool or prompt. */
+#define MCP_MAPPINGS_MAX 64 /* Maximum number of [tool NAME] sections. */
 
 struct mcp_mapping {
     char tool[MCP_NAME_MAX + 1];
-    char below[LIMIT_RESOURCE + 1]; /* a template of what follows the tool's name in the resource; or "" */
+    char below[LIMIT_RESOURCE + 1]; /* Template for the resource's suffix after the tool's name, or "". */
     char action[LIMIT_ACTION + 1];
 };
 
@@ -29,7 +30,7 @@ struct mcp_mappings {
     struct mcp_mapping items[MCP_MAPPINGS_MAX];
 };
 
-/* The sections [tool NAME] of a settings file. */
+/* Returns the part of a settings file for the [tool NAME] sections. */
 struct settings_part mcp_mappings_part(struct mcp_mappings *mappings);
 
 struct mcp_target {
@@ -37,13 +38,13 @@ struct mcp_target {
     char action[LIMIT_ACTION + 1];
 };
 
-/* What a call with these `params` takes at the server whose resource is `server` ("mcp/files"). INVALID_ARGUMENT says, for
- * a model, what is wrong; `target` then holds anything. */
+/* Determines the target of a call with these `params`, on the server whose resource is `server` ("mcp/files"). On
+ * INVALID_ARGUMENT, the message is written for a model, and `target` is unspecified. */
 lapse_result mcp_target_of_call(const struct mcp_mappings *mappings, const char *server, enum mcp_kind kind,
                                 const json_t *params, struct mcp_target *target,
                                 struct lapse_error *error) LAPSE_MUST_USE;
-/* The same for an entry of a list. Where the resource depends on arguments, or on the variables of a `uriTemplate`, it is
- * the subtree of them all. False: it can't be called. */
+/* Like mcp_target_of_call, for an entry of a list. If the resource depends on arguments or on the variables of a
+ * `uriTemplate`, the target is the subtree of all possibilities. Returns false if the entry cannot be called. */
 bool mcp_target_of_entry(const struct mcp_mappings *mappings, const char *server, enum mcp_kind kind,
                          const json_t *entry, struct mcp_target *target);
 

@@ -9,19 +9,19 @@
 #include "client/enforce/mcp/limits.h"
 
 #define META_VERSION "io.modelcontextprotocol/protocolVersion"
-/* What jansson takes for one value or key, at most. */
+/* Upper bound of jansson's memory for one value or key. */
 #define VALUE_BYTES 128
 
 static const char *const versions[] = {MCP_VERSION_NEW, MCP_VERSION_OLD, "2025-06-18",
                                        "2025-03-26",    "2024-11-05",    "2024-10-07"};
 
-/* Not here, and so refused: tasks/..., since such work goes on without a call; resources/subscribe, which tells of
- * changes after access has ended. */
+/* Unlisted methods are refused. That includes tasks/..., whose work continues without a call, and resources/subscribe,
+ * which would report changes after access is lost. */
 static const struct method {
     const char *name;
     enum mcp_form form;
     enum mcp_treatment treatment;
-    const char *members; /* MCP_GUARDED: all that its params may have */
+    const char *members; /* MCP_GUARDED: the members that its params may have */
 } methods[] = {
     {"tools/call", MCP_REQUEST, MCP_GUARDED, " name arguments inputResponses requestState _meta "},
     {"prompts/get", MCP_REQUEST, MCP_GUARDED, " name arguments inputResponses requestState _meta "},
@@ -50,16 +50,16 @@ const char *mcp_version_find(const char *version)
 
 void mcp_capabilities_trim(json_t *capabilities)
 {
-    /* Servers take a client's roots for the directories that they may use, so an agent could widen them to "/". */
+    /* Servers treat a client's roots as the directories that they may use, so an AI agent could widen them to "/". */
     (void)json_object_del(capabilities, "roots");
     (void)json_object_del(capabilities, "tasks");
     (void)json_object_del(json_object_get(capabilities, "extensions"), "io.modelcontextprotocol/tasks");
     (void)json_object_del(json_object_get(capabilities, "resources"), "subscribe");
 }
 
-/* ---- Answers */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-/* Texts were cut somewhere, or quote a peer. */
+/* Replaces invalid UTF-8, because a message may have been truncated or may quote a peer. */
 static json_t *string_of(const char *text)
 {
     char *copy = mem_strdup(text);
@@ -98,12 +98,13 @@ json_t *mcp_tool_error_new(json_t *id, const char *text)
     return answer;
 }
 
-static int append(const char *bytes, size_t len, void *out)
+static int append_output(const char *bytes, size_t len, void *out)
 {
     return lapse_is_ok(buf_append(out, bytes, len)) ? 0 : -1;
 }
 
-/* Whether DBL_DIG digits keep each fraction in it as it is. Jansson's usual 17 make 19.989999999999998 of 19.99. */
+/* Returns true if DBL_DIG digits preserve every real number in `value`. jansson's default of 17 turns 19.99 into
+ * 19.989999999999998. */
 static bool has_short_reals(json_t *value)
 {
     char text[32];
@@ -120,22 +121,23 @@ static bool has_short_reals(json_t *value)
 lapse_result mcp_message_write(const json_t *message, struct buf *out)
 {
     const size_t digits = has_short_reals((json_t *)(uintptr_t)message) ? DBL_DIG : DBL_DECIMAL_DIG;
-    if (json_dump_callback(message, append, out, JSON_COMPACT | JSON_REAL_PRECISION(digits)) == 0)
+    if (json_dump_callback(message, append_output, out, JSON_COMPACT | JSON_REAL_PRECISION(digits)) == 0)
         return lapse_ok();
     return lapse_fail(NULL, LAPSE_RESOURCE_EXHAUSTED, "the message is too long");
 }
 
-/* ---- What an agent says */
+/* --- Messages from an AI agent ------------------------------------------------------------------------------------ */
 
-/* NULL unless it is a string of at most `max` bytes without control characters, of which NUL would end it early. */
+/* Returns NULL unless `value` is a string of at most `max` bytes without control characters. A NUL would truncate
+ * it. */
 static const char *plain_string(const json_t *value, size_t max)
 {
     const struct slice text = slice_of(json_string_value(value), json_string_length(value));
     return json_is_string(value) && text.len <= max && slice_is_text(text, false) ? json_string_value(value) : NULL;
 }
 
-/* The first key that isn't one of `members`, or NULL. Some servers match keys without case: "Name" beside "name" would
- * run another tool than the one that was checked. */
+/* Returns the first key that is not in `members`, or NULL. Some servers match keys case-insensitively, so "Name" next
+ * to "name" could run a different tool than the one that was checked. */
 static const char *foreign_member(json_t *object, const char *members)
 {
     const char *key;
@@ -149,7 +151,7 @@ static const char *foreign_member(json_t *object, const char *members)
     return NULL;
 }
 
-static json_t *take_name(struct mcp_message *message, const struct method *method)
+static json_t *parse_name(struct mcp_message *message, const struct method *method)
 {
     json_t *named = message->params, *arguments = json_object_get(named, "arguments");
     const char *foreign = foreign_member(named, method->members);
@@ -162,15 +164,16 @@ static json_t *take_name(struct mcp_message *message, const struct method *metho
             return mcp_error_new(message->id, MCP_INVALID_PARAMS, "ref.type must be ref/prompt or ref/resource");
         foreign = foreign_member(named, by_uri ? " type uri " : " type name title ");
     }
-    /* In the new version roots would come as such an answer, asked for or not: see mcp_capabilities_trim. */
-    json_t *answers = json_object_get(message->params, "inputResponses");
-    for (void *at = json_object_iter(answers); at != NULL && foreign == NULL; at = json_object_iter_next(answers, at))
+    /* In the new version, roots could arrive as such a response, even unrequested. See mcp_capabilities_trim. */
+    json_t *is_response = json_object_get(message->params, "inputResponses");
+    for (void *at = json_object_iter(is_response); at != NULL && foreign == NULL;
+         at = json_object_iter_next(is_response, at))
         foreign = foreign_member(json_object_iter_value(at), " action content role model stopReason _meta ");
     if (foreign != NULL)
         return mcp_error_new(message->id, MCP_INVALID_PARAMS,
                              "the gateway doesn't pass on \"%.64s\" in the params of %s: leave it out", foreign,
                              method->name);
-    if ((arguments != NULL && !json_is_object(arguments)) || json_is_array(answers))
+    if ((arguments != NULL && !json_is_object(arguments)) || json_is_array(is_response))
         return mcp_error_new(message->id, MCP_INVALID_PARAMS, "arguments and inputResponses must be objects");
     message->name = plain_string(json_object_get(named, by_uri ? "uri" : "name"), LIMIT_MCP_NAME);
     if (message->name == NULL)
@@ -180,7 +183,7 @@ static json_t *take_name(struct mcp_message *message, const struct method *metho
     return NULL;
 }
 
-static json_t *take_version(struct mcp_message *message)
+static json_t *parse_version(struct mcp_message *message)
 {
     json_t *meta = json_object_get(message->params, "_meta"), *claimed = json_object_get(meta, META_VERSION);
     if (meta != NULL && !json_is_object(meta))
@@ -200,7 +203,7 @@ static json_t *take_version(struct mcp_message *message)
     return refusal;
 }
 
-static json_t *classify(struct mcp_message *message)
+static json_t *classify_message(struct mcp_message *message)
 {
     json_t *json = message->json, *id = json_object_get(json, "id");
     if (!json_is_object(json))
@@ -214,11 +217,12 @@ static json_t *classify(struct mcp_message *message)
     const char *protocol = plain_string(json_object_get(json, "jsonrpc"), LIMIT_MCP_ID);
     if (protocol == NULL || strcmp(protocol, "2.0") != 0)
         return mcp_error_new(id, MCP_INVALID_REQUEST, "jsonrpc must be \"2.0\"");
-    bool answers = json_object_get(json, "method") == NULL;
-    const char *foreign = foreign_member(json, answers ? " jsonrpc id result error " : " jsonrpc id method params ");
+    bool is_response = json_object_get(json, "method") == NULL;
+    const char *foreign =
+        foreign_member(json, is_response ? " jsonrpc id result error " : " jsonrpc id method params ");
     if (foreign != NULL)
         return mcp_error_new(id, MCP_INVALID_REQUEST, "this message can't have the member \"%.64s\"", foreign);
-    if (answers) {
+    if (is_response) {
         message->form = MCP_RESPONSE;
         if (id == NULL || json_object_size(json) != 3)
             return mcp_error_new(id, MCP_INVALID_REQUEST,
@@ -230,18 +234,18 @@ static json_t *classify(struct mcp_message *message)
     message->params = json_object_get(json, "params");
     if (message->method == NULL || (message->params != NULL && !json_is_object(message->params)))
         return mcp_error_new(id, MCP_INVALID_REQUEST, "method must be a string, and params an object");
-    json_t *refusal = take_version(message);
+    json_t *refusal = parse_version(message);
     for (size_t i = 0; i < ARRAY_LEN(methods) && refusal == NULL; i++) {
         if (methods[i].form != message->form || strcmp(methods[i].name, message->method) != 0)
             continue;
         message->treatment = methods[i].treatment;
-        return message->treatment == MCP_GUARDED ? take_name(message, &methods[i]) : NULL;
+        return message->treatment == MCP_GUARDED ? parse_name(message, &methods[i]) : NULL;
     }
     return refusal;
 }
 
-/* Before it is parsed: four megabytes of "[]," would take forty times as much. */
-static size_t weigh(struct slice text)
+/* Estimates a message's memory before parsing, because four megabytes of "[]," would need forty times as much. */
+static size_t estimate_weight(struct slice text)
 {
     size_t values = 1;
     bool quoted = false;
@@ -257,18 +261,18 @@ static size_t weigh(struct slice text)
 json_t *mcp_message_parse(struct slice text, struct mcp_message *message)
 {
     json_error_t fault;
-    struct mcp_message made = {.weight = weigh(text)};
-    if (text.len > LIMIT_MCP_REQUEST_BYTES || made.weight > LIMIT_MCP_AGENT_BYTES / 2)
+    struct mcp_message parsed = {.weight = estimate_weight(text)};
+    if (text.len > LIMIT_MCP_REQUEST_BYTES || parsed.weight > LIMIT_MCP_AGENT_BYTES / 2)
         return mcp_error_new(NULL, MCP_INVALID_REQUEST, "the message is too long, or has too many values");
-    made.json = json_loadb(text.len == 0 ? "" : (const char *)text.data, text.len,
-                           JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &fault);
-    if (made.json == NULL)
+    parsed.json = json_loadb(text.len == 0 ? "" : (const char *)text.data, text.len,
+                             JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &fault);
+    if (parsed.json == NULL)
         return mcp_error_new(NULL, MCP_PARSE_ERROR, "invalid JSON: %s", fault.text);
-    json_t *refusal = classify(&made);
+    json_t *refusal = classify_message(&parsed);
     if (refusal == NULL)
-        *message = made;
+        *message = parsed;
     else
-        json_decref(made.json);
+        json_decref(parsed.json);
     return refusal;
 }
 
@@ -279,9 +283,9 @@ void mcp_message_free(struct mcp_message *message)
     *message = (struct mcp_message){0};
 }
 
-/* ---- What a server says */
+/* --- Messages from a server --------------------------------------------------------------------------------------- */
 
-/* Whether \uD800 to \uDBFF (`high`), or \uDC00 to \uDFFF, begins here. */
+/* Returns true if \uD800 to \uDBFF (`high`), or \uDC00 to \uDFFF, starts here. */
 static bool is_surrogate(const char *at, bool high)
 {
     return strncasecmp(at, "\\ud", 3) == 0 && at[3] != '\0' && strchr(high ? "89abAB" : "cdefCDEF", at[3]) != NULL &&
@@ -293,7 +297,8 @@ json_t *mcp_message_read(struct slice text)
     json_error_t fault;
     json_t *json = json_loadb(text.len == 0 ? "" : (const char *)text.data, text.len, JSON_ALLOW_NUL, &fault);
     if (json == NULL) {
-        /* Other parsers take both: a server in JavaScript that cuts a text within an emoji, and integers of any size. */
+        /* Other parsers accept lone surrogates, which a JavaScript server emits when it truncates inside an emoji, and
+         * integers of any size. */
         size_t flags = json_error_code(&fault) == json_error_numeric_overflow ? JSON_DECODE_INT_AS_REAL : 0;
         char *copy = mem_alloc(text.len + 1);
         CHECK(slice_to_cstr(text, copy, text.len + 1));

@@ -1,8 +1,8 @@
-/* Messages of the Model Context Protocol (JSON-RPC 2.0): what an agent's message is, and the answers that the gateway
- * makes itself. Pure.
+/* Messages of the Model Context Protocol (JSON-RPC 2.0). This module classifies an AI agent's messages, and builds the
+ * gateway's own responses. These functions are pure.
  *
- * The gateway never passes an agent's bytes on. It parses them strictly and writes the message anew, so the server reads
- * what was checked. */
+ * The gateway never forwards an AI agent's bytes. It parses them strictly and serializes the message again, so the
+ * server reads exactly what was checked. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_MESSAGE_H
 #define LAPSE_CLIENT_ENFORCE_MCP_MESSAGE_H
 
@@ -10,9 +10,9 @@
 
 #include "base/bytes.h"
 
-/* The first version without `initialize` and sessions. Those before it are called old. */
+/* The first version without `initialize` and sessions. Earlier versions are called old. */
 #define MCP_VERSION_NEW "2026-07-28"
-#define MCP_VERSION_OLD "2025-11-25" /* the last of them */
+#define MCP_VERSION_OLD "2025-11-25" /* The last old version. */
 
 enum mcp_error_code {
     MCP_PARSE_ERROR = -32700,
@@ -22,58 +22,58 @@ enum mcp_error_code {
     MCP_INTERNAL_ERROR = -32603,
     MCP_HEADER_MISMATCH = -32020,
     MCP_UNSUPPORTED_VERSION = -32022,
-    MCP_REFUSED = -32000 /* by the gateway: no access, or a limit */
+    MCP_REFUSED = -32000 /* Refused by the gateway, for lack of access or at a limit. */
 };
 
 enum mcp_form { MCP_REQUEST, MCP_NOTIFICATION, MCP_RESPONSE };
 
-/* What the gateway does with a method. */
+/* How the gateway handles a method. */
 enum mcp_treatment {
-    MCP_UNKNOWN,  /* it could act: a request is refused, a notification is dropped */
-    MCP_GREETING, /* initialize, server/discover: capabilities that the gateway refuses are taken out */
-    MCP_HARMLESS, /* passes */
-    MCP_LIST,     /* passes; its result shows what this agent has or may ask for */
-    MCP_LISTEN,   /* a stream that says when lists change */
-    MCP_GUARDED,  /* needs a grant */
+    MCP_UNKNOWN,  /* It could have an effect, so a request is refused and a notification is dropped. */
+    MCP_GREETING, /* initialize and server/discover. Unsupported capabilities are removed. */
+    MCP_HARMLESS, /* Forwarded. */
+    MCP_LIST,     /* Forwarded. Its result is filtered to what the AI agent has or may request. */
+    MCP_LISTEN,   /* A stream that reports changes of lists. */
+    MCP_GUARDED,  /* Requires a grant. */
     MCP_CANCEL
 };
 
 struct mcp_message {
-    json_t *json; /* owns all that the other members point to */
+    json_t *json; /* Owns everything that the other members point to. */
     enum mcp_form form;
     enum mcp_treatment treatment; /* MCP_UNKNOWN for a response */
     json_t *id;                   /* a string or an integer; NULL for a notification */
     const char *method;           /* NULL for a response */
     json_t *params;               /* an object, or NULL */
-    const char *name;             /* MCP_GUARDED: of the tool or prompt, or the resource's URI */
-    const char *version;          /* from params._meta; NULL: an old version */
-    size_t weight;                /* about how many bytes of memory it takes */
-    /* Set by a front that has headers, and owned by the message: those that go on to the server, by their names. */
+    const char *name;             /* MCP_GUARDED: the name of the tool or prompt, or the resource's URI */
+    const char *version;          /* From params._meta; NULL for an old version. */
+    size_t weight;                /* Approximate memory use in bytes. */
+    /* The headers for the server, by name. A front end with headers sets this, and the message owns it. */
     json_t *headers;
 };
 
-/* Reads one message of an agent. Returns NULL, or the error to answer with, which the caller frees; `message` is
- * untouched then. Refused are: batches, a key that stands twice, members that the protocol doesn't have, a name with a
- * control character, and versions that the gateway doesn't know. */
+/* Parses one message from an AI agent. Returns NULL on success. Otherwise returns the error response, which the caller
+ * frees, and leaves `message` unchanged. It rejects batches, duplicate keys, members that the protocol does not define,
+ * names with control characters, and unknown versions. */
 json_t *mcp_message_parse(struct slice text, struct mcp_message *message);
 /* Accepts a zeroed struct. */
 void mcp_message_free(struct mcp_message *message);
 
-/* Reads one message of a server, which is trusted more: of a key that stands twice the last counts, and half a surrogate
- * pair becomes U+FFFD. NULL: it isn't a JSON object. The caller frees it. */
+/* Parses one message from a server, which is trusted more. The last of duplicate keys wins, and a lone surrogate
+ * becomes U+FFFD. Returns NULL if it is not a JSON object. The caller frees the result. */
 json_t *mcp_message_read(struct slice text);
 
-/* The same text, but static, if the gateway knows this version; otherwise NULL. Accepts NULL. */
+/* Returns a static copy of `version` if the gateway supports it, and otherwise NULL. Accepts NULL. */
 const char *mcp_version_find(const char *version);
-/* Takes what the gateway refuses out of the capabilities of an agent or a server. Accepts NULL. */
+/* Removes the features that the gateway refuses from the capabilities of an AI agent or a server. Accepts NULL. */
 void mcp_capabilities_trim(json_t *capabilities);
 
-/* Appends the message as one line, without the newline. RESOURCE_EXHAUSTED: `out` is full, and has a part of it. */
+/* Appends the message as one line, without a newline. On RESOURCE_EXHAUSTED, `out` is full and holds part of it. */
 lapse_result mcp_message_write(const json_t *message, struct buf *out) LAPSE_MUST_USE;
 
-/* New answers, which the caller frees. `id` is borrowed; NULL: it isn't known. */
+/* Creates an error response, which the caller frees. `id` is borrowed, and is NULL if it is unknown. */
 json_t *mcp_error_new(json_t *id, enum mcp_error_code code, const char *format, ...) LAPSE_PRINTF(3, 4);
-/* A tool's result with isError, which a model reads. */
+/* Creates a tool result with isError, which a model reads. The caller frees it. */
 json_t *mcp_tool_error_new(json_t *id, const char *text);
 
 #endif

@@ -16,7 +16,7 @@
 #include "client/lib/program/keeper.h"
 #include "client/lib/program/program.h"
 
-#define LOOK_MS 500
+#define POLL_MS 500
 
 struct job {
     char *const *command;
@@ -30,7 +30,7 @@ static void terminate_server(const struct job *job, int64_t grace_ms)
         server_record_clear(SERVER_KEEPER_RECORD_FD);
 }
 
-static int keep(void *arg)
+static int supervise_server(void *arg)
 {
     const struct job *job = arg;
     struct lapse_error error;
@@ -45,7 +45,7 @@ static int keep(void *arg)
     if (!runs)
         fprintf(stderr, "lapse: %s\n", error.message);
     while (runs) {
-        const int signal = keeper_wait(LOOK_MS).signal;
+        const int signal = keeper_wait(POLL_MS).signal;
         const int64_t until_ms = job->page->until_ms;
         runs = !program_has_ended(pid, &code) && (signal == 0 || signal == SIGCHLD) &&
                (until_ms == 0 || clock_boot_ms() < until_ms);
@@ -54,13 +54,13 @@ static int keep(void *arg)
     return code;
 }
 
-static void was_killed(void *arg)
+static void on_keeper_killed(void *arg)
 {
     terminate_server(arg, 0);
 }
 
-/* For when both keepers are killed at once. Only they hold this pipe: the end that is closed first makes the kernel
- * signal the owner of the other one, which is the process group that COMMAND will be in. */
+/* Covers the case that both keepers are killed at once. Only they hold this pipe. When its first end is closed, the
+ * kernel sends SIGKILL to the owner of the other end, which is the process group that COMMAND will join. */
 static bool kill_group_at_exit(void)
 {
     int ends[2];
@@ -82,7 +82,7 @@ int server_keeper_main(char *const *command)
     (void)close(SERVER_KEEPER_PAGE_FD);
     (void)close_range(SERVER_KEEPER_RECORD_FD + 1, ~0u, 0);
     (void)prctl(PR_SET_NAME, SERVER_KEEPER_NAME);
-    (void)prctl(PR_SET_DUMPABLE, 0); /* the server, which has the same user, must not write to the page */
+    (void)prctl(PR_SET_DUMPABLE, 0); /* The server runs as the same user, and must not write to the page. */
     (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
     if (getppid() != job.page->gateway)
         return EXIT_FAILURE;
@@ -91,5 +91,5 @@ int server_keeper_main(char *const *command)
         return EXIT_FAILURE;
     }
     job.page->all_dead = false;
-    return keeper_run(&(struct keeper_job){keep, was_killed, sizeof job}, &job);
+    return keeper_run(&(struct keeper_job){supervise_server, on_keeper_killed, sizeof job}, &job);
 }

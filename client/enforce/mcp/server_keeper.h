@@ -1,10 +1,11 @@
-/* The keeper of one server over standard input: it starts COMMAND, and knows when all that came of it is dead.
+/* The keeper supervises one server that uses standard input. It starts COMMAND, and detects when all its descendants
+ * are dead.
  *
  *   gateway --starts `lapse` as "lapse-keeper"--> front --- keeper --- COMMAND --- its children  (client/lib/program/keeper.h)
  *      '----------------------- one page of shared memory -------'
  *
- * It ends them all on SIGTERM, when COMMAND has ended, when the gateway dies, and when the gateway stands still past
- * `until_ms`. It is a new program and not only a fork, since the gateway has threads and keys. */
+ * It terminates all of them on SIGTERM, when COMMAND exits, when the gateway dies, and when the gateway is frozen past
+ * `until_ms`. It is executed as a new program and not merely forked, because the gateway has threads and keys. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_SERVER_KEEPER_H
 #define LAPSE_CLIENT_ENFORCE_MCP_SERVER_KEEPER_H
 
@@ -20,12 +21,12 @@
 struct server_keeper_page {
     pid_t gateway;
     _Atomic(pid_t) keeper; /* 0 until the keeper has started */
-    /* By clock_boot_ms; 0: no call with access is under way. The keeper looks at it twice a second. */
+    /* Deadline by clock_boot_ms, or 0 if no call is in progress. The keeper checks it twice a second. */
     _Atomic(int64_t) until_ms;
-    _Atomic(bool) all_dead; /* also before COMMAND is started */
+    _Atomic(bool) all_dead; /* Also true before COMMAND is started. */
 };
 
-/* The main function of such a process. Returns COMMAND's exit code. */
+/* The main function of a keeper process. Returns COMMAND's exit code. */
 int server_keeper_main(char *const *command);
 
 #endif

@@ -31,7 +31,7 @@ static void on_dismiss(void *owner, void *route)
     (void)owner, (void)route;
 }
 
-/* A server over standard input is started again, so its sessions are never gone. */
+/* A server on standard input is restarted, so its sessions are never lost. */
 static void on_gone(void *owner, const char *why)
 {
     (void)owner, (void)why;
@@ -67,7 +67,7 @@ lapse_result stdio_front_agent(struct mcp_agent *agent, struct lapse_error *erro
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "the gateway doesn't know who the agent is: set LAPSE_TOKEN to the token of its grant, or "
                           "give --listen");
-    /* A pipe belongs to the user who has made it. Only root can change that. */
+    /* A pipe belongs to the user who created it, and only root can change that. */
     if (!peer_user_find(STDIN_FILENO, &user))
         user = fstat(STDIN_FILENO, &input) == 0 ? input.st_uid : 0;
     agent->advisory = advisory_of_user(user);
@@ -80,20 +80,20 @@ lapse_result stdio_front_open(uv_loop_t *loop, struct mcp_core *core, const stru
 {
     static const struct lines_callbacks callbacks = {.on_line = on_line, .on_end = on_end};
     static const struct mcp_front_ops ops = {.send = on_send, .dismiss = on_dismiss, .gone = on_gone};
-    struct stdio_front *made = mem_alloc(sizeof *made);
-    *made = (struct stdio_front){.ended = ended, .arg = arg};
-    made->lines = lines_open(loop, fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3), fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 3),
-                             LIMIT_MCP_REQUEST_BYTES, &callbacks, made);
-    if (made->lines == NULL) {
-        free(made);
+    struct stdio_front *created = mem_alloc(sizeof *created);
+    *created = (struct stdio_front){.ended = ended, .arg = arg};
+    created->lines = lines_open(loop, fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3), fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 3),
+                                LIMIT_MCP_REQUEST_BYTES, &callbacks, created);
+    if (created->lines == NULL) {
+        free(created);
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
             "standard input and output must be pipes or sockets: let an MCP client start this command, or "
             "give --listen");
     }
-    made->session = mcp_session_open(core, agent, &ops, made);
-    CHECK(made->session != NULL);
-    *front = made;
+    created->session = mcp_session_open(core, agent, &ops, created);
+    CHECK(created->session != NULL);
+    *front = created;
     return lapse_ok();
 }
 

@@ -1,9 +1,9 @@
-/* See stdio_server.h. The process of a link:
+/* See stdio_server.h. The states of a link's process:
  *
  *   NONE --a request--> GREETING --initialize is answered--> RUNNING --stop--> CANCELLING --> KILLING --it exits--> NONE
  *     '--the session's first one--------------------------------^--------results arrive--'       '--overdue: an exposure
  *
- * Requests that come in another state than RUNNING wait for the next process. */
+ * Requests that arrive in a state other than RUNNING wait for the next process. */
 #include "client/enforce/mcp/stdio_server.h"
 
 #include <fcntl.h>
@@ -21,7 +21,7 @@
 #include "client/enforce/mcp/server_keeper.h"
 #include "client/lib/program/program.h"
 
-/* The core's ids are above 0. */
+/* The core's IDs are positive, so this ID is free. */
 #define GREETING_ID 0
 
 enum link_state { LINK_NONE, LINK_GREETING, LINK_RUNNING, LINK_CANCELLING, LINK_KILLING };
@@ -29,29 +29,29 @@ enum link_state { LINK_NONE, LINK_GREETING, LINK_RUNNING, LINK_CANCELLING, LINK_
 struct request {
     TAILQ_ENTRY(request) entry;
     struct mcp_call *call;
-    json_t *waiting;    /* the message, until a process gets it */
-    bool must_end;      /* the core waits for its fate */
-    const char *unsent; /* why it will never be sent; the core hears it from the loop */
+    json_t *waiting;    /* The message, until it is written to a process. */
+    bool must_end;      /* The core is waiting for its outcome. */
+    const char *unsent; /* Why it will never be sent. The loop reports this to the core. */
 };
 
 struct process {
     uv_process_t handle;
     struct stdio_server *server;
     struct link *link;
-    uint64_t number; /* of its record */
+    uint64_t number; /* The number of its record. */
     struct server_keeper_page *page;
 };
 
 struct link {
     struct stdio_server *server;
     LIST_ENTRY(link) entry;
-    struct mcp_session *session; /* NULL: closed */
+    struct mcp_session *session; /* NULL if closed. */
     enum link_state state;
     struct process *process;
     struct lines *lines;
-    const char *why;     /* KILLING; NULL: the process ends by itself */
-    json_t *greeting;    /* the agent's initialize; NULL: it has sent none */
-    json_t *initialized; /* likewise */
+    const char *why;     /* KILLING: the reason, or NULL if the process exits by itself */
+    json_t *greeting;    /* The AI agent's `initialize`, or NULL if it has sent none. */
+    json_t *initialized; /* Its notifications/initialized, or NULL. */
     int64_t due_ms;      /* CANCELLING: the end of this state; KILLING: the next attempt */
     bool is_overdue;     /* KILLING: the processes did not exit in time */
     uv_timer_t timer;
@@ -69,11 +69,11 @@ struct stdio_server {
     void *done_arg;
 };
 
-static void step(uv_timer_t *timer);
+static void step_link(uv_timer_t *timer);
 
 static void step_soon(struct link *link)
 {
-    CHECK(uv_timer_start(&link->timer, step, 0, 0) == 0);
+    CHECK(uv_timer_start(&link->timer, step_link, 0, 0) == 0);
 }
 
 static void free_when_done(struct stdio_server *server)
@@ -86,7 +86,7 @@ static void free_when_done(struct stdio_server *server)
     free(server);
 }
 
-/* ---- The end of a process */
+/* --- Terminating a process ---------------------------------------------------------------------------------------- */
 
 static void kill_process(struct link *link, const char *why)
 {
@@ -121,7 +121,7 @@ static void retry_kill(struct link *link)
     }
 }
 
-/* Tells the core the fate of all that the process has got. */
+/* Reports the outcome of all calls that the process has received to the core. */
 static void leave_process(struct link *link, enum mcp_fate fate, const char *why)
 {
     link->state = LINK_KILLING;
@@ -161,7 +161,7 @@ static void on_exit_of_keeper(uv_process_t *handle, int64_t code, int signal)
     (void)snprintf(why, sizeof why, "its process has ended with code %d", signal != 0 ? 128 + signal : (int)code);
     if (link->why == NULL) {
         log_warn("the MCP server has ended by itself", LOG_STR("error", why));
-        /* Or a server that can't start would be started for ever. */
+        /* Fail the waiting requests. Otherwise a server that cannot start would be restarted forever. */
         for (struct request *request = TAILQ_FIRST(&link->requests); request != NULL;
              request = TAILQ_NEXT(request, entry))
             if (request->waiting != NULL)
@@ -173,7 +173,7 @@ static void on_exit_of_keeper(uv_process_t *handle, int64_t code, int signal)
                                       : why);
 }
 
-/* ---- What the process says */
+/* --- Output of the process ---------------------------------------------------------------------------------------- */
 
 static void on_line(void *arg, struct slice line)
 {
@@ -191,7 +191,7 @@ static void on_line(void *arg, struct slice line)
     json_decref(message);
 }
 
-/* The keeper holds the pipe, too: so it is ending, unless a line was too long. */
+/* The keeper also holds the pipe, so it is exiting, unless a line was too long. */
 static void on_end(void *arg, const char *why)
 {
     struct link *link = arg;
@@ -207,7 +207,7 @@ static bool may_write(void *arg, void *tag)
 
 /* ---- A new process */
 
-/* False: a limit of the gateway or of the machine is reached. */
+/* Returns false if a limit of the gateway or the machine is reached. */
 static bool start_process(struct link *link)
 {
     static const struct lines_callbacks callbacks = {on_line, on_end, may_write};
@@ -228,7 +228,7 @@ static bool start_process(struct link *link)
                                         {UV_INHERIT_FD, {.fd = STDERR_FILENO}},
                                         [SERVER_KEEPER_PAGE_FD] = {UV_INHERIT_FD, {.fd = memory}},
                                         [SERVER_KEEPER_RECORD_FD] = {UV_INHERIT_FD, {.fd = record}}};
-        /* In a session of its own: who kills the gateway's process group leaves the keeper to do its work. */
+        /* Start it in its own session, so that the keeper survives if the gateway's process group is killed. */
         const uv_process_options_t options = {.exit_cb = on_exit_of_keeper,
                                               .file = "/proc/self/exe",
                                               .args = server->arguments,
@@ -305,8 +305,8 @@ static void on_link_closed(uv_handle_t *timer)
     free_when_done(server);
 }
 
-/* All that can't be done within a call of the core, and what is due. */
-static void step(uv_timer_t *timer)
+/* Performs the work that is due, and the work that cannot be done within a call from the core. */
+static void step_link(uv_timer_t *timer)
 {
     struct link *link = CONTAINER_OF(timer, struct link, timer);
     bool must_end = false;
@@ -333,11 +333,11 @@ static void step(uv_timer_t *timer)
         kill_process(link, "the gateway has ended its processes, to stop another call");
     } else if (link->state == LINK_CANCELLING || link->state == LINK_KILLING) {
         const int64_t left_ms = link->due_ms - clock_boot_ms();
-        CHECK(uv_timer_start(timer, step, left_ms > 0 ? (uint64_t)left_ms : 0, 0) == 0);
+        CHECK(uv_timer_start(timer, step_link, left_ms > 0 ? (uint64_t)left_ms : 0, 0) == 0);
     }
 }
 
-/* ---- What the core calls */
+/* --- Operations for the core -------------------------------------------------------------------------------------- */
 
 static void *open_link(void *arg, struct mcp_session *session)
 {
@@ -421,9 +421,9 @@ const struct mcp_server_ops stdio_server_ops = {.open = open_link,
                                                 .close = close_link,
                                                 .kills = true};
 
-/* ---- From beginning to end */
+/* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
 
-/* What the gateway was given for itself, and the agent's token. */
+/* Returns true for the gateway's own variables and the AI agent's token. */
 static bool is_private(const char *variable)
 {
     static const char *const prefixes[] = {"LAPSE_", "NOTIFY_SOCKET=", "WATCHDOG_", "CREDENTIALS_DIRECTORY="};

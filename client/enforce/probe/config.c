@@ -9,9 +9,9 @@
 #include "proto/grant/grant.h"
 #include "proto/grant/identifiers.h"
 
-/* ---- Settings of a door */
+/* --- Settings of a target ----------------------------------------------------------------------------------------- */
 
-static lapse_result add_way(void *config, const char *name, const char *value, struct lapse_error *error)
+static lapse_result add_bypass(void *config, const char *name, const char *value, struct lapse_error *error)
 {
     struct probe_door *door = config;
     struct probe_way *way = &door->never[door->n_never];
@@ -45,7 +45,7 @@ static lapse_result set_action(const struct setting *setting, const char *value,
 
 const char *const probe_kinds[] = {"http", "postgresql", "mariadb", "exec", "ssh", "sudo", NULL}; /* enum probe_kind */
 
-static const struct setting of_door[] = {
+static const struct setting of_target[] = {
 #define MEMBER(name) SETTING_MEMBER(struct probe_door, name)
 #define MS(fallback_, min_, max_) .fallback = fallback_, .min = min_, .max = max_
     {NULL, "kind", setting_word, MEMBER(kind), .words = probe_kinds},
@@ -54,7 +54,7 @@ static const struct setting of_door[] = {
     {NULL, "url", setting_text, MEMBER(target)},
     {NULL, "server", setting_text, MEMBER(target)},
     {NULL, "command", setting_text, MEMBER(target)},
-    {NULL, "bypass.", NULL, MEMBER(never), .add = add_way},
+    {NULL, "bypass.", NULL, MEMBER(never), .add = add_bypass},
     {NULL, "refused", setting_text, MEMBER(refused)},
     {NULL, "bound", setting_switch, MEMBER(bound), .fallback = "yes"},
     {NULL, "access-ms", setting_number, MEMBER(access_ms), MS("10000", 1000, 600000)},
@@ -78,8 +78,8 @@ static const struct setting of_probe[] = {
 
 /* ---- The file */
 
-/* The one with this name, made when it is new. */
-static lapse_result get_door(void *arg, const char *name, uint32_t line, void **item, struct lapse_error *error)
+/* Finds the target with this name, or creates it. */
+static lapse_result get_target(void *arg, const char *name, uint32_t line, void **item, struct lapse_error *error)
 {
     struct probe_config *config = arg;
     struct probe_door *door = config->doors;
@@ -96,7 +96,7 @@ static lapse_result get_door(void *arg, const char *name, uint32_t line, void **
         return result;
     config->n_doors++;
     door->line = line;
-    settings_set_defaults(of_door, door);
+    settings_set_defaults(of_target, door);
     (void)snprintf(door->name, sizeof door->name, "%s", name);
     return lapse_ok();
 }
@@ -117,7 +117,7 @@ static const char *missing_in(const struct probe_door *door)
     return door->kind < ARRAY_LEN(targets) && *door->target == '\0' ? targets[door->kind] : NULL;
 }
 
-static lapse_result complete(const char *file, const struct probe_config *config, struct lapse_error *error)
+static lapse_result validate_config(const char *file, const struct probe_config *config, struct lapse_error *error)
 {
     if (config->n_doors == 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: there is no section [target NAME]: nothing to do",
@@ -131,26 +131,27 @@ static lapse_result complete(const char *file, const struct probe_config *config
     return lapse_ok();
 }
 
-/* Lapse sees none of who comes by the others: their grants would never hold. */
-static bool shows_certificate(enum probe_kind kind)
+/* Returns true for the kinds that can present a certificate. Lapse sees none with the others, so a bound grant would
+ * never apply. */
+static bool presents_certificate(enum probe_kind kind)
 {
     return kind == PROBE_HTTP || kind == PROBE_POSTGRESQL || kind == PROBE_EXEC;
 }
 
 lapse_result probe_config_load(const char *file, struct probe_config *config, struct lapse_error *error)
 {
-    struct probe_config *made = mem_calloc(1, sizeof *made);
-    const struct settings_part parts[] = {{of_probe, made},
-                                          {of_door, made, .prefix = "target ", .get = get_door, .last_counts = true}};
-    settings_set_defaults(of_probe, made);
-    lapse_result result = point_config_load_client(file, parts, ARRAY_LEN(parts), &made->cluster, error);
+    struct probe_config *loaded = mem_calloc(1, sizeof *loaded);
+    const struct settings_part parts[] = {
+        {of_probe, loaded}, {of_target, loaded, .prefix = "target ", .get = get_target, .last_counts = true}};
+    settings_set_defaults(of_probe, loaded);
+    lapse_result result = point_config_load_client(file, parts, ARRAY_LEN(parts), &loaded->cluster, error);
     if (lapse_is_ok(result))
-        result = complete(file, made, error);
-    for (uint32_t i = 0; i < made->n_doors; i++)
-        made->doors[i].bound = made->doors[i].bound && shows_certificate(made->doors[i].kind);
+        result = validate_config(file, loaded, error);
+    for (uint32_t i = 0; i < loaded->n_doors; i++)
+        loaded->doors[i].bound = loaded->doors[i].bound && presents_certificate(loaded->doors[i].kind);
     if (lapse_is_ok(result))
-        *config = *made;
-    free(made);
+        *config = *loaded;
+    free(loaded);
     return result;
 }
 

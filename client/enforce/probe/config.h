@@ -1,5 +1,5 @@
-/* What the prober is told: one file, lapse-probe(5). [cluster], [log] and [metrics] are the agent's
- * (client/enforce/common/config.h); each [target NAME] is a place where people get in by a grant. */
+/* The prober's settings, which are in one file: lapse-probe(5). [cluster], [log] and [metrics] are the same as the
+ * agent's (client/enforce/common/config.h). Each [target NAME] section describes a service that requires a grant. */
 #ifndef LAPSE_CLIENT_ENFORCE_PROBE_CONFIG_H
 #define LAPSE_CLIENT_ENFORCE_PROBE_CONFIG_H
 
@@ -9,7 +9,7 @@
 enum probe_kind { PROBE_HTTP, PROBE_POSTGRESQL, PROBE_MARIADB, PROBE_EXEC, PROBE_SSH, PROBE_SUDO };
 extern const char *const probe_kinds[];
 
-/* bypass.NAME = TARGET: nobody gets in there without a grant either. */
+/* The setting bypass.NAME = TARGET. It names another access path that must not work without a grant. */
 struct probe_way {
     char name[LIMIT_POINT_ID + 1];
     char target[AGENT_PATH_SIZE];
@@ -17,14 +17,14 @@ struct probe_way {
 
 struct probe_door {
     char name[LIMIT_POINT_ID + 1];
-    uint32_t line; /* of its first setting */
+    uint32_t line; /* Line of its first setting. */
     enum probe_kind kind;
     char resource[LIMIT_RESOURCE + 1], action[LIMIT_ACTION + 1];
     char target[AGENT_PATH_SIZE]; /* a URL, a conninfo, an option file with its group, or a program's arguments */
     struct probe_way never[LIMIT_PROBE_WAYS];
     uint32_t n_never;
-    char refused[128]; /* by these words one knows that Lapse has refused; "": by the kind's own */
-    bool bound;        /* the grant is for who shows the prober's certificate */
+    char refused[128]; /* A string that identifies a denial by Lapse, or "" for the kind's default. */
+    bool bound;        /* The grant is bound to the prober's certificate. */
     uint32_t access_ms, timeout_ms, pause_ms, late_ms;
     /* http */
     char headers[LIMIT_PROBE_HEADERS][AGENT_PATH_SIZE];
@@ -42,9 +42,10 @@ struct probe_config {
     uint32_t n_doors;
 };
 
-/* FAILED_PRECONDITION with "FILE:LINE: ..."; `config` is untouched then. Nothing has to be released. */
+/* Reads `file`. On failure, returns FAILED_PRECONDITION with "FILE:LINE: ..." and leaves `config` unchanged. Nothing
+ * has to be released. */
 lapse_result probe_config_load(const char *file, struct probe_config *config, struct lapse_error *error) LAPSE_MUST_USE;
-/* To begin with. */
+/* An example configuration. */
 extern const char probe_config_example[];
 
 #endif

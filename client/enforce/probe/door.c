@@ -16,7 +16,7 @@ const struct door_kind *door_kind_of(enum probe_kind kind)
     return kinds[kind];
 }
 
-/* Servers say what they like: one line of whole characters goes into logs and the cluster's record. */
+/* Reduces a server's arbitrary output to one line of valid characters, for logs and the cluster's record. */
 static void copy_line(const char *text, char *out, size_t size)
 {
     const uint8_t *at = (const uint8_t *)text, *end = at + strlen(text);

@@ -1,5 +1,5 @@
-/* A program that repeats each line that it reads, as long as it has access: `ssh HOST cat`, `sudo cat`, or one's own.
- * lapse-probe(5) has the contract. Arguments, never a shell. */
+/* Probes through a program that echoes each input line while it has access: `ssh HOST cat`, `sudo cat`, or a custom
+ * program. lapse-probe(5) specifies the interface. The program is started with arguments, never through a shell. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -19,23 +19,23 @@
 
 #define WORDS_MAX 64u
 #define OUTPUT_MAX (64u * 1024)
-#define TOLD_MAX 1000u /* of each output, when it has ended */
-#define END_MS 1000    /* for a program to end when it has nothing more to read */
-#define LINGER_MS 100  /* from its last word to its exit code */
+#define REPORTED_MAX 1000u /* Bytes of each output stream that are reported after an exit. */
+#define END_MS 1000        /* Time for a program to exit after its input is closed. */
+#define LINGER_MS 100      /* Time from its last output to its exit code. */
 
 extern char **environ;
 
-/* What pam_lapse tells whom it refuses. */
+/* The prefix of pam_lapse's denial messages. */
 static const char *const refusals[] = {"lapse: ", NULL};
 
 struct visit {
     const struct probe_door *door;
     pid_t pid;
-    int files[3]; /* its input, output and errors */
+    int files[3]; /* Its standard input, output and error. */
     struct buf said, complaints;
     uint64_t id;
     uint32_t n_asked;
-    int code; /* its exit code, once it has ended; -1: none */
+    int code; /* Its exit code after it has exited, or -1. */
 };
 
 /* ---- The program */
@@ -69,8 +69,8 @@ static void write_words(const struct probe_door *door, const char *target, struc
         add_word(words, "cat");
 }
 
-/* It leads a session of its own: without a terminal, and so that nothing of it is left. */
-static int spawn(char *const *argv, const int files[3], pid_t *pid)
+/* Starts the program as a session leader, so that it has no terminal and all its processes can be killed. */
+static int spawn_program(char *const *argv, const int files[3], pid_t *pid)
 {
     posix_spawnattr_t attributes;
     posix_spawn_file_actions_t actions;
@@ -88,7 +88,7 @@ static int spawn(char *const *argv, const int files[3], pid_t *pid)
     return failure;
 }
 
-/* Its input, output and errors: ours[i] and theirs[i] are the ends of a pipe. */
+/* Creates pipes for standard input, output and error. ours[i] and theirs[i] are the ends of one pipe. */
 static bool open_pipes(int ours[3], int theirs[3])
 {
     for (int i = 0; i < 3; i++) {
@@ -106,15 +106,15 @@ static bool open_pipes(int ours[3], int theirs[3])
     return true;
 }
 
-/* False: errno says why, and nothing is left. */
-static bool start(struct visit *visit, const char *target)
+/* On failure, releases everything and returns false with errno set. */
+static bool start_program(struct visit *visit, const char *target)
 {
     struct words words;
     int theirs[3];
     if (!open_pipes(visit->files, theirs))
         return false;
     write_words(visit->door, target, &words);
-    int failure = spawn(words.argv, theirs, &visit->pid);
+    int failure = spawn_program(words.argv, theirs, &visit->pid);
     for (int i = 0; i < 3; i++) {
         (void)close(theirs[i]);
         if (failure != 0)
@@ -124,8 +124,8 @@ static bool start(struct visit *visit, const char *target)
     return failure == 0;
 }
 
-/* Whether it has ended, after `ms` at most. */
-static bool has_ended(struct visit *visit, int64_t ms)
+/* Waits at most `ms`, and returns true if the program has exited. */
+static bool has_exited(struct visit *visit, int64_t ms)
 {
     const struct timespec pause = {.tv_nsec = 2000000};
     const int64_t until_ms = clock_boot_ms() + ms;
@@ -150,33 +150,33 @@ static void free_visit(struct visit *visit)
     free(visit);
 }
 
-/* sudo is root's: nobody else can kill it, but it ends when nothing is to be read any more. */
-static void leave(struct visit *visit)
+/* sudo runs as root and cannot be killed by the prober, but it exits when its input is closed. */
+static void close_visit(struct visit *visit)
 {
     if (visit == NULL)
         return;
     (void)close(visit->files[STDIN_FILENO]);
-    if (!has_ended(visit, END_MS)) {
+    if (!has_exited(visit, END_MS)) {
         (void)kill(-visit->pid, SIGKILL);
-        (void)has_ended(visit, END_MS);
+        (void)has_exited(visit, END_MS);
     }
     (void)close(visit->files[STDOUT_FILENO]);
     (void)close(visit->files[STDERR_FILENO]);
     free_visit(visit);
 }
 
-/* ---- One question */
+/* --- One request -------------------------------------------------------------------------------------------------- */
 
-/* False: nothing will come any more. */
-static bool take(int file, struct buf *into)
+/* Returns false at the end of the output. */
+static bool read_output(int file, struct buf *into)
 {
     char bytes[4096];
     ssize_t n = read(file, bytes, sizeof bytes);
     return (n < 0 && errno == EINTR) || (n > 0 && lapse_is_ok(buf_append(into, bytes, (size_t)n)));
 }
 
-/* Until `line` has come back, or nothing comes any more. */
-static bool is_repeated(struct visit *visit, const char *line)
+/* Reads until `line` is echoed. Returns false on timeout or at the end of the output. */
+static bool is_echoed(struct visit *visit, const char *line)
 {
     const int64_t until_ms = clock_boot_ms() + visit->door->timeout_ms;
     struct pollfd pollers[] = {{.fd = visit->files[STDOUT_FILENO], .events = POLLIN},
@@ -185,9 +185,9 @@ static bool is_repeated(struct visit *visit, const char *line)
         int64_t left_ms = until_ms - clock_boot_ms();
         if (left_ms <= 0 || poll(pollers, 2, (int)left_ms) == 0)
             return false;
-        if (pollers[0].revents != 0 && !take(visit->files[STDOUT_FILENO], &visit->said))
+        if (pollers[0].revents != 0 && !read_output(visit->files[STDOUT_FILENO], &visit->said))
             pollers[0].fd = -1;
-        if (pollers[1].revents != 0 && !take(visit->files[STDERR_FILENO], &visit->complaints))
+        if (pollers[1].revents != 0 && !read_output(visit->files[STDERR_FILENO], &visit->complaints))
             pollers[1].fd = -1;
         if (visit->said.len > 0 && memmem(visit->said.data, visit->said.len, line, strlen(line)) != NULL)
             return true;
@@ -197,19 +197,19 @@ static bool is_repeated(struct visit *visit, const char *line)
 
 static int last_of(const struct buf *text, const char **at)
 {
-    const size_t len = text->len < TOLD_MAX ? text->len : TOLD_MAX;
+    const size_t len = text->len < REPORTED_MAX ? text->len : REPORTED_MAX;
     *at = text->len == 0 ? "" : (const char *)text->data + text->len - len;
     return (int)len;
 }
 
-/* What it said last is why: sudo passes on PAM's words on standard output, ssh on standard error. */
-static void tell_end(struct visit *visit, struct door_answer *answer)
+/* Derives the result from the last output. sudo prints PAM's messages on standard output, and ssh on standard error. */
+static void report_exit(struct visit *visit, struct door_answer *answer)
 {
-    char told[2 * TOLD_MAX + 2];
+    char told[2 * REPORTED_MAX + 2];
     const char *said, *complaints;
     const int n_said = last_of(&visit->said, &said), n_complaints = last_of(&visit->complaints, &complaints);
     (void)snprintf(told, sizeof told, "%.*s %.*s", n_said, said, n_complaints, complaints);
-    if (!has_ended(visit, LINGER_MS))
+    if (!has_exited(visit, LINGER_MS))
         door_answer(answer, DOOR_UNKNOWN, "no answer in time");
     else if (visit->code == EX_NOPERM)
         door_answer(answer, DOOR_REFUSED, "%s", told);
@@ -217,22 +217,22 @@ static void tell_end(struct visit *visit, struct door_answer *answer)
         door_answer(answer, door_judge(visit->door, told, refusals), "exit code %d: %s", visit->code, told);
 }
 
-static void ask(struct visit *visit, struct door_answer *answer)
+static void send_request(struct visit *visit, struct door_answer *answer)
 {
     char line[64];
     int len = snprintf(line, sizeof line, "lapse-probe-%016llx-%u\n", (unsigned long long)visit->id, ++visit->n_asked);
     buf_clear(&visit->said);
-    /* If it has ended already, why is still to be read. */
+    /* Ignore a write error. If the program has exited, its output still has the reason. */
     (void)!write(visit->files[STDIN_FILENO], line, (size_t)len);
-    if (is_repeated(visit, line)) {
+    if (is_echoed(visit, line)) {
         door_answer(answer, DOOR_OPEN, "repeated");
         return;
     }
-    tell_end(visit, answer);
+    report_exit(visit, answer);
 }
 
-static struct visit *knock(const struct probe_door *door, const char *target, const struct door_identity *identity,
-                           struct door_answer *answer)
+static struct visit *attempt_access(const struct probe_door *door, const char *target,
+                                    const struct door_identity *identity, struct door_answer *answer)
 {
     struct visit *visit = mem_calloc(1, sizeof *visit);
     (void)identity;
@@ -241,16 +241,16 @@ static struct visit *knock(const struct probe_door *door, const char *target, co
     random_bytes(&visit->id, sizeof visit->id);
     buf_init(&visit->said, OUTPUT_MAX);
     buf_init(&visit->complaints, OUTPUT_MAX);
-    if (!start(visit, target)) {
+    if (!start_program(visit, target)) {
         door_answer(answer, DOOR_UNKNOWN, "%s can't be run: %s", target, strerror(errno));
         free_visit(visit);
         return NULL;
     }
-    ask(visit, answer);
+    send_request(visit, answer);
     if (answer->word == DOOR_OPEN)
         return visit;
-    leave(visit);
+    close_visit(visit);
     return NULL;
 }
 
-const struct door_kind door_exec = {.knock = knock, .ask = ask, .leave = leave};
+const struct door_kind door_exec = {.knock = attempt_access, .ask = send_request, .leave = close_visit};

@@ -1,5 +1,5 @@
-/* A web server, by libcurl. What the agent says of a denial the proxy passes on in X-Lapse-Reason, as the shipped examples
- * do: that is how one knows who refused. */
+/* Probes a web server through libcurl. The proxy forwards the agent's reason for a denial in X-Lapse-Reason, as in the
+ * shipped examples. That header shows that Lapse denied the request. */
 #include <stdlib.h>
 
 #include "client/enforce/probe/door.h"
@@ -15,7 +15,7 @@ struct visit {
     struct curl_slist *headers;
 };
 
-static void leave(struct visit *visit)
+static void close_visit(struct visit *visit)
 {
     if (visit == NULL)
         return;
@@ -24,7 +24,8 @@ static void leave(struct visit *visit)
     free(visit);
 }
 
-/* The door's own words for a refusal stand in the page. A reason also stands in the application's answers: "ALLOWS". */
+/* A configured denial string is searched for in the body. The application's own responses also carry a reason, which is
+ * "ALLOWS". */
 static bool has_refused(const struct visit *visit, const struct buf *page, const char **reason)
 {
     const char *words = visit->door->refused;
@@ -36,14 +37,15 @@ static bool has_refused(const struct visit *visit, const struct buf *page, const
     return **reason != '\0' && strcmp(*reason, "ALLOWS") != 0;
 }
 
-static enum door_word judge(const struct visit *visit, long status, const struct buf *page, const char **reason)
+static enum door_word classify_response(const struct visit *visit, long status, const struct buf *page,
+                                        const char **reason)
 {
     if (status == (long)visit->door->status)
         return DOOR_OPEN;
     return (status == 401 || status == 403) && has_refused(visit, page, reason) ? DOOR_REFUSED : DOOR_UNKNOWN;
 }
 
-static void ask(struct visit *visit, struct door_answer *answer)
+static void send_request(struct visit *visit, struct door_answer *answer)
 {
     long status = 0;
     const char *reason = "";
@@ -55,7 +57,7 @@ static void ask(struct visit *visit, struct door_answer *answer)
     if (status == 0) {
         door_answer(answer, DOOR_UNKNOWN, "%s", http_client_fault(&visit->client, code));
     } else {
-        enum door_word word = judge(visit, status, &page, &reason);
+        enum door_word word = classify_response(visit, status, &page, &reason);
         const char *text = reason_text(reason);
         door_answer(answer, word, "HTTP %ld%s%s%s%s", status, *reason == '\0' ? "" : ", ", reason,
                     text == reason ? "" : ": ", text == reason ? "" : text);
@@ -63,8 +65,8 @@ static void ask(struct visit *visit, struct door_answer *answer)
     buf_free(&page);
 }
 
-static struct visit *knock(const struct probe_door *door, const char *target, const struct door_identity *identity,
-                           struct door_answer *answer)
+static struct visit *attempt_access(const struct probe_door *door, const char *target,
+                                    const struct door_identity *identity, struct door_answer *answer)
 {
     struct visit *visit = mem_calloc(1, sizeof *visit);
     visit->door = door;
@@ -76,11 +78,11 @@ static struct visit *knock(const struct probe_door *door, const char *target, co
         (void)curl_easy_setopt(visit->client.curl, CURLOPT_SSLCERT, identity->certificate);
         (void)curl_easy_setopt(visit->client.curl, CURLOPT_SSLKEY, identity->key);
     }
-    ask(visit, answer);
+    send_request(visit, answer);
     if (answer->word == DOOR_OPEN)
         return visit;
-    leave(visit);
+    close_visit(visit);
     return NULL;
 }
 
-const struct door_kind door_http = {.knock = knock, .ask = ask, .leave = leave};
+const struct door_kind door_http = {.knock = attempt_access, .ask = send_request, .leave = close_visit};

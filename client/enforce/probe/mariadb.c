@@ -1,4 +1,4 @@
-/* MariaDB, by libmariadb: roles by `lapse provisioner`, or passwords by pam_lapse. */
+/* Probes MariaDB through libmariadb, with roles from `lapse provisioner` or passwords checked by pam_lapse. */
 #include <mysql.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -6,7 +6,7 @@
 #include "base/check.h"
 #include "client/enforce/probe/door.h"
 
-/* To who has no role. "Access denied ... (using password: YES)" may be a wrong password. */
+/* Errors for an account without the role. "Access denied ... (using password: YES)" may just be a wrong password. */
 static const char *const refusals[] = {"to database", "command denied to user", "account is locked", NULL};
 
 struct visit {
@@ -15,7 +15,7 @@ struct visit {
     MYSQL *connection;
 };
 
-static void leave(struct visit *visit)
+static void close_visit(struct visit *visit)
 {
     if (visit == NULL)
         return;
@@ -23,8 +23,8 @@ static void leave(struct visit *visit)
     free(visit);
 }
 
-/* `first` gets whether the first row has a value that isn't NULL; it may be NULL. */
-static void question(struct visit *visit, const char *sql, bool *first, struct door_answer *answer)
+/* Runs a query. Sets `*first`, unless `first` is NULL, to whether the first row's first value is not NULL. */
+static void run_query(struct visit *visit, const char *sql, bool *first, struct door_answer *answer)
 {
     MYSQL *connection = visit->connection;
     MYSQL_RES *rows = mysql_query(connection, sql) == 0 ? mysql_store_result(connection) : NULL;
@@ -38,12 +38,12 @@ static void question(struct visit *visit, const char *sql, bool *first, struct d
     mysql_free_result(rows);
 }
 
-static void ask(struct visit *visit, struct door_answer *answer)
+static void send_request(struct visit *visit, struct door_answer *answer)
 {
-    question(visit, visit->door->query, NULL, answer);
+    run_query(visit, visit->door->query, NULL, answer);
 }
 
-/* `target`: FILE [GROUP] */
+/* `target` is "FILE [GROUP]". */
 static bool connect_server(MYSQL *connection, const char *target, uint32_t timeout_ms)
 {
     const unsigned timeout_s = (timeout_ms + 999) / 1000;
@@ -60,8 +60,8 @@ static bool connect_server(MYSQL *connection, const char *target, uint32_t timeo
     return mysql_real_connect(connection, NULL, NULL, NULL, NULL, 0, NULL, 0) != NULL;
 }
 
-static struct visit *knock(const struct probe_door *door, const char *target, const struct door_identity *identity,
-                           struct door_answer *answer)
+static struct visit *attempt_access(const struct probe_door *door, const char *target,
+                                    const struct door_identity *identity, struct door_answer *answer)
 {
     struct visit *visit = mem_calloc(1, sizeof *visit);
     visit->door = door;
@@ -69,20 +69,20 @@ static struct visit *knock(const struct probe_door *door, const char *target, co
     visit->connection = mysql_init(NULL);
     CHECK(visit->connection != NULL);
     if (connect_server(visit->connection, target, door->timeout_ms)) {
-        ask(visit, answer);
+        send_request(visit, answer);
     } else {
-        const char *said = mysql_error(visit->connection);
-        door_answer(answer, door_judge(door, said, refusals), "%s", said);
+        const char *message = mysql_error(visit->connection);
+        door_answer(answer, door_judge(door, message, refusals), "%s", message);
     }
     if (answer->word == DOOR_OPEN)
         return visit;
-    leave(visit);
+    close_visit(visit);
     return NULL;
 }
 
-/* ---- What may stay behind */
+/* --- Leftover statements ------------------------------------------------------------------------------------------ */
 
-/* A lock's name has 64 characters at most. */
+/* A lock's name has at most 64 characters. */
 #define LOCK "CONCAT('lapse probe ', MD5('%s %s'))"
 
 static void begin_statement(struct visit *visit, uint32_t for_s)
@@ -98,10 +98,13 @@ static void find_statement(struct visit *visit, struct door_answer *answer)
     char sql[1024];
     bool is_held = false;
     (void)snprintf(sql, sizeof sql, "SELECT IS_USED_LOCK(" LOCK ")", visit->door->name, visit->identity->principal);
-    question(visit, sql, &is_held, answer);
+    run_query(visit, sql, &is_held, answer);
     if (answer->word == DOOR_OPEN && !is_held)
         door_answer(answer, DOOR_REFUSED, "no statement is seen");
 }
 
-const struct door_kind door_mariadb = {
-    .knock = knock, .ask = ask, .leave = leave, .begin_statement = begin_statement, .find_statement = find_statement};
+const struct door_kind door_mariadb = {.knock = attempt_access,
+                                       .ask = send_request,
+                                       .leave = close_visit,
+                                       .begin_statement = begin_statement,
+                                       .find_statement = find_statement};

@@ -1,4 +1,4 @@
-/* PostgreSQL, by libpq: behind `lapse proxy`, or with roles by `lapse provisioner`. */
+/* Probes PostgreSQL through libpq, behind `lapse proxy` or with roles from `lapse provisioner`. */
 #include <libpq-fe.h>
 #include <poll.h>
 #include <stdio.h>
@@ -8,11 +8,11 @@
 #include "client/enforce/db/postgres/pg_receive.h"
 #include "client/enforce/probe/door.h"
 
-/* What the proxy says, and the server itself to who has no role any more. */
+/* The proxy's denial messages, and the server's errors for an account without the role. */
 static const char *const refusals[] = {"no access to ", "your access has ended", "permission denied",
                                        "is not permitted to log in", NULL};
 
-/* The first number of our locks, "Laps"; the second is this prober's at this door. */
+/* The first key of the advisory lock is "Laps". The second identifies this prober and target. */
 #define LOCK "1281454195, hashtext('%s %s')"
 
 struct visit {
@@ -21,7 +21,7 @@ struct visit {
     PGconn *connection;
 };
 
-static void leave(struct visit *visit)
+static void close_visit(struct visit *visit)
 {
     if (visit == NULL)
         return;
@@ -29,10 +29,10 @@ static void leave(struct visit *visit)
     free(visit);
 }
 
-/* ---- One question */
+/* --- One request -------------------------------------------------------------------------------------------------- */
 
 /* `n_rows` may be NULL. */
-static void question(struct visit *visit, const char *sql, int *n_rows, struct door_answer *answer)
+static void run_query(struct visit *visit, const char *sql, int *n_rows, struct door_answer *answer)
 {
     const int64_t until_ms = clock_boot_ms() + visit->door->timeout_ms;
     PGresult *rows = PQsendQuery(visit->connection, sql) ? pg_receive(visit->connection, until_ms) : NULL;
@@ -46,14 +46,14 @@ static void question(struct visit *visit, const char *sql, int *n_rows, struct d
     PQclear(rows);
 }
 
-static void ask(struct visit *visit, struct door_answer *answer)
+static void send_request(struct visit *visit, struct door_answer *answer)
 {
-    question(visit, visit->door->query, NULL, answer);
+    run_query(visit, visit->door->query, NULL, answer);
 }
 
 /* ---- A new connection */
 
-/* What `target` says itself counts. */
+/* Parameters in `target` take precedence. */
 static PGconn *start_connection(const struct probe_door *door, const char *target, const struct door_identity *identity)
 {
     const char *const keys[] = {"fallback_application_name", "dbname", NULL};
@@ -80,8 +80,8 @@ static void ignore_notice(void *arg, const char *message)
     (void)arg, (void)message;
 }
 
-static struct visit *knock(const struct probe_door *door, const char *target, const struct door_identity *identity,
-                           struct door_answer *answer)
+static struct visit *attempt_access(const struct probe_door *door, const char *target,
+                                    const struct door_identity *identity, struct door_answer *answer)
 {
     struct visit *visit = mem_calloc(1, sizeof *visit);
     visit->door = door;
@@ -90,18 +90,18 @@ static struct visit *knock(const struct probe_door *door, const char *target, co
     (void)PQsetNoticeProcessor(visit->connection, ignore_notice, NULL);
     if (PQstatus(visit->connection) != CONNECTION_BAD &&
         finish_connection(visit->connection, clock_boot_ms() + door->timeout_ms)) {
-        ask(visit, answer);
+        send_request(visit, answer);
     } else {
         const char *said = PQerrorMessage(visit->connection);
         door_answer(answer, door_judge(door, said, refusals), "%s", *said == '\0' ? "no answer in time" : said);
     }
     if (answer->word == DOOR_OPEN)
         return visit;
-    leave(visit);
+    close_visit(visit);
     return NULL;
 }
 
-/* ---- What may stay behind */
+/* --- Leftover statements ------------------------------------------------------------------------------------------ */
 
 static void begin_statement(struct visit *visit, uint32_t for_s)
 {
@@ -120,10 +120,13 @@ static void find_statement(struct visit *visit, struct door_answer *answer)
                    "(classid, objid) = (" LOCK "::oid) AND database = (SELECT oid FROM pg_catalog.pg_database WHERE "
                    "datname = current_database())",
                    visit->door->name, visit->identity->principal);
-    question(visit, sql, &n, answer);
+    run_query(visit, sql, &n, answer);
     if (answer->word == DOOR_OPEN && n == 0)
         door_answer(answer, DOOR_REFUSED, "no statement is seen");
 }
 
-const struct door_kind door_postgresql = {
-    .knock = knock, .ask = ask, .leave = leave, .begin_statement = begin_statement, .find_statement = find_statement};
+const struct door_kind door_postgresql = {.knock = attempt_access,
+                                          .ask = send_request,
+                                          .leave = close_visit,
+                                          .begin_statement = begin_statement,
+                                          .find_statement = find_statement};

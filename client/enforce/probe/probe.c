@@ -16,8 +16,7 @@
 #define HOUR_MS (3600ll * 1000)
 #define REPORT_TIMEOUT_MS 5000u
 
-/* A grant opens all doors of its resource. So they take turns, in the order in which they come: a mutex might leave one of
- * them out for ever. */
+/* A grant opens all targets of its resource, so they take turns in arrival order. A mutex could starve one of them. */
 struct turn {
     uint64_t taken, done;
 };
@@ -25,25 +24,25 @@ struct turn {
 struct prober {
     const struct probe_config *config;
     struct door_counters counters[LIMIT_PROBE_DOORS];
-    struct turn turns[LIMIT_PROBE_DOORS]; /* under `lock` */
+    struct turn turns[LIMIT_PROBE_DOORS]; /* Protected by `lock`. */
     pthread_mutex_t lock;
-    pthread_cond_t changed; /* a turn, or `stopping` */
+    pthread_cond_t changed; /* Signals a change of a turn or of `stopping`. */
     bool stopping;
-    FILE *out; /* of probe_once() */
+    FILE *out; /* The output of probe_once(). */
 };
 
-/* Of one door. */
+/* The state of one target. */
 struct watcher {
     struct prober *prober;
     const struct probe_door *door;
     struct door_counters *counters;
-    struct turn *turn; /* of the first door with this resource */
+    struct turn *turn; /* Shared with the first target that has this resource. */
     pthread_t thread;
-    bool ends_open;             /* by the last revocation, what is open at this door ends with access */
-    struct round_result result; /* of the last round */
-    struct door_hour hour;      /* what the cluster hasn't been told yet */
-    int64_t told_ms;            /* when it was last told something; 0: never */
-    bool told_fault;            /* whether that was a fault */
+    bool ends_open;             /* The last revocation confirmed that this target terminates existing sessions. */
+    struct round_result result; /* The result of the last round. */
+    struct door_hour hour;      /* Totals that have not been reported to the cluster yet. */
+    int64_t told_ms;            /* Time of the last report; 0: never. */
+    bool told_fault;            /* The last report contained a fault. */
 };
 
 static struct prober *prober_new(const struct probe_config *config)
@@ -62,7 +61,7 @@ static void prober_free(struct prober *prober)
     free(prober);
 }
 
-/* ---- A door's thread */
+/* --- A target's thread -------------------------------------------------------------------------------------------- */
 
 static bool pause_for(void *arg, uint32_t ms)
 {
@@ -71,9 +70,9 @@ static bool pause_for(void *arg, uint32_t ms)
     CHECK(pthread_mutex_lock(&prober->lock) == 0);
     while (!prober->stopping && ms > 0 && pthread_cond_timedwait(&prober->changed, &prober->lock, &until) == 0)
         ;
-    const bool goes_on = !prober->stopping;
+    const bool continues = !prober->stopping;
     CHECK(pthread_mutex_unlock(&prober->lock) == 0);
-    return goes_on;
+    return continues;
 }
 
 static void take_turn(struct prober *prober, struct turn *turn)
@@ -93,7 +92,7 @@ static void end_turn(struct prober *prober, struct turn *turn)
     CHECK(pthread_mutex_unlock(&prober->lock) == 0);
 }
 
-static void go_round(struct watcher *watcher, enum round_end end)
+static void run_round(struct watcher *watcher, enum round_end end)
 {
     const struct round_options options = {.config = watcher->prober->config,
                                           .door = watcher->door,
@@ -130,8 +129,8 @@ static void log_result(const struct watcher *watcher)
                   LOG_I64("closed_us", result->closed_us));
 }
 
-/* The hour's numbers, for the cluster's record. */
-static lapse_result tell(struct watcher *watcher, struct lapse_error *error)
+/* Reports the hour's totals to the cluster. */
+static lapse_result send_report(struct watcher *watcher, struct lapse_error *error)
 {
     const struct probe_door *door = watcher->door;
     const struct door_hour *hour = &watcher->hour;
@@ -162,46 +161,46 @@ static lapse_result tell(struct watcher *watcher, struct lapse_error *error)
     return result;
 }
 
-static void report(struct watcher *watcher)
+static void report_hour(struct watcher *watcher)
 {
     struct lapse_error error;
-    if (!lapse_is_ok(tell(watcher, &error)))
+    if (!lapse_is_ok(send_report(watcher, &error)))
         log_warn("the hour's numbers are kept, since the cluster doesn't take them",
                  LOG_STR("target", watcher->door->name), LOG_STR("error", error.message));
 }
 
-/* Each hour, and a new fault at once. */
+/* A report is due every hour, and immediately after a new fault. */
 static bool is_due(const struct watcher *watcher)
 {
     return clock_boot_ms() - watcher->told_ms >= HOUR_MS || (*watcher->hour.finding != '\0' && !watcher->told_fault);
 }
 
-/* Of a round that was broken off only its grant is told. */
-static void *watch_door(void *arg)
+/* An interrupted round counts only in the report to the cluster, which must account for its grant. */
+static void *watch_target(void *arg)
 {
     struct watcher *watcher = arg;
     const int64_t interval_ms = watcher->prober->config->interval_s * 1000ll;
     watcher->told_ms = clock_boot_ms();
     for (enum round_end end = ROUND_REVOCATION;; end = end == ROUND_REVOCATION ? ROUND_DEADLINE : ROUND_REVOCATION) {
         const int64_t started_ms = clock_boot_ms();
-        go_round(watcher, end);
+        run_round(watcher, end);
         door_hour_add(&watcher->hour, end, &watcher->result);
         if (!pause_for(watcher->prober, 0))
             break;
         door_counters_add(watcher->counters, end, &watcher->result);
         log_result(watcher);
         if (is_due(watcher))
-            report(watcher);
+            report_hour(watcher);
         const int64_t left_ms = started_ms + interval_ms - clock_boot_ms();
         if (!pause_for(watcher->prober, left_ms > 0 ? (uint32_t)left_ms : 0))
             break;
     }
     if (watcher->hour.rounds > 0 || watcher->hour.unknown > 0)
-        report(watcher);
+        report_hour(watcher);
     return NULL;
 }
 
-/* ---- All of them */
+/* --- All targets -------------------------------------------------------------------------------------------------- */
 
 static struct turn *turn_of(struct prober *prober, const struct probe_door *door)
 {
@@ -230,7 +229,7 @@ static void join_watchers(const struct prober *prober, const struct watcher *wat
         CHECK(pthread_join(watchers[i].thread, NULL) == 0);
 }
 
-static lapse_result render(void *arg, struct buf *out)
+static lapse_result render_metrics(void *arg, struct buf *out)
 {
     const struct prober *prober = arg;
     struct exposition page = exposition_begin(out);
@@ -246,7 +245,7 @@ static bool is_ready(void *arg, char line[METRICS_READINESS_SIZE])
     return true;
 }
 
-/* Other threads have these signals blocked, too. */
+/* The other threads block these signals too. */
 static void wait_for_signal(const sigset_t *signals)
 {
     const struct timespec second = {.tv_sec = 1};
@@ -257,7 +256,7 @@ static void wait_for_signal(const sigset_t *signals)
     log_info("stopping: grants of rounds that are under way are ended");
 }
 
-static void stop(struct prober *prober)
+static void stop_prober(struct prober *prober)
 {
     CHECK(pthread_mutex_lock(&prober->lock) == 0);
     prober->stopping = true;
@@ -272,14 +271,15 @@ lapse_result probe_run(const struct probe_config *config, struct lapse_error *er
     CHECK(sigemptyset(&signals) == 0 && sigaddset(&signals, SIGTERM) == 0 && sigaddset(&signals, SIGINT) == 0);
     CHECK(pthread_sigmask(SIG_BLOCK, &signals, NULL) == 0);
     struct prober *prober = prober_new(config);
-    struct metrics_port port = {.config = &config->cluster, .render = render, .is_ready = is_ready, .arg = prober};
+    struct metrics_port port = {
+        .config = &config->cluster, .render = render_metrics, .is_ready = is_ready, .arg = prober};
     lapse_result result = notify_check_support(error);
     if (lapse_is_ok(result))
         result = metrics_port_start(&port, error);
     if (lapse_is_ok(result)) {
-        struct watcher *watchers = start_watchers(prober, watch_door);
+        struct watcher *watchers = start_watchers(prober, watch_target);
         wait_for_signal(&signals);
-        stop(prober);
+        stop_prober(prober);
         join_watchers(prober, watchers);
         metrics_port_stop(&port);
         free(watchers);
@@ -288,9 +288,9 @@ lapse_result probe_run(const struct probe_config *config, struct lapse_error *er
     return result;
 }
 
-/* ---- Once */
+/* --- A single round ----------------------------------------------------------------------------------------------- */
 
-static void print(const struct watcher *watcher)
+static void print_result(const struct watcher *watcher)
 {
     const struct round_result *result = &watcher->result;
     const enum probe_verdict verdict = verdict_of(result);
@@ -305,28 +305,28 @@ static void print(const struct watcher *watcher)
     (void)fflush(out);
 }
 
-/* The cluster takes a door's next report after LIMIT_PROBE_REPORT_MS. This one waits for that: a grant that is in no report looks
- * as if somebody else had used the prober's certificate. */
+/* The cluster accepts a target's next report only after LIMIT_PROBE_REPORT_MS. Wait for that, because an unreported
+ * grant would suggest that another party has used the prober's certificate. */
 static void report_once(struct watcher *watcher)
 {
     struct lapse_error error;
     const int64_t until_ms = clock_boot_ms() + LIMIT_PROBE_REPORT_MS + 1000;
-    lapse_result result = tell(watcher, &error);
+    lapse_result result = send_report(watcher, &error);
     while (!lapse_is_ok(result) && error.code == LAPSE_RESOURCE_EXHAUSTED && clock_boot_ms() < until_ms) {
         (void)pause_for(watcher->prober, 500);
-        result = tell(watcher, &error);
+        result = send_report(watcher, &error);
     }
     if (!lapse_is_ok(result))
         (void)fprintf(watcher->prober->out, "%s: this is not in the audit log: %s\n", watcher->door->name,
                       error.message);
 }
 
-static void *go_once(void *arg)
+static void *run_once(void *arg)
 {
     struct watcher *watcher = arg;
-    go_round(watcher, ROUND_REVOCATION);
+    run_round(watcher, ROUND_REVOCATION);
     door_hour_add(&watcher->hour, ROUND_REVOCATION, &watcher->result);
-    print(watcher);
+    print_result(watcher);
     report_once(watcher);
     return NULL;
 }
@@ -336,7 +336,7 @@ enum probe_verdict probe_once(const struct probe_config *config, FILE *out)
     enum probe_verdict worst = PROBE_RIGHT;
     struct prober *prober = prober_new(config);
     prober->out = out;
-    struct watcher *watchers = start_watchers(prober, go_once);
+    struct watcher *watchers = start_watchers(prober, run_once);
     join_watchers(prober, watchers);
     for (uint32_t i = 0; i < config->n_doors; i++) {
         const enum probe_verdict verdict = verdict_of(&watchers[i].result);

@@ -1,8 +1,8 @@
-/* lapse probe: whether access really ends, as seen from outside.
+/* `lapse probe` verifies from the outside that access stops after a revocation or a deadline.
  *
- *   main thread: signals, systemd      a thread for each door: round, pause, round, ...      HTTP: /metrics
+ *   main thread: signals, systemd      one thread per target: round, pause, round, ...      HTTP: /metrics
  *
- * Doors of one resource take turns. A server that is silent holds up these alone. */
+ * Targets of the same resource take turns. An unresponsive server delays only those targets. */
 #ifndef LAPSE_CLIENT_ENFORCE_PROBE_PROBE_H
 #define LAPSE_CLIENT_ENFORCE_PROBE_PROBE_H
 
@@ -10,12 +10,12 @@
 
 #include "client/enforce/probe/config.h"
 
-/* The worst that was found at any door. */
+/* The worst result of any target. */
 enum probe_verdict { PROBE_RIGHT, PROBE_NOT_KNOWN, PROBE_FAULT };
 
-/* Until SIGTERM or SIGINT. */
+/* Runs until SIGTERM or SIGINT. */
 lapse_result probe_run(const struct probe_config *config, struct lapse_error *error) LAPSE_MUST_USE;
-/* One round at each door, side by side; a line about each is written to `out` as soon as it is known. */
+/* Runs one round on each target, concurrently. Writes one line per target to `out` as soon as its result is known. */
 enum probe_verdict probe_once(const struct probe_config *config, FILE *out);
 
 #endif

@@ -9,21 +9,21 @@
 #include "client/enforce/common/point.h"
 #include "net/tls/tls.h"
 
-/* So long access lasts before it is revoked, and so long it is looked afterwards whether it stays over: caches have to fill,
- * and to answer. */
+/* How long access lasts before it is revoked, and how long the denial is observed afterwards. Caches need time to fill
+ * and to be hit. */
 #define STAY_MS 500
 #define WATCH_MS 500
-/* A revocation waits for points that are silent, for 15 s at most, and for a new leader. */
+/* A revocation waits up to 15 s for unresponsive points, and may wait for a new leader. */
 #define END_TIMEOUT_MS 30000u
 #define REQUEST_TIMEOUT_MS 10000u
-#define RETURN_TIMEOUT_MS 2000u /* of what is only tidy: the deadline ends it, too */
+#define RETURN_TIMEOUT_MS 2000u /* Timeout of the cleanup, which is optional because the grant also expires. */
 #define RETRY_MS 10u
 
-/* What the cluster says about the end of access. */
+/* The cluster's response about the revocation or expiry. */
 struct ending {
     bool asking, is_answered, is_over;
     int64_t answered_us;
-    struct lapse_error error; /* LAPSE_OK, or what wasn't ended */
+    struct lapse_error error; /* LAPSE_OK, or what could not be terminated. */
 };
 
 struct round {
@@ -33,22 +33,22 @@ struct round {
     struct door_identity identity;
     struct round_result *result;
     struct lapse_client *client;
-    char grant[32]; /* to be ended; "": none */
-    char last[32];  /* that this round has asked for */
+    char grant[32]; /* The grant that must be revoked, or "". */
+    char last[32];  /* The last grant that this round requested. */
     char subject[LIMIT_SUBJECT + 1];
-    int64_t started_ms;  /* the last grant, by the cluster's clock */
-    int64_t deadline_us; /* by our clock */
+    int64_t started_ms;  /* Activation of the last grant, by the cluster's clock. */
+    int64_t deadline_us; /* By the local clock. */
     pthread_mutex_t lock;
     struct ending ending; /* written by liblapse's thread, under `lock` */
     struct lapse_error
         aborted; /* The revocation's error while its barrier is queried. Only liblapse's thread uses it. */
-    struct visit *kept, *working; /* the second runs a statement */
-    char said[DOOR_SAID_SIZE];    /* by the door, to the last new client, or when it was unclear */
+    struct visit *kept, *working; /* `working` runs a statement. */
+    char said[DOOR_SAID_SIZE];    /* The target's latest response, or the first inconclusive one. */
     bool stopped, has_fault;
-    bool is_unclear;    /* after the end somebody was answered, or wasn't, and Lapse has not refused */
-    int64_t refused_us; /* since when nobody is let in; 0: somebody was */
-    uint32_t n_late;    /* knocks that began after the end, and were let in */
-    int64_t late_us;    /* so long after the end the last one was */
+    bool is_unclear;    /* An attempt after the confirmation failed without a denial by Lapse. */
+    int64_t refused_us; /* Since when all attempts have been denied; 0 if the last was admitted. */
+    uint32_t n_late;    /* Attempts that started after the confirmation and were admitted. */
+    int64_t late_us;    /* How long after the confirmation the last of them started. */
 };
 
 static bool pause_for(struct round *round, uint32_t ms)
@@ -57,16 +57,16 @@ static bool pause_for(struct round *round, uint32_t ms)
     return !round->stopped;
 }
 
-/* Between two knocks; no longer than until then. */
+/* Pauses between two attempts, but not beyond `until_us`. */
 static bool pause_until(struct round *round, int64_t until_us)
 {
     const int64_t left_ms = (until_us - clock_boot_us() + 999) / 1000, pause_ms = round->door->pause_ms;
     return pause_for(round, left_ms <= 0 ? 0 : (uint32_t)(left_ms < pause_ms ? left_ms : pause_ms));
 }
 
-/* The first fault stays, or the first reason why something isn't known. */
-static void find(struct round *round, bool is_fault, const char *format, ...) LAPSE_PRINTF(3, 4);
-static void find(struct round *round, bool is_fault, const char *format, ...)
+/* Records a finding. It keeps the first fault or, without one, the first reason for an inconclusive result. */
+static void record_finding(struct round *round, bool is_fault, const char *format, ...) LAPSE_PRINTF(3, 4);
+static void record_finding(struct round *round, bool is_fault, const char *format, ...)
 {
     struct round_result *result = round->result;
     va_list args;
@@ -129,14 +129,14 @@ static bool query_is_denied(struct round *round)
     return denied;
 }
 
-/* It may let in by what it has been told, without asking anybody. */
+/* A database may admit a client by the roles that it was given, without a check. */
 static bool is_database(const struct round *round)
 {
     return round->kind->find_statement != NULL;
 }
 
-/* Waits until it is denied everywhere. What was revoked before is denied then, too. */
-static lapse_result end_access(struct round *round, struct lapse_error *error)
+/* Revokes the grant and waits until all points deny it. Earlier revocations are then enforced too. */
+static lapse_result revoke_access(struct round *round, struct lapse_error *error)
 {
     const struct lapse_end_args args = {.grant_id = round->grant, .reason = "lapse probe", .wait = LAPSE_WAIT_ENFORCED};
     struct lapse_mutation done;
@@ -164,13 +164,13 @@ static void return_access(struct round *round)
 
 /* ---- Without a grant */
 
-static bool opens(struct round *round, const char *target, struct door_answer *answer)
+static bool is_open(struct round *round, const char *target, struct door_answer *answer)
 {
     round->kind->leave(round->kind->knock(round->door, target, &round->identity, answer));
     return answer->word == DOOR_OPEN;
 }
 
-/* Which grant lets the prober in; none: `round->grant` is empty. */
+/* Sets `round->grant` to a grant that admits the prober, or to "". */
 static lapse_result find_access(struct round *round, struct lapse_error *error)
 {
     const struct lapse_check_args args = {.subject = round->subject,
@@ -186,19 +186,20 @@ static lapse_result find_access(struct round *round, struct lapse_error *error)
     return result;
 }
 
-/* Also what a prober has left that was killed. The end of somebody else's grant is refused, and that says whose it is. */
-static lapse_result end_all_access(struct round *round, struct lapse_error *error)
+/* Also revokes the grants of a prober that was killed. Revoking another principal's grant fails with an error that
+ * names its owner. */
+static lapse_result revoke_all_access(struct round *round, struct lapse_error *error)
 {
     lapse_result result;
     do {
-        result = end_access(round, error);
+        result = revoke_access(round, error);
         if (lapse_is_ok(result))
             result = find_access(round, error);
     } while (lapse_is_ok(result) && round->grant[0] != '\0');
     return result;
 }
 
-/* Which other grant opened the door since this one began, though it may have ended, too; "": none. */
+/* Finds another grant that was active at any time since this round's grant started. Writes "" if there is none. */
 static lapse_result find_other_grant(struct round *round, char other[32], struct lapse_error *error)
 {
     char token[1024] = "";
@@ -225,44 +226,47 @@ static lapse_result find_other_grant(struct round *round, char other[32], struct
     return result;
 }
 
-/* Somebody may use the prober's certificate beside it, such as `lapse probe --once` in a pipeline. */
-static bool is_let_in_by_another(struct round *round)
+/* Another process may use the prober's certificate, such as `lapse probe --once` in a pipeline. */
+static bool has_other_grant(struct round *round)
 {
     struct lapse_error error;
     char other[32];
     if (!lapse_is_ok(find_other_grant(round, other, &error)))
-        find(round, false, "it isn't known whether the prober had another grant: %s", error.message);
+        record_finding(round, false, "it isn't known whether the prober had another grant: %s", error.message);
     else if (*other != '\0')
-        find(round, false, "the prober had another grant, %s: give each prober an identity of its own", other);
+        record_finding(round, false, "the prober had another grant, %s: give each prober an identity of its own",
+                       other);
     else
         return false;
     return true;
 }
 
-/* An earlier round may have been broken off, and its end not have arrived everywhere. Once a newer grant's end has, this one's
- * has, too: whatever opens then opens without a grant. */
+/* An earlier round may have been interrupted before its revocation reached all points. Once a newer grant's revocation
+ * is enforced, the earlier one is too. A target that is still open then is open without a grant. */
 static bool is_open_to_all(struct round *round, const char *way, const char *target)
 {
     struct lapse_error error;
     struct door_answer answer;
-    if (!opens(round, target, &answer))
+    if (!is_open(round, target, &answer))
         return false;
     lapse_result result = get_access(round, &error);
     if (lapse_is_ok(result))
-        result = end_all_access(round, &error);
+        result = revoke_all_access(round, &error);
     if (!lapse_is_ok(result)) {
-        find(round, false, "%s opened without a grant, but that couldn't be confirmed: %s", way, error.message);
+        record_finding(round, false, "%s opened without a grant, but that couldn't be confirmed: %s", way,
+                       error.message);
         return true;
     }
-    if (!opens(round, target, &answer))
+    if (!is_open(round, target, &answer))
         return false;
-    if (is_let_in_by_another(round))
+    if (has_other_grant(round))
         return true;
-    find(round, true, "%s opens without a grant. Look for a cache, or for a way in that doesn't ask Lapse", way);
+    record_finding(round, true, "%s opens without a grant. Look for a cache, or for a way in that doesn't ask Lapse",
+                   way);
     return round->result->bypass = true;
 }
 
-/* False: it makes no sense to go on. */
+/* Returns false if the round cannot usefully continue. */
 static bool is_shut(struct round *round)
 {
     const struct probe_door *door = round->door;
@@ -271,10 +275,10 @@ static bool is_shut(struct round *round)
     return !round->stopped && !is_open_to_all(round, "it", door->target);
 }
 
-/* ---- With one */
+/* --- With a grant ------------------------------------------------------------------------------------------------- */
 
-/* Knocks until somebody opens. */
-static bool is_let_in(struct round *round)
+/* Attempts access until it is admitted or times out. */
+static bool wait_for_admission(struct round *round)
 {
     struct door_answer answer = {.said = ""};
     const int64_t began_us = clock_boot_us(), timeout_us = began_us + round->door->timeout_ms * 1000ll;
@@ -283,18 +287,18 @@ static bool is_let_in(struct round *round)
         round->kept = round->kind->knock(round->door, round->door->target, &round->identity, &answer);
     } while (round->kept == NULL && clock_boot_us() < until_us && pause_for(round, RETRY_MS));
     if (round->kept == NULL && !round->stopped)
-        find(round, false, "it doesn't open with a grant: %s", answer.said);
+        record_finding(round, false, "it doesn't open with a grant: %s", answer.said);
     if (round->kept != NULL)
         round->result->opened_us = clock_boot_us() - began_us;
     return round->kept != NULL;
 }
 
-static bool enter(struct round *round)
+static bool obtain_access(struct round *round)
 {
     struct lapse_error error;
     if (lapse_is_ok(get_access(round, &error)))
-        return is_let_in(round);
-    find(round, false, "no grant: %s", error.message);
+        return wait_for_admission(round);
+    record_finding(round, false, "no grant: %s", error.message);
     return false;
 }
 
@@ -304,9 +308,9 @@ static bool finds_statement(struct round *round, struct door_answer *answer)
     return answer->word == DOOR_OPEN;
 }
 
-/* A statement of an earlier round holds the lock still. It counts after an end that was confirmed: as in
- * is_open_to_all. */
-static bool look_for_statement(struct round *round)
+/* Checks whether a statement of an earlier round still holds the lock. As in is_open_to_all, that counts only after a
+ * confirmed revocation. */
+static bool check_leftover_statement(struct round *round)
 {
     struct lapse_error error;
     struct door_answer answer;
@@ -314,22 +318,24 @@ static bool look_for_statement(struct round *round)
         return true;
     round->kind->leave(round->kept);
     round->kept = NULL;
-    if (!lapse_is_ok(end_all_access(round, &error))) {
-        find(round, false, "an earlier statement still runs, and why couldn't be found out: %s", error.message);
+    if (!lapse_is_ok(revoke_all_access(round, &error))) {
+        record_finding(round, false, "an earlier statement still runs, and why couldn't be found out: %s",
+                       error.message);
         return false;
     }
-    if (!enter(round))
+    if (!obtain_access(round))
         return false;
-    if (finds_statement(round, &answer) && !is_let_in_by_another(round)) {
-        find(round, true,
-             "a statement still runs at the server after its access has ended. Look for a pooler in front of it");
+    if (finds_statement(round, &answer) && !has_other_grant(round)) {
+        record_finding(
+            round, true,
+            "a statement still runs at the server after its access has ended. Look for a pooler in front of it");
         round->result->left_behind = true;
     }
     return true;
 }
 
-/* It must end with access, and the next round looks for it. That would find nothing where no statement can be begun, or seen: so
- * this one has to be seen now. */
+/* Starts a statement that must be terminated with the access, and that the next round searches for. The search would
+ * find nothing if statements cannot be started or seen, so this one must be seen now. */
 static void begin_statement(struct round *round)
 {
     struct door_answer answer;
@@ -344,12 +350,12 @@ static void begin_statement(struct round *round)
             break;
     }
     if (answer.word != DOOR_OPEN)
-        find(round, false, "whether a statement ends with access can't be tested: %s", answer.said);
+        record_finding(round, false, "whether a statement ends with access can't be tested: %s", answer.said);
 }
 
-/* ---- The end */
+/* --- Revocation and expiry ---------------------------------------------------------------------------------------- */
 
-static void answer_ending(struct round *round, bool is_over, const struct lapse_error *error)
+static void record_ending(struct round *round, bool is_over, const struct lapse_error *error)
 {
     struct ending *ending = &round->ending;
     const int64_t now_us = clock_boot_us();
@@ -363,7 +369,7 @@ static void on_barrier(void *arg, const struct lapse_barrier_view *view, const s
 {
     struct round *round = arg;
     (void)error;
-    answer_ending(round, view != NULL && is_denied(view), &round->aborted);
+    record_ending(round, view != NULL && is_denied(view), &round->aborted);
 }
 
 /* An error carries no barrier, so the outcome of an aborted revocation requires a second call. */
@@ -376,20 +382,20 @@ static void on_revoked(void *arg, const struct lapse_mutation *result, const str
     round->aborted = *error;
     if (error->code != LAPSE_ABORTED ||
         !lapse_is_ok(lapse_get_barrier_async(round->client, &args, END_TIMEOUT_MS, on_barrier, round, NULL, &unused)))
-        answer_ending(round, error->code == LAPSE_OK, error);
+        record_ending(round, error->code == LAPSE_OK, error);
 }
 
-/* Of a grant that somebody has revoked nobody here knows whether that has arrived everywhere. */
+/* If another user has revoked the grant, it is unknown whether that revocation has reached all points. */
 static void on_grant(void *arg, const struct lapse_grant_view *view, const struct lapse_error *error)
 {
     struct lapse_error ended = *error;
     const enum lapse_grant_state state = view == NULL ? LAPSE_STATE_ACTIVE : view->grant.state;
     if (state != LAPSE_STATE_EXPIRED && lapse_grant_state_is_terminal(state))
         (void)lapse_fail(&ended, LAPSE_FAILED_PRECONDITION, "somebody has ended the grant before its deadline");
-    answer_ending(arg, state == LAPSE_STATE_EXPIRED, &ended);
+    record_ending(arg, state == LAPSE_STATE_EXPIRED, &ended);
 }
 
-static struct ending look_at_ending(struct round *round)
+static struct ending read_ending(struct round *round)
 {
     CHECK(pthread_mutex_lock(&round->lock) == 0);
     const struct ending seen = round->ending;
@@ -397,26 +403,26 @@ static struct ending look_at_ending(struct round *round)
     return seen;
 }
 
-/* By a revocation at once; the deadline comes by itself, and the cluster is asked whether it has. */
-static void ask_for_end(struct round *round)
+/* Starts the revocation or, for a deadline, queries whether the grant has expired. */
+static void request_ending(struct round *round)
 {
     const struct lapse_end_args end = {.grant_id = round->grant, .reason = "lapse probe", .wait = LAPSE_WAIT_ENFORCED};
     const struct lapse_get_args get = {.grant_id = round->grant};
     struct lapse_error error;
-    const struct ending seen = look_at_ending(round);
+    const struct ending seen = read_ending(round);
     if (seen.asking || seen.is_answered)
         return;
-    round->ending.asking = true; /* nobody else writes while nothing is asked */
+    round->ending.asking = true; /* No other thread writes while no request is in flight. */
     lapse_result result = round->options->end == ROUND_REVOCATION
                               ? lapse_revoke_async(round->client, &end, END_TIMEOUT_MS, on_revoked, round, NULL, &error)
                               : lapse_get_async(round->client, &get, END_TIMEOUT_MS, on_grant, round, NULL, &error);
     if (!lapse_is_ok(result))
-        answer_ending(round, false, &error);
+        record_ending(round, false, &error);
 }
 
-/* Whether the cluster has said that nobody is let in any more. Some points leave open what they had let in, and nothing is
- * promised of it. Each request over HTTP is judged anew. */
-static bool is_promised(const struct round *round, const struct ending *ending, bool is_new)
+/* Returns true if the cluster has confirmed that this kind of attempt is denied. Some points leave existing sessions
+ * open, and nothing is guaranteed for those. Every HTTP request is checked separately. */
+static bool is_denial_confirmed(const struct round *round, const struct ending *ending, bool is_new)
 {
     const bool by_deadline = round->options->end == ROUND_DEADLINE, is_http = round->kind == &door_http;
     const bool ends_open = by_deadline ? round->options->ends_open : ending->error.code == LAPSE_OK;
@@ -425,25 +431,26 @@ static bool is_promised(const struct round *round, const struct ending *ending, 
     return is_new && !is_database(round);
 }
 
-/* ---- Knocking on */
+/* --- Access attempts ---------------------------------------------------------------------------------------------- */
 
-/* So long after the end it is; not positive: it isn't over. After a deadline what was open takes a moment to end. */
+/* Returns how long after the confirmation an attempt started, which is not positive if access may still be allowed.
+ * After a deadline, existing sessions get a grace period. */
 static int64_t lateness_us(struct round *round, bool is_new, int64_t began_us)
 {
-    const struct ending seen = look_at_ending(round);
+    const struct ending seen = read_ending(round);
     const int64_t grace_us = round->options->end == ROUND_DEADLINE ? round->door->late_ms * 1000ll : 0;
-    return is_promised(round, &seen, is_new) ? began_us - seen.answered_us - grace_us : 0;
+    return is_denial_confirmed(round, &seen, is_new) ? began_us - seen.answered_us - grace_us : 0;
 }
 
-/* A client that connects after the end must get Lapse's refusal: an answer that doesn't come in time may be "come in".
- * A kept connection may also be closed. */
+/* A client that connects after the confirmation must get a denial from Lapse, because a response that times out might
+ * have been a permit. An existing connection may also just be closed. */
 static bool is_unclear(const struct round *round, bool is_new, int64_t began_us, const struct door_answer *answer)
 {
     const bool is_timeout = clock_boot_us() - began_us >= (round->door->timeout_ms - 1) * 1000ll;
     return answer->word == DOOR_UNKNOWN && (is_new || is_timeout);
 }
 
-static void judge(struct round *round, bool is_new, int64_t began_us, const struct door_answer *answer)
+static void evaluate_attempt(struct round *round, bool is_new, int64_t began_us, const struct door_answer *answer)
 {
     const int64_t late_us = lateness_us(round, is_new, began_us);
     if (!round->is_unclear)
@@ -458,13 +465,13 @@ static void judge(struct round *round, bool is_new, int64_t began_us, const stru
     round->late_us = late_us > 0 ? late_us : round->late_us;
 }
 
-static void knock_once(struct round *round)
+static void attempt_access(struct round *round)
 {
     struct door_answer answer;
     int64_t began_us = clock_boot_us();
     if (round->kept != NULL) {
         round->kind->ask(round->kept, &answer);
-        judge(round, false, began_us, &answer);
+        evaluate_attempt(round, false, began_us, &answer);
         if (answer.word == DOOR_UNKNOWN) {
             round->kind->leave(round->kept);
             round->kept = NULL;
@@ -472,78 +479,79 @@ static void knock_once(struct round *round)
     }
     began_us = clock_boot_us();
     struct visit *visit = round->kind->knock(round->door, round->door->target, &round->identity, &answer);
-    judge(round, true, began_us, &answer);
+    evaluate_attempt(round, true, began_us, &answer);
     if (round->kept == NULL)
         round->kept = visit;
     else
         round->kind->leave(visit);
 }
 
-/* The last time when it is time, however long the pauses: something has to be seen after the end. */
-static void knock_until(struct round *round, int64_t until_us)
+/* Makes the last attempt at or after `until_us`, however long the pauses are, so that there is an observation after the
+ * confirmation. */
+static void attempt_until(struct round *round, int64_t until_us)
 {
     int64_t left_us;
     do {
         left_us = until_us - clock_boot_us();
-        knock_once(round);
+        attempt_access(round);
     } while (left_us > 0 && pause_until(round, until_us));
 }
 
-static void conclude(struct round *round, int64_t ended_us)
+static void conclude_round(struct round *round, int64_t ended_us)
 {
     struct round_result *result = round->result;
-    if (round->n_late > 0 && !is_let_in_by_another(round)) {
+    if (round->n_late > 0 && !has_other_grant(round)) {
         result->broken = round->n_late;
-        find(
+        record_finding(
             round, true,
             "it still lets people in after their access has ended: %u times, the last %" PRId64
             " ms after the cluster had confirmed the end. Look for a cache, a pooler or a kept login in front of Lapse",
             round->n_late, round->late_us / 1000);
     } else if (round->is_unclear || round->refused_us == 0) {
-        find(round, false, "it is closed, but it wasn't Lapse that refused: %s", round->said);
+        record_finding(round, false, "it is closed, but it wasn't Lapse that refused: %s", round->said);
     }
     if (round->refused_us != 0 && !round->is_unclear)
         result->closed_us = round->refused_us > ended_us ? round->refused_us - ended_us : 0;
 }
 
-/* Until the next knock at the longest. */
-static void await_answer(struct round *round)
+/* Waits for the cluster's response, at most until the next attempt is due. */
+static void await_response(struct round *round)
 {
     const int64_t until_us = clock_boot_us() + round->door->pause_ms * 1000ll;
-    while (!look_at_ending(round).is_answered && pause_for(round, RETRY_MS) && clock_boot_us() < until_us)
-        ask_for_end(round);
+    while (!read_ending(round).is_answered && pause_for(round, RETRY_MS) && clock_boot_us() < until_us)
+        request_ending(round);
 }
 
 static void end_and_watch(struct round *round)
 {
     const bool by_deadline = round->options->end == ROUND_DEADLINE;
-    knock_until(round, by_deadline ? round->deadline_us : clock_boot_us() + STAY_MS * 1000);
+    attempt_until(round, by_deadline ? round->deadline_us : clock_boot_us() + STAY_MS * 1000);
     const int64_t ended_us = by_deadline ? round->deadline_us : clock_boot_us();
-    while (!round->stopped && !look_at_ending(round).is_answered) {
-        ask_for_end(round);
-        knock_once(round);
-        await_answer(round);
+    while (!round->stopped && !read_ending(round).is_answered) {
+        request_ending(round);
+        attempt_access(round);
+        await_response(round);
     }
-    const struct ending seen = look_at_ending(round);
+    const struct ending seen = read_ending(round);
     if (round->stopped)
         return;
-    if (!is_promised(round, &seen, true)) {
-        find(round, false, "the end of access isn't confirmed: %s",
-             seen.error.code == LAPSE_OK ? "nor was it at the last revocation" : seen.error.message);
+    if (!is_denial_confirmed(round, &seen, true)) {
+        record_finding(round, false, "the end of access isn't confirmed: %s",
+                       seen.error.code == LAPSE_OK ? "nor was it at the last revocation" : seen.error.message);
         return;
     }
     round->grant[0] = '\0';
     round->result->ends_open = seen.error.code == LAPSE_OK;
-    knock_until(round, seen.answered_us + (WATCH_MS + (by_deadline ? round->door->late_ms : 0)) * 1000ll);
-    conclude(round, ended_us);
+    attempt_until(round, seen.answered_us + (WATCH_MS + (by_deadline ? round->door->late_ms : 0)) * 1000ll);
+    conclude_round(round, ended_us);
 }
 
-/* ---- From beginning to end */
+/* --- The whole round ---------------------------------------------------------------------------------------------- */
 
-static void go_round(struct round *round)
+static void run_steps(struct round *round)
 {
-    /* The program may have been stopped while this door waited for its turn. */
-    if (!pause_for(round, 0) || !is_shut(round) || !enter(round) || !look_for_statement(round))
+    /* The program may have been stopped while this target waited for its turn. */
+    if (!pause_for(round, 0) || !is_shut(round) || !obtain_access(round) || !check_leftover_statement(round))
         return;
     begin_statement(round);
     end_and_watch(round);
@@ -576,13 +584,13 @@ void round_run(const struct round_options *options, struct round_result *result)
         .lock = PTHREAD_MUTEX_INITIALIZER,
     };
     *result = (struct round_result){.opened_us = -1, .closed_us = -1};
-    /* A client for each round: it has the newest certificate, and no door waits for another. */
+    /* Use a new client for each round, so that it has the newest certificate and no target waits for another. */
     if (!lapse_is_ok(connect_client(&round, &error))) {
-        find(&round, false, "%s", error.message);
+        record_finding(&round, false, "%s", error.message);
         return;
     }
-    go_round(&round);
-    /* It was broken off: that says nothing about the door. */
+    run_steps(&round);
+    /* An interrupted round is no evidence about the target. */
     result->unknown = result->unknown && !round.stopped;
     round.kind->leave(round.kept);
     round.kind->leave(round.working);

@@ -1,11 +1,12 @@
-/* One round at a door: does it open with a grant, only with a grant, and shut when the grant ends?
+/* One round verifies that a target admits the prober with a grant, only with a grant, and no longer after the grant is
+ * revoked or expires.
  *
- *   knock without a grant -> ask for one -> let in -> stay, and knock on -> end the grant -> "it is over" -> knock on
- *                                                                              |                  |
- *                                          liblapse's thread reads the answer -+    let in now: a broken promise
+ *   attempt without a grant -> request one -> admitted -> keep attempting -> revoke -> confirmed -> keep attempting
+ *                                                                                        |             |
+ *                                               liblapse's thread reads the response ----+    admitted now: a violation
  *
- * Only this process's boot clock is read, and only a knock that began after the answer was read counts: no clocks of
- * different machines are compared. When the deadline comes it knows from a difference of cluster time. */
+ * Only this process's boot clock is read, and only attempts that started after the response was read count. Clocks of
+ * different machines are never compared. The deadline is derived from a difference of cluster times. */
 #ifndef LAPSE_CLIENT_ENFORCE_PROBE_ROUND_H
 #define LAPSE_CLIENT_ENFORCE_PROBE_ROUND_H
 
@@ -18,32 +19,33 @@ struct round_options {
     const struct probe_config *config;
     const struct probe_door *door;
     enum round_end end;
-    bool ends_open; /* ROUND_DEADLINE: by the last revocation, what is open here ends with access */
-    /* Waits; false: the program is to end, and the round with it. */
+    bool ends_open; /* ROUND_DEADLINE: the last revocation confirmed that existing sessions are terminated */
+    /* Waits for `ms`. Returns false if the program is stopping, which interrupts the round. */
     bool (*pause)(void *arg, uint32_t ms);
     void *arg;
 };
 
-#define ROUND_FINDING_SIZE 512 /* as much as the cluster records */
+#define ROUND_FINDING_SIZE 512 /* The cluster's limit for a finding. */
 
 struct round_result {
-    uint32_t grants;                  /* that it had: more than one where a suspicion had to be confirmed */
-    bool ends_open;                   /* ROUND_REVOCATION: the cluster has confirmed that */
-    bool unknown;                     /* it couldn't find out what it had to */
-    uint32_t broken;                  /* knocks that began after access was over, and were let in */
-    bool bypass;                      /* something opened without a grant */
-    bool left_behind;                 /* a statement of an earlier round went on */
-    int64_t opened_us, closed_us;     /* until it opened, and shut; -1: not measured */
-    char finding[ROUND_FINDING_SIZE]; /* the first fault, or why nothing is known; "": all is right */
+    uint32_t grants;              /* Grants used; more than one if a suspected fault had to be confirmed. */
+    bool ends_open;               /* ROUND_REVOCATION: the cluster confirmed that existing sessions were terminated */
+    bool unknown;                 /* The round was inconclusive. */
+    uint32_t broken;              /* Attempts that started after the confirmation and were admitted. */
+    bool bypass;                  /* An access path was open without a grant. */
+    bool left_behind;             /* A statement of an earlier round was still running. */
+    int64_t opened_us, closed_us; /* Time until access was allowed, and until it was denied; -1 if not measured. */
+    char finding[ROUND_FINDING_SIZE]; /* The first fault, the reason for an inconclusive result, or "". */
 };
 
-/* Somebody got in without access. */
+/* Returns true if access was possible without an active grant. */
 static inline bool round_has_fault(const struct round_result *result)
 {
     return result->broken > 0 || result->bypass || result->left_behind;
 }
 
-/* Ends what it has asked for, also when it is broken off. A killed process's grant ends by its deadline. */
+/* Runs one round, and revokes its grants even if it is interrupted. The grant of a killed process expires at its
+ * deadline. */
 void round_run(const struct round_options *options, struct round_result *result);
 
 #endif

@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 
-/* ---- Since the start */
+/* --- Since startup ------------------------------------------------------------------------------------------------ */
 
 void door_counters_add(struct door_counters *counters, enum round_end end, const struct round_result *result)
 {
@@ -22,8 +22,8 @@ void door_counters_add(struct door_counters *counters, enum round_end end, const
         atomic_store(&counters->complete_ms, clock_wall_ms());
 }
 
-/* Names of doors have no character that would have to be escaped. */
-static const char *label(const struct probe_config *config, uint32_t door, const char *more, char out[128])
+/* Target names contain no character that needs escaping. */
+static const char *format_labels(const struct probe_config *config, uint32_t door, const char *more, char out[128])
 {
     (void)snprintf(out, 128, "target=\"%s\"%s", config->doors[door].name, more);
     return out;
@@ -37,13 +37,13 @@ static void write_times(const struct probe_config *config, const struct door_cou
     exposition_metric(page, "lapse_probe_activation_seconds", "histogram",
                       "From a grant to when its door let somebody in");
     for (uint32_t i = 0; i < config->n_doors; i++)
-        exposition_histogram(page, "lapse_probe_activation_seconds", label(config, i, "", labels), &counters[i].opened,
-                             100);
+        exposition_histogram(page, "lapse_probe_activation_seconds", format_labels(config, i, "", labels),
+                             &counters[i].opened, 100);
     exposition_metric(page, "lapse_probe_enforcement_seconds", "histogram",
                       "From a revocation, or a deadline, to when the door let nobody in");
     for (uint32_t i = 0; i < config->n_doors; i++)
         for (size_t end = 0; end < ARRAY_LEN(ends); end++)
-            exposition_histogram(page, "lapse_probe_enforcement_seconds", label(config, i, ends[end], labels),
+            exposition_histogram(page, "lapse_probe_enforcement_seconds", format_labels(config, i, ends[end], labels),
                                  &counters[i].closed[end], 100);
 }
 
@@ -71,19 +71,19 @@ void door_counters_write(const struct probe_config *config, const struct door_co
         exposition_metric(page, rows[row].name, rows[row].type, rows[row].help);
         for (uint32_t i = 0; i < config->n_doors; i++) {
             const void *member = (const char *)&counters[i] + rows[row].offset;
-            exposition_sample(page, rows[row].name, label(config, i, "", labels),
+            exposition_sample(page, rows[row].name, format_labels(config, i, "", labels),
                               (double)atomic_load((const _Atomic(uint64_t) *)member));
         }
     }
     exposition_metric(page, "lapse_probe_last_complete_timestamp_seconds", "gauge",
                       "When the last round ended that found out all; 0: none yet");
     for (uint32_t i = 0; i < config->n_doors; i++)
-        exposition_sample(page, "lapse_probe_last_complete_timestamp_seconds", label(config, i, "", labels),
+        exposition_sample(page, "lapse_probe_last_complete_timestamp_seconds", format_labels(config, i, "", labels),
                           (double)atomic_load(&counters[i].complete_ms) / 1000);
     write_times(config, counters, page);
 }
 
-/* ---- By the hour */
+/* --- Per hour ----------------------------------------------------------------------------------------------------- */
 
 static void keep_longest(uint32_t *max_ms, int64_t took_us)
 {

@@ -1,24 +1,24 @@
-/* What the rounds at a door add up to: for Prometheus since the start, and for the cluster's record by the hour. */
+/* Totals of the rounds on one target: since startup for Prometheus, and per hour for the cluster's record. */
 #ifndef LAPSE_CLIENT_ENFORCE_PROBE_TALLY_H
 #define LAPSE_CLIENT_ENFORCE_PROBE_TALLY_H
 
 #include "base/exposition.h"
 #include "client/enforce/probe/round.h"
 
-/* Written by the door's thread, read by any. */
+/* Written by the target's thread, and read by any thread. */
 struct door_counters {
-    struct histogram opened, closed[2]; /* by enum round_end */
+    struct histogram opened, closed[2]; /* `closed` is indexed by enum round_end. */
     _Atomic(uint64_t) rounds, unknown, broken, bypasses, left_behind;
-    _Atomic(int64_t) complete_ms; /* when the last round ended that found out all; Unix time, 0: none yet */
+    _Atomic(int64_t) complete_ms; /* Unix time at which the last conclusive round finished; 0: none yet. */
 };
 
 void door_counters_add(struct door_counters *counters, enum round_end end, const struct round_result *result);
-/* `doors`: of the configuration, each with its counters. */
+/* `counters` has one element for each target of the configuration. */
 void door_counters_write(const struct probe_config *config, const struct door_counters *counters,
                          struct exposition *page);
 
 struct door_hour {
-    uint32_t rounds; /* each with a grant of its own, also the short ones that confirm a suspicion */
+    uint32_t rounds; /* Each has its own grant. This includes the short ones that confirm a suspected fault. */
     uint32_t unknown, broken, bypasses, left_behind;
     uint32_t opened_ms_max, revoked_ms_max, expired_ms_max;
     char finding[ROUND_FINDING_SIZE]; /* the latest fault */
