@@ -1,4 +1,4 @@
-# What stands in front of PostgreSQL must know of its protocol.
+# PostgreSQL protocol code for the programs that sit in front of a server.
 postgres_lib = static_library('lapse-postgres', files('db/postgres/pg_elsewhere.c', 'db/postgres/pg_frames.c', 'db/postgres/pg_locks.c', 'db/postgres/pg_message.c', 'db/postgres/pg_passwords.c', 'db/postgres/pg_trace.c'),
   implicit_include_directories: false, dependencies: base_dep)
 postgres_dep = declare_dependency(link_with: postgres_lib, dependencies: base_dep)
@@ -12,7 +12,7 @@ enforce_common_dep = declare_dependency(dependencies: enforce_common_deps, link_
     'common/server_locations.c'),
   implicit_include_directories: false, dependencies: enforce_common_deps))
 
-# The agent, without the guard that it asks: its tests bring one of their own.
+# The agent. It excludes the guard, because its tests link their own.
 agent_deps = [enforce_common_dep, authzen_dep, seccomp_dep]
 agent_lib = static_library('lapse-agent',
   files('agent/agent.c'),
@@ -35,7 +35,7 @@ agent_lib = static_library('lapse-agent',
   implicit_include_directories: false, dependencies: agent_deps)
 agent_dep = declare_dependency(link_with: agent_lib, dependencies: agent_deps)
 
-# Standing access, for the provisioner and the proxy. They and the prober wait for libpq alike.
+# The standing access scanner, for the provisioner and the proxy. They share its libpq wait code with the prober.
 pg_client_dep = declare_dependency(dependencies: [postgres_dep, pq_dep],
   link_with: static_library('lapse-pg-client', files('db/postgres/pg_receive.c'), implicit_include_directories: false, dependencies: [base_dep, pq_dep]))
 standing_deps = [enforce_common_dep, client_dep, jansson_dep, mariadb_dep, pg_client_dep]

@@ -3,7 +3,7 @@
  *   Preview --GRANTED--> the guard catches up
  *           --PENDING--> "PENDING"
  *           --denied earlier--> "DENIED", until the AI agent has received that denial and gives another reason
- *           --otherwise--> Request, on the AI agent's behalf and as the rule requires --> one of the above, or "REFUSED"
+ *           --otherwise--> Request, for the AI agent and as the rule requires --> one of the above, or "REFUSED"
  *
  * A request that will be refused is still sent, because the cluster records refusals and a task's decisions depend on
  * them. Each message states that the call was not made, what happened, and the next step. */

@@ -98,13 +98,14 @@ static lapse_result make_question(const struct pam_arguments *arguments, const s
         const char *name, *text;
         char *out;
         size_t size;
-    } texts[] = {[PAM_TEXT_SUBJECT] = {"subject", arguments->subject, out->subject, sizeof out->subject},
-                 [PAM_TEXT_RESOURCE] = {"resource", arguments->resource, out->resource, sizeof out->resource},
-                 [PAM_TEXT_ACTION] = {"action", arguments->action, out->action, sizeof out->action}};
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
-        if (!lapse_is_ok(pam_template_expand((enum pam_text)i, texts[i].text, &names->attributes, texts[i].out,
-                                             texts[i].size, &inner)))
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s=%s: %s", texts[i].name, texts[i].text, inner.message);
+    } templates[] = {[PAM_TEXT_SUBJECT] = {"subject", arguments->subject, out->subject, sizeof out->subject},
+                     [PAM_TEXT_RESOURCE] = {"resource", arguments->resource, out->resource, sizeof out->resource},
+                     [PAM_TEXT_ACTION] = {"action", arguments->action, out->action, sizeof out->action}};
+    for (size_t i = 0; i < sizeof templates / sizeof templates[0]; i++)
+        if (!lapse_is_ok(pam_template_expand((enum pam_text)i, templates[i].text, &names->attributes, templates[i].out,
+                                             templates[i].size, &inner)))
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s=%s: %s", templates[i].name, templates[i].text,
+                              inner.message);
     out->address = is_address(names->attributes.remote_host) ? names->attributes.remote_host : NULL;
     return lapse_ok();
 }

@@ -27,7 +27,7 @@ struct connections;
 lapse_result connections_open(struct closer *closer, const struct closer_ports *ports, const char *directory,
                               struct lapse_guard *guard, struct connections **connections,
                               struct lapse_error *error) LAPSE_MUST_USE;
-/* Returns false if the closer has died, so that no connection can be closed any more. */
+/* Returns false if the closer has died, so that connections can no longer be closed. */
 bool connections_can_close(const struct connections *connections);
 /* Closes all open connections, because nothing would supervise them afterwards. Admission must have stopped. Accepts
  * NULL. */

@@ -16,7 +16,7 @@ struct sockets {
 
 enum socket_presence {
     SOCKET_OPEN,
-    SOCKET_GONE,      /* The address has a listener, but this connection does not exist (any more). */
+    SOCKET_GONE,      /* The address has a listener, but this connection is closed or never existed. */
     SOCKET_ELSEWHERE, /* The address has no listener. The proxy may be in another network namespace. */
     SOCKET_UNCLEAR    /* The query failed. */
 };

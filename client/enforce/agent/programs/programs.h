@@ -9,7 +9,7 @@
  *
  * A program is identified by its name, and each of its runs by an ID:
  *
- *   (unknown) --opens a stream--> CONNECTED --the stream breaks--> SILENT --resumes with its ID, at any time--> CONNECTED
+ *   (unknown) --opens a stream--> CONNECTED --the stream breaks--> SILENT --resumes later with its ID--> CONNECTED
  *                                                                    '--opens a stream without an ID: all earlier
  *                                                                       connections count as closed
  *

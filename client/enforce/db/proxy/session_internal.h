@@ -106,7 +106,7 @@ struct session {
 };
 
 /* session.c */
-/* Frees the session if nothing refers to it any more. Call it last in a callback. */
+/* Frees the session if it has no references left. Call it last in a callback. */
 void session_settle(struct session *session);
 /* Send data to the client, at a message boundary. A client that does not read misses it. `stream` may be NULL. */
 void session_send(struct stream *stream, const struct buf *bytes);
