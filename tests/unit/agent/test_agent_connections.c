@@ -1,6 +1,7 @@
 /* Real TCP connections over loopback, each with an end that plays the client and one that plays the proxy. */
 #include <arpa/inet.h>
 #include <errno.h>
+#include <linux/netlink.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <sys/socket.h>
@@ -339,4 +340,23 @@ Test(agent_connections, those_that_are_gone_are_forgotten)
     struct agent_connection unknown = {.family = 0};
     expect(let_in(&unknown, "web/b"));
     expect_null(guard.sessions[0].data);
+}
+
+/* A socket pair replaces netlink, because the kernel cannot be made to fail on demand. */
+Test(agent_connections, a_listing_that_the_kernel_aborts_is_an_error)
+{
+    static const uint16_t types[] = {NLMSG_ERROR, NLMSG_DONE};
+    for (size_t i = 0; i < ARRAY_LEN(types); i++) {
+        int pair[2];
+        CHECK(socketpair(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK, 0, pair) == 0);
+        struct sockets listing = {.fd = pair[0]};
+        const struct {
+            struct nlmsghdr header;
+            int error;
+        } response = {{.nlmsg_len = sizeof response, .nlmsg_type = types[i], .nlmsg_seq = 1}, -ENOMEM};
+        CHECK(write(pair[1], &response, sizeof response) == sizeof response);
+        expect_eq(sockets_each(&listing, count, NULL), ENOMEM);
+        sockets_close(&listing);
+        close(pair[1]);
+    }
 }

@@ -125,14 +125,19 @@ int sockets_destroy(struct sockets *sockets, const struct agent_connection *conn
 
 /* --- All connections ---------------------------------------------------------------------------------------------- */
 
-/* Processes one part of a listing. Returns true at the end of the listing. */
+/* Processes one part of a listing. Returns true at the end of the listing, and then sets `failed` to 0, or to an errno if the kernel aborted it. */
 static bool process_part(struct nlmsghdr *header, uint32_t len,
-                         void (*each)(void *arg, const struct agent_connection *connection, uint64_t cookie), void *arg)
+                         void (*each)(void *arg, const struct agent_connection *connection, uint64_t cookie), void *arg,
+                         int *failed)
 {
     struct inet_diag_msg message;
     for (; NLMSG_OK(header, len); header = NLMSG_NEXT(header, len)) {
-        if (header->nlmsg_type == NLMSG_DONE || header->nlmsg_type == NLMSG_ERROR)
+        if (header->nlmsg_type == NLMSG_DONE || header->nlmsg_type == NLMSG_ERROR) {
+            int status; /* Both messages start with 0 or a negative errno. */
+            memcpy(&status, NLMSG_DATA(header), sizeof status);
+            *failed = -status;
             return true;
+        }
         memcpy(&message, NLMSG_DATA(header), sizeof message);
         /* Dual-stack sockets report IPv4 addresses mapped into IPv6. */
         struct agent_connection connection = {.family = message.idiag_family,
@@ -158,7 +163,7 @@ int sockets_each(struct sockets *sockets,
         question.about.idiag_states =
             1u << TCP_ESTABLISHED | 1u << TCP_FIN_WAIT1 | 1u << TCP_CLOSE_WAIT | 1u << TCP_CLOSING | 1u << TCP_LAST_ACK;
         failed = write(sockets->fd, &question, sizeof question) < 0 ? errno : receive_part(sockets, &answer, &len);
-        while (failed == 0 && !process_part(&answer.header, (uint32_t)len, each, arg))
+        while (failed == 0 && !process_part(&answer.header, (uint32_t)len, each, arg, &failed))
             failed = receive_part(sockets, &answer, &len);
     }
     return failed;
