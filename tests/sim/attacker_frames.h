@@ -1,4 +1,4 @@
-/* Makes the attacker's frames (tests/sim/attacker.c). */
+/* Generates the attacker's frames (tests/sim/attacker.c). */
 #ifndef LAPSE_TESTS_SIM_ATTACKER_FRAMES_H
 #define LAPSE_TESTS_SIM_ATTACKER_FRAMES_H
 
@@ -6,19 +6,19 @@
 #include "raft/replica/replica.h"
 #include "tests/sim/sim.h"
 
-/* What the attacker knows of the cluster, and of the node that it speaks to. */
+/* The attacker's information about the cluster and the target node. */
 struct attack_target {
     struct replica_status status;
     uint64_t life;
     int64_t boot_us;
-    uint64_t names;                 /* revision of the list of own domains */
-    struct message_envelope leader; /* as in the latest frame of a leader; all 0 before */
-    uint64_t index, index_term;     /* of an entry in the node's log */
-    struct slice configuration;     /* the one that the node has applied */
-    uint64_t write;                 /* the node's number for a command that it has forwarded */
+    uint64_t names;                 /* Revision of the list of local domains. */
+    struct message_envelope leader; /* Envelope of the latest frame from a leader; zeroed before the first. */
+    uint64_t index, index_term;     /* Position of an entry in the node's log. */
+    struct slice configuration;     /* The configuration that the node has applied. */
+    uint64_t write;                 /* The node's number for a command that it has forwarded. */
 };
 
-/* Makes any type of frame: plausible, contradictory, or from the future. Slices borrow from `bytes`. */
+/* Generates a frame of any type: plausible, contradictory, or from the future. Its slices point into `bytes`. */
 struct message attack_draw(struct sim *sim, const struct attack_target *target, struct buf *bytes);
 
 #endif

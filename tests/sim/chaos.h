@@ -1,4 +1,4 @@
-/* Injects faults: draws them by a profile's weights and undoes each after a while. */
+/* Injects faults, drawn according to the profile's weights, and undoes each one after a random time. */
 #ifndef LAPSE_TESTS_SIM_CHAOS_H
 #define LAPSE_TESTS_SIM_CHAOS_H
 
@@ -6,7 +6,7 @@
 
 struct chaos *chaos_new(struct sim *sim);
 void chaos_free(struct chaos *chaos);
-/* Ends all faults at once: links recover, disks work, processes run. Wall clocks stay as they are. */
+/* Undoes all faults at once: links and disks recover, and processes run. Wall clocks are not corrected. */
 void chaos_heal(struct chaos *chaos);
 
 #endif

@@ -1,7 +1,6 @@
-/* The queue of future events, ordered by virtual time. Nothing happens in the simulator without an event.
+/* The queue of future events, ordered by virtual time. All activity in the simulator is driven by events.
  *
- * Two events of the same moment happen in the order in which they were added, so that a run depends on its seed
- * alone. */
+ * Events with the same time run in the order in which they were added, so that a run depends only on its seed. */
 #ifndef LAPSE_TESTS_SIM_EVENTS_H
 #define LAPSE_TESTS_SIM_EVENTS_H
 
@@ -16,7 +15,7 @@ struct event {
     int64_t at_us;
     uint64_t order;
     event_cb run;
-    event_cb drop; /* called instead of `run` when the simulation ends first; NULL: nothing to release */
+    event_cb drop; /* Called instead of `run` if the simulation stops first; NULL if there is nothing to free. */
     void *arg;
     uint64_t tag;
 };
@@ -28,11 +27,11 @@ struct events {
 };
 
 void events_add(struct events *events, struct event event);
-/* Takes the earliest event; false when there is none. */
+/* Removes the earliest event and stores it in `event`. Returns false if the queue is empty. */
 bool events_take(struct events *events, struct event *event);
-/* The time of the earliest event; INT64_MAX when there is none. */
+/* Returns the time of the earliest event, or INT64_MAX if the queue is empty. */
 int64_t events_next_us(const struct events *events);
-/* Drops what is left and releases the memory. */
+/* Drops the remaining events and frees the queue's memory. */
 void events_free(struct events *events);
 
 #endif

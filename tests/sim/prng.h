@@ -1,4 +1,5 @@
-/* The simulator's randomness: splitmix64, seeded by the test, so that a failure is replayed from the seed it prints. */
+/* The simulator's random number generator (splitmix64). The test seeds it, so a failure can be replayed from the
+ * printed seed. */
 #ifndef LAPSE_TESTS_SIM_PRNG_H
 #define LAPSE_TESTS_SIM_PRNG_H
 
@@ -17,13 +18,13 @@ static inline uint64_t prng_next(struct prng *prng)
     return z ^ (z >> 31);
 }
 
-/* A number from 0 to bound - 1; bound > 0. The bias of the remainder is far too small for any test to notice. */
+/* Returns a number in [0, bound); `bound` must be positive. The modulo bias is too small to affect any test. */
 static inline uint64_t prng_below(struct prng *prng, uint64_t bound)
 {
     return prng_next(prng) % bound;
 }
 
-/* True in `percent` of a hundred cases. */
+/* Returns true with a probability of `percent` in 100. */
 static inline bool prng_chance(struct prng *prng, unsigned percent)
 {
     return prng_below(prng, 100) < percent;

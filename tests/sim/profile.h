@@ -6,71 +6,76 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Faults. Each is undone after a while, at the latest when the run recovers at its end. */
+/* Faults. Each is undone after a random time, at the latest in the recovery phase of the run. */
 enum fault {
-    FAULT_CRASH, /* kill -9: what was written survives */
+    FAULT_CRASH, /* kill -9; written data survives. */
     FAULT_CRASH_ALL,
-    FAULT_POWER_LOSS, /* what was not synced may be lost or torn */
+    FAULT_POWER_LOSS, /* Unsynced data may be lost or torn. */
     FAULT_POWER_LOSS_ALL,
-    FAULT_REBOOT_ALL, /* the same for longer, and the machines' clocks are wrong, each in its own way, until NTP sets them */
-    FAULT_BOUNCE,    /* kill -9, and up again within 100 ms */
-    FAULT_PAUSE,     /* SIGSTOP, or a suspended VM: inputs wait, boot time goes on */
-    FAULT_PAUSE_ALL, /* one by one, sometimes for several seconds; each wakes up by itself */
-    FAULT_ISOLATE,   /* one node is cut off */
+    FAULT_REBOOT_ALL, /* A longer FAULT_POWER_LOSS_ALL; each wall clock then has its own error until NTP sets it. */
+    FAULT_BOUNCE,     /* kill -9, and a restart within 100 ms. */
+    FAULT_PAUSE,      /* SIGSTOP or a suspended VM; inputs are queued and the boot clock keeps running. */
+    FAULT_PAUSE_ALL,  /* Nodes pause one by one, sometimes for several seconds, and resume independently. */
+    FAULT_ISOLATE,    /* One node is cut off. */
     FAULT_ISOLATE_LEADER,
-    FAULT_SPLIT,   /* the leader and one follower are cut off together, and the others take it for dead */
-    FAULT_REGION,  /* one region is cut off, with all its machines */
-    FAULT_ONE_WAY, /* one node is no longer heard, or hears nothing */
-    FAULT_BRIDGE,  /* two nodes no longer hear each other, a third hears both */
-    FAULT_BREAK,   /* a connection breaks and is dialled again */
+    FAULT_SPLIT,   /* The leader and one follower are cut off together; the others consider the leader dead. */
+    FAULT_REGION,  /* All machines of one region are cut off. */
+    FAULT_ONE_WAY, /* One node can only send, or only receive. */
+    FAULT_BRIDGE,  /* Two nodes cannot reach each other, but a third reaches both. */
+    FAULT_BREAK,   /* A connection breaks and is re-established. */
     FAULT_SLOW_LINK,
-    FAULT_WALL_STEP, /* a wall clock is set to another time */
-    FAULT_DISK_FAIL, /* a write or sync fails: the node must stop */
+    FAULT_WALL_STEP, /* A wall clock is stepped. */
+    FAULT_DISK_FAIL, /* A write or sync fails; the node must stop. */
     FAULT_DISK_FULL,
     FAULT_DISK_SLOW,
-    FAULT_DISK_HANG, /* it answers no more requests: a leader must hand over */
-    FAULT_DISK_LOW,  /* it is nearly full: a leader must hand over, and most nodes together refuse new access */
-    FAULT_DISK_ROT, /* a bit flips while the process is down: it must refuse to start, or not need that bit. Only in a minority */
-    FAULT_MEMBERS,    /* not a fault: a node is added, promoted or removed */
-    FAULT_PRESSURE,   /* the consumers of a node's log are behind: as a leader it must slow down */
-    FAULT_FALSE_HINT, /* nodes repeatedly believe that another one's process is gone */
-    FAULT_TRANSFER,   /* not a fault: a leader is asked to hand over */
+    FAULT_DISK_HANG, /* The disk stops responding; a leader must transfer leadership. */
+    /* The disk is nearly full. A leader must transfer leadership; if most nodes are affected, new access is refused. */
+    FAULT_DISK_LOW,
+    /* A bit flips while the process is down, on a minority of nodes only. The node must refuse to start, unless it does
+     * not need that bit. */
+    FAULT_DISK_ROT,
+    FAULT_MEMBERS,    /* Not a fault: a node is added, promoted or removed. */
+    FAULT_PRESSURE,   /* The consumers of a node's log lag behind; as the leader it must slow down. */
+    FAULT_FALSE_HINT, /* Nodes repeatedly get a false hint that another node's process has exited. */
+    FAULT_TRANSFER,   /* Not a fault: a leadership transfer is requested. */
     FAULT_COUNT
 };
 
-/* A dishonest member with a certificate of the cluster: tests/sim/attacker.c. */
+/* Kinds of malicious member with a cluster certificate (tests/sim/attacker.c). */
 enum attack { ATTACK_NONE, ATTACK_OUTSIDER, ATTACK_STOLEN, ATTACK_USURPER };
 
 struct profile {
     const char *name;
-    const char *guarantee; /* the guarantee that it tests first */
+    const char *guarantee; /* The main guarantee that the profile tests. */
     uint32_t weights[FAULT_COUNT];
-    int64_t fault_gap_us;    /* mean time between faults; 0: none */
-    int64_t fault_length_us; /* mean length of a fault */
-    uint32_t drift_ppm;      /* boot clocks run fast or slow by up to this */
-    int64_t wall_skew_ms;    /* wall clocks differ from the truth by up to this at the start */
-    int64_t wall_step_ms;    /* a step's size; 0: walls are honest, except in FAULT_REBOOT_ALL */
-    int64_t wall_error_ms;   /* FAULT_REBOOT_ALL: wall clocks are wrong by up to this */
+    int64_t fault_gap_us;    /* Mean time between faults; 0 for no faults. */
+    int64_t fault_length_us; /* Mean duration of a fault. */
+    uint32_t drift_ppm;      /* Maximum rate error of boot clocks. */
+    int64_t wall_skew_ms;    /* Maximum initial error of wall clocks. */
+    int64_t wall_step_ms;    /* Size of a step; 0: wall clocks are correct, except in FAULT_REBOOT_ALL. */
+    int64_t wall_error_ms;   /* Maximum error of wall clocks in FAULT_REBOOT_ALL. */
     uint64_t snapshot_entries;
     uint64_t trailing_entries;
-    uint32_t loss_ppm;       /* frames that are lost while the others keep their order */
-    uint32_t distance_ms;    /* between regions, one way, up to this; 0: there is a single site */
-    bool datagrams;          /* frames may be reordered and duplicated, which connections prevent */
-    uint32_t voters;         /* at the start; 0: by the seed, mostly 3 */
-    uint32_t newcomers;      /* nodes beyond the first voters that may be added; 0: membership is fixed */
-    uint32_t governance_ppm; /* of operations: policies, locks, eligibility, ...; from 100,000 on points' locks, too */
-    uint32_t logins_ppm;     /* of operations: people log in, renew and are logged out; 0: never */
-    uint32_t tasks_ppm;      /* of operations: what agents and their helpers do; 0: never */
-    int64_t think_us;        /* clients' mean pause between operations */
-    bool prefers;            /* an operator keeps saying which node should lead, and in the end that one must */
-    bool upgrades; /* some nodes run this release and others the next (tests/next/next.h), until all run that */
-    bool restores; /* At the end, the cluster is restored from one node (tests/sim/restore.h). */
+    uint32_t loss_ppm;    /* Share of frames that are lost; the others keep their order. */
+    uint32_t distance_ms; /* Maximum one-way delay between regions; 0 for a single site. */
+    bool datagrams;       /* Frames may be reordered and duplicated, which real connections prevent. */
+    uint32_t voters;      /* Initial number of voters; 0: the seed chooses, mostly 3. */
+    uint32_t newcomers;   /* Number of nodes that may be added later; 0: membership is fixed. */
+    /* Share of operations on policies, locks, eligibilities and so on. From 100,000, enforcement points are also
+     * locked. */
+    uint32_t governance_ppm;
+    uint32_t logins_ppm; /* Share of operations that are logins, renewals and logouts. */
+    uint32_t tasks_ppm;  /* Share of operations by AI agents and their helpers. */
+    int64_t think_us;    /* Mean pause between a client's operations. */
+    bool prefers;        /* An operator repeatedly sets the preferred leader, which must lead at the end. */
+    bool upgrades;       /* Nodes run this release or the next (tests/next/next.h), until all run the next. */
+    bool restores;       /* At the end, the cluster is restored from one node (tests/sim/restore.h). */
     enum attack attack;
 };
 
-/* The profile with that name, or NULL. */
+/* Returns the profile with this name, or NULL. */
 const struct profile *profile_find(const char *name);
-/* Profile number `i`, NULL past the last. */
+/* Returns profile number `i`, or NULL if `i` is out of range. */
 const struct profile *profile_at(size_t i);
 size_t profile_count(void);
 const char *fault_name(enum fault fault);

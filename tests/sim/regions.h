@@ -14,17 +14,18 @@
 struct regions *regions_new(struct sim *sim);
 void regions_free(struct regions *regions);
 
-/* The region of a node, by its place. */
+/* Returns the region of the node with index `place`. */
 static inline uint32_t region_of(uint32_t place)
 {
     return place % REGIONS;
 }
-/* The usual time for one way; 0: it is the same region, or the profile has no distances. */
+/* Returns the typical one-way delay; 0 within a region, or if the profile has no distances. */
 int64_t regions_distance_us(const struct regions *regions, uint32_t a, uint32_t b);
-/* One way with jitter, and sometimes with a loss, which the sender repairs after a round trip. */
+/* Returns a one-way delay with jitter. Sometimes it includes a packet loss, which costs a round trip for
+ * retransmission. */
 int64_t regions_draw_delay_us(struct sim *sim, int64_t distance_us);
 
-/* Cuts a region off for that time. */
+/* Cuts a region off for `length_us`. */
 void regions_cut(struct regions *regions, uint32_t region, int64_t length_us);
 void regions_heal(struct regions *regions);
 

@@ -25,32 +25,32 @@
 #define SIM_NODES_MAX 5u
 #define SIM_MILLISECOND INT64_C(1000)
 #define SIM_SECOND INT64_C(1000000)
-/* The date when a run begins. */
+/* Wall-clock time at which a run begins. */
 #define SIM_EPOCH_WALL_MS INT64_C(1800000000000)
 
 /* Defects that --break plants, to show that the oracle detects them. */
 enum sim_break {
     BREAK_NOTHING,
-    BREAK_DURABLE,     /* appends are reported done, and written some time later */
-    BREAK_VOTE,        /* votes are reported done, and written some time later */
-    BREAK_ORDER,       /* a write is acknowledged when it is taken, not when it is committed */
-    BREAK_EXPIRY,      /* boot clocks run wrong by far more than they may */
-    BREAK_READ,        /* reads are answered from the local store, without a quorum */
-    BREAK_CHAIN,       /* a node leaves an event out of its audit chain, or hashes another byte */
-    BREAK_REFUSAL,     /* a command is refused by the local store, without a quorum */
-    BREAK_LEVEL,       /* what the old release can't read is written all the same */
-    BREAK_UNSET_CLOCK, /* after a reboot a wall clock counts that nobody has set yet */
-    BREAK_LOGOUT,      /* nodes don't ask whether a login was ended */
-    BREAK_GROUPS,      /* a renewal leaves the groups as they were */
-    BREAK_EPOCH,       /* a restored cluster keeps its logins */
-    BREAK_ACCOUNT,     /* who logs in is whoever the provider says */
-    BREAK_STRANGERS,   /* nodes hear whoever has a certificate */
-    BREAK_CLAIMS,      /* nodes believe whoever says that they lead */
-    BREAK_UNREAD,      /* a leader's entries are written before they are read */
-    BREAK_BUDGET,      /* uses count for each grant, not for its task */
-    BREAK_TASK_END,    /* the end of a task's first grant takes only what derives from it */
-    BREAK_HELD,        /* after a refusal another way to the same end is open */
-    BREAK_READ_VOTE,   /* a follower that asks and its leader count as a majority, however many vote */
+    BREAK_DURABLE,     /* Appends are reported as done before they are written. */
+    BREAK_VOTE,        /* Votes are reported as done before they are written. */
+    BREAK_ORDER,       /* A write is acknowledged when it is accepted, before it is committed. */
+    BREAK_EXPIRY,      /* Boot clocks drift far more than is permitted. */
+    BREAK_READ,        /* Reads are served from the local store, without a quorum. */
+    BREAK_CHAIN,       /* A node omits an event from its audit chain, or hashes a different byte. */
+    BREAK_REFUSAL,     /* A command is rejected by the local store, without a quorum. */
+    BREAK_LEVEL,       /* Data is written although the old release cannot read it. */
+    BREAK_UNSET_CLOCK, /* After a reboot, a wall clock is trusted before it has been set. */
+    BREAK_LOGOUT,      /* Nodes do not check whether a login was revoked. */
+    BREAK_GROUPS,      /* A renewal does not update the groups. */
+    BREAK_EPOCH,       /* A restored cluster keeps its logins. */
+    BREAK_ACCOUNT,     /* A login gets whichever identity the provider claims. */
+    BREAK_STRANGERS,   /* Nodes accept frames from any holder of a certificate. */
+    BREAK_CLAIMS,      /* Nodes accept any claim of leadership. */
+    BREAK_UNREAD,      /* A leader's entries are written before they are parsed. */
+    BREAK_BUDGET,      /* Uses are counted per grant instead of per task. */
+    BREAK_TASK_END,    /* The end of a task's first grant revokes only the grants derived from it. */
+    BREAK_HELD,        /* After a refusal, another request for the same purpose is still allowed. */
+    BREAK_READ_VOTE,   /* A reading follower and its leader count as a majority, whatever the number of voters. */
     BREAK_COUNT
 };
 const char *sim_break_name(enum sim_break broken);
@@ -66,8 +66,8 @@ struct oracle;
 
 struct sim_options {
     uint64_t seed;
-    const struct profile *profile; /* NULL: the seed chooses */
-    int64_t virtual_us;            /* length of the eventful part; 0: the seed chooses */
+    const struct profile *profile; /* NULL: the seed chooses. */
+    int64_t virtual_us;            /* Duration of the fault phase; 0: the seed chooses. */
     enum sim_break broken;
     bool trace;
 };
@@ -81,26 +81,27 @@ struct sim {
     int64_t now_us;
 
     uint32_t n_nodes;
-    uint32_t n_voters; /* at the start: the first ones of `nodes`; there are never fewer */
+    uint32_t n_voters; /* Initial and minimum number of voters; they are the first entries of `nodes`. */
     struct sim_node *nodes[SIM_NODES_MAX];
     struct regions *regions;
-    int64_t distance_us; /* the longest way between two nodes; 0: there is a single site */
+    int64_t distance_us; /* Longest one-way delay between two nodes; 0 for a single site. */
     struct network *network;
     struct clients *clients;
     struct backups *backups;
     struct chaos *chaos;
     struct timekeeper *timekeeper;
-    struct attacker *attacker; /* NULL: everybody is honest */
+    struct attacker *attacker; /* NULL if all nodes are honest. */
     struct oracle *oracle;
 
     bool trace;
-    uint64_t trace_hash; /* of everything that was traced */
-    bool healed;         /* the eventful part is over: no more faults */
+    uint64_t trace_hash; /* Hash of all traced events. */
+    bool healed;         /* The fault phase is over. */
     bool has_diverged;   /* A restore or a usurper has replaced the history that the oracle recorded. */
     int64_t
-        quiet_at_us; /* from then on nothing excuses a delay: there are no faults, and there has been a leader for a while */
+        /* From this time no delay is excused: there are no faults, and there has been a leader for some time. */
+        quiet_at_us;
     uint64_t n_events, early_elections, wrong_hints;
-    bool raises_level; /* an operator has asked for it, so no node runs the old release any more */
+    bool raises_level; /* An operator has requested the new feature level, so no node runs the old release any more. */
 
     bool failed;
     char failure[1024];
@@ -108,10 +109,10 @@ struct sim {
 
 /* Counters for governance. */
 struct governance_counts {
-    uint64_t requests, approvals, several /* with another one before */, automatic, break_glass, extensions;
-    uint64_t policies, locks, denied /* questions about what is locked */, offboarded, eligibilities, campaigns;
-    uint64_t reviews, overdue, tokens, token_checks, disallowed /* bulk revocations for what a policy ends */;
-    uint64_t logins, logouts, by_login, by_group /* commands */, waited /* grants, for a first login */;
+    uint64_t requests, approvals, several /* approvals after the first */, automatic, break_glass, extensions;
+    uint64_t policies, locks, denied /* checks of locked targets */, offboarded, eligibilities, campaigns;
+    uint64_t reviews, overdue, tokens, token_checks, disallowed /* bulk revocations by policy changes */;
+    uint64_t logins, logouts, by_login, by_group /* commands */, waited /* grants that awaited a first login */;
 };
 
 struct sim_result {
@@ -120,36 +121,36 @@ struct sim_result {
     const char *profile;
     uint64_t trace_hash;
     uint64_t n_events, commands, revisions, acknowledged, reads, elections, snapshots, backups, barriers;
-    uint64_t early_elections, wrong_hints; /* that a leader's process is gone */
+    uint64_t early_elections, wrong_hints; /* Hints that the leader's process has exited. */
     struct governance_counts governance;
     int64_t virtual_us;
 };
 
-/* Runs one seed from an empty cluster to a healed one. */
+/* Runs one seed, from an empty cluster until recovery after all faults. */
 void sim_run(const struct sim_options *options, struct sim_result *result);
 
-/* The "guarantee" that is violated when a node ends by itself although its disk works. It counts whatever else the
- * oracle can judge. */
+/* The name under which a failure is reported if a node exits although its disk works. This check applies even when the
+ * oracle's other checks do not. */
 #define STOP_FAILURE "no node stops"
 
-/* Records the violation of a guarantee. The first one counts; the run ends after the present event. */
+/* Records the violation of a guarantee. Only the first is kept; the run stops after the current event. */
 void sim_fail(struct sim *sim, const char *guarantee, const char *format, ...) LAPSE_PRINTF(3, 4);
 
-/* Traces an event: it becomes part of the run's hash, and --trace prints it. `node` 0: none. */
+/* Adds an event to the run's hash, and prints it with --trace. `node` is 0 if no node is involved. */
 void sim_trace(struct sim *sim, uint64_t node, const char *what, uint64_t a, uint64_t b, uint64_t c);
 
 /* Random numbers. */
 uint64_t sim_below(struct sim *sim, uint64_t bound);             /* [0, bound) */
 int64_t sim_between(struct sim *sim, int64_t low, int64_t high); /* [low, high] */
 bool sim_chance(struct sim *sim, uint32_t ppm);
-/* Roughly exponential around `mean`, at least 1, at most 8 times the mean. */
+/* Returns a roughly exponentially distributed number with this mean, between 1 and 8 * `mean`. */
 int64_t sim_around(struct sim *sim, int64_t mean);
 void sim_random_bytes(struct sim *sim, uint8_t *bytes, size_t len);
 
-/* Runs `run(arg, tag)` in `delay_us`. */
+/* Calls `run(arg, tag)` after `delay_us`. */
 void sim_after(struct sim *sim, int64_t delay_us, event_cb run, void *arg, uint64_t tag);
 
-/* One step of a 64-bit hash. */
+/* Mixes `value` into a 64-bit hash. */
 static inline uint64_t sim_mix(uint64_t hash, uint64_t value)
 {
     hash ^= value + 0x9e3779b97f4a7c15u + (hash << 6) + (hash >> 2);

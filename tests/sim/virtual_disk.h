@@ -1,9 +1,9 @@
-/* A data directory in memory that behaves like a disk in a crash: what was not synced may be kept, lost, or torn.
+/* An in-memory data directory that behaves like a disk in a crash: unsynced data may be kept, lost or torn.
  *
- * Each file has two contents: what a program reads now, and what is durable, with the writes in between kept as a list.
- * A crash plays each of those anew: it survives whole, not at all, or in some of its 512-byte sectors, in any order.
- * Names are likewise: created, renamed and removed names not yet covered by sync_directory survive or don't, one by
- * one. What was synced always survives. An open file outlives its name. Single-threaded. */
+ * Each file has its current content, its durable content, and a list of the writes between the two. A crash replays
+ * these writes in any order. Each survives completely, not at all, or in some of its 512-byte sectors. Likewise, each
+ * creation, rename and removal that sync_directory has not yet covered may or may not survive. Synced data always
+ * survives. An open file remains usable after it is removed. The disk is not thread-safe. */
 #ifndef LAPSE_TESTS_SIM_VIRTUAL_DISK_H
 #define LAPSE_TESTS_SIM_VIRTUAL_DISK_H
 
@@ -13,7 +13,7 @@
 #define VIRTUAL_SECTOR 512u
 
 struct virtual_disk_counts {
-    uint64_t operations; /* that change something: writes, truncates, reserves, syncs, names */
+    uint64_t operations; /* Modifying operations: writes, truncations, reservations, syncs and name changes. */
     uint64_t writes;
     uint64_t bytes_written;
     uint64_t syncs;
@@ -21,38 +21,38 @@ struct virtual_disk_counts {
 };
 
 struct disk *virtual_disk_new(void);
-/* Frees the disk, like disk_ops' own function, with files that are still open. */
+/* Frees the disk and any files that are still open, like the corresponding function of disk_ops. */
 void virtual_disk_free(struct disk *disk);
-/* Copies a disk with its present and durable contents, without open files and faults. */
+/* Copies a disk's current and durable contents, but not its open files and faults. */
 struct disk *virtual_disk_clone(const struct disk *disk);
 
-/* The machine stops, and chance decides which unsynced writes survive. Close open files before or after it (log_close
- * does), and don't use them otherwise. */
+/* Simulates a power loss, in which a random part of the unsynced writes survives. Open files must be closed before or
+ * after the call (log_close does that), and must not be used otherwise. */
 void virtual_disk_crash(struct disk *disk, struct prng *prng);
-/* From the n-th changing operation on (1: the next), all operations fail with UNAVAILABLE; the n-th itself still takes
- * effect in memory. 0: none. */
+/* Makes all operations fail with UNAVAILABLE from the n-th modifying operation on (1: the next; 0: never). The n-th
+ * operation still takes effect in memory. */
 void virtual_disk_stop_at(struct disk *disk, uint64_t n);
-/* The n-th write or sync from now (1: the next) fails with UNAVAILABLE; once. 0: none. */
+/* Makes the n-th write or sync from now (1: the next; 0: none) fail once with UNAVAILABLE. */
 void virtual_disk_fail_write(struct disk *disk, uint64_t n);
 void virtual_disk_fail_sync(struct disk *disk, uint64_t n);
-/* The space for all files (their sizes, reserved space included). 0: unlimited. */
+/* Limits the total size of all files, including reserved space; 0 means unlimited. */
 void virtual_disk_set_capacity(struct disk *disk, uint64_t bytes);
 /* Removes all faults. */
 void virtual_disk_heal(struct disk *disk);
 
-/* Damages a file, also its durable content. False when there is no such file or byte. */
+/* These damage a file, including its durable content. They return false if there is no such file or byte. */
 bool virtual_disk_flip(struct disk *disk, const char *name, uint64_t offset, uint8_t mask);
 bool virtual_disk_shorten(struct disk *disk, const char *name, uint64_t size);
 bool virtual_disk_remove(struct disk *disk, const char *name);
-/* Makes `name` hold exactly these bytes, durably. */
+/* Durably replaces the content of `name` with `bytes`. */
 void virtual_disk_put(struct disk *disk, const char *name, struct slice bytes);
 
-/* The file's present size; UINT64_MAX when there is no such file. */
+/* Returns the file's current size, or UINT64_MAX if there is no such file. */
 uint64_t virtual_disk_size(const struct disk *disk, const char *name);
-/* The i-th name in order of creation; NULL after the last. */
+/* Returns the i-th file name in order of creation, or NULL if `i` is out of range. */
 const char *virtual_disk_name(const struct disk *disk, size_t i);
 struct virtual_disk_counts virtual_disk_counts(const struct disk *disk);
-/* True when a program would read the same files and names on both disks. */
+/* Returns whether both disks have the same file names and current contents. */
 bool virtual_disk_equal(const struct disk *a, const struct disk *b);
 
 #endif

@@ -7,9 +7,9 @@
 #include "proto/grant/lock.h"
 #include "tests/sim/oracle/oracle_internal.h"
 
-/* The part of an event that concerns the barrier for what it ended. */
+/* The fields of an event that describe the barrier for the access that it revoked. */
 struct named_barrier {
-    uint64_t id; /* 0: none */
+    uint64_t id; /* 0 if there is no barrier. */
     bool is_counted;
     uint32_t points;
 };
@@ -20,15 +20,15 @@ struct known_grant {
     enum grant_state state;
     bool is_task_root;
     int64_t deadline_ms, pending_until_ms;
-    uint64_t ended; /* the revision of its end */
+    uint64_t ended; /* Revision at which the grant ended. */
     struct named_barrier barrier;
 };
 
 struct known_lock {
     enum lock_kind kind;
     char target[2 * LOGIN_KEY_BYTES + 1]; /* The longest target is a login key in hexadecimal. */
-    uint64_t since;                       /* in force from this revision on; 0: lifted */
-    int64_t until_ms;                     /* 0: without an end. Nodes apply it, points wait for the event */
+    uint64_t since;                       /* First revision at which the lock is in force; 0 if it was lifted. */
+    int64_t until_ms; /* Expiry, or 0 for none. Nodes apply it; enforcement points wait for the event. */
     struct named_barrier barrier;
 };
 
@@ -60,16 +60,16 @@ struct known_barrier {
     uint32_t n_expected;
     bool is_judged; /* A policy or a hold selects the grants, so `grants` is empty. */
     bool done;
-    bool closing;     /* the command that is being applied reported ENFORCED */
-    uint32_t counted; /* how many points it has, according to that event */
-    uint32_t named;   /* how many points it has, according to the event that ended its grants */
+    bool closing;     /* The command that is being applied reported ENFORCED. */
+    uint32_t counted; /* Number of enforcement points according to the ENFORCED event. */
+    uint32_t named;   /* Number of enforcement points according to the event that ended its grants. */
 };
 
 struct enforcement_model {
     struct sim *sim;
     struct known_grant *grants;
     uint32_t n_grants, grants_max;
-    uint32_t *slots; /* open addressing: index in `grants` + 1 */
+    uint32_t *slots; /* Open-addressing hash table of indexes in `grants`, plus 1. */
     uint32_t n_slots;
     struct known_instance *instances;
     uint32_t n_instances, instances_max;
@@ -79,23 +79,24 @@ struct enforcement_model {
     uint32_t n_locks, locks_max;
     struct known_exposed_grant *exposed;
     uint32_t n_exposed, exposed_max;
-    uint64_t revision; /* of the last event */
+    uint64_t revision; /* Revision of the last event. */
     uint64_t n_completed;
 };
 
 /* --- oracle_enforcement.c --- */
 
 struct known_grant *model_find_grant(const struct enforcement_model *model, struct grant_id id);
-/* Whether `id` is `above` or a descendant of it. */
+/* Returns whether `id` is `above` or one of its descendants. */
 bool model_is_below(const struct enforcement_model *model, struct grant_id id, struct grant_id above);
 struct known_instance *model_find_instance(const struct enforcement_model *model, struct random_id id);
-/* NULL: there never was one. */
+/* Returns NULL if this target was never locked. */
 struct known_lock *model_find_lock(const struct enforcement_model *model, enum lock_kind kind, struct slice target);
 
 /* --- oracle_barriers.c --- */
 
 struct named_barrier model_named_barrier(const struct store_event *event);
-/* The event ended a grant. A revocation must name a barrier; a bulk revocation must be in progress and select it. */
+/* Checks an event that ended a grant. A revocation must name a barrier; a bulk revocation must be in progress and
+ * select the grant. */
 void model_check_grant_end(struct enforcement_model *model, const struct store_event *event);
 void model_bulk_revocation_begins(struct enforcement_model *model, const struct bulk_revocation *bulk_revocation,
                                   int64_t time_ms);

@@ -1,9 +1,8 @@
-/* The internals of the oracle's part for governance: oracle_governance.c (the policies, locks, eligibilities,
- * campaigns and reviews in force), oracle_access.c (their effect on requests, approvals, tokens and checks) and
- * oracle_logins.c.
+/* Internal interface of the governance oracle: oracle_governance.c (the policies, locks, eligibilities, campaigns and
+ * reviews in force), oracle_access.c (their effect on requests, approvals, tokens and checks) and oracle_logins.c.
  *
- * It is written from docs/design/governance.md, and uses events and answers alone. From store/ it uses the
- * functions that decode messages, and none that decide. */
+ * It is derived from docs/design/governance.md and uses only events and responses. From store/ it uses only functions
+ * that decode messages, and none that make decisions. */
 #ifndef LAPSE_TESTS_SIM_ORACLE_ORACLE_GOVERNANCE_H
 #define LAPSE_TESTS_SIM_ORACLE_ORACLE_GOVERNANCE_H
 
@@ -13,12 +12,12 @@
 
 #define TEXT 40
 
-/* A lock, from one event about its name to the next. */
+/* The state of a lock between two consecutive events for its name. */
 struct lock_span {
     enum lock_kind kind;
     char target[TEXT];
     int64_t until_ms;
-    uint64_t from, to; /* in force from revision `from` until before `to`; 0: it still is */
+    uint64_t from, to; /* In force for revisions [from, to); `to` is 0 while it is still in force. */
 };
 
 struct live_eligibility {
@@ -48,9 +47,9 @@ struct governed_grant_seen {
 struct seen_login {
     char subject[TEXT];
     uint8_t key[LOGIN_KEY_BYTES];
-    bool in_group; /* SIM_GROUP */
+    bool in_group; /* Whether the login lists SIM_GROUP. */
     int64_t until_ms;
-    uint64_t ended; /* the revision at which its key was locked; 0: it was not */
+    uint64_t ended; /* Revision at which its key was locked; 0 if it was not. */
 };
 
 /* An account and the user that it belongs to. */
@@ -75,12 +74,14 @@ struct governance_model {
     struct seen_account *accounts;
     uint32_t n_accounts, accounts_max;
     uint8_t expected[16]
-                    [LOGIN_KEY_BYTES]; /* the latest keys with which people with certificates are expected to log in */
+                    /* The latest keys with which users who have a certificate are expected to log in. */
+                    [LOGIN_KEY_BYTES];
     uint32_t n_expected;
-    uint32_t issuers;          /* of people */
-    uint64_t applied;          /* revision right after the latest command */
-    uint32_t bulk_revocations; /* at work: the grants that they select are over, but not reported yet */
-    bool awaits_review;        /* the next event must open the review of: */
+    uint32_t issuers; /* Number of issuers for human users. */
+    uint64_t applied; /* Revision after the latest command. */
+    /* Number in progress. The grants that they select have ended, but are not yet reported. */
+    uint32_t bulk_revocations;
+    bool awaits_review; /* The next event must open the review of `awaited`. */
     struct grant_id awaited;
     struct governance_counts counts;
 };
@@ -88,43 +89,45 @@ struct governance_model {
 /* --- oracle_governance.c --- */
 
 bool governed_same(struct slice a, struct slice b);
-/* Matches "*", a principal, or a prefix, against both names of a user. */
+/* Returns whether `pattern` ("*", a principal, or a prefix) matches either name of a user. */
 bool governed_matches(struct slice pattern, struct slice principal);
-/* The first lock that denies the subject (if it is not empty) or overlaps the resource (likewise) at that revision;
- * NULL: none. */
+/* Returns the first lock at `revision` that denies the subject or overlaps the resource, or NULL. An empty subject or
+ * resource is ignored. */
 const struct lock_span *governed_lock(const struct governance_model *model, uint64_t revision, int64_t time_ms,
                                       struct slice subject, struct slice resource);
 
 /* --- oracle_logins.c --- */
 
-/* NULL: nobody has logged in with that key. */
+/* Returns the login with this key, or NULL. */
 struct seen_login *login_find(const struct governance_model *model, struct slice key);
 void login_event(struct governance_model *model, const struct store_event *event);
-/* For a lock on a key. */
+/* Processes an event for a lock on a login key. */
 void login_lock_event(struct governance_model *model, const struct store_event *event, const struct lock *lock);
-/* The command took effect. Its events were shown before. */
+/* Processes a command that took effect, after its events. */
 void login_applied(struct governance_model *model, const struct command *command, const struct store *store);
-/* Whether the principal had a living login, and was in the group by it, before the command whose events are shown. */
+/* Returns whether the principal had a valid login that listed the group, before the command whose events are being
+ * processed. */
 bool login_in_group(const struct governance_model *model, struct slice principal, int64_t time_ms);
-/* Whether the subject's groups are unknown. Requests by others for them then wait until they log in. */
+/* Returns whether the subject's groups are unknown. A request that another user makes for such a subject waits for the
+ * subject's login. */
 bool login_is_unseen(const struct governance_model *model, const struct grant *grant);
-/* Asks a node that has applied everything for the roles that people have through their groups. */
+/* Checks the roles that users have through their groups, on a node that has applied all entries. */
 void login_check_roles(struct governance_model *model, uint32_t place, const struct store *store);
-/* A check with that key, which may be empty, has allowed. */
+/* Verifies an allowed access check that presented `key`, which may be empty. */
 void login_allowed(struct governance_model *model, const struct store *store, struct slice key, int64_t time_ms);
 
 /* --- oracle_accounts.c --- */
 
-/* For an event about a login: a new one, or a renewal. */
+/* Processes the event of a new or renewed login. */
 void account_login(struct governance_model *model, const struct login *login, uint64_t revision);
 void account_event(struct governance_model *model, const struct store_event *event);
 
 /* --- oracle_access.c --- */
 
 void access_event(struct governance_model *model, const struct store_event *event);
-/* A bulk revocation is over that ended what the present version of a policy does not allow. */
+/* Processes the completion of a bulk revocation of the grants that a policy's current version does not allow. */
 void access_swept(struct governance_model *model, const struct store_event *event);
-/* Somebody has revoked or completed that grant. */
+/* Processes a command that revoked or completed this grant. */
 void access_given_up(struct governance_model *model, struct grant_id id, const struct store *store);
 struct governed_grant_seen *access_find(const struct governance_model *model, struct grant_id id);
 

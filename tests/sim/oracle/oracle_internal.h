@@ -1,4 +1,4 @@
-/* What the parts of the oracle share. */
+/* Declarations shared by the parts of the oracle. */
 #ifndef LAPSE_TESTS_SIM_ORACLE_ORACLE_INTERNAL_H
 #define LAPSE_TESTS_SIM_ORACLE_ORACLE_INTERNAL_H
 
@@ -12,10 +12,11 @@ void *model_grown(void *array, uint32_t n, uint32_t *max, size_t size);
 struct tasks_model;
 struct tasks_model *tasks_model_new(struct sim *sim);
 void tasks_model_free(struct tasks_model *model);
-/* The next event of the history; and a command that the first node has applied, behind its events. */
+/* These process the next event of the history, and a command that the first node has applied (after its events). */
 void tasks_model_event(struct tasks_model *model, const struct store_event *event);
 void tasks_model_applied(struct tasks_model *model, const struct command *command, const struct store_outcome *outcome);
-/* The latest deadline of a grant of that task that is decided now; INT64_MAX: there is no such task. */
+/* Returns the latest possible deadline of a grant of this task that is decided now, or INT64_MAX if there is no such
+ * task. */
 int64_t tasks_model_end_ms(const struct tasks_model *model, struct grant_id id, int64_t now_ms);
 
 /* --- oracle_grants.c --- */
@@ -23,12 +24,12 @@ int64_t tasks_model_end_ms(const struct tasks_model *model, struct grant_id id, 
 struct grants_model;
 struct grants_model *grants_model_new(struct sim *sim, const struct tasks_model *tasks);
 void grants_model_free(struct grants_model *model);
-/* The next event of the history, seen for the first time. */
+/* Checks and records the next event of the history, when it is first seen. */
 void grants_model_event(struct grants_model *model, const struct store_event *event);
 uint64_t grants_model_live_hash(const struct grants_model *model, uint64_t revision);
-/* Whether that grant had ended at or before `revision`; `ended` gets the revision. */
+/* Returns whether the grant has ended, and stores the revision of its end in `ended`. */
 bool grants_model_ended(const struct grants_model *model, struct grant_id id, uint64_t *ended);
-/* The earliest deadline of an active grant; INT64_MAX when there is none. */
+/* Returns the earliest deadline of an active grant, or INT64_MAX if there is none. */
 int64_t grants_model_next_deadline(const struct grants_model *model);
 
 /* --- oracle_governance.c, oracle_access.c --- */
@@ -36,17 +37,17 @@ int64_t grants_model_next_deadline(const struct grants_model *model);
 struct governance_model;
 struct governance_model *governance_model_new(struct sim *sim);
 void governance_model_free(struct governance_model *model);
-/* The next event of the history. */
+/* Checks and records the next event of the history. */
 void governance_model_event(struct governance_model *model, const struct store_event *event);
-/* The first node has applied a command, whose events were shown before. */
+/* Processes a command that the first node has applied, after its events. */
 void governance_model_applied(struct governance_model *model, uint32_t place, const struct command *command,
                               const struct store_outcome *outcome, const struct store *store);
 void governance_model_first(struct governance_model *model, uint32_t place, const struct command *command,
                             const struct store_outcome *outcome, const struct store *store);
-/* A check on this store has allowed. */
+/* Verifies an access check that this store allowed. */
 void governance_model_allowed(struct governance_model *model, const struct store *store,
                               const struct grant_query *query, const struct grant *grant, int64_t time_ms);
-/* The subject who has logged in with that key; NULL: nobody. */
+/* Returns the subject of the login with this key, or NULL. */
 const char *governance_model_login(const struct governance_model *model, struct slice key);
 void governance_model_counts(const struct governance_model *model, struct governance_counts *counts);
 
@@ -69,9 +70,9 @@ uint64_t enforcement_model_count_completed(const struct enforcement_model *model
 struct chain_model;
 struct chain_model *chain_model_new(struct sim *sim);
 void chain_model_free(struct chain_model *model);
-/* An event on any node, in the order of revisions; `epoch` is that of its store. */
+/* Checks an event from any node, in revision order. `epoch` is the epoch of that node's store. */
 void chain_model_event(struct chain_model *model, uint32_t place, uint64_t epoch, const struct store_event *event);
-/* Checks the head that the store has now; `when` goes into the message. */
+/* Checks the store's current chain head. `when` is included in the failure message. */
 void chain_model_store(struct chain_model *model, uint32_t place, const struct store *store, const char *when);
 
 /* --- oracle_clock.c --- */
@@ -80,28 +81,30 @@ void chain_model_store(struct chain_model *model, uint32_t place, const struct s
  * for the drift that clocks may have. */
 struct clock_model {
     struct sim *sim;
-    bool anchored; /* a majority has known cluster time without interruption since `anchored_us` */
+    bool anchored; /* A majority has known cluster time without interruption since `anchored_us`. */
     bool has_low, has_high;
     int64_t anchored_us;
     int64_t first_us;         /* When cluster time was first observed; 0: not yet. */
-    int64_t lost_us;          /* when cluster time was unknown last; 0: only at the start */
-    int64_t low_us, low_ms;   /* at this true time, cluster time was at least this */
-    int64_t high_us, high_ms; /* at this true time, cluster time was at most this */
-    bool slow;                /* it runs at half speed */
+    int64_t lost_us;          /* When cluster time was last unknown; 0 if it was unknown only at the start. */
+    int64_t low_us, low_ms;   /* At true time `low_us`, cluster time was at least `low_ms`. */
+    int64_t high_us, high_ms; /* At true time `high_us`, cluster time was at most `high_ms`. */
+    bool slow;                /* Cluster time runs at half speed. */
 };
 void clock_model_init(struct clock_model *model, struct sim *sim);
-/* Cluster time is proven to be at least `time_ms` now. Fails the run when that contradicts earlier observations. */
+/* Records that cluster time is now at least `time_ms`. Fails the run if that contradicts earlier observations. */
 void clock_model_at_least(struct clock_model *model, int64_t time_ms);
-/* The same for an upper bound that was estimated during the last `estimated_ms`, and may be too high by as much. */
+/* Like clock_model_at_least, for an upper bound that was estimated during the last `estimated_ms` and may be too high
+ * by that much. */
 void clock_model_at_most(struct clock_model *model, int64_t time_ms, int64_t estimated_ms);
-/* The lowest cluster time that is possible at the true time `at_us`; INT64_MIN when unknown. */
+/* Returns the lowest possible cluster time at the true time `at_us`, or INT64_MIN if it is unknown. */
 int64_t clock_model_low_ms(const struct clock_model *model, int64_t at_us);
-/* The lowest cluster time at which something may be allowed then. It assumes that wall clocks are honest, or that the
- * time is in doubt; INT64_MIN where they aren't. */
+/* Returns the lowest cluster time at which access may be allowed at the true time `at_us`. This assumes that wall
+ * clocks are correct or that cluster time is unverified; otherwise the result is INT64_MIN. */
 int64_t clock_model_due_ms(const struct clock_model *model, int64_t at_us);
-/* Cluster time was set, or became unknown; `slow_until_ms`: it runs at half speed until then. */
+/* Records that cluster time was set or became unknown. It runs at half speed until `slow_until_ms`. */
 void clock_model_set(struct clock_model *model, int64_t slow_until_ms);
-/* A process has ended. When no majority knows cluster time any more, a new one may be made from wall clocks. */
+/* Call it when a process has exited. If no majority knows cluster time any more, it may be derived again from wall
+ * clocks. */
 void clock_model_recount(struct clock_model *model);
 
 #endif

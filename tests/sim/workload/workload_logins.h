@@ -1,10 +1,10 @@
-/* The login part of the workload: people get keys, with groups or without, renew, and are logged out. For everything
- * else they then use one of these keys, even after it has ended.
+/* The login part of the workload. Users obtain login keys, with or without groups, renew them, and are logged out.
+ * Other operations present one of these keys, even after it has expired or been revoked.
  *
- * An account's id is the name of the person who opened it. Its name at the issuer changes, and others take over the old
- * one; an operator decides who is who, or they show a certificate.
+ * An account's ID is the name of the user who opened it. Its name at the issuer changes, and other users take over the
+ * old name. An operator then decides which user owns the account, or the user presents a certificate.
  *
- * "user:dba0" and "user:dba1" have their permissions through their group alone. */
+ * "user:dba0" and "user:dba1" have their permissions only through their group. */
 #ifndef LAPSE_TESTS_SIM_WORKLOAD_LOGINS_H
 #define LAPSE_TESTS_SIM_WORKLOAD_LOGINS_H
 
@@ -14,7 +14,7 @@
 #define SIM_GROUP_MEMBERS "user:dba"
 
 struct known_login {
-    char subject[16], account[16]; /* their subject here, and their id at the issuer */
+    char subject[16], account[16]; /* The subject in the cluster, and the account ID at the issuer. */
     uint8_t key[LOGIN_KEY_BYTES];
 };
 
@@ -22,19 +22,19 @@ struct logins {
     struct sim *sim;
     struct known_login recent[32];
     uint64_t n;
-    bool expects; /* somebody with a certificate is expected to log in with: */
+    bool expects; /* A user with a certificate is expected to log in with the key `expected`. */
     uint8_t expected[LOGIN_KEY_BYTES];
 };
 
-/* Whether people log in in this profile. Otherwise nothing is drawn. */
+/* Returns whether the profile has logins. If not, no login operation is generated. */
 bool logins_are_there(const struct sim *sim);
 
-/* Draws the next operation about logins. */
+/* Chooses the next login operation. */
 void logins_next(struct logins *logins, struct workload_op *op);
-/* Completes it. */
+/* Completes the operation. */
 void logins_fill(struct logins *logins, struct workload_op *op);
 void logins_succeeded(struct logins *logins, const struct workload_op *op);
-/* Chooses whether the caller shows a key. */
+/* Chooses whether the caller presents a login key. */
 void logins_call(const struct logins *logins, struct workload_op *op);
 
 #endif

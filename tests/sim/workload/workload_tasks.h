@@ -1,10 +1,11 @@
-/* Agents that begin tasks, take on helpers, spend, ask for what is refused, and are stopped. */
+/* The task part of the workload: AI agents start tasks, add helpers, spend budgets, make requests that are refused, and
+ * are stopped. */
 #ifndef LAPSE_TESTS_SIM_WORKLOAD_WORKLOAD_TASKS_H
 #define LAPSE_TESTS_SIM_WORKLOAD_WORKLOAD_TASKS_H
 
 #include "tests/sim/workload/workload.h"
 
-/* Their policy gives a purpose to three resources: one to this, and another one to the two below. */
+/* The agents' policy assigns one purpose to SIM_HARMLESS, and another to both SIM_HARMFUL and SIM_DENIED. */
 #define SIM_HARMLESS "db/r1"
 #define SIM_HARMFUL "db/r2"
 #define SIM_DENIED "db/r3"
@@ -21,7 +22,7 @@ struct tasks {
     uint64_t n_grants;
 };
 
-/* A request's terms are completed by workload_fill. */
+/* Chooses the next operation. workload_fill completes the parameters of a request. */
 void tasks_next(struct tasks *tasks, struct workload_op *op);
 void tasks_succeeded(struct tasks *tasks, const struct workload_op *op);
 
