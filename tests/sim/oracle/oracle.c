@@ -1,7 +1,7 @@
-/* Checks that there is one history.
+/* Checks that all nodes share one history.
  *
- * The first node that applies a command writes it down. Every other node, and the same one after each restart, must
- * apply the same command at the same place, with the same outcome, and reach the same digest. Each node has a cursor
+ * A command is recorded when the first node applies it. Every other node, and the same node after each restart, must
+ * apply the same command at the same position, with the same outcome, and reach the same digest. Each node has a cursor
  * into the history. */
 #include "tests/sim/oracle/oracle.h"
 
@@ -13,7 +13,7 @@
 #include "tests/sim/node.h"
 #include "tests/sim/oracle/oracle_internal.h"
 
-/* Far more than the elections of one run. */
+/* Largest plausible increase of the term; far more than the number of elections in one run. */
 #define TERM_JUMP_MAX 100000u
 
 struct history_command {
@@ -27,14 +27,16 @@ struct history_key {
     uint64_t revision;
     int64_t time_ms;
     bool
-        unchanged; /* the command changed nothing, since its result existed already at `revision`; the store doesn't remember its key */
-    bool acknowledged; /* its caller got an answer */
+        /* The command changed nothing, because its result already existed at `revision`. The store does not remember
+         * its key. */
+        unchanged;
+    bool acknowledged; /* The caller received a response. */
 };
 
 struct cursor {
-    size_t next;       /* position in the history of the command that this node applies next */
-    uint64_t revision; /* of its store */
-    uint64_t events;   /* a hash over the events since the last command */
+    size_t next;       /* Position in the history of the next command that this node applies. */
+    uint64_t revision; /* Revision of the node's store. */
+    uint64_t events;   /* Hash of the events since the last command. */
 };
 
 struct oracle {
@@ -48,21 +50,21 @@ struct oracle {
 
     struct history_command *commands;
     size_t n_commands, commands_max;
-    uint64_t *event_hashes; /* by revision - 1 */
+    uint64_t *event_hashes; /* Indexed by revision - 1. */
     uint64_t n_events, events_max;
-    struct history_key *keys; /* keys that took effect, in order */
+    struct history_key *keys; /* Keys of the commands that took effect, in order. */
     size_t n_keys, keys_max;
-    struct request_key *refused; /* their callers won't repeat them */
+    struct request_key *refused; /* Keys of rejected commands that their callers will not retry. */
     size_t n_refused, refused_max;
     struct cursor cursors[SIM_NODES_MAX];
-    uint64_t *leaders; /* by term: node id */
+    uint64_t *leaders; /* Node IDs, indexed by term. */
     uint64_t terms_max;
     uint64_t highest_term;
 
-    /* What every read that begins now must see. */
+    /* The lowest revision and time that a read that begins now may see. */
     uint64_t visible_revision;
     int64_t visible_time_ms;
-    int64_t applied_time_ms; /* the greatest time applied anywhere */
+    int64_t applied_time_ms; /* Latest cluster time that any node has applied. */
     struct oracle_counts counts;
 };
 
@@ -165,8 +167,8 @@ static uint64_t hash_command(const struct command *command, const struct store_o
 
 /* --- G2: positions --- */
 
-/* The first command after entry `index`. */
-static size_t position_behind(const struct oracle *oracle, uint64_t index)
+/* Returns the position of the first command after entry `index`. */
+static size_t find_position_after(const struct oracle *oracle, uint64_t index)
 {
     size_t low = 0, high = oracle->n_commands;
     while (low < high) {
@@ -189,7 +191,7 @@ static void place_cursor(struct oracle *oracle, uint32_t place, uint64_t applied
                          const char *how)
 {
     struct cursor *cursor = &oracle->cursors[place];
-    *cursor = (struct cursor){.next = position_behind(oracle, applied)};
+    *cursor = (struct cursor){.next = find_position_after(oracle, applied)};
     if (store == NULL) {
         return;
     }
@@ -312,7 +314,8 @@ static struct history_key *find_key(const struct oracle *oracle, struct request_
     return NULL;
 }
 
-/* While its caller waits for an answer, the command may find that something has changed, and take effect. */
+/* Records a retry of a command that changed nothing. It may take effect if the state has changed since, but only until
+ * its caller has a response. */
 static void note_unchanged_again(struct oracle *oracle, struct history_key *known, const struct store_outcome *outcome)
 {
     known->revision = outcome->revision;
@@ -332,7 +335,7 @@ static bool was_refused(const struct oracle *oracle, struct request_key key)
     return false;
 }
 
-/* While a key is remembered, it takes effect only once, however often it is sent. */
+/* Checks that a command takes effect only once while its key is remembered, however often it is sent. */
 static void note_key(struct oracle *oracle, const struct command *command, const struct store_outcome *outcome,
                      int64_t time_ms)
 {
@@ -381,8 +384,9 @@ static void history_append(struct oracle *oracle, struct history_command command
 }
 
 /* Adds a command that no node has applied before. */
-static void first_application(struct oracle *oracle, struct history_command applied, const struct command *command,
-                              const struct store_outcome *outcome, int64_t time_ms)
+static void record_first_application(struct oracle *oracle, struct history_command applied,
+                                     const struct command *command, const struct store_outcome *outcome,
+                                     int64_t time_ms)
 {
     struct sim *sim = oracle->sim;
     if (oracle->n_commands > 0 && applied.index < oracle->commands[oracle->n_commands - 1].index) {
@@ -422,7 +426,7 @@ void oracle_applied(struct oracle *oracle, uint32_t place, uint64_t index, const
             (command->type == COMMAND_SET_TIME || command->type == COMMAND_MARK_TIME_UNVERIFIED)) {
             clock_model_set(&oracle->clock, store_cluster_time(store)->slow_until_ms);
         }
-        first_application(oracle, applied, command, outcome, time_ms);
+        record_first_application(oracle, applied, command, outcome, time_ms);
         governance_model_first(oracle->governance, place, command, outcome, store);
         tasks_model_applied(oracle->tasks, command, outcome);
     } else {
@@ -474,7 +478,7 @@ void oracle_acknowledged(struct oracle *oracle, struct request_key key, const st
 {
     struct history_key *known = find_key(oracle, key);
     if (known == NULL && outcome->repeated && outcome->revision <= oracle->n_events) {
-        return; /* it changed nothing, so it never entered the log */
+        return; /* The command changed nothing, so it never entered the log. */
     }
     if (known == NULL || known->revision != outcome->revision) {
         sim_fail(oracle->sim, "G1", "a write is acknowledged at revision %" PRIu64 " that no node has applied%s",
@@ -530,7 +534,7 @@ void oracle_read_done(struct oracle *oracle, const struct oracle_read *read, con
 void oracle_backed_up(struct oracle *oracle, const struct oracle_read *read, uint64_t applied,
                       const struct store *store)
 {
-    size_t next = position_behind(oracle, applied);
+    size_t next = find_position_after(oracle, applied);
     oracle->counts.backups++;
     if (store_revision(store) < read->revision) {
         sim_fail(oracle->sim, "G10",
@@ -588,7 +592,7 @@ void oracle_allowed_here(struct oracle *oracle, const struct store *store, const
     governance_model_allowed(oracle->governance, store, query, grant, time_ms);
 }
 
-/* --- The end --- */
+/* --- The end of a run --------------------------------------------------------------------------------------------- */
 
 bool oracle_has_converged(const struct oracle *oracle)
 {
@@ -623,7 +627,7 @@ void oracle_check_converged(struct oracle *oracle)
         oracle_inspect(oracle, i, store);
         chain_model_store(oracle->chain, i, store, "at the end");
     }
-    /* A leader has had time, so whatever is overdue by more than a second should have ended. */
+    /* There has been a leader for some time, so no grant may be overdue by more than a second. */
     int64_t low_ms = clock_model_low_ms(&oracle->clock, sim->now_us);
     if (low_ms != INT64_MIN && grants_model_next_deadline(oracle->grants) < low_ms - 1000) {
         sim_fail(sim, "G3", "a grant is still active %" PRId64 " ms after its deadline although a leader is there",

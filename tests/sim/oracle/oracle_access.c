@@ -1,4 +1,5 @@
-/* What policies, approvals, locks and tokens must cause for requests, approvals, uses and checks. */
+/* Checks that requests, approvals, uses and access checks comply with the policies, approval steps, locks and
+ * tokens. */
 #include <inttypes.h>
 
 #include "base/check.h"
@@ -17,7 +18,7 @@ struct governed_grant_seen *access_find(const struct governance_model *model, st
     return NULL;
 }
 
-static void fail(struct governance_model *model, const struct store_event *event, const char *what)
+static void fail_event(struct governance_model *model, const struct store_event *event, const char *what)
 {
     sim_fail(model->sim, G, "revision %" PRIu64 " (%s): %s", event->revision, store_event_name(event->type), what);
 }
@@ -46,7 +47,7 @@ static bool shares_action(const struct policy_rule *rule, const struct grant *gr
     return rule->actions.n == 0;
 }
 
-static bool overlaps(const struct policy_rule *rule, struct slice resource)
+static bool rule_overlaps_resource(const struct policy_rule *rule, struct slice resource)
 {
     for (uint32_t i = 0; i < rule->resources.n; i++) {
         if (resource_overlaps(rule->resources.items[i], resource)) {
@@ -56,7 +57,7 @@ static bool overlaps(const struct policy_rule *rule, struct slice resource)
     return false;
 }
 
-static bool covers(const struct policy_rule *rule, struct slice resource)
+static bool rule_covers_resource(const struct policy_rule *rule, struct slice resource)
 {
     for (uint32_t i = 0; i < rule->resources.n; i++) {
         struct slice pattern = rule->resources.items[i];
@@ -67,12 +68,12 @@ static bool covers(const struct policy_rule *rule, struct slice resource)
     return false;
 }
 
-static bool denies(const struct policy_rule *rule, const struct grant *grant)
+static bool rule_denies_grant(const struct policy_rule *rule, const struct grant *grant)
 {
     return rule->deny &&
            (any_matches(&rule->requesters, grant->requester) || any_matches(&rule->requesters, grant->subject)) &&
-           (rule->subjects.n == 0 || any_matches(&rule->subjects, grant->subject)) && overlaps(rule, grant->resource) &&
-           shares_action(rule, grant);
+           (rule->subjects.n == 0 || any_matches(&rule->subjects, grant->subject)) &&
+           rule_overlaps_resource(rule, grant->resource) && shares_action(rule, grant);
 }
 
 static const struct policy *find_policy(const struct governance_model *model, struct slice name)
@@ -95,8 +96,8 @@ static const struct policy_rule *find_rule(const struct policy *policy, struct s
     return NULL;
 }
 
-/* Whether its own deadline, or that of an ancestor, has passed; the event may be still to come. */
-static bool is_over(const struct governance_model *model, const struct governed_grant_seen *seen, int64_t now_ms)
+/* Returns whether the grant or an ancestor has ended or is past its deadline, even if the event is still to come. */
+static bool has_ended_by(const struct governance_model *model, const struct governed_grant_seen *seen, int64_t now_ms)
 {
     while (seen != NULL) {
         int64_t end_ms = seen->state == GRANT_PENDING ? seen->pending_until_ms : seen->deadline_ms;
@@ -110,30 +111,30 @@ static bool is_over(const struct governance_model *model, const struct governed_
 
 /* --- Extensions --- */
 
-static const struct governed_grant_seen *extended(const struct governance_model *model, struct grant_id extends)
+static const struct governed_grant_seen *find_extended(const struct governance_model *model, struct grant_id extends)
 {
     return grant_id_is_zero(extends) ? NULL : access_find(model, extends);
 }
 
-/* Whether `id` extends `old`, directly or through others. */
-static bool goes_back_to(const struct governance_model *model, struct grant_id id,
-                         const struct governed_grant_seen *old)
+/* Returns whether `id` is `old` or extends it, directly or indirectly. */
+static bool is_or_extends(const struct governance_model *model, struct grant_id id,
+                          const struct governed_grant_seen *old)
 {
     const struct governed_grant_seen *seen = access_find(model, id);
     while (seen != NULL && seen != old) {
-        seen = extended(model, seen->extends);
+        seen = find_extended(model, seen->extends);
     }
     return seen == old;
 }
 
-/* Its extension under the same policy counts instead of it. */
-static bool counts_as_another(const struct governance_model *model, const struct governed_grant_seen *seen,
-                              int64_t now_ms)
+/* Returns whether the grant has a live extension under the same policy, which is counted in its place. */
+static bool has_live_extension(const struct governance_model *model, const struct governed_grant_seen *seen,
+                               int64_t now_ms)
 {
     for (uint32_t i = 0; i < model->n_grants; i++) {
         const struct governed_grant_seen *other = &model->grants[i];
         if (grant_id_compare(other->extends, seen->id) == 0 && strcmp(other->policy, seen->policy) == 0 &&
-            !is_over(model, other, now_ms)) {
+            !has_ended_by(model, other, now_ms)) {
             return true;
         }
     }
@@ -143,8 +144,8 @@ static bool counts_as_another(const struct governance_model *model, const struct
 static const char *check_extension(const struct governance_model *model, const struct store_event *event)
 {
     const struct grant *grant = event->grant;
-    const struct governed_grant_seen *old = extended(model, grant->extends), *first = old;
-    if (old == NULL || old->state != GRANT_ACTIVE || is_over(model, old, event->time_ms)) {
+    const struct governed_grant_seen *old = find_extended(model, grant->extends), *first = old;
+    if (old == NULL || old->state != GRANT_ACTIVE || has_ended_by(model, old, event->time_ms)) {
         return "it extends what is not active";
     }
     if (!slice_equal(grant->subject, slice_str(old->subject)) ||
@@ -156,12 +157,12 @@ static const char *check_extension(const struct governance_model *model, const s
     for (uint32_t i = 0; i < model->n_grants; i++) {
         const struct governed_grant_seen *other = &model->grants[i];
         if (grant_id_compare(other->extends, old->id) == 0 && grant_id_compare(other->id, grant->id) != 0 &&
-            !is_over(model, other, event->time_ms) && model->bulk_revocations == 0) {
+            !has_ended_by(model, other, event->time_ms) && model->bulk_revocations == 0) {
             return "what it extends has an extension already";
         }
     }
-    while (extended(model, first->extends) != NULL) {
-        first = extended(model, first->extends);
+    while (find_extended(model, first->extends) != NULL) {
+        first = find_extended(model, first->extends);
     }
     return grant->access_started_ms == first->activated_ms && grant->deadline_ms > old->deadline_ms
                ? NULL
@@ -174,22 +175,24 @@ void access_given_up(struct governance_model *model, struct grant_id id, const s
     for (uint32_t i = 0; named != NULL && i < model->n_grants; i++) {
         const struct governed_grant_seen *other = &model->grants[i];
         bool same = grant_id_compare(other->extends, id) == 0 || grant_id_compare(named->extends, other->id) == 0;
-        if (same && !is_over(model, other, store_time_ms(store))) {
+        if (same && !has_ended_by(model, other, store_time_ms(store))) {
             sim_fail(model->sim, G,
                      "a grant is given up or taken away, and its extension, or what it extends, goes on");
         }
     }
 }
 
-/* Counts the requested grant, but not the one that it extends. */
+/* Counts the subject's live grants under the policy, including the requested grant but not the grants that it
+ * extends. */
 static uint32_t count_concurrent(const struct governance_model *model, const struct store_event *event)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < model->n_grants; i++) {
         const struct governed_grant_seen *seen = &model->grants[i];
         n += slice_equal(slice_str(seen->policy), event->grant->policy) &&
-             governed_same(slice_str(seen->subject), event->grant->subject) && !is_over(model, seen, event->time_ms) &&
-             !counts_as_another(model, seen, event->time_ms) && !goes_back_to(model, event->grant->extends, seen);
+             governed_same(slice_str(seen->subject), event->grant->subject) &&
+             !has_ended_by(model, seen, event->time_ms) && !has_live_extension(model, seen, event->time_ms) &&
+             !is_or_extends(model, event->grant->extends, seen);
     }
     return n;
 }
@@ -217,7 +220,7 @@ static const char *check_rule(const struct governance_model *model, const struct
     }
     bool subject = rule->subjects.n == 0 ? governed_same(grant->subject, grant->requester)
                                          : any_matches(&rule->subjects, grant->subject);
-    if (!any_matches(&rule->requesters, grant->requester) || !subject || !covers(rule, grant->resource)) {
+    if (!any_matches(&rule->requesters, grant->requester) || !subject || !rule_covers_resource(rule, grant->resource)) {
         return "the rule is about others, or about something else";
     }
     bool extends = !grant_id_is_zero(grant->extends);
@@ -252,7 +255,7 @@ static const char *check_policies(const struct governance_model *model, const st
     }
     for (uint32_t i = 0; i < model->n_policies; i++) {
         for (uint32_t k = 0; k < model->policies[i]->n_rules; k++) {
-            if (denies(&model->policies[i]->rules[k], grant)) {
+            if (rule_denies_grant(&model->policies[i]->rules[k], grant)) {
                 return "a deny rule is about it";
             }
         }
@@ -278,7 +281,7 @@ static bool is_locked(const struct governance_model *model, const struct store_e
     return governed_lock(model, event->revision, event->time_ms, principal, resource) != NULL;
 }
 
-static void requested(struct governance_model *model, const struct store_event *event)
+static void check_requested(struct governance_model *model, const struct store_event *event)
 {
     const struct grant *grant = event->grant;
     const struct slice none = {0};
@@ -295,20 +298,20 @@ static void requested(struct governance_model *model, const struct store_event *
         model->counts.extensions++;
     }
     if (wrong != NULL) {
-        fail(model, event, wrong);
+        fail_event(model, event, wrong);
     }
 }
 
 /* --- revoke_disallowed --- */
 
-/* No rule of the policy covers it any more, which is the least that must be true. */
+/* Returns true if no rule of the policy covers the grant any more. At least these grants must be revoked. */
 static bool is_disallowed(const struct policy *policy, const struct governed_grant_seen *seen)
 {
     struct slice requester = slice_str(seen->requester), subject = slice_str(seen->subject);
     for (uint32_t i = 0; i < policy->n_rules; i++) {
         const struct policy_rule *rule = &policy->rules[i];
         if (!rule->deny && rule->break_glass == seen->break_glass && any_matches(&rule->requesters, requester) &&
-            any_matches(&rule->subjects, subject) && covers(rule, slice_str(seen->resource))) {
+            any_matches(&rule->subjects, subject) && rule_covers_resource(rule, slice_str(seen->resource))) {
             return false;
         }
     }
@@ -321,8 +324,8 @@ void access_swept(struct governance_model *model, const struct store_event *even
     for (uint32_t i = 0; policy != NULL && i < model->n_grants; i++) {
         const struct governed_grant_seen *seen = &model->grants[i];
         if (slice_equal(slice_str(seen->policy), policy->name) && seen->policy_version < policy->version &&
-            !is_over(model, seen, event->time_ms) && is_disallowed(policy, seen)) {
-            fail(model, event, "a grant under an earlier version is left that no rule is about any more");
+            !has_ended_by(model, seen, event->time_ms) && is_disallowed(policy, seen)) {
+            fail_event(model, event, "a grant under an earlier version is left that no rule is about any more");
         }
     }
     model->counts.disallowed++;
@@ -360,7 +363,7 @@ static const char *check_approver(const struct governance_model *model, const st
     return locked ? "it is locked" : NULL;
 }
 
-/* Compares the approvals, in order, with the steps, in order. */
+/* Matches the approvals to the steps in order. Returns the violation, or NULL. */
 static const char *check_steps(const struct grant *grant)
 {
     uint32_t at = 0;
@@ -372,7 +375,7 @@ static const char *check_steps(const struct grant *grant)
             struct slice patterns = grant->steps[i].approvers, pattern;
             bool fits = patterns.len == 0;
             while (scope_next(&patterns, &pattern)) {
-                /* Groups were checked when each of them approved. */
+                /* Group membership was checked at each approval. */
                 fits = fits || slice_equal(pattern, slice_str(SIM_GROUP)) ||
                        governed_matches(pattern, grant->approvals[at].approver);
             }
@@ -385,13 +388,14 @@ static const char *check_steps(const struct grant *grant)
     return grant->n_approvals == needed ? NULL : "it has not as many approvals as it needs";
 }
 
-static void approved(struct governance_model *model, const struct store_event *event,
-                     const struct governed_grant_seen *seen)
+static void check_approved(struct governance_model *model, const struct store_event *event,
+                           const struct governed_grant_seen *seen)
 {
     const struct grant *grant = event->grant;
     const char *wrong = NULL;
     uint32_t before = seen->n_approvals;
-    /* It had all its approvals, and its subject has logged in for the first time. */
+    /* An event without an actor means that the grant had all its approvals, and its subject has now logged in for the
+     * first time. */
     bool waited = event->actor.len == 0;
     if (grant->n_approvals != before + (grant->automatic || waited ? 0 : 1)) {
         wrong = "it counts approvals wrongly";
@@ -403,7 +407,7 @@ static void approved(struct governance_model *model, const struct store_event *e
     if (wrong == NULL && grant->state != GRANT_PENDING) {
         wrong = check_steps(grant);
     }
-    const struct governed_grant_seen *old = extended(model, grant->extends);
+    const struct governed_grant_seen *old = find_extended(model, grant->extends);
     if (old != NULL && old->state == GRANT_REVOKED) {
         wrong = "it extends what was revoked";
     }
@@ -412,48 +416,49 @@ static void approved(struct governance_model *model, const struct store_event *e
     model->counts.automatic += grant->automatic;
     model->counts.waited += waited;
     if (wrong != NULL) {
-        fail(model, event, wrong);
+        fail_event(model, event, wrong);
     }
 }
 
 /* --- Use --- */
 
-static void activated(struct governance_model *model, const struct store_event *event)
+static void check_activated(struct governance_model *model, const struct store_event *event)
 {
     const char *wrong = check_steps(event->grant);
     model->awaits_review = event->grant->break_glass;
     model->awaited = event->grant->id;
     if (wrong != NULL) {
-        fail(model, event, wrong);
+        fail_event(model, event, wrong);
     }
 }
 
-static void token_set(struct governance_model *model, const struct store_event *event, struct governed_grant_seen *seen)
+static void check_token_set(struct governance_model *model, const struct store_event *event,
+                            struct governed_grant_seen *seen)
 {
     struct slice token = event->grant->token_sha256;
     model->counts.tokens++;
     if (seen->has_token || token.len != sizeof(seen->token)) {
-        fail(model, event, "it has a token already, or gets none");
+        fail_event(model, event, "it has a token already, or gets none");
         return;
     }
     for (uint32_t i = 0; i < model->n_grants; i++) {
         const struct governed_grant_seen *other = &model->grants[i];
         if (other->has_token && memcmp(other->token, token.data, token.len) == 0 &&
-            !is_over(model, other, event->time_ms)) {
-            fail(model, event, "another live grant has that token");
+            !has_ended_by(model, other, event->time_ms)) {
+            fail_event(model, event, "another live grant has that token");
         }
     }
     if (event->grant->token_rule == TOKEN_RULE_FORBIDDEN ||
         is_locked(model, event, event->grant->subject, event->grant->resource)) {
-        fail(model, event, "its rule, or a lock, says no token");
+        fail_event(model, event, "its rule, or a lock, says no token");
     }
     seen->has_token = true;
     memcpy(seen->token, token.data, token.len);
 }
 
-/* --- All --- */
+/* --- Event dispatch ----------------------------------------------------------------------------------------------- */
 
-static struct governed_grant_seen *see(struct governance_model *model, const struct grant *grant)
+static struct governed_grant_seen *track_grant(struct governance_model *model, const struct grant *grant)
 {
     struct governed_grant_seen *seen = access_find(model, grant->id);
     if (seen == NULL) {
@@ -479,25 +484,25 @@ static struct governed_grant_seen *see(struct governance_model *model, const str
 
 void access_event(struct governance_model *model, const struct store_event *event)
 {
-    struct governed_grant_seen *seen = see(model, event->grant);
+    struct governed_grant_seen *seen = track_grant(model, event->grant);
     switch (event->type) {
     case STORE_EVENT_REQUESTED:
-        requested(model, event);
+        check_requested(model, event);
         break;
     case STORE_EVENT_APPROVED:
-        approved(model, event, seen);
+        check_approved(model, event, seen);
         break;
     case STORE_EVENT_ACTIVATED:
-        activated(model, event);
+        check_activated(model, event);
         break;
     case STORE_EVENT_USED:
     case STORE_EVENT_SESSION_STARTED:
         if (is_locked(model, event, event->grant->subject, event->grant->resource)) {
-            fail(model, event, "it is locked");
+            fail_event(model, event, "it is locked");
         }
         break;
     case STORE_EVENT_TOKEN_SET:
-        token_set(model, event, seen);
+        check_token_set(model, event, seen);
         break;
     default:
         break;

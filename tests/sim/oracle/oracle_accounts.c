@@ -1,6 +1,7 @@
-/* An account at an issuer is one person for ever, unless an operator said otherwise (docs/design/identity.md#accounts).
+/* Checks that an account at an issuer always belongs to the same user, unless an operator reassigns it
+ * (docs/design/identity.md#accounts).
  *
- * The workload's people are called otherwise at the provider from one day to the next, and strangers take their names. */
+ * In the workload, users are renamed at the identity provider, and other users take over their old names. */
 #include <inttypes.h>
 
 #include "base/check.h"
@@ -19,7 +20,7 @@ static struct seen_account *find_account(struct governance_model *model, struct 
     return NULL;
 }
 
-static void forget(struct governance_model *model, struct slice id)
+static void forget_account(struct governance_model *model, struct slice id)
 {
     struct seen_account *seen = find_account(model, id);
     if (seen != NULL) {
@@ -27,14 +28,14 @@ static void forget(struct governance_model *model, struct slice id)
     }
 }
 
-static void add(struct governance_model *model, struct slice id, struct slice person)
+static void add_account(struct governance_model *model, struct slice id, struct slice person)
 {
     model->accounts = model_grown(model->accounts, model->n_accounts, &model->accounts_max, sizeof(*model->accounts));
     struct seen_account *seen = &model->accounts[model->n_accounts++];
     CHECK(slice_to_cstr(id, seen->id, sizeof(seen->id)) && slice_to_cstr(person, seen->person, sizeof(seen->person)));
 }
 
-static bool is(const struct seen_account *seen, struct slice person)
+static bool belongs_to(const struct seen_account *seen, struct slice person)
 {
     return slice_equal(slice_str(seen->person), person);
 }
@@ -49,11 +50,11 @@ static bool is_expected(const struct governance_model *model, struct slice key)
     return false;
 }
 
-/* Who comes with a name that an account has already is somebody else. */
-static void came(struct governance_model *model, const struct login *login, uint64_t revision)
+/* Checks that a new account does not get the user name of an existing account, unless its login key is expected. */
+static void check_new_account(struct governance_model *model, const struct login *login, uint64_t revision)
 {
     for (uint32_t i = 0; i < model->n_accounts; i++) {
-        if (is(&model->accounts[i], login->subject) && !is_expected(model, login->key)) {
+        if (belongs_to(&model->accounts[i], login->subject) && !is_expected(model, login->key)) {
             sim_fail(model->sim, G, "at revision %" PRIu64 " the account of %s becomes %s, who is another's", revision,
                      model->accounts[i].id, model->accounts[i].person);
             return;
@@ -65,9 +66,9 @@ void account_login(struct governance_model *model, const struct login *login, ui
 {
     const struct seen_account *seen = find_account(model, login->issuer_subject);
     if (seen == NULL) {
-        came(model, login, revision);
-        add(model, login->issuer_subject, login->subject);
-    } else if (!is(seen, login->subject)) {
+        check_new_account(model, login, revision);
+        add_account(model, login->issuer_subject, login->subject);
+    } else if (!belongs_to(seen, login->subject)) {
         sim_fail(model->sim, G, "at revision %" PRIu64 " an account is %.*s, and was somebody else", revision,
                  (int)login->subject.len, (const char *)login->subject.data);
     }
@@ -85,11 +86,11 @@ void account_event(struct governance_model *model, const struct store_event *eve
                      (const char *)account.person.data);
         }
     }
-    if (event->actor.len == 0 || account.key.len > 0) { /* a login has told it, or will */
+    if (event->actor.len == 0 || account.key.len > 0) { /* The account is recorded from a past or future login event. */
         return;
     }
-    forget(model, account.id);
+    forget_account(model, account.id);
     if (event->type == STORE_EVENT_ACCOUNT_BOUND) {
-        add(model, account.id, account.person);
+        add_account(model, account.id, account.person);
     }
 }

@@ -25,13 +25,13 @@ static struct known_barrier *open_barrier(struct enforcement_model *model, uint6
     return barrier;
 }
 
-static void barrier_ends(struct known_barrier *barrier, struct grant_id grant)
+static void add_barrier_grant(struct known_barrier *barrier, struct grant_id grant)
 {
     barrier->grants = mem_realloc(barrier->grants, (barrier->n_grants + 1) * sizeof(*barrier->grants));
     barrier->grants[barrier->n_grants++] = grant;
 }
 
-/* All points that are registered in its scope must confirm. */
+/* Requires a receipt from every enforcement point that is registered in the barrier's scope. */
 static void expect_points(struct enforcement_model *model, struct known_barrier *barrier, uint64_t revision)
 {
     barrier->revision = revision;
@@ -44,14 +44,15 @@ static void expect_points(struct enforcement_model *model, struct known_barrier 
     }
 }
 
-/* --- What events say of it --- */
+/* --- Barriers named in events ------------------------------------------------------------------------------------- */
 
 struct named_barrier model_named_barrier(const struct store_event *event)
 {
     return (struct named_barrier){event->barrier_id, event->has_barrier_points, event->barrier_points};
 }
 
-/* The event that ended the barrier's grants names the barrier and the points that must confirm it. */
+/* Checks that the event that ended the barrier's grants names the barrier and the number of enforcement points that
+ * must confirm it. */
 static void check_named(struct enforcement_model *model, struct known_barrier *barrier,
                         const struct named_barrier *named)
 {
@@ -65,7 +66,8 @@ static void check_named(struct enforcement_model *model, struct known_barrier *b
     barrier->named = named->points;
 }
 
-static bool is_taken(const struct enforcement_model *model, const struct known_barrier *barrier, struct grant_id id)
+static bool barrier_selects_grant(const struct enforcement_model *model, const struct known_barrier *barrier,
+                                  struct grant_id id)
 {
     for (uint32_t i = 0; i < barrier->n_grants; i++) {
         if (model_is_below(model, id, barrier->grants[i])) {
@@ -75,8 +77,9 @@ static bool is_taken(const struct enforcement_model *model, const struct known_b
     return barrier->is_judged;
 }
 
-/* The cluster itself ends a grant that has lost its basis, and then those derived from it: one barrier is for all. */
-static void ended_by_cluster(struct enforcement_model *model, const struct store_event *event)
+/* Checks a revocation by the cluster itself of a grant that has lost its basis. That grant and its derived grants share
+ * one barrier. */
+static void check_cluster_revocation(struct enforcement_model *model, const struct store_event *event)
 {
     struct named_barrier named = model_named_barrier(event);
     struct known_barrier *barrier = find_barrier(model, named.id);
@@ -98,22 +101,23 @@ void model_check_grant_end(struct enforcement_model *model, const struct store_e
     }
     if (event->barrier_id >= event->revision) {
         if (event->actor.len == 0) {
-            ended_by_cluster(model, event);
+            check_cluster_revocation(model, event);
         }
-        return; /* a caller's is opened with its command: ended() */
+        return; /* The barrier of a caller's command is opened in check_ending_command(). */
     }
     struct known_barrier *barrier = find_barrier(model, event->barrier_id);
-    if (barrier == NULL || barrier->revision != 0 || !is_taken(model, barrier, event->grant->id)) {
+    if (barrier == NULL || barrier->revision != 0 || !barrier_selects_grant(model, barrier, event->grant->id)) {
         sim_fail(model->sim, "G9", "revision %" PRIu64 " names barrier %" PRIu64 ", which is not about it",
                  event->revision, event->barrier_id);
     }
 }
 
-/* --- Many at once --- */
+/* --- Bulk revocations --------------------------------------------------------------------------------------------- */
 
-static bool matches(const struct store_filter *filter, const struct known_grant *grant)
+static bool filter_selects_grant(const struct store_filter *filter, const struct known_grant *grant)
 {
-    if (!grant_id_is_zero(filter->task_id)) { /* all of them, wherever the store thinks that they are */
+    /* Select all grants of the task, independently of the store's own lookup. */
+    if (!grant_id_is_zero(filter->task_id)) {
         return grant_id_compare(filter->task_id, grant->task) == 0;
     }
     return (filter->subject.len == 0 || slice_equal(filter->subject, slice_str(grant->subject))) &&
@@ -126,9 +130,9 @@ static bool matches(const struct store_filter *filter, const struct known_grant 
             resource_covers(filter->resource, slice_str(grant->resource)));
 }
 
-/* It has ended, or its deadline or that of an ancestor has passed. Points deny it already, though the clock's event is
- * still to come. */
-static bool is_over(const struct enforcement_model *model, const struct known_grant *grant, int64_t time_ms)
+/* Returns whether the grant or an ancestor has ended or is past its deadline. Enforcement points already deny such a
+ * grant, even if the expiry event is still to come. */
+static bool has_ended_by(const struct enforcement_model *model, const struct known_grant *grant, int64_t time_ms)
 {
     while (grant != NULL) {
         int64_t end_ms = grant->state == GRANT_PENDING ? grant->pending_until_ms : grant->deadline_ms;
@@ -145,8 +149,8 @@ static bool ends_wider_task(const struct enforcement_model *model, const struct 
 {
     for (uint32_t i = 0; i < model->n_grants; i++) {
         const struct known_grant *root = &model->grants[i];
-        if (!root->is_task_root || root->state == GRANT_PENDING || is_over(model, root, time_ms) ||
-            !is_taken(model, barrier, root->id)) {
+        if (!root->is_task_root || root->state == GRANT_PENDING || has_ended_by(model, root, time_ms) ||
+            !barrier_selects_grant(model, barrier, root->id)) {
             continue;
         }
         for (uint32_t k = 0; k < model->n_grants; k++) {
@@ -166,12 +170,12 @@ void model_bulk_revocation_begins(struct enforcement_model *model, const struct 
     struct slice scope = bulk_revocation->filter.resource.len == 0 ? slice_str("*") : bulk_revocation->filter.resource;
     struct known_barrier *barrier = open_barrier(model, bulk_revocation->id, scope);
     barrier->is_judged = bulk_revocation->filter.policy.len > 0 || bulk_revocation->hold.len > 0;
-    /* Only the store knows which grants a policy's next version would not allow, or which have lost their basis.
-     * oracle_governance.c checks those that remain under a policy. */
+    /* Only the store can determine which grants a policy's next version disallows, or which have lost their basis.
+     * oracle_governance.c checks the grants that remain under a policy. */
     for (uint32_t i = 0; i < model->n_grants && !barrier->is_judged; i++) {
         const struct known_grant *grant = &model->grants[i];
-        if (!grant_state_is_ended(grant->state) && matches(&bulk_revocation->filter, grant)) {
-            barrier_ends(barrier, grant->id);
+        if (!grant_state_is_ended(grant->state) && filter_selects_grant(&bulk_revocation->filter, grant)) {
+            add_barrier_grant(barrier, grant->id);
         }
     }
     if (grant_id_is_zero(bulk_revocation->filter.task_id) && ends_wider_task(model, barrier, time_ms)) {
@@ -184,7 +188,7 @@ void model_bulk_revocation_ends(struct enforcement_model *model, const struct bu
 {
     struct known_barrier *barrier = find_barrier(model, bulk_revocation->id);
     for (uint32_t i = 0; i < barrier->n_grants; i++) {
-        if (!is_over(model, model_find_grant(model, barrier->grants[i]), event->time_ms)) {
+        if (!has_ended_by(model, model_find_grant(model, barrier->grants[i]), event->time_ms)) {
             sim_fail(model->sim, "G5", "a sweep that began at revision %" PRIu64 " is over and has left out a grant",
                      bulk_revocation->id);
         }
@@ -206,7 +210,7 @@ static struct expected *find_expected(const struct enforcement_model *model, con
     return NULL;
 }
 
-static bool all_said(const struct known_barrier *barrier)
+static bool has_all_receipts(const struct known_barrier *barrier)
 {
     for (uint32_t i = 0; i < barrier->n_expected; i++) {
         if (!barrier->expected[i].has_receipt) {
@@ -227,7 +231,8 @@ static void check_success(struct enforcement_model *model, const struct barrier 
     }
 }
 
-/* An event comes before its command, and the command brings the receipts. */
+/* Marks the barrier as closing. Its receipts are checked later, because they are in the command, which follows its
+ * events. */
 void model_barrier_closes(struct enforcement_model *model, const struct store_event *event)
 {
     struct known_barrier *barrier = find_barrier(model, event->barrier->id);
@@ -252,7 +257,7 @@ static void close_barrier(struct enforcement_model *model, struct known_barrier 
     barrier->closing = false;
     barrier->done = true;
     model->n_completed++;
-    if (!all_said(barrier)) {
+    if (!has_all_receipts(barrier)) {
         sim_fail(model->sim, "G5", "barrier %" PRIu64 " is done without a receipt of every point in its scope",
                  barrier->id);
     } else if (barrier->counted != barrier->named) {
@@ -286,7 +291,7 @@ static void note_receipts(struct enforcement_model *model, struct slice receipts
     }
 }
 
-static const struct known_grant *ended_at(const struct enforcement_model *model, uint64_t revision)
+static const struct known_grant *find_grant_ended_at(const struct enforcement_model *model, uint64_t revision)
 {
     for (uint32_t i = model->n_grants; i-- > 0;) {
         if (model->grants[i].ended == revision) {
@@ -301,24 +306,26 @@ static const struct known_grant *ended_at(const struct enforcement_model *model,
 static void check_family(struct enforcement_model *model, struct known_barrier *barrier, uint64_t revision)
 {
     for (uint64_t at = revision; at <= barrier->id; at++) {
-        const struct known_grant *grant = ended_at(model, at);
+        const struct known_grant *grant = find_grant_ended_at(model, at);
         if (grant->state != GRANT_EXPIRED && grant->state != GRANT_TIMED_OUT) {
             check_named(model, barrier, &grant->barrier);
         }
     }
 }
 
-/* A command ends the grant that it names after the grants of the same access, which extend it or which it extends.
- * After each come the grants derived from it. Each of them has a barrier if points must confirm it: a revocation, and
- * grants that end because another one ends. The last barrier belongs to the command and covers all of them. */
-static void ended(struct enforcement_model *model, const struct command *command, const struct store_outcome *outcome)
+/* Opens and checks the barriers of a command that ends a grant. The command first ends the other grants of the same
+ * chain of extensions, and then the named grant. Each is followed by its derived grants. Each of these families has a
+ * barrier if enforcement points must confirm it, that is, for a revocation, or if derived grants end with it. The last
+ * barrier belongs to the command and covers all families. */
+static void check_ending_command(struct enforcement_model *model, const struct command *command,
+                                 const struct store_outcome *outcome)
 {
     uint64_t first = model->revision - outcome->n_events + 1, end = outcome->revision;
     for (uint64_t revision = end; revision >= first; revision--) {
-        const struct known_grant *grant = ended_at(model, revision);
+        const struct known_grant *grant = find_grant_ended_at(model, revision);
         bool named = grant != NULL && grant_id_compare(grant->id, command_get_grant(command)) == 0;
         if (grant == NULL) {
-            end = revision - 1; /* the previous family's barrier was done at once */
+            end = revision - 1; /* The previous family's barrier completed immediately. */
             continue;
         }
         if (!named && !grant_id_is_zero(grant->parent)) {
@@ -335,8 +342,10 @@ static void ended(struct enforcement_model *model, const struct command *command
     }
 }
 
-/* Points confirm a lock as they confirm an end. A point's own lock has no barrier. */
-static void locked(struct enforcement_model *model, const struct command *command, const struct store_outcome *outcome)
+/* Opens and checks the barrier of a lock, which is confirmed like a revocation. A lock on an enforcement point has no
+ * barrier. */
+static void check_lock_command(struct enforcement_model *model, const struct command *command,
+                               const struct store_outcome *outcome)
 {
     struct lock lock;
     lapse_result decoded = lock_decode(command->lock.lock, &lock, NULL);
@@ -351,8 +360,8 @@ static void locked(struct enforcement_model *model, const struct command *comman
     barrier->done = barrier->n_expected == 0;
 }
 
-/* The events of all ended logins name one common barrier. */
-static void logged_out(struct enforcement_model *model, const struct store_outcome *outcome)
+/* Checks that the events of all revoked logins name one common barrier. */
+static void check_logout_command(struct enforcement_model *model, const struct store_outcome *outcome)
 {
     struct known_barrier *barrier = open_barrier(model, outcome->revision, slice_str("*"));
     uint64_t first = model->revision - outcome->n_events + 1;
@@ -371,17 +380,19 @@ void enforcement_model_applied(struct enforcement_model *model, const struct com
 {
     bool works = outcome->error.code == LAPSE_OK && !outcome->repeated;
     if (works && command->type >= COMMAND_CANCEL && command->type <= COMMAND_REVOKE) {
-        if (find_barrier(model, outcome->revision) == NULL) { /* else it was a task, and its sweep has opened one */
-            ended(model, command, outcome);
+        /* Otherwise the grant belongs to a task, whose bulk revocation has opened the barrier. */
+        if (find_barrier(model, outcome->revision) == NULL) {
+            check_ending_command(model, command, outcome);
         }
     } else if (command->type == COMMAND_LOCK && works) {
-        if (find_barrier(model, outcome->revision) == NULL) { /* else its sweep of a person's agents has opened one */
-            locked(model, command, outcome);
+        /* Otherwise the bulk revocation for the user's AI agents has opened the barrier. */
+        if (find_barrier(model, outcome->revision) == NULL) {
+            check_lock_command(model, command, outcome);
         }
     } else if ((command->type == COMMAND_LOG_OUT ||
                 (command->type == COMMAND_REMOVE_ACCOUNT && outcome->n_events > 1)) &&
                works) {
-        logged_out(model, outcome);
+        check_logout_command(model, outcome);
     } else if (command->type == COMMAND_RECORD_RECEIPTS) {
         note_receipts(model, command->record_receipts.receipts);
     }

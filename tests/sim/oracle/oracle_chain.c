@@ -1,10 +1,10 @@
-/* G9: one audit chain.
+/* Checks that there is one audit chain (G9).
  *
- *   event of revision r, as a node tells it --> its bytes --hashed behind head(r - 1)--> head(r)
+ *    event of revision r, as a node emits it --> its bytes --hashed after head(r - 1)--> head(r)
  *
- * The oracle hashes what it is told; the heads that stores keep, tell with an event, restore from a snapshot, and have
- * after a command must be the same, on every node, at every revision. A head that is equal everywhere because everybody
- * leaves out the same event would be noticed, too. */
+ * The oracle hashes the events that it receives. Its result must equal the head that a store keeps, emits with an
+ * event, restores from a snapshot and has after a command, on every node and at every revision. This also detects an
+ * event that all nodes omit from the chain. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -12,11 +12,11 @@
 
 struct chain_model {
     struct sim *sim;
-    struct chain_head *heads; /* by revision: heads[0] is that of an empty chain */
+    struct chain_head *heads; /* Indexed by revision; heads[0] is the head of an empty chain. */
     uint64_t n, max;
 };
 
-static void append(struct chain_model *model, const struct chain_head *head)
+static void append_head(struct chain_model *model, const struct chain_head *head)
 {
     if (model->n == model->max) {
         model->max = model->max == 0 ? 1024 : model->max * 2;
@@ -30,7 +30,7 @@ struct chain_model *chain_model_new(struct sim *sim)
     static const struct chain_head empty;
     struct chain_model *model = mem_calloc(1, sizeof(*model));
     model->sim = sim;
-    append(model, &empty);
+    append_head(model, &empty);
     return model;
 }
 
@@ -43,12 +43,12 @@ void chain_model_free(struct chain_model *model)
 void chain_model_event(struct chain_model *model, uint32_t place, uint64_t epoch, const struct store_event *event)
 {
     if (event->revision == 0 || event->revision > model->n) {
-        return; /* a gap: oracle_event says so */
+        return; /* oracle_event reports the gap. */
     }
     struct chain_head head = model->heads[event->revision - 1];
     chain_extend(&head, epoch, event->encoded);
     if (event->revision == model->n) {
-        append(model, &head);
+        append_head(model, &head);
     }
     if (!chain_head_equal(&model->heads[event->revision], &head)) {
         sim_fail(model->sim, "G9", "node %u tells other bytes of revision %" PRIu64 " (%s) than the first that told it",

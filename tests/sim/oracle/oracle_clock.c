@@ -1,17 +1,18 @@
-/* G3: cluster time against true time.
+/* Compares cluster time with true time (G3).
  *
- * Cluster time is nobody's clock, so it is known by its effects. An entry that was applied proves that cluster time had
- * come that far; a read's answer is an upper bound of it. Between two such moments it must have advanced as clocks do
- * that are wrong by no more than their drift:
+ * No single clock shows cluster time, so it is observed through its effects. An applied entry gives a lower bound, and
+ * the response to a read gives an upper bound. Between two observations, cluster time must advance like a clock whose
+ * error is within the permitted drift:
  *
- *      ms ^            .' at most           A failover that resets, freezes or jumps cluster time leaves the corridor.
- *         |         .'  .'
- *         |       o'  .'  at least          SLACK covers what an honest cluster can lose in a change of leaders: the
- *         |        .x'                      fastest of the frames that told the next leader what time it is.
- *         +-----------------------> us
+ *       ms ^            .' at most           A failover that resets, freezes or jumps cluster time leaves the corridor.
+ *          |         .'  .'
+ *          |       o'  .'  at least          SLACK_MS covers the time that a correct cluster can lose in a leader change:
+ *          |        .x'                      the delay of the fastest frame that carried the time to the next leader.
+ *          +-----------------------> us
  *
- * The corridor holds while a majority has known cluster time without a gap. After that wall clocks may decide anew;
- * where these are honest, cluster time must stay near to them through everything. */
+ * The corridor applies while a majority has known cluster time without interruption. After an interruption, cluster
+ * time may be derived from the wall clocks again. If the wall clocks are correct, cluster time must always stay close
+ * to them. */
 #include "tests/sim/oracle/oracle_internal.h"
 
 #include <inttypes.h>
@@ -20,25 +21,25 @@
 #include "tests/sim/node.h"
 
 #define SLACK_MS 300
-/* A successor without knowledge of its own takes over its voter's upper bound, which may be VAGUE_MS off, and adds the
- * round trip of that vote. So it may be early by both. */
-#define HANDED_ON_MS 150
-/* Bounds further apart than this are too vague. Less than SLACK_MS. */
+/* A new leader without its own estimate takes a voter's upper bound, which may be off by VAGUE_MS, and adds the round
+ * trip of that vote. It may therefore be ahead by the sum of both. */
+#define HANDOVER_ERROR_MS 150
+/* Bounds that are further apart than this are too imprecise. It is less than SLACK_MS. */
 #define VAGUE_MS 200
-/* After cluster time was lost, a successor with vague knowledge continues from its upper bound, so it may be early, but
- * never late. Bounds are as far apart as frames were delayed, in a paused process or a cut link: at most as long as a
- * fault lasts (sim_around). */
-#define HELD_UP_MEANS 8
-/* How long nodes must agree after cluster time was lost. By then, nodes that knew better and were cut off have returned
- * and given in. */
-#define REUNION_US (3 * SIM_SECOND)
+/* After cluster time was lost, a new leader with an imprecise estimate continues from its upper bound, so it may be
+ * ahead but never behind. The bounds differ by the delay of frames in a paused process or a cut link. That delay is at
+ * most the longest fault, which is this multiple of the mean (sim_around). */
+#define MAX_DELAY_FACTOR 8
+/* How long nodes must agree after cluster time was lost. By then, partitioned nodes with a better estimate have
+ * rejoined and adopted the new time. */
+#define RESYNC_US (3 * SIM_SECOND)
 
 void clock_model_init(struct clock_model *model, struct sim *sim)
 {
     *model = (struct clock_model){.sim = sim};
 }
 
-/* A node's upper bound of cluster time; INT64_MAX when it knows none. */
+/* Returns a node's upper bound of cluster time, or INT64_MAX if it has none. */
 static int64_t estimate_of(const struct sim_node *node)
 {
     struct replica_status status = {0};
@@ -48,8 +49,9 @@ static int64_t estimate_of(const struct sim_node *node)
     return status.time_ms == 0 ? INT64_MAX : status.time_ms;
 }
 
-/* In any majority of voters at least one must know cluster time. A node whose bound is far above the others' has only
- * heard of it through delayed frames, from which a successor can't continue exactly. */
+/* Returns whether every majority of voters includes a node that knows cluster time. A node whose bound is far above the
+ * others does not count, because it has received only delayed frames, from which a new leader cannot continue
+ * exactly. */
 static bool majority_knows(const struct sim *sim, bool *agree)
 {
     uint32_t ignorant = 0, vague = 0;
@@ -76,7 +78,7 @@ void clock_model_recount(struct clock_model *model)
     }
 }
 
-static bool anchor(struct clock_model *model)
+static bool try_anchor(struct clock_model *model)
 {
     bool agree;
     int64_t now_us = model->sim->now_us;
@@ -85,7 +87,7 @@ static bool anchor(struct clock_model *model)
     }
     if (!majority_knows(model->sim, &agree) || !agree) {
         model->lost_us = model->lost_us == 0 ? 0 : now_us;
-    } else if (model->lost_us == 0 || now_us - model->lost_us > REUNION_US) {
+    } else if (model->lost_us == 0 || now_us - model->lost_us > RESYNC_US) {
         model->anchored = true;
         model->anchored_us = now_us;
     }
@@ -97,7 +99,8 @@ static int64_t drift_of(const struct clock_model *model, int64_t span_us)
     return span_us * model->sim->profile->drift_ppm / 1000000 / 1000;
 }
 
-/* Clocks with different drifts take over from one another. This is how much they may disagree since the anchor. */
+/* Returns the error that may have accumulated since the anchor, because clocks with different drifts take over from
+ * each other. */
 static int64_t tolerance_ms(const struct clock_model *model)
 {
     return SLACK_MS + 2 * drift_of(model, model->sim->now_us - model->anchored_us);
@@ -134,11 +137,12 @@ static int64_t high_ms_now(const struct clock_model *model)
         return INT64_MAX;
     }
     int64_t span_us = model->sim->now_us - model->high_us;
-    return model->high_ms + span_us / 1000 + drift_of(model, span_us) + tolerance_ms(model) + HANDED_ON_MS;
+    return model->high_ms + span_us / 1000 + drift_of(model, span_us) + tolerance_ms(model) + HANDOVER_ERROR_MS;
 }
 
-/* Honest wall clocks differ from the truth by their skew only, and so does a cluster time that was made from them. */
-static void check_against_walls(struct clock_model *model, int64_t time_ms, int64_t estimated_ms)
+/* Checks that cluster time is not ahead of the wall clocks. Correct wall clocks differ from true time only by their
+ * skew, and so does a cluster time that is derived from them. */
+static void check_against_wall_clocks(struct clock_model *model, int64_t time_ms, int64_t estimated_ms)
 {
     const struct profile *profile = model->sim->profile;
     if (profile->wall_step_ms != 0) {
@@ -148,11 +152,11 @@ static void check_against_walls(struct clock_model *model, int64_t time_ms, int6
     if (model->first_us == 0) {
         model->first_us = model->sim->now_us;
     }
-    /* The first leader reads the wall clocks from frames, and a delayed frame makes cluster time early by its delay. */
+    /* The first leader reads the wall clocks from frames, and a delayed frame puts cluster time ahead by its delay. */
     int64_t slack_ms = max_i64(SLACK_MS, model->first_us / 1000);
     int64_t bound = profile->wall_skew_ms + drift_of(model, model->sim->now_us) + slack_ms + estimated_ms;
     if (model->lost_us != 0) {
-        bound += HELD_UP_MEANS * profile->fault_length_us / 1000;
+        bound += MAX_DELAY_FACTOR * profile->fault_length_us / 1000;
     }
     if (time_ms > truth_ms + bound) {
         sim_fail(model->sim, "G3", "cluster time is %" PRId64 " ms ahead of every wall clock", time_ms - truth_ms);
@@ -161,8 +165,8 @@ static void check_against_walls(struct clock_model *model, int64_t time_ms, int6
 
 void clock_model_at_least(struct clock_model *model, int64_t time_ms)
 {
-    check_against_walls(model, time_ms, 0);
-    if (!anchor(model)) {
+    check_against_wall_clocks(model, time_ms, 0);
+    if (!try_anchor(model)) {
         return;
     }
     if (time_ms > high_ms_now(model)) {
@@ -179,8 +183,8 @@ void clock_model_at_least(struct clock_model *model, int64_t time_ms)
 
 void clock_model_at_most(struct clock_model *model, int64_t time_ms, int64_t estimated_ms)
 {
-    check_against_walls(model, time_ms, estimated_ms);
-    if (!anchor(model)) {
+    check_against_wall_clocks(model, time_ms, estimated_ms);
+    if (!try_anchor(model)) {
         return;
     }
     if (model->has_high && time_ms - estimated_ms > high_ms_now(model)) {

@@ -91,7 +91,6 @@ static void grant_event(struct enforcement_model *model, const struct store_even
     model_check_grant_end(model, event);
 }
 
-/* Whether `id` is `above` or below it. */
 bool model_is_below(const struct enforcement_model *model, struct grant_id id, struct grant_id above)
 {
     while (grant_id_compare(id, above) != 0) {

@@ -33,37 +33,38 @@ void governance_model_free(struct governance_model *model)
     free(model);
 }
 
-static void copy(struct slice text, char out[TEXT])
+static void copy_string(struct slice text, char out[TEXT])
 {
     CHECK(slice_to_cstr(text, out, TEXT));
 }
 
 /* --- Names --- */
 
-static bool begins(struct slice text, const char *with)
+static bool has_string_prefix(struct slice text, const char *with)
 {
     size_t len = strlen(with);
     return text.len >= len && memcmp(text.data, with, len) == 0;
 }
 
-/* "user:NAME" and "spiffe://DOMAIN/user/NAME" are one person: NAME; empty for anybody else. */
+/* Returns NAME for "user:NAME" and "spiffe://DOMAIN/user/NAME", which are the same user. Returns an empty slice for
+ * other principals. */
 static struct slice user_of(struct slice principal)
 {
     static const char user[] = "user:", path[] = "/user/";
-    if (begins(principal, user)) {
+    if (has_string_prefix(principal, user)) {
         return slice_of(principal.data + strlen(user), principal.len - strlen(user));
     }
-    for (size_t i = strlen("spiffe://"); begins(principal, "spiffe://") && i < principal.len; i++) {
+    for (size_t i = strlen("spiffe://"); has_string_prefix(principal, "spiffe://") && i < principal.len; i++) {
         struct slice rest = slice_of(principal.data + i, principal.len - i);
         if (principal.data[i] == '/') {
-            bool is_user = begins(rest, path);
+            bool is_user = has_string_prefix(rest, path);
             return is_user ? slice_of(rest.data + strlen(path), rest.len - strlen(path)) : (struct slice){0};
         }
     }
     return (struct slice){0};
 }
 
-/* The simulation has one trust domain. */
+/* Returns whether both names refer to the same principal. The simulation has only one trust domain. */
 bool governed_same(struct slice a, struct slice b)
 {
     struct slice user = user_of(a);
@@ -122,11 +123,11 @@ static void lock_event(struct governance_model *model, const struct store_event 
     model->locks = model_grown(model->locks, model->n_locks, &model->locks_max, sizeof(*model->locks));
     struct lock_span *span = &model->locks[model->n_locks++];
     *span = (struct lock_span){.kind = lock.kind, .until_ms = lock.until_ms, .from = event->revision};
-    copy(lock.target, span->target);
+    copy_string(lock.target, span->target);
     model->counts.locks++;
 }
 
-static bool holds(const struct lock_span *span, uint64_t revision, int64_t time_ms)
+static bool is_span_in_force(const struct lock_span *span, uint64_t revision, int64_t time_ms)
 {
     return span->from <= revision && (span->to == 0 || revision < span->to) &&
            (span->until_ms == 0 || time_ms < span->until_ms);
@@ -140,7 +141,7 @@ const struct lock_span *governed_lock(const struct governance_model *model, uint
         struct slice target = slice_str(span->target);
         bool denies = (span->kind == LOCK_SUBJECT && subject.len > 0 && governed_same(target, subject)) ||
                       (span->kind == LOCK_RESOURCE && resource.len > 0 && resource_overlaps(target, resource));
-        if (denies && holds(span, revision, time_ms)) {
+        if (denies && is_span_in_force(span, revision, time_ms)) {
             return span;
         }
     }
@@ -197,12 +198,13 @@ static void put_eligibility(struct governance_model *model, const struct eligibi
         live = &model->eligibilities[model->n_eligibilities++];
     }
     *live = (struct live_eligibility){.expires_ms = eligibility->expires_ms, .revision = revision};
-    copy(eligibility->name, live->name);
-    copy(eligibility->member, live->member);
-    copy(eligibility->resources[0], live->resource);
+    copy_string(eligibility->name, live->name);
+    copy_string(eligibility->member, live->member);
+    copy_string(eligibility->resources[0], live->resource);
 }
 
-/* The field Eligibility.ended, which the store's decoder doesn't know, since only events have it. */
+/* Returns whether the field Eligibility.ended equals `why`. The store's decoder ignores that field, because only events
+ * have it. */
 static bool ended_as(struct slice value, const char *why)
 {
     struct wire_reader reader = wire_reader(value);
@@ -215,7 +217,7 @@ static bool ended_as(struct slice value, const char *why)
     return false;
 }
 
-/* The ends that belong to one campaign are checked together. */
+/* Checks and records the end of one eligibility. check_campaign_end checks the eligibilities of a campaign together. */
 static void eligibility_ended(struct governance_model *model, const struct store_event *event,
                               struct live_eligibility *live)
 {
@@ -244,15 +246,16 @@ static void eligibility_event(struct governance_model *model, const struct store
     model->counts.eligibilities++;
 }
 
-/* Members are requesters here, and a campaign reviews all of them. */
-static void campaign_ended(struct governance_model *model, const struct store_event *event)
+/* Checks that a campaign that reached its deadline has certified or ended each eligibility in its scope. In this
+ * workload, a campaign reviews all members. */
+static void check_campaign_end(struct governance_model *model, const struct store_event *event)
 {
     struct campaign campaign;
     lapse_result decoded = campaign_decode(event->object->value, true, &campaign, NULL);
     CHECK(lapse_is_ok(decoded));
     model->counts.campaigns++;
     if (event->actor.len > 0) {
-        return; /* closed */
+        return; /* The campaign was closed manually. */
     }
     for (uint32_t i = 0; i < model->n_eligibilities; i++) {
         const struct live_eligibility *live = &model->eligibilities[i];
@@ -286,12 +289,12 @@ static void open_review(struct governance_model *model, const struct review *rev
     *open = (struct open_review){0};
     lapse_result parsed = grant_id_parse(review->name, &open->grant);
     CHECK(lapse_is_ok(parsed));
-    copy(review->requester, open->requester);
-    copy(review->subject, open->subject);
+    copy_string(review->requester, open->requester);
+    copy_string(review->subject, open->subject);
     model->counts.reviews++;
 }
 
-static void check_closer(struct governance_model *model, const struct store_event *event, const struct review *review)
+static void check_reviewer(struct governance_model *model, const struct store_event *event, const struct review *review)
 {
     struct slice approvers = review->approvers, approver;
     bool own = governed_same(event->actor, review->requester) || governed_same(event->actor, review->subject);
@@ -321,7 +324,7 @@ static void review_event(struct governance_model *model, const struct store_even
             sim_fail(model->sim, G, "a review is overdue before its time");
         }
     } else {
-        check_closer(model, event, &review);
+        check_reviewer(model, event, &review);
         *open = model->reviews[--model->n_reviews];
     }
 }
@@ -342,7 +345,7 @@ static void object_event(struct governance_model *model, const struct store_even
         break;
     case OBJECT_CAMPAIGN:
         if (event->type == STORE_EVENT_CAMPAIGN_ENDED) {
-            campaign_ended(model, event);
+            check_campaign_end(model, event);
         }
         break;
     case OBJECT_REVIEW:
@@ -360,7 +363,7 @@ static void object_event(struct governance_model *model, const struct store_even
     }
 }
 
-/* A break-glass grant and its review must come together. */
+/* Checks that the activation of a break-glass grant is immediately followed by the opening of its review. */
 static void check_awaited(struct governance_model *model, const struct store_event *event)
 {
     struct grant_id id = {{0}};
@@ -389,7 +392,7 @@ void governance_model_event(struct governance_model *model, const struct store_e
     }
 }
 
-/* --- What nodes say --- */
+/* --- Checks of the nodes' stores ---------------------------------------------------------------------------------- */
 
 static void check_offboarded(struct governance_model *model, uint32_t place, struct slice member,
                              const struct store *store)
@@ -410,7 +413,7 @@ static void check_offboarded(struct governance_model *model, uint32_t place, str
     }
 }
 
-/* A path that the grant's resource covers: for a subtree, one below it. */
+/* Returns a path that `resource` covers; for a subtree, a path below it. */
 static struct slice path_of(const char *resource, char out[TEXT + 1])
 {
     size_t len = strlen(resource);
@@ -421,7 +424,7 @@ static struct slice path_of(const char *resource, char out[TEXT + 1])
     return slice_of(out, len);
 }
 
-/* Asks the node about the latest grants that a lock denies there. */
+/* Checks that the node denies those of the latest grants that a lock covers at its revision. */
 static void check_denied(struct governance_model *model, uint32_t place, const struct store *store)
 {
     uint32_t from = model->n_grants > 64 ? model->n_grants - 64 : 0;

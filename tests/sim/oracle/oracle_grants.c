@@ -1,8 +1,9 @@
-/* G4, G7: each grant's life, by a model that knows the diagram in proto/grant/grant.h and nothing of the store.
+/* Checks each grant's life cycle (G4, G7) with a model that is based on the diagram in proto/grant/grant.h and is
+ * independent of the store.
  *
- * It reads the one history of events. It accepts only the arrows of the diagram, times that agree with deadlines, and
- * one end for each grant. After each event it keeps the combined hash of all live grants, which every listing at
- * that revision must match. */
+ * The model reads the history of events. It accepts only the transitions of the diagram, times that agree with
+ * deadlines, and one final event for each grant. After each event it records the combined hash of all live grants,
+ * which every listing at that revision must match. */
 #include "tests/sim/oracle/oracle_internal.h"
 
 #include <inttypes.h>
@@ -13,17 +14,17 @@
 #include "proto/model.h"
 #include "tests/sim/network.h"
 
-/* A timer's command leaves within one iteration of the loop. Then it needs a majority, and all links may be at their
- * slowest. */
+/* Time within which a timer's command is submitted (one iteration of the loop). check_lateness adds the time to reach a
+ * majority when all links are at their slowest. */
 #define LATE_MS 20
 
 struct model_grant {
     struct grant_id id, parent;
-    bool extends; /* it extends another one, so its deadline is fixed when it is requested */
+    bool extends; /* It extends another grant, so its deadline is fixed when it is requested. */
     uint32_t state;
     uint32_t uses, max_uses;
     int64_t requested_ms, approved_ms, duration_ms, not_before_ms, deadline_ms, pending_until_ms;
-    bool fixed; /* the deadline may not move any more */
+    bool fixed; /* The deadline may no longer change. */
     uint64_t ended_revision;
     uint64_t live_hash;
 };
@@ -33,12 +34,12 @@ struct grants_model {
     const struct tasks_model *tasks;
     struct model_grant *grants;
     uint32_t n, max;
-    uint32_t *slots; /* open addressing: place in `grants` + 1 */
+    uint32_t *slots; /* Open-addressing hash table of indexes in `grants`, plus 1. */
     uint32_t n_slots;
     uint64_t live_hash;
-    uint64_t *live_hashes; /* by revision - 1 */
+    uint64_t *live_hashes; /* Indexed by revision - 1. */
     uint64_t n_revisions, revisions_max;
-    int64_t slow_until_ms; /* cluster time runs at half speed */
+    int64_t slow_until_ms; /* Cluster time runs at half speed until then. */
 };
 
 struct grants_model *grants_model_new(struct sim *sim, const struct tasks_model *tasks)
@@ -70,7 +71,7 @@ static uint32_t *slot_of(const struct grants_model *model, struct grant_id id)
     return &model->slots[at];
 }
 
-static struct model_grant *find(const struct grants_model *model, struct grant_id id)
+static struct model_grant *find_model_grant(const struct grants_model *model, struct grant_id id)
 {
     uint32_t slot = *slot_of(model, id);
     return slot == 0 ? NULL : &model->grants[slot - 1];
@@ -86,7 +87,7 @@ static void grow_slots(struct grants_model *model)
     }
 }
 
-static struct model_grant *add(struct grants_model *model, struct grant_id id)
+static struct model_grant *add_model_grant(struct grants_model *model, struct grant_id id)
 {
     if (2 * model->n >= model->n_slots) {
         grow_slots(model);
@@ -103,7 +104,7 @@ static struct model_grant *add(struct grants_model *model, struct grant_id id)
 
 bool grants_model_ended(const struct grants_model *model, struct grant_id id, uint64_t *ended)
 {
-    const struct model_grant *grant = find(model, id);
+    const struct model_grant *grant = find_model_grant(model, id);
     if (grant == NULL || grant->ended_revision == 0) {
         return false;
     }
@@ -132,9 +133,9 @@ uint64_t grants_model_live_hash(const struct grants_model *model, uint64_t revis
 
 /* The states between which each type of event may move a grant. */
 struct arrow {
-    uint32_t from; /* bits of 1 << state; 0: from nothing */
+    uint32_t from; /* Bit set of 1 << state; 0 for a new grant. */
     uint32_t to;
-    bool before_deadline; /* may only happen while the deadline lies ahead */
+    bool before_deadline; /* The transition is allowed only before the deadline. */
 };
 
 #define BIT(state) (1u << (state))
@@ -142,7 +143,7 @@ struct arrow {
 static const struct arrow arrows[] = {
     [STORE_EVENT_REQUESTED] = {0, GRANT_PENDING, false},
     [STORE_EVENT_APPROVED] = {BIT(GRANT_PENDING), GRANT_APPROVED, false},
-    /* After a time without a leader, both the beginning and the deadline may be due. The grant then becomes active and
+    /* After a period without a leader, both the start and the deadline may be due. The grant then becomes active and
      * expires at once. */
     [STORE_EVENT_ACTIVATED] = {BIT(GRANT_APPROVED), GRANT_ACTIVE, false},
     [STORE_EVENT_USED] = {BIT(GRANT_ACTIVE), GRANT_ACTIVE, true},
@@ -172,8 +173,8 @@ static const char *check_arrow(const struct model_grant *known, const struct sto
     if (event->grant->state != arrow->to && !one_of_several) {
         return "leads to another state than its type says";
     }
-    /* No ADVANCE came between its beginning and its deadline, and it has no way to EXPIRED
-     * (store/grants/transition.c). */
+    /* A child may be revoked after its deadline if no ADVANCE came between its start and its deadline, because it then
+     * has no transition to EXPIRED (store/grants/transition.c). */
     bool orphan = event->type == STORE_EVENT_REVOKED && known->state == GRANT_APPROVED &&
                   slice_equal(event->grant->reason, slice_str("parent ended"));
     if (arrow->before_deadline && !orphan && known->deadline_ms != 0 && event->time_ms >= known->deadline_ms) {
@@ -182,15 +183,16 @@ static const char *check_arrow(const struct model_grant *known, const struct sto
     return NULL;
 }
 
-/* A child ends with its parent. */
+/* Returns the parent's deadline, which limits a derived grant, or INT64_MAX without a parent. */
 static int64_t latest_end_ms(const struct grants_model *model, const struct model_grant *known)
 {
-    const struct model_grant *parent = grant_id_is_zero(known->parent) ? NULL : find(model, known->parent);
+    const struct model_grant *parent = grant_id_is_zero(known->parent) ? NULL : find_model_grant(model, known->parent);
     return parent == NULL ? INT64_MAX : parent->deadline_ms;
 }
 
-/* While cluster time runs at half speed, less of it passes in the same real time. */
-static int64_t after(const struct grants_model *model, int64_t begin_ms, int64_t duration_ms)
+/* Returns the cluster time at which `duration_ms` of real time has passed since `begin_ms`. Part of it may run at half
+ * speed. */
+static int64_t add_real_duration(const struct grants_model *model, int64_t begin_ms, int64_t duration_ms)
 {
     int64_t slow_ms = model->slow_until_ms - begin_ms;
     return slow_ms <= 0                ? begin_ms + duration_ms
@@ -211,7 +213,7 @@ static const char *check_deadline(const struct grants_model *model, const struct
     bool decided = event->type == STORE_EVENT_APPROVED && grant->state == GRANT_APPROVED;
     if (decided && known->duration_ms != 0 && !known->extends) {
         int64_t begin = event->time_ms > known->not_before_ms ? event->time_ms : known->not_before_ms;
-        int64_t end_ms = after(model, begin, known->duration_ms);
+        int64_t end_ms = add_real_duration(model, begin, known->duration_ms);
         int64_t latest_ms = min_i64(latest_end_ms(model, known), task_ms);
         if (grant->deadline_ms != (end_ms < latest_ms ? end_ms : latest_ms)) {
             return "sets another deadline than begin + duration";
@@ -230,7 +232,8 @@ static const char *check_deadline(const struct grants_model *model, const struct
     return NULL;
 }
 
-/* Access ends at its deadline, however late that is recorded. Any other end is not later than its event. */
+/* Checks the recorded end time. Access ends at its deadline, however late that is recorded, or at the time of its event
+ * if that is earlier. */
 static const char *check_end(const struct model_grant *known, const struct store_event *event)
 {
     const struct grant *grant = event->grant;
@@ -245,7 +248,7 @@ static const char *check_end(const struct model_grant *known, const struct store
     return grant->activated_ms > grant->ended_ms ? "ends before it began" : NULL;
 }
 
-/* While nothing goes wrong, ends that are due are recorded at once. */
+/* Checks that due transitions are recorded promptly while there are no faults. */
 static const char *check_lateness(const struct grants_model *model, const struct model_grant *known,
                                   const struct store_event *event)
 {
@@ -277,7 +280,7 @@ static const char *check_uses(const struct model_grant *known, const struct stor
     return NULL;
 }
 
-static void remember(struct model_grant *known, const struct store_event *event)
+static void update_model_grant(struct model_grant *known, const struct store_event *event)
 {
     const struct grant *grant = event->grant;
     if (event->type == STORE_EVENT_REQUESTED) {
@@ -304,9 +307,9 @@ static void remember(struct model_grant *known, const struct store_event *event)
 
 static void grant_event(struct grants_model *model, const struct store_event *event)
 {
-    struct model_grant *known = find(model, event->grant->id);
+    struct model_grant *known = find_model_grant(model, event->grant->id);
     if (known == NULL) {
-        known = add(model, event->grant->id);
+        known = add_model_grant(model, event->grant->id);
     }
     const char *wrong = check_arrow(known, event);
     wrong = wrong != NULL ? wrong : check_deadline(model, known, event);
@@ -319,7 +322,7 @@ static void grant_event(struct grants_model *model, const struct store_event *ev
                  known->state == 0 ? "no state" : grant_state_name(known->state), known->deadline_ms, wrong);
     }
     model->live_hash ^= known->live_hash;
-    remember(known, event);
+    update_model_grant(known, event);
     model->live_hash ^= known->live_hash;
 }
 

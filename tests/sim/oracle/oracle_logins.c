@@ -1,8 +1,9 @@
-/* What a login is good for, and until when (docs/design/identity.md#logins).
+/* Checks what a login permits, and until when (docs/design/identity.md#logins).
  *
- *   LOGGED_IN --> lives, in the groups that its latest LOG_IN or RENEW_LOGIN named --LOCKED, its time, a restore--> ended
+ *    LOGGED_IN --> valid, with the groups of its latest LOG_IN or RENEW_LOGIN --LOCKED, expiry, restore--> invalid
  *
- * Groups are those of the commands, not of the events: what the issuer said counts, not what the store made of it. */
+ * Groups are taken from the commands and not from the events, so that they reflect the issuer's claims rather than the
+ * store's interpretation. */
 #include <inttypes.h>
 
 #include "base/check.h"
@@ -21,15 +22,15 @@ struct seen_login *login_find(const struct governance_model *model, struct slice
     return NULL;
 }
 
-/* The state right after `revision`. */
-static bool lives(const struct seen_login *login, uint64_t revision, int64_t time_ms)
+/* Returns whether the login is valid at `time_ms`, immediately after `revision`. */
+static bool is_login_valid(const struct seen_login *login, uint64_t revision, int64_t time_ms)
 {
     return (login->ended == 0 || login->ended > revision) && time_ms < login->until_ms;
 }
 
 /* --- The history --- */
 
-static void began(struct governance_model *model, const struct store_event *event)
+static void record_login(struct governance_model *model, const struct store_event *event)
 {
     struct login login;
     lapse_result decoded = login_decode(event->object->value, true, &login, NULL);
@@ -47,7 +48,8 @@ static void began(struct governance_model *model, const struct store_event *even
         CHECK(slice_to_cstr(login.subject, seen->subject, sizeof(seen->subject)));
         memcpy(seen->key, login.key.data, sizeof(seen->key));
         model->counts.logins++;
-    } else if (seen == NULL || !lives(seen, event->revision, event->time_ms) || login.until_ms != seen->until_ms) {
+    } else if (seen == NULL || !is_login_valid(seen, event->revision, event->time_ms) ||
+               login.until_ms != seen->until_ms) {
         sim_fail(model->sim, G, "revision %" PRIu64 " renews a login that has ended, or for longer", event->revision);
     }
 }
@@ -55,9 +57,9 @@ static void began(struct governance_model *model, const struct store_event *even
 void login_event(struct governance_model *model, const struct store_event *event)
 {
     if (event->type == STORE_EVENT_LOGGED_IN || event->type == STORE_EVENT_LOGIN_RENEWED) {
-        began(model, event);
+        record_login(model, event);
     } else if (event->type == STORE_EVENT_ISSUER_PUT || event->type == STORE_EVENT_ISSUER_REMOVED) {
-        model->issuers = event->type == STORE_EVENT_ISSUER_PUT; /* there is only one */
+        model->issuers = event->type == STORE_EVENT_ISSUER_PUT; /* The workload has only one issuer. */
     }
 }
 
@@ -74,9 +76,9 @@ void login_lock_event(struct governance_model *model, const struct store_event *
     }
 }
 
-/* --- What commands do --- */
+/* --- Commands ----------------------------------------------------------------------------------------------------- */
 
-static void take_groups(struct governance_model *model, const struct command *command)
+static void record_groups(struct governance_model *model, const struct command *command)
 {
     struct login login;
     lapse_result decoded = login_decode(command_get_object(command), false, &login, NULL);
@@ -88,14 +90,15 @@ static void take_groups(struct governance_model *model, const struct command *co
     }
 }
 
-/* Through the login with this key; empty: through any. */
+/* Returns whether the principal is in the group through the login with this key, or through any login if `key` is
+ * empty. */
 static bool is_in_group(const struct governance_model *model, struct slice principal, struct slice key, int64_t time_ms)
 {
     for (uint32_t i = 0; i < model->n_logins; i++) {
         const struct seen_login *seen = &model->logins[i];
         bool own = slice_equal(slice_str(seen->subject), principal) &&
                    (key.len == 0 || slice_equal(slice_of(seen->key, sizeof(seen->key)), key));
-        if (own && seen->in_group && lives(seen, model->applied, time_ms)) {
+        if (own && seen->in_group && is_login_valid(seen, model->applied, time_ms)) {
             return true;
         }
     }
@@ -106,7 +109,7 @@ bool login_is_unseen(const struct governance_model *model, const struct grant *g
 {
     bool unseen = model->issuers > 0 && grant_id_is_zero(grant->extends) &&
                   slice_starts_with(grant->subject, slice_str("user:")) &&
-                  !slice_equal(grant->subject, slice_str("user:operator")) && /* the operator registers certificates */
+                  !slice_equal(grant->subject, slice_str("user:operator")) && /* The operator registers certificates. */
                   !slice_equal(grant->subject, grant->requester);
     for (uint32_t i = 0; i < model->n_logins && unseen; i++) {
         unseen = !slice_equal(slice_str(model->logins[i].subject), grant->subject);
@@ -126,11 +129,11 @@ void login_applied(struct governance_model *model, const struct command *command
     if (command->login.len > 0) {
         model->counts.by_login++;
         if (seen == NULL || !slice_equal(slice_str(seen->subject), command->principal) ||
-            !lives(seen, model->applied, time_ms)) {
+            !is_login_valid(seen, model->applied, time_ms)) {
             sim_fail(model->sim, G, "a command (type %d) by an ended login takes effect", command->type);
         }
     }
-    /* People who have a permission through their group alone. */
+    /* Check the users who have their permission only through their group. */
     bool decides = command->type == COMMAND_APPROVE || command->type == COMMAND_DENY;
     if (decides && slice_starts_with(command->principal, slice_str(SIM_GROUP_MEMBERS))) {
         model->counts.by_group++;
@@ -140,11 +143,11 @@ void login_applied(struct governance_model *model, const struct command *command
         }
     }
     if (command->type == COMMAND_LOG_IN || command->type == COMMAND_RENEW_LOGIN) {
-        take_groups(model, command);
+        record_groups(model, command);
     }
 }
 
-/* --- What nodes say --- */
+/* --- Checks of the nodes' stores ---------------------------------------------------------------------------------- */
 
 void login_check_roles(struct governance_model *model, uint32_t place, const struct store *store)
 {
@@ -156,7 +159,7 @@ void login_check_roles(struct governance_model *model, uint32_t place, const str
         if (!slice_starts_with(subject, slice_str(SIM_GROUP_MEMBERS))) {
             continue;
         }
-        bool has = bound && seen->in_group && lives(seen, store_revision(store), store_time_ms(store)) &&
+        bool has = bound && seen->in_group && is_login_valid(seen, store_revision(store), store_time_ms(store)) &&
                    governed_lock(model, store_revision(store), store_time_ms(store), subject, none) == NULL;
         struct slice key = slice_of(seen->key, sizeof(seen->key));
         if ((store_roles_of_login(store, subject, key) != 0) != has) {
@@ -169,7 +172,7 @@ void login_check_roles(struct governance_model *model, uint32_t place, const str
 void login_allowed(struct governance_model *model, const struct store *store, struct slice key, int64_t time_ms)
 {
     const struct seen_login *seen = key.len == 0 ? NULL : login_find(model, key);
-    if (seen != NULL && time_ms < seen->until_ms && !lives(seen, store_revision(store), time_ms)) {
+    if (seen != NULL && time_ms < seen->until_ms && !is_login_valid(seen, store_revision(store), time_ms)) {
         sim_fail(model->sim, G, "a check allows what comes with the key of an ended login");
     }
 }

@@ -1,5 +1,5 @@
-/* What docs/design/ai-agents.md#tasks says, from the history of events. Of a task's own record it believes only the
- * budget, and what was refused: it counts by itself. */
+/* Checks the rules of docs/design/ai-agents.md#tasks against the history of events. It takes only the budget and the
+ * refusals from a task's own record, and counts usage independently. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -20,11 +20,11 @@ struct seen_task {
     struct {
         struct grant_id id;
         uint32_t uses;
-        int64_t until_ms; /* 0: it has ended */
+        int64_t until_ms; /* 0 if the grant has ended. */
     } grants[GRANTS_MAX];
     uint32_t n_grants;
     bool started;
-    int64_t end_ms; /* ahead, or when it was */
+    int64_t end_ms; /* When the task ends or has ended. */
 };
 
 struct tasks_model {
@@ -46,7 +46,7 @@ void tasks_model_free(struct tasks_model *model)
     free(model);
 }
 
-static struct seen_task *find(const struct tasks_model *model, struct grant_id id)
+static struct seen_task *find_seen_task(const struct tasks_model *model, struct grant_id id)
 {
     for (uint32_t i = model->n; i-- > 0;) {
         if (grant_id_compare(model->tasks[i].id, id) == 0) {
@@ -56,20 +56,20 @@ static struct seen_task *find(const struct tasks_model *model, struct grant_id i
     return NULL;
 }
 
-static bool has(const char (*texts)[32], uint32_t n, struct slice text)
+static bool contains_string(const char (*strings)[32], uint32_t n, struct slice text)
 {
     for (uint32_t i = 0; i < n; i++) {
-        if (slice_equal(slice_str(texts[i]), text)) {
+        if (slice_equal(slice_str(strings[i]), text)) {
             return true;
         }
     }
     return false;
 }
 
-static void add(char (*texts)[32], uint32_t *n, uint32_t most, struct slice text)
+static void add_unique_string(char (*strings)[32], uint32_t *n, uint32_t most, struct slice text)
 {
-    if (!has((const char(*)[32])texts, *n, text)) {
-        CHECK(*n < most && slice_to_cstr(text, texts[*n], 32));
+    if (!contains_string((const char(*)[32])strings, *n, text)) {
+        CHECK(*n < most && slice_to_cstr(text, strings[*n], 32));
         ++*n;
     }
 }
@@ -83,14 +83,15 @@ static bool serves_another_purpose(struct slice refused, struct slice asked)
                      (slice_equal(refused, harmful) || slice_equal(refused, slice_str(SIM_DENIED)));
 }
 
-/* Who carries a task gets nothing outside of one, and no new one by themselves. */
+/* Checks that a principal that carries a task gets no grant outside a task, and no new task without manual approval. */
 static const char *check_carried(const struct tasks_model *model, const struct store_event *event)
 {
     const struct grant *grant = event->grant;
     const bool begins = grant_id_compare(grant->task_id, grant->id) == 0;
     for (uint32_t i = 0; i < model->n && (begins || grant_id_is_zero(grant->task_id)); i++) {
         const struct seen_task *task = &model->tasks[i];
-        if (grant_id_compare(task->id, grant->id) != 0 && has(task->carriers, task->n_carriers, grant->requester) &&
+        if (grant_id_compare(task->id, grant->id) != 0 &&
+            contains_string(task->carriers, task->n_carriers, grant->requester) &&
             event->time_ms < task->end_ms + task->budget.pause_ms &&
             (!begins || !grant->needs_manual_approval || event->time_ms < task->end_ms)) {
             return "escapes from the task that its requester carries";
@@ -99,11 +100,11 @@ static const char *check_carried(const struct tasks_model *model, const struct s
     return NULL;
 }
 
-static const char *requested(struct seen_task *task, const struct grant *grant)
+static const char *check_task_request(struct seen_task *task, const struct grant *grant)
 {
     CHECK(task->n_grants < GRANTS_MAX);
     task->grants[task->n_grants++].id = grant->id;
-    add(task->members, &task->n_members, MEMBERS_MAX, grant->subject);
+    add_unique_string(task->members, &task->n_members, MEMBERS_MAX, grant->subject);
     if (task->n_members > 1 + task->budget.helpers) {
         return "has more helpers than the budget";
     }
@@ -124,7 +125,7 @@ static const char *requested(struct seen_task *task, const struct grant *grant)
 static const char *grant_event(struct seen_task *task, const struct store_event *event)
 {
     const struct grant *grant = event->grant;
-    const char *wrong = event->type == STORE_EVENT_REQUESTED ? requested(task, grant) : NULL;
+    const char *wrong = event->type == STORE_EVENT_REQUESTED ? check_task_request(task, grant) : NULL;
     uint32_t i = 0;
     while (i < task->n_grants && grant_id_compare(task->grants[i].id, grant->id) != 0) {
         i++;
@@ -141,7 +142,7 @@ static const char *grant_event(struct seen_task *task, const struct store_event 
         return "happens in a task that has ended";
     }
     if (grant->state == GRANT_APPROVED) {
-        add(task->carriers, &task->n_carriers, MEMBERS_MAX, grant->subject);
+        add_unique_string(task->carriers, &task->n_carriers, MEMBERS_MAX, grant->subject);
     }
     if (grant->state == GRANT_APPROVED && !task->started) {
         task->started = true;
@@ -160,17 +161,17 @@ static void task_event(struct tasks_model *model, const struct store_event *even
 {
     struct task told = {.state = 0};
     CHECK(task_read(event->object->value, &told));
-    struct seen_task *task = find(model, told.id);
+    struct seen_task *task = find_seen_task(model, told.id);
     if (event->type == STORE_EVENT_TASK_STARTED) {
         ARRAY_GROW(model->tasks, model->n, model->capacity);
         task = &model->tasks[model->n++];
         *task = (struct seen_task){.id = told.id, .budget = told.budget, .end_ms = told.deadline_ms};
-        add(task->members, &task->n_members, MEMBERS_MAX, told.agent);
+        add_unique_string(task->members, &task->n_members, MEMBERS_MAX, told.agent);
         if (slice_equal(told.agent, told.requester)) {
-            add(task->carriers, &task->n_carriers, MEMBERS_MAX, told.agent);
+            add_unique_string(task->carriers, &task->n_carriers, MEMBERS_MAX, told.agent);
         }
     } else if (event->type == STORE_EVENT_TASK_REFUSED) {
-        add(task->refused, &task->n_refused, REFUSED_MAX, told.refusals[told.n_refusals - 1].resource);
+        add_unique_string(task->refused, &task->n_refused, REFUSED_MAX, told.refusals[told.n_refusals - 1].resource);
     } else if (event->time_ms < task->end_ms) {
         task->end_ms = event->time_ms;
     }
@@ -185,7 +186,7 @@ void tasks_model_event(struct tasks_model *model, const struct store_event *even
     if (event->grant == NULL || event->type > STORE_EVENT_TIMED_OUT || model->n == 0) {
         return;
     }
-    struct seen_task *task = find(model, event->grant->task_id);
+    struct seen_task *task = find_seen_task(model, event->grant->task_id);
     if (event->type == STORE_EVENT_REQUESTED) {
         wrong = check_carried(model, event);
     }
@@ -201,8 +202,9 @@ void tasks_model_event(struct tasks_model *model, const struct store_event *even
 void tasks_model_applied(struct tasks_model *model, const struct command *command, const struct store_outcome *outcome)
 {
     const bool ends = command->type == COMMAND_REVOKE || command->type == COMMAND_COMPLETE;
-    const struct seen_task *task =
-        ends && outcome->error.code == LAPSE_OK && !outcome->repeated ? find(model, command_get_grant(command)) : NULL;
+    const struct seen_task *task = ends && outcome->error.code == LAPSE_OK && !outcome->repeated
+                                       ? find_seen_task(model, command_get_grant(command))
+                                       : NULL;
     for (uint32_t i = 0; task != NULL && i < task->n_grants; i++) {
         if (task->grants[i].until_ms > outcome->time_ms) {
             sim_fail(model->sim, "tasks", "a task is ended at revision %" PRIu64 ", and one of its grants goes on",
@@ -213,6 +215,6 @@ void tasks_model_applied(struct tasks_model *model, const struct command *comman
 
 int64_t tasks_model_end_ms(const struct tasks_model *model, struct grant_id id, int64_t now_ms)
 {
-    const struct seen_task *task = find(model, id);
+    const struct seen_task *task = find_seen_task(model, id);
     return task == NULL ? INT64_MAX : task->started ? task->end_ms : now_ms + task->budget.time_ms;
 }
