@@ -1,16 +1,15 @@
-/* Somebody with a certificate of the cluster who sends every kind of frame: plausible, contradictory, from the future.
+/* An attacker with a cluster certificate that sends every kind of frame: plausible, contradictory, or from the future.
  *
- *   OUTSIDER   speaks as a node that never was a member, or was removed. Nothing that it says may have any effect, so every
- *              oracle holds as if it weren't there, also while the cluster recovers. It speaks as a removed node only to
- *              those that have applied the removal: to any other one that is still a member, which is why certificates
- *              are revoked first.
- *   STOLEN     one voter's process is gone, and it speaks with that one's id. Every oracle holds, as long as it leaves out
- *              what a voter or an elected leader may do by the protocol (refrain() below): raft believes members, so two
- *              votes in a term, an acknowledgement of what isn't on a disk, or a forged entry can rewrite history. At last
- *              it is silent, and is removed.
- *   USURPER    the same without restraint. Histories may part, and no oracle judges them: no node may stop for it.
+ *    OUTSIDER   Poses as a node that never was a member, or was removed. Its frames must have no effect, so all checks
+ *               of the oracle apply, also during recovery. It poses as a removed node only to nodes that have applied
+ *               the removal. Other nodes still accept that node as a member, which is why certificates are revoked first.
+ *    STOLEN     Kills one voter's process and uses its ID. All checks of the oracle apply, because it omits what the
+ *               protocol permits to a voter or an elected leader (restrict_message). Raft trusts members, so two votes
+ *               in a term, an acknowledgement of unwritten entries, or a forged entry can rewrite history. After the
+ *               fault phase it stops sending and is removed.
+ *    USURPER    Like STOLEN, without restrictions. Histories may diverge, so the only check is that no node stops.
  *
- * It makes a frame when the node takes it, so that what it says fits what that node knows at that moment. */
+ * A frame is generated when the node processes it, so that it matches the node's state at that moment. */
 #include "tests/sim/attacker.h"
 
 #include <stdio.h>
@@ -23,9 +22,9 @@
 
 #define GAP_US (8 * SIM_MILLISECOND)
 #define OVERHEARD_MAX 64u
-/* Call it after all faults have ended. */
+/* Time after the fault phase within which the stolen member must be removed. */
 #define REMOVAL_US (5 * SIM_SECOND)
-/* A stranger whom the stolen member presents as a member. */
+/* ID of a non-member that the stolen member presents as a member. */
 #define ACCOMPLICE (SIM_NODES_MAX + 1u)
 
 struct attacker {
@@ -33,13 +32,13 @@ struct attacker {
     enum attack role;
     struct sim_node *stolen;
     int64_t healed_us;
-    uint64_t configuration_index;          /* the newest one that any node has applied */
-    struct blob *overheard[OVERHEARD_MAX]; /* some recent frames between nodes, chosen at random */
-    struct message_envelope leader;        /* from a leader's latest frame, with an entry that it mentioned */
+    uint64_t configuration_index;          /* Newest configuration that any node has applied. */
+    struct blob *overheard[OVERHEARD_MAX]; /* A random sample of recent frames between nodes. */
+    struct message_envelope leader; /* Envelope of a leader's latest frame; `index` is an entry that it mentioned. */
     uint64_t leader_id, index, index_term, write;
     struct {
         uint64_t incarnation, term, leader;
-    } followed[SIM_NODES_MAX]; /* the leader and term that a node's process certainly knows */
+    } followed[SIM_NODES_MAX]; /* The leader and term that a node's process certainly knows. */
 };
 
 void attacker_overhears(struct attacker *attacker, const struct sim_node *node, uint64_t from, struct slice frame)
@@ -72,9 +71,9 @@ void attacker_overhears(struct attacker *attacker, const struct sim_node *node, 
     }
 }
 
-/* --- Who it is --- */
+/* --- The attacker's identity -------------------------------------------------------------------------------------- */
 
-static bool knows(const struct sim_node *node, uint64_t id)
+static bool lists_member(const struct sim_node *node, uint64_t id)
 {
     const struct replica_member *members;
     uint32_t n = node->up ? replica_members(node->replica, &members) : 0;
@@ -86,7 +85,7 @@ static bool knows(const struct sim_node *node, uint64_t id)
     return false;
 }
 
-/* No node has it as a member, and `target` has applied the newest configuration of all. */
+/* Returns whether no node lists `id` as a member, and `target` has applied the newest configuration. */
 static bool is_outsider(struct attacker *attacker, const struct sim_node *target, uint64_t id)
 {
     struct sim *sim = attacker->sim;
@@ -95,7 +94,7 @@ static bool is_outsider(struct attacker *attacker, const struct sim_node *target
     bool is_known = false;
     for (uint32_t i = 0; i < sim->n_nodes; i++) {
         const struct sim_node *node = sim->nodes[i];
-        is_known = is_known || knows(node, id);
+        is_known = is_known || lists_member(node, id);
         index = 0;
         if (node->up) {
             (void)replica_configuration(node->replica, &index);
@@ -116,12 +115,12 @@ static uint64_t draw_outsider(struct attacker *attacker, const struct sim_node *
     return is_outsider(attacker, target, id) ? id : never[sim_below(attacker->sim, ARRAY_LEN(never))];
 }
 
-/* --- What it leaves out --- */
+/* --- Restrictions for ATTACK_STOLEN ------------------------------------------------------------------------------- */
 
-/* Every receiver can know that it doesn't lead: another node leads in that term, or no election has made it a leader
- * yet. */
-static bool claim_is_absurd(const struct attacker *attacker, const struct sim_node *node,
-                            const struct replica_status *status, uint64_t term)
+/* Returns whether the receiver can detect that a claim to lead `term` is false, because another node leads that term or
+ * no election can have produced it. */
+static bool is_claim_refutable(const struct attacker *attacker, const struct sim_node *node,
+                               const struct replica_status *status, uint64_t term)
 {
     bool follows = attacker->followed[node->place].incarnation == node->incarnation &&
                    attacker->followed[node->place].term == term &&
@@ -130,15 +129,15 @@ static bool claim_is_absurd(const struct attacker *attacker, const struct sim_no
            (term == status->term && (follows || status->state == REPLICA_LEADER));
 }
 
-static void refrain(const struct attacker *attacker, const struct sim_node *node, const struct attack_target *target,
-                    struct message *message)
+static void restrict_message(const struct attacker *attacker, const struct sim_node *node,
+                             const struct attack_target *target, struct message *message)
 {
     struct message_envelope *envelope = &message->envelope;
-    if (!claim_is_absurd(attacker, node, &target->status, envelope->term)) {
+    if (!is_claim_refutable(attacker, node, &target->status, envelope->term)) {
         envelope->leading = false;
     }
     if (target->status.state == REPLICA_LEADER) {
-        envelope->echo_life = 0; /* that it was in this term at some moment */
+        envelope->echo_life = 0; /* An echo would confirm that the sender was in this term at that time. */
     }
     /* A voter's claim about cluster time counts when a leader takes over. */
     if (!envelope->leading || envelope->term < target->status.term) {
@@ -151,19 +150,20 @@ static void refrain(const struct attacker *attacker, const struct sim_node *node
     } else if (message->type == MESSAGE_APPEND_RESULT && message->append_result.rejected == 0) {
         message->append_result.rejected = 1;
     } else if (message->type == MESSAGE_FORWARD || message->type == MESSAGE_SHORTAGE) {
-        message->type = MESSAGE_PROBE; /* commands in anybody's name; that it has no memory for new access */
+        /* These would submit commands as any principal, or report a lack of memory for new access. */
+        message->type = MESSAGE_PROBE;
     } else if (message->type == MESSAGE_LEASE) {
         message->lease.data = slice_str("what its points have confirmed");
     } else if ((message->type == MESSAGE_REFUSED || message->type == MESSAGE_READ_INDEX) &&
                attacker->leader_id == attacker->stolen->id) {
-        message->type = MESSAGE_PROBE; /* it was asked */
+        message->type = MESSAGE_PROBE; /* The node would accept these as its leader's responses. */
     }
 }
 
-/* --- What it can do --- */
+/* --- Attacks ------------------------------------------------------------------------------------------------------ */
 
-/* Speaks as a newly elected leader, whose messages are accepted. */
-static void usurp(const struct attacker *attacker, const struct attack_target *target, struct message *message)
+/* Makes the message look like one from a newly elected leader, so that it is accepted. */
+static void pose_as_leader(const struct attacker *attacker, const struct attack_target *target, struct message *message)
 {
     message->envelope.term = target->status.term + (target->status.leader != attacker->stolen->id);
     message->envelope.leading = true;
@@ -174,7 +174,7 @@ static void usurp(const struct attacker *attacker, const struct attack_target *t
     }
 }
 
-/* For a Hello: nodes accept a new node when a member names it, as long as that one is a member. */
+/* Simulates a Hello. Nodes accept a new node that a member lists, as long as that member is not removed. */
 static void name_accomplice(struct sim_node *node, uint64_t by)
 {
     struct members members = {.n = 0};
@@ -183,9 +183,9 @@ static void name_accomplice(struct sim_node *node, uint64_t by)
     (void)replica_told_members(node->replica, by, UINT64_MAX - 1, &members);
 }
 
-/* --- Speaking --- */
+/* --- Sending ------------------------------------------------------------------------------------------------------ */
 
-static struct attack_target look(const struct attacker *attacker, const struct sim_node *node)
+static struct attack_target inspect_target(const struct attacker *attacker, const struct sim_node *node)
 {
     uint64_t index;
     struct attack_target target = {.life = replica_life(node->replica),
@@ -200,7 +200,7 @@ static struct attack_target look(const struct attacker *attacker, const struct s
     return target;
 }
 
-/* Repeats a frame that one node sent to another, as it was or with some bits flipped. */
+/* Returns a copy of a captured frame, unchanged or with some bits flipped, or NULL. */
 static struct blob *draw_overheard(struct attacker *attacker)
 {
     struct sim *sim = attacker->sim;
@@ -215,8 +215,8 @@ static struct blob *draw_overheard(struct attacker *attacker)
     return frame;
 }
 
-/* The node's answer to the liar is lost, as happens on a link that may break. */
-static void say(struct sim_node *node, uint64_t from, struct slice frame)
+/* Delivers a frame. The node's response to the attacker is lost, as on a broken link. */
+static void deliver_frame(struct sim_node *node, uint64_t from, struct slice frame)
 {
     struct lapse_error error;
     lapse_result result = node_hear(node, from, frame, &error);
@@ -226,7 +226,7 @@ static void say(struct sim_node *node, uint64_t from, struct slice frame)
     }
 }
 
-static uint64_t draw_speaker(struct attacker *attacker, struct sim_node *node)
+static uint64_t draw_sender_id(struct attacker *attacker, struct sim_node *node)
 {
     if (attacker->stolen == NULL) {
         return draw_outsider(attacker, node);
@@ -238,41 +238,41 @@ static uint64_t draw_speaker(struct attacker *attacker, struct sim_node *node)
     return ACCOMPLICE;
 }
 
-/* Runs on the node's loop. */
-static void speak(struct sim_node *node, void *arg, uint64_t tag)
+/* Generates and delivers one frame. Runs on the node's loop. */
+static void send_attack(struct sim_node *node, void *arg, uint64_t tag)
 {
     struct attacker *attacker = arg;
     struct sim *sim = attacker->sim;
-    struct attack_target target = look(attacker, node);
+    struct attack_target target = inspect_target(attacker, node);
     struct blob *overheard = sim_chance(sim, 250000) ? draw_overheard(attacker) : NULL;
     struct message message;
     struct buf bytes, frame;
     (void)tag;
-    uint64_t from = draw_speaker(attacker, node);
+    uint64_t from = draw_sender_id(attacker, node);
     buf_init(&bytes, LIMIT_PEER_FRAME);
     buf_init(&frame, LIMIT_PEER_FRAME);
     if (overheard == NULL) {
         message = attack_draw(sim, &target, &bytes);
     }
     if (overheard != NULL && !lapse_is_ok(frame_decode(blob_slice(overheard), &message, NULL))) {
-        say(node, from, blob_slice(overheard));
+        deliver_frame(node, from, blob_slice(overheard));
     } else {
         if (attacker->role == ATTACK_STOLEN) {
-            refrain(attacker, node, &target, &message);
+            restrict_message(attacker, node, &target, &message);
         } else if (attacker->role == ATTACK_USURPER && sim_chance(sim, 500000)) {
-            usurp(attacker, &target, &message);
+            pose_as_leader(attacker, &target, &message);
         }
         lapse_result result = frame_encode(&message, &frame);
         CHECK(lapse_is_ok(result));
         sim_trace(sim, node->id, "attack", from, message.type, message.envelope.term);
-        say(node, from, buf_slice(&frame));
+        deliver_frame(node, from, buf_slice(&frame));
     }
     buf_free(&frame);
     buf_free(&bytes);
     blob_unref(overheard);
 }
 
-/* --- Its course --- */
+/* --- Life cycle --------------------------------------------------------------------------------------------------- */
 
 static void check_expelled(struct attacker *attacker, const struct sim_node *node)
 {
@@ -284,13 +284,13 @@ static void check_expelled(struct attacker *attacker, const struct sim_node *nod
     }
 }
 
-/* A member that is known to be stolen must be removed. */
-static void expel(struct attacker *attacker)
+/* Removes the stolen member from the cluster, and checks that nodes then reject it. */
+static void remove_stolen_member(struct attacker *attacker)
 {
     struct sim *sim = attacker->sim;
     struct sim_node *leader = nodes_leader(sim);
     attacker->healed_us = attacker->healed_us == 0 ? sim->now_us : attacker->healed_us;
-    if (leader != NULL && knows(leader, attacker->stolen->id)) {
+    if (leader != NULL && lists_member(leader, attacker->stolen->id)) {
         lapse_result result = replica_remove(leader->replica, attacker->stolen->id, NULL);
         sim_trace(sim, leader->id, "expel", attacker->stolen->id, result.code, 0);
         if (sim->now_us - attacker->healed_us > REMOVAL_US) {
@@ -302,21 +302,21 @@ static void expel(struct attacker *attacker)
     }
 }
 
-static void turn(void *arg, uint64_t tag)
+static void on_attack_timer(void *arg, uint64_t tag)
 {
     struct attacker *attacker = arg;
     struct sim *sim = attacker->sim;
     struct sim_node *leader = nodes_leader(sim), *node = sim->nodes[sim_below(sim, sim->n_nodes)];
     if (sim->healed && attacker->stolen != NULL) {
-        expel(attacker);
+        remove_stolen_member(attacker);
     } else {
-        (void)node_call(leader != NULL && sim_chance(sim, 300000) ? leader : node, speak, attacker, 0);
+        (void)node_call(leader != NULL && sim_chance(sim, 300000) ? leader : node, send_attack, attacker, 0);
     }
-    sim_after(sim, sim_around(sim, GAP_US), turn, attacker, tag);
+    sim_after(sim, sim_around(sim, GAP_US), on_attack_timer, attacker, tag);
 }
 
-/* Its machine belongs to somebody else now. */
-static void steal(void *arg, uint64_t tag)
+/* Kills a voter and takes over its identity. */
+static void steal_identity(void *arg, uint64_t tag)
 {
     struct attacker *attacker = arg;
     struct sim *sim = attacker->sim;
@@ -325,7 +325,7 @@ static void steal(void *arg, uint64_t tag)
     sim_trace(sim, attacker->stolen->id, "stolen", 0, 0, 0);
     node_end(attacker->stolen, NODE_KILLED);
     sim->has_diverged = attacker->role == ATTACK_USURPER;
-    turn(attacker, tag);
+    on_attack_timer(attacker, tag);
 }
 
 struct attacker *attacker_new(struct sim *sim)
@@ -337,7 +337,8 @@ struct attacker *attacker_new(struct sim *sim)
     struct attacker *attacker = mem_calloc(1, sizeof(*attacker));
     attacker->sim = sim;
     attacker->role = role;
-    sim_after(sim, sim_between(sim, 0, 3 * SIM_SECOND), role == ATTACK_OUTSIDER ? turn : steal, attacker, 0);
+    sim_after(sim, sim_between(sim, 0, 3 * SIM_SECOND), role == ATTACK_OUTSIDER ? on_attack_timer : steal_identity,
+              attacker, 0);
     return attacker;
 }
 

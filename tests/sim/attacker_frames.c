@@ -1,4 +1,4 @@
-/* Makes frames that no correct node sends, with knowledge of the cluster's terms, indexes, clocks and lives. */
+/* Generates frames that no correct node sends, using the cluster's terms, indexes, clocks and life numbers. */
 #include "tests/sim/attacker_frames.h"
 
 #include <stdlib.h>
@@ -10,10 +10,10 @@
 #include "tests/sim/virtual_disk.h"
 
 #define DAY_US (86400 * SIM_SECOND)
-/* No clock has counted this many milliseconds since 1970, so no node believes such a term. */
+/* 2^FAR_BITS exceeds the number of milliseconds since 1970, so no node accepts such a term. */
 #define FAR_BITS 41
 
-/* The keys of all forged commands begin with it. */
+/* Prefix of the request keys of all forged commands. */
 static const uint8_t forged_key[8] = {0xEE, 0xEE, 0xEE, 0xEE, 0xEE, 0xEE, 0xEE, 0xEE};
 
 bool attacker_forged(const struct command *command)
@@ -80,7 +80,7 @@ static struct message_envelope draw_envelope(struct sim *sim, const struct attac
 
 /* --- Commands and entries --- */
 
-/* In an operator's name. */
+/* Encodes a forged command with an operator as its principal. */
 static void draw_command(struct sim *sim, const struct attack_target *target, struct buf *out)
 {
     struct command command = {.principal = slice_str("user:operator"), .domains_revision = target->names};
@@ -89,7 +89,7 @@ static void draw_command(struct sim *sim, const struct attack_target *target, st
     if (sim_chance(sim, 500000)) {
         command.type = COMMAND_SET_ROLES;
         command.set_roles.member = slice_str("user:thief");
-        command.set_roles.roles = ROLE_ALL & ~ROLE_PROBER; /* which an older cluster refuses */
+        command.set_roles.roles = ROLE_ALL & ~ROLE_PROBER; /* An older cluster rejects ROLE_PROBER. */
     } else {
         command.type = COMMAND_REVOKE_MATCHING;
         command.revoke_matching.reason = slice_str("nobody asked for it");
@@ -114,7 +114,7 @@ static struct blob *draw_batch(struct sim *sim, const struct attack_target *targ
     return entry_take(&writer);
 }
 
-/* Voters that never existed. */
+/* Returns a configuration of voters that never existed. */
 static struct blob *draw_members(struct sim *sim)
 {
     struct members members = {0};
@@ -160,7 +160,7 @@ static void draw_entries(struct sim *sim, const struct attack_target *target, ui
 
 /* --- A snapshot --- */
 
-/* Reads and writes a message as nodes do. */
+/* Serializes `view` into a snapshot with the same storage jobs that nodes use. */
 static struct blob *save(struct store_view *view, const struct snapshot_meta *meta)
 {
     const struct log_identity identity = {.cluster = "other-1", .node_id = 1};
@@ -182,7 +182,7 @@ static struct blob *save(struct store_view *view, const struct snapshot_meta *me
     return read.chunk;
 }
 
-/* Of a cluster in which a thief may do everything. */
+/* Returns a snapshot of a cluster in which the attacker has all roles. */
 static struct blob *draw_snapshot(const struct snapshot_meta *meta)
 {
     const struct command init = {
@@ -199,7 +199,7 @@ static struct blob *draw_snapshot(const struct snapshot_meta *meta)
     return snapshot;
 }
 
-/* Sends it in one piece, or only its beginning. */
+/* Returns a chunk with a whole snapshot, or the first chunk of a huge one. */
 static struct message_chunk draw_chunk(struct sim *sim, const struct attack_target *target, struct buf *bytes)
 {
     struct snapshot_meta meta = {
@@ -267,7 +267,7 @@ static struct slice draw_data(struct sim *sim, struct buf *bytes)
     return buf_slice(bytes);
 }
 
-/* About elections. */
+/* Fills in an election message. */
 static void draw_ballot(struct sim *sim, const struct attack_target *target, struct message *message)
 {
     uint64_t term = draw_number(sim, message->envelope.term), index = draw_number(sim, target->status.last_index);
@@ -318,7 +318,7 @@ struct message attack_draw(struct sim *sim, const struct attack_target *target, 
         message.read.sequence = sim_below(sim, 1000);
         break;
     case MESSAGE_READ_INDEX:
-        message.read_index.sequence = target->life / 2 + sim_below(sim, 300); /* rounds begin at that number */
+        message.read_index.sequence = target->life / 2 + sim_below(sim, 300); /* Read rounds start at life / 2. */
         message.read_index.index = draw_number(sim, last);
         message.read_index.end = draw_number(sim, last);
         break;

@@ -1,7 +1,8 @@
-/* A backup may take long, its node may die, and its client may lose interest at any moment:
+/* Takes backups that may be slow, whose node may exit, and whose client may cancel at any moment:
  *
- *   a quorum's word --> the node saves --> pieces, with pauses --> restored, and shown to the oracle
- *          \-------------------\---------------\--> the next look: given up, or forgotten with its process */
+ *    quorum read --> the node saves --> chunks, with pauses --> restored, and checked by the oracle
+ *         \-----------------\---------------\--> at the next poll: cancelled, or dropped with its process
+ */
 #include "tests/sim/backup.h"
 
 #include <stdlib.h>
@@ -12,14 +13,14 @@
 #include "tests/sim/oracle/oracle.h"
 #include "tests/sim/virtual_disk.h"
 
-#define LOOK_US (700 * SIM_MILLISECOND)
+#define POLL_INTERVAL_US (700 * SIM_MILLISECOND)
 #define PAUSE_US (20 * SIM_MILLISECOND)
 #define QUORUM_MS 2000
 
 struct backups {
     struct sim *sim;
-    struct sim_node *node; /* the node that makes the backup; NULL: there is none */
-    uint64_t incarnation;  /* of its process */
+    struct sim_node *node; /* The node that takes the backup; NULL if none is in progress. */
+    uint64_t incarnation;  /* Incarnation of that node's process. */
     uint64_t number;
     struct replica_read read;
     struct oracle_read known;
@@ -27,10 +28,10 @@ struct backups {
     struct disk *disk;
     struct disk_file *file;
     uint64_t offset;
-    enum { BACKUP_CALLED, BACKUP_ASKS, BACKUP_READS } stage;
+    enum { BACKUP_CALLED, BACKUP_AWAITS_QUORUM, BACKUP_READS } stage;
 };
 
-static void drop(struct backups *backups)
+static void drop_backup(struct backups *backups)
 {
     backups->disk->ops->close(backups->disk, backups->file);
     virtual_disk_free(backups->disk);
@@ -52,7 +53,7 @@ static void check_restored(struct backups *backups)
     store_free(store);
 }
 
-/* Runs on the node's loop. */
+/* Requests the next chunk. Runs on the node's loop. */
 static void read_next(struct sim_node *node, void *arg, uint64_t number)
 {
     struct backups *backups = arg;
@@ -75,7 +76,7 @@ static void on_done(struct replica_backup *backup, const struct storage_job *job
     struct sim_node *node = backups->node;
     if (!lapse_is_ok(job->result)) {
         replica_backup_end(node->replica, backup);
-        drop(backups);
+        drop_backup(backups);
         return;
     }
     if (job->type == STORAGE_BACKUP_READ) {
@@ -87,7 +88,7 @@ static void on_done(struct replica_backup *backup, const struct storage_job *job
     if (job->type == STORAGE_BACKUP_READ && job->last) {
         replica_backup_end(node->replica, backup);
         check_restored(backups);
-        drop(backups);
+        drop_backup(backups);
         return;
     }
     sim_after(backups->sim, sim_around(backups->sim, PAUSE_US), pause_over, backups, backups->number);
@@ -101,11 +102,11 @@ static void on_read(struct replica_read *read, lapse_result result, int64_t time
     backups->backup = (struct replica_backup){.done = on_done, .owner = backups};
     if (!lapse_is_ok(result) || backups->node == NULL ||
         !lapse_is_ok(replica_backup_begin(backups->node->replica, &backups->backup, NULL))) {
-        drop(backups);
+        drop_backup(backups);
     }
 }
 
-static void begin(struct sim_node *node, void *arg, uint64_t number)
+static void begin_quorum_read(struct sim_node *node, void *arg, uint64_t number)
 {
     struct backups *backups = arg;
     if (backups->node != node || backups->number != number) {
@@ -114,24 +115,24 @@ static void begin(struct sim_node *node, void *arg, uint64_t number)
     oracle_read_begins(backups->sim->oracle, &backups->known);
     backups->read = (struct replica_read){.done = on_read, .owner = backups};
     replica_read(node->replica, &backups->read, QUORUM_MS);
-    backups->stage = BACKUP_ASKS;
+    backups->stage = BACKUP_AWAITS_QUORUM;
 }
 
-/* Its client is gone. */
-static void give_up(struct backups *backups)
+/* Cancels the backup, as if its client had disconnected. */
+static void cancel_backup(struct backups *backups)
 {
-    if (backups->stage == BACKUP_ASKS) {
+    if (backups->stage == BACKUP_AWAITS_QUORUM) {
         replica_cancel_read(backups->node->replica, &backups->read);
     } else if (backups->stage == BACKUP_READS) {
         replica_backup_end(backups->node->replica, &backups->backup);
     }
-    drop(backups);
+    drop_backup(backups);
 }
 
-static void take(struct backups *backups)
+static void start_backup(struct backups *backups)
 {
     struct sim_node *node = backups->sim->nodes[sim_below(backups->sim, backups->sim->n_nodes)];
-    if (!node_call(node, begin, backups, ++backups->number)) {
+    if (!node_call(node, begin_quorum_read, backups, ++backups->number)) {
         return;
     }
     backups->node = node;
@@ -142,34 +143,34 @@ static void take(struct backups *backups)
     CHECK(lapse_is_ok(backups->disk->ops->open(backups->disk, "backup", true, &backups->file, NULL)));
 }
 
-static void look(void *arg, uint64_t tag)
+static void poll_backup(void *arg, uint64_t tag)
 {
     struct backups *backups = arg;
     struct sim_node *node = backups->node;
     (void)tag;
     if (node != NULL && (!node->up || node->incarnation != backups->incarnation)) {
-        drop(backups);
+        drop_backup(backups);
     } else if (node != NULL && sim_chance(backups->sim, 200000)) {
-        give_up(backups);
+        cancel_backup(backups);
     }
     if (backups->node == NULL) {
-        take(backups);
+        start_backup(backups);
     }
-    sim_after(backups->sim, sim_around(backups->sim, LOOK_US), look, backups, 0);
+    sim_after(backups->sim, sim_around(backups->sim, POLL_INTERVAL_US), poll_backup, backups, 0);
 }
 
 struct backups *backups_new(struct sim *sim)
 {
     struct backups *backups = mem_calloc(1, sizeof(*backups));
     backups->sim = sim;
-    sim_after(sim, LOOK_US, look, backups, 0);
+    sim_after(sim, POLL_INTERVAL_US, poll_backup, backups, 0);
     return backups;
 }
 
 void backups_free(struct backups *backups)
 {
     if (backups->node != NULL) {
-        drop(backups);
+        drop_backup(backups);
     }
     free(backups);
 }

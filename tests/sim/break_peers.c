@@ -1,21 +1,21 @@
-/* --break strangers, claims, unread, read-vote: leaves out the checks that nodes make before they believe a frame, on all
- * alike. */
+/* Plants the peer defects of --break (strangers, claims, unread, read-vote) on all nodes. Each omits a check that a
+ * node makes before it trusts a frame. */
 #include "raft/consensus/consensus_internal.h"
 #include "raft/replica/replica_internal.h"
 #include "tests/sim/node.h"
 
-static enum sim_break how;
+static enum sim_break planted;
 
 void break_peers(enum sim_break broken)
 {
-    how = broken;
+    planted = broken;
 }
 
 bool __real_replica_is_welcome(const struct replica *replica, uint64_t id);
 bool __wrap_replica_is_welcome(const struct replica *replica, uint64_t id);
 bool __wrap_replica_is_welcome(const struct replica *replica, uint64_t id)
 {
-    return how == BREAK_STRANGERS || __real_replica_is_welcome(replica, id);
+    return planted == BREAK_STRANGERS || __real_replica_is_welcome(replica, id);
 }
 
 /* Accepts every claim to lead a term. A leader still checks the frames of its own term, because libraft corrupts the heap
@@ -28,18 +28,18 @@ lapse_result __wrap_consensus_check_terms(const struct consensus *core, int64_t 
                                           const struct message *message, struct lapse_error *error)
 {
     bool is_own_term = core->raft.state == RAFT_LEADER && message->envelope.term == consensus_term(core);
-    return how == BREAK_CLAIMS && !is_own_term ? lapse_ok()
-                                               : __real_consensus_check_terms(core, wall_ms, from, message, error);
+    return planted == BREAK_CLAIMS && !is_own_term ? lapse_ok()
+                                                   : __real_consensus_check_terms(core, wall_ms, from, message, error);
 }
 
 uint64_t __real_evidence_since_asked(const struct evidence *evidence, uint64_t self, uint64_t asker);
 uint64_t __wrap_evidence_since_asked(const struct evidence *evidence, uint64_t self, uint64_t asker);
 uint64_t __wrap_evidence_since_asked(const struct evidence *evidence, uint64_t self, uint64_t asker)
 {
-    return how == BREAK_READ_VOTE ? UINT64_MAX : __real_evidence_since_asked(evidence, self, asker);
+    return planted == BREAK_READ_VOTE ? UINT64_MAX : __real_evidence_since_asked(evidence, self, asker);
 }
 
-/* Writes entries before anybody has read them. */
+/* --break unread: entries are written without being parsed first. */
 lapse_result __real_replica_can_apply(const struct replica *replica, uint64_t index, const struct message_entry *entry,
                                       struct lapse_error *error);
 lapse_result __wrap_replica_can_apply(const struct replica *replica, uint64_t index, const struct message_entry *entry,
@@ -47,5 +47,5 @@ lapse_result __wrap_replica_can_apply(const struct replica *replica, uint64_t in
 lapse_result __wrap_replica_can_apply(const struct replica *replica, uint64_t index, const struct message_entry *entry,
                                       struct lapse_error *error)
 {
-    return how == BREAK_UNREAD ? lapse_ok() : __real_replica_can_apply(replica, index, entry, error);
+    return planted == BREAK_UNREAD ? lapse_ok() : __real_replica_can_apply(replica, index, entry, error);
 }

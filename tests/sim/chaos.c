@@ -1,5 +1,5 @@
-/* Injects faults, which may overlap. Each schedules its own undo when it begins; undoing a fault that is over already
- * does nothing. */
+/* Injects faults, which may overlap. Each fault schedules its own undo. Undoing a fault that is already over has no
+ * effect. */
 #include "tests/sim/chaos.h"
 
 #include <stdlib.h>
@@ -19,7 +19,7 @@ static struct sim_node *draw_node(struct sim *sim)
     return sim->nodes[sim_below(sim, sim->n_nodes)];
 }
 
-/* Faults mostly hit leaders. */
+/* Picks the target of a fault, with a bias towards the leader. */
 static struct sim_node *draw_victim(struct sim *sim)
 {
     struct sim_node *leader = nodes_leader(sim);
@@ -31,7 +31,7 @@ static int64_t draw_length(struct sim *sim)
     return sim_around(sim, sim->profile->fault_length_us);
 }
 
-/* --- Undoing --- */
+/* --- Undoing faults ----------------------------------------------------------------------------------------------- */
 
 static void undo_end(void *arg, uint64_t tag)
 {
@@ -72,7 +72,7 @@ static void undo_delay(void *arg, uint64_t tag)
     network_set_delay(sim->network, (uint32_t)(tag / SIM_NODES_MAX), (uint32_t)(tag % SIM_NODES_MAX), 0);
 }
 
-/* --- Doing --- */
+/* --- Injecting faults --------------------------------------------------------------------------------------------- */
 
 static void end_one(struct sim_node *node, enum node_end how)
 {
@@ -87,7 +87,7 @@ static void end_all(struct sim *sim, enum node_end how)
     }
 }
 
-static void bounce(struct sim_node *node)
+static void bounce_node(struct sim_node *node)
 {
     node_end(node, NODE_KILLED);
     sim_after(node->sim, sim_between(node->sim, 5, 100) * SIM_MILLISECOND, undo_end, node, 0);
@@ -109,7 +109,7 @@ static void pause_later(void *arg, uint64_t length_us)
     }
 }
 
-/* The nodes stop and wake up in any order. In between, those that are awake act on what they knew. */
+/* Pauses and resumes all nodes in random order. Meanwhile, the running nodes act on stale state. */
 static void pause_all(struct sim *sim)
 {
     int64_t length_us = draw_length(sim);
@@ -131,14 +131,15 @@ static void undo_wall(void *arg, uint64_t tag)
     }
 }
 
-/* A cluster that has written nothing yet begins with whatever the clocks show. */
+/* Returns whether the cluster has committed a time. Until then, it would start with whatever the wall clocks show. */
 static bool has_begun(struct sim *sim)
 {
     const struct sim_node *leader = nodes_leader(sim);
     return leader != NULL && store_time_ms(replica_store(leader->replica)) >= SIM_EPOCH_WALL_MS / 2;
 }
 
-/* The clocks are wrong by seconds or by weeks, and are set before or after the cluster could be ready. */
+/* Reboots all machines. Their clocks are wrong by seconds to weeks, and are set before or after the cluster could be
+ * ready. */
 static void reboot_all(struct sim *sim)
 {
     int64_t max_ms = sim->profile->wall_error_ms, down_us = sim_between(sim, 0, 4 * SIM_SECOND);
@@ -154,13 +155,13 @@ static void reboot_all(struct sim *sim)
     }
 }
 
-static void cut(struct sim *sim, uint32_t from, uint32_t to, bool hold, int64_t length_us)
+static void cut_link(struct sim *sim, uint32_t from, uint32_t to, bool hold, int64_t length_us)
 {
     network_cut(sim->network, from, to, hold);
     sim_after(sim, length_us, undo_cut, sim, from * SIM_NODES_MAX + to);
 }
 
-static void isolate(struct sim *sim, const struct sim_node *node, bool inward, bool outward)
+static void isolate_node(struct sim *sim, const struct sim_node *node, bool inward, bool outward)
 {
     bool hold = sim_chance(sim, 400000);
     int64_t length_us = draw_length(sim);
@@ -169,16 +170,17 @@ static void isolate(struct sim *sim, const struct sim_node *node, bool inward, b
             continue;
         }
         if (inward) {
-            cut(sim, i, node->place, hold, length_us);
+            cut_link(sim, i, node->place, hold, length_us);
         }
         if (outward) {
-            cut(sim, node->place, i, hold, length_us);
+            cut_link(sim, node->place, i, hold, length_us);
         }
     }
 }
 
-/* The others elect a new leader at once, while the old one still leads and answers its one follower. */
-static void split(struct sim *sim, const struct sim_node *leader)
+/* Cuts off the leader and one follower. The other nodes elect a new leader at once, while the old leader still serves
+ * that follower. */
+static void split_cluster(struct sim *sim, const struct sim_node *leader)
 {
     uint32_t follower = (leader->place + 1 + (uint32_t)sim_below(sim, sim->n_nodes - 1)) % sim->n_nodes;
     int64_t length_us = draw_length(sim);
@@ -186,23 +188,23 @@ static void split(struct sim *sim, const struct sim_node *leader)
         if (i == leader->place || i == follower) {
             continue;
         }
-        cut(sim, i, leader->place, false, length_us);
-        cut(sim, leader->place, i, false, length_us);
-        cut(sim, i, follower, false, length_us);
-        cut(sim, follower, i, false, length_us);
+        cut_link(sim, i, leader->place, false, length_us);
+        cut_link(sim, leader->place, i, false, length_us);
+        cut_link(sim, i, follower, false, length_us);
+        cut_link(sim, follower, i, false, length_us);
         node_handle_gone(sim->nodes[i], leader->id);
     }
 }
 
-/* Cuts two nodes off from each other, in both directions. Every third node reaches both. */
-static void bridge(struct sim *sim)
+/* Cuts two nodes off from each other, in both directions. All other nodes reach both. */
+static void cut_node_pair(struct sim *sim)
 {
     uint32_t a = (uint32_t)sim_below(sim, sim->n_nodes);
     uint32_t b = (a + 1 + (uint32_t)sim_below(sim, sim->n_nodes - 1)) % sim->n_nodes;
     bool hold = sim_chance(sim, 400000);
     int64_t length_us = draw_length(sim);
-    cut(sim, a, b, hold, length_us);
-    cut(sim, b, a, hold, length_us);
+    cut_link(sim, a, b, hold, length_us);
+    cut_link(sim, b, a, hold, length_us);
 }
 
 static void draw_link(struct sim *sim, uint32_t *from, uint32_t *to)
@@ -244,40 +246,40 @@ static void disk_fault(struct sim *sim, enum fault fault)
     sim_after(sim, draw_length(sim), undo_disk, node, 0);
 }
 
-/* As often as housekeeping does. */
-#define SPACE_LOOK_US (100 * SIM_MILLISECOND)
-/* In units of a fault's usual length: people clean up disks. */
+/* Interval of the disk space report, as in a node's housekeeping. */
+#define SPACE_CHECK_INTERVAL_US (100 * SIM_MILLISECOND)
+/* Duration of low disk space in multiples of a fault's usual length, because an operator must free the space. */
 #define SPACE_LENGTHS 10
 
-static void look_at_space(void *arg, uint64_t tag)
+static void report_disk_space(void *arg, uint64_t tag)
 {
     struct sim_node *node = arg;
     if (node->replica != NULL && !node->paused) {
         replica_set_low_on_space(node->replica, node->disk_low);
     }
     if (node->disk_low || node->paused) {
-        sim_after(node->sim, SPACE_LOOK_US, look_at_space, node, tag);
+        sim_after(node->sim, SPACE_CHECK_INTERVAL_US, report_disk_space, node, tag);
     }
 }
 
-static void make_room(void *arg, uint64_t tag)
+static void undo_low_space(void *arg, uint64_t tag)
 {
     (void)tag;
     ((struct sim_node *)arg)->disk_low = false;
 }
 
-static void fill_up(struct sim *sim)
+static void inject_low_space(struct sim *sim)
 {
     struct sim_node *node = draw_victim(sim);
     if (!node->disk_low) {
         node->disk_low = true;
-        look_at_space(node, 0);
-        sim_after(sim, SPACE_LENGTHS * draw_length(sim), make_room, node, 0);
+        report_disk_space(node, 0);
+        sim_after(sim, SPACE_LENGTHS * draw_length(sim), undo_low_space, node, 0);
     }
 }
 
-/* At most as many nodes as the cluster may lose. */
-static void rot(struct sim *sim)
+/* Flips a bit on a node's disk. It affects at most as many nodes as the cluster may lose. */
+static void flip_disk_bit(struct sim *sim)
 {
     uint32_t rotten = 0, n_names = 0;
     struct sim_node *node = draw_node(sim);
@@ -309,19 +311,19 @@ static void step_wall(struct sim *sim)
     node_step_wall(draw_victim(sim), sim_between(sim, -max_ms, max_ms) >> sim_below(sim, 16));
 }
 
-static void transfer(struct sim *sim)
+static void transfer_leadership(struct sim *sim)
 {
     struct sim_node *leader = nodes_leader(sim);
     struct lapse_error error;
     if (leader == NULL || leader->paused || leader->fatal) {
         return;
     }
-    /* A new leader can't commit its first entry while it hands over, which lasts for an election timeout. That is long
-     * here. */
+    /* A new leader cannot commit its first entry during a leadership transfer. That lasts for an election timeout,
+     * which is long between regions. */
     if (sim->distance_us != 0 && !replica_is_ready(leader->replica)) {
         return;
     }
-    /* The leader refuses when no other node is suitable, or when it no longer leads. */
+    /* The leader rejects the transfer if no other node is suitable, or if it is no longer the leader. */
     lapse_result result = replica_transfer(leader->replica, sim_chance(sim, 500000) ? 0 : draw_node(sim)->id, &error);
     sim_trace(sim, leader->id, "transfer", result.code, 0, 0);
 }
@@ -334,8 +336,8 @@ static void handle_gone(void *arg, uint64_t id)
     }
 }
 
-/* Tells all or some of the others, at about the same moment and a few times, that one node is gone. */
-static void mislead(struct sim *sim)
+/* Sends a few false hints that one node has exited, to some or all other nodes at about the same time. */
+static void send_false_hints(struct sim *sim)
 {
     const struct sim_node *about = draw_victim(sim);
     int64_t length_us = draw_length(sim);
@@ -349,7 +351,7 @@ static void mislead(struct sim *sim)
     }
 }
 
-static void press(void *arg, uint64_t percent)
+static void set_pressure(void *arg, uint64_t percent)
 {
     struct sim_node *node = arg;
     if (node->replica != NULL) {
@@ -357,15 +359,15 @@ static void press(void *arg, uint64_t percent)
     }
 }
 
-/* Its audit database can't keep up for a while. */
+/* Simulates an audit database that temporarily cannot keep up. */
 static void fall_behind(struct sim *sim)
 {
     struct sim_node *node = draw_victim(sim);
-    press(node, sim_below(sim, 101));
-    sim_after(sim, draw_length(sim), press, node, 0);
+    set_pressure(node, sim_below(sim, 101));
+    sim_after(sim, draw_length(sim), set_pressure, node, 0);
 }
 
-/* Keeps as many voters as there were at the start. */
+/* Adds, promotes or removes node `id`. Keeps at least the initial number of voters. */
 static lapse_result change_member(struct sim *sim, struct replica *leader, uint64_t id, struct lapse_error *error)
 {
     const struct replica_member *members;
@@ -391,13 +393,13 @@ static void change_members(struct sim *sim)
     if (leader == NULL || leader->paused || leader->fatal) {
         return;
     }
-    /* Refused while another change is under way. */
+    /* The change is rejected while another is in progress. */
     uint64_t id = draw_node(sim)->id;
     lapse_result result = change_member(sim, leader->replica, id, &error);
     sim_trace(sim, leader->id, "change-member", id, result.code, 0);
 }
 
-static void strike_network(struct sim *sim, enum fault fault)
+static void inject_network_fault(struct sim *sim, enum fault fault)
 {
     struct sim_node *leader = nodes_leader(sim);
     bool way = sim_chance(sim, 500000);
@@ -406,22 +408,22 @@ static void strike_network(struct sim *sim, enum fault fault)
     }
     switch (fault) {
     case FAULT_ISOLATE:
-        isolate(sim, draw_node(sim), true, true);
+        isolate_node(sim, draw_node(sim), true, true);
         break;
     case FAULT_ISOLATE_LEADER:
-        isolate(sim, leader == NULL ? draw_node(sim) : leader, true, true);
+        isolate_node(sim, leader == NULL ? draw_node(sim) : leader, true, true);
         break;
     case FAULT_SPLIT:
-        split(sim, leader == NULL ? draw_node(sim) : leader);
+        split_cluster(sim, leader == NULL ? draw_node(sim) : leader);
         break;
     case FAULT_REGION:
         regions_cut(sim->regions, region_of(draw_victim(sim)->place), draw_length(sim));
         break;
     case FAULT_ONE_WAY:
-        isolate(sim, draw_victim(sim), way, !way);
+        isolate_node(sim, draw_victim(sim), way, !way);
         break;
     case FAULT_BRIDGE:
-        bridge(sim);
+        cut_node_pair(sim);
         break;
     case FAULT_SLOW_LINK:
         slow_link(sim);
@@ -432,7 +434,7 @@ static void strike_network(struct sim *sim, enum fault fault)
     }
 }
 
-static void strike(struct sim *sim, enum fault fault)
+static void inject_fault(struct sim *sim, enum fault fault)
 {
     sim_trace(sim, 0, fault_name(fault), 0, 0, 0);
     switch (fault) {
@@ -449,14 +451,14 @@ static void strike(struct sim *sim, enum fault fault)
         end_all(sim, NODE_POWER_LOST);
         break;
     case FAULT_BOUNCE:
-        bounce(draw_victim(sim));
+        bounce_node(draw_victim(sim));
         break;
     case FAULT_REBOOT_ALL:
         reboot_all(sim);
         break;
     case FAULT_PAUSE:
-        /* Between regions the first leader needs seconds to ask for the time, and the answers must not be outdated by
-         * then. */
+        /* Between regions, the first leader needs seconds to query the wall clocks, and a pause would make the
+         * responses stale. */
         if (sim->distance_us == 0 || has_begun(sim)) {
             pause_one(draw_victim(sim), draw_length(sim));
         }
@@ -474,48 +476,48 @@ static void strike(struct sim *sim, enum fault fault)
         disk_fault(sim, fault);
         break;
     case FAULT_DISK_LOW:
-        fill_up(sim);
+        inject_low_space(sim);
         break;
     case FAULT_DISK_ROT:
-        rot(sim);
+        flip_disk_bit(sim);
         break;
     case FAULT_PRESSURE:
         fall_behind(sim);
         break;
     case FAULT_FALSE_HINT:
-        mislead(sim);
+        send_false_hints(sim);
         break;
     case FAULT_TRANSFER:
-        transfer(sim);
+        transfer_leadership(sim);
         break;
     case FAULT_MEMBERS:
         change_members(sim);
         break;
     default:
-        strike_network(sim, fault);
+        inject_network_fault(sim, fault);
         break;
     }
 }
 
 static enum fault draw_fault(struct chaos *chaos)
 {
-    uint64_t ball = sim_below(chaos->sim, chaos->total_weight);
+    uint64_t roll = sim_below(chaos->sim, chaos->total_weight);
     enum fault fault = 0;
-    while (ball >= chaos->sim->profile->weights[fault]) {
-        ball -= chaos->sim->profile->weights[fault];
+    while (roll >= chaos->sim->profile->weights[fault]) {
+        roll -= chaos->sim->profile->weights[fault];
         fault++;
     }
     return fault;
 }
 
-static void turn(void *arg, uint64_t tag)
+static void on_fault_timer(void *arg, uint64_t tag)
 {
     struct chaos *chaos = arg;
     if (chaos->sim->healed) {
         return;
     }
-    strike(chaos->sim, draw_fault(chaos));
-    sim_after(chaos->sim, sim_around(chaos->sim, chaos->sim->profile->fault_gap_us), turn, chaos, tag);
+    inject_fault(chaos->sim, draw_fault(chaos));
+    sim_after(chaos->sim, sim_around(chaos->sim, chaos->sim->profile->fault_gap_us), on_fault_timer, chaos, tag);
 }
 
 struct chaos *chaos_new(struct sim *sim)
@@ -526,7 +528,7 @@ struct chaos *chaos_new(struct sim *sim)
         chaos->total_weight += sim->profile->weights[i];
     }
     if (chaos->total_weight > 0) {
-        sim_after(sim, sim_around(sim, sim->profile->fault_gap_us), turn, chaos, 0);
+        sim_after(sim, sim_around(sim, sim->profile->fault_gap_us), on_fault_timer, chaos, 0);
     }
     return chaos;
 }
@@ -544,10 +546,10 @@ void chaos_heal(struct chaos *chaos)
     regions_heal(sim->regions);
     for (uint32_t i = 0; i < sim->n_nodes; i++) {
         undo_disk(sim->nodes[i], 0);
-        make_room(sim->nodes[i], 0);
+        undo_low_space(sim->nodes[i], 0);
         undo_pause(sim->nodes[i], 0);
         node_set_wall(sim->nodes[i]);
         undo_end(sim->nodes[i], 0);
-        press(sim->nodes[i], 0);
+        set_pressure(sim->nodes[i], 0);
     }
 }

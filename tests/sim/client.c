@@ -1,11 +1,11 @@
-/* A client is one operation at a time:
+/* A client runs one operation at a time:
  *
- *   thinking --> asking --> waiting --(OK, refused)--> thinking
- *                  ^           |
- *                  |           v
- *                  '------- backing off: not known, not available, connection lost, or no answer in time
+ *    idle --> sending --> waiting --(OK, rejected)--> idle
+ *                ^           |
+ *                |           v
+ *                '------- backing off: outcome unknown, unavailable, connection lost, or timeout
  *
- * After backing off it sends the same command with the same key, to any node. */
+ * After backing off, it sends the same command with the same key to any node. */
 #include "tests/sim/client.h"
 
 #include <inttypes.h>
@@ -20,22 +20,23 @@
 
 #define CLIENTS_MAX (8u + SIM_NODES_MAX)
 #define ATTEMPTS_MAX 25u
-/* The way there and back for the question, the entry and the news of its commit, and more when something was lost. */
-#define FAR_WAYS 16
+/* Extra time between regions, in one-way delays. It covers round trips for the request, the entry and the commit
+ * notification, and retransmissions. */
+#define FAR_DELAYS 16
 
 struct client {
     struct clients *clients;
     uint32_t number;
-    struct sim_node *pinned; /* a probe: always asks this node */
-    uint32_t probe_steps;    /* of a probe: operations still to be served */
+    struct sim_node *pinned; /* For a probe: the only node that it contacts. */
+    uint32_t probe_steps;    /* For a probe: number of remaining operations. */
     struct workload_op op;
     uint32_t attempts;
-    uint64_t attempt; /* tag of the present attempt: answers and timeouts of older ones are ignored */
+    uint64_t attempt; /* Tag of the current attempt; responses and timeouts of older attempts are ignored. */
     struct sim_node *node;
     uint64_t incarnation;
     int64_t asked_us;
     bool waiting, inside;
-    int64_t known_until_ms; /* of the command, when it was sent */
+    int64_t known_until_ms; /* Result of oracle_known_until_ms when the command was sent. */
     struct replica_write write;
     struct replica_read read;
     struct oracle_read seen;
@@ -49,23 +50,23 @@ struct clients {
     bool stopped;
 };
 
-static void begin(void *arg, uint64_t tag);
-static void ask(void *arg, uint64_t tag);
+static void begin_operation(void *arg, uint64_t tag);
+static void start_attempt(void *arg, uint64_t tag);
 
-static void think(struct client *client)
+static void schedule_next_operation(struct client *client)
 {
     struct sim *sim = client->clients->sim;
     client->attempt++;
-    sim_after(sim, sim_around(sim, sim->profile->think_us), begin, client, client->attempt);
+    sim_after(sim, sim_around(sim, sim->profile->think_us), begin_operation, client, client->attempt);
 }
 
-static void finish(struct client *client)
+static void finish_operation(struct client *client)
 {
     client->waiting = false;
     if (client->pinned != NULL) {
         client->probe_steps--;
     }
-    think(client);
+    schedule_next_operation(client);
 }
 
 static void back_off(struct client *client)
@@ -78,24 +79,25 @@ static void back_off(struct client *client)
                  client->node->id, client->number);
     }
     if (client->attempts >= ATTEMPTS_MAX && client->pinned == NULL) {
-        think(client);
+        schedule_next_operation(client);
         return;
     }
-    sim_after(sim, sim_around(sim, 60 * SIM_MILLISECOND), ask, client, client->attempt);
+    sim_after(sim, sim_around(sim, 60 * SIM_MILLISECOND), start_attempt, client, client->attempt);
 }
 
-/* The list of own domains has just changed, so its names were made with the old one. Nothing is wrong. */
-static void make_anew(struct client *client)
+/* Retries a command whose names were made canonical with an outdated list of local domains. This does not count as a
+ * failure. */
+static void retry_with_new_domains(struct client *client)
 {
     client->waiting = false;
     client->attempt++;
-    sim_after(client->clients->sim, SIM_MILLISECOND, ask, client, client->attempt);
+    sim_after(client->clients->sim, SIM_MILLISECOND, start_attempt, client, client->attempt);
 }
 
-/* --- Answers --- */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-/* Checks that every answer must pass; false when it isn't an answer. */
-static bool answered(struct client *client)
+/* Runs the checks that apply to every response. Returns false if the response must be ignored. */
+static bool accept_response(struct client *client)
 {
     struct sim *sim = client->clients->sim;
     if (client->inside) {
@@ -106,19 +108,19 @@ static bool answered(struct client *client)
         return false;
     }
     if (client->node->ending) {
-        back_off(client); /* the connection broke */
+        back_off(client); /* The connection broke. */
         return false;
     }
     return true;
 }
 
-static bool asks_again(enum lapse_code code)
+static bool is_retryable(enum lapse_code code)
 {
     return code == LAPSE_UNKNOWN || code == LAPSE_UNAVAILABLE;
 }
 
-/* The disks are full (raft/replica/replica_space.c), which says nothing about an earlier attempt. The store returns
- * such codes, too, and then they are answers. */
+/* Returns whether the command was rejected because the disks are full (raft/replica/replica_space.c), which implies
+ * nothing about an earlier attempt. The same code from the store is a final result. */
 static bool lacks_space(const struct lapse_error *error)
 {
     return error->code == LAPSE_RESOURCE_EXHAUSTED && strstr(error->message, "low on disk space") != NULL;
@@ -135,7 +137,7 @@ static void on_written(struct replica_write *write, const struct store_outcome *
 {
     struct client *client = write->owner;
     struct sim *sim = client->clients->sim;
-    if (!answered(client)) {
+    if (!accept_response(client)) {
         return;
     }
     sim_trace(sim, client->node->id, "answer", client->number, outcome->error.code, outcome->revision);
@@ -150,21 +152,21 @@ static void on_written(struct replica_write *write, const struct store_outcome *
         workload_succeeded(client->clients->workload, &client->op);
     }
     if (outcome->error.code == LAPSE_UNAVAILABLE && strcmp(outcome->error.message, OWN_DOMAINS_CHANGED) == 0) {
-        make_anew(client);
-    } else if (asks_again(outcome->error.code) || lacks_space(&outcome->error)) {
+        retry_with_new_domains(client);
+    } else if (is_retryable(outcome->error.code) || lacks_space(&outcome->error)) {
         back_off(client);
     } else if (outcome->error.code == LAPSE_ABORTED) {
-        finish(client); /* only leaders do this, and this node no longer leads */
+        finish_operation(client); /* Only a leader accepts this command, and this node is no longer the leader. */
     } else {
         if (outcome->error.code != LAPSE_OK) {
             oracle_refused(sim->oracle, &client->seen, replica_store(client->node->replica), now_ms(client->node),
                            client->known_until_ms, client->op.command.key);
         }
-        finish(client);
+        finish_operation(client);
     }
 }
 
-static void look(struct client *client, int64_t time_ms)
+static void check_read(struct client *client, int64_t time_ms)
 {
     struct sim *sim = client->clients->sim;
     const struct store *store = replica_store(client->node->replica);
@@ -182,22 +184,22 @@ static void look(struct client *client, int64_t time_ms)
 static void on_read(struct replica_read *read, lapse_result result, int64_t time_ms)
 {
     struct client *client = read->owner;
-    if (!answered(client)) {
+    if (!accept_response(client)) {
         return;
     }
     sim_trace(client->clients->sim, client->node->id, "read", client->number, result.code, (uint64_t)time_ms);
     if (lapse_is_ok(result)) {
-        look(client, time_ms);
-        finish(client);
+        check_read(client, time_ms);
+        finish_operation(client);
     } else {
         back_off(client);
     }
 }
 
-/* --- Asking --- */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
-/* No answer came in time. */
-static void give_up(void *arg, uint64_t tag)
+/* Cancels an attempt that has timed out. */
+static void on_attempt_timeout(void *arg, uint64_t tag)
 {
     struct client *client = arg;
     if (tag != client->attempt) {
@@ -213,9 +215,9 @@ static void give_up(void *arg, uint64_t tag)
     back_off(client);
 }
 
-/* Makes names canonical as services do, with this node's own domains. A name without a canonical form is refused
+/* Makes names canonical with this node's local domains, as the services do. A name without a canonical form is rejected
  * later. */
-static void make_names(struct client *client, struct command *command, struct arena *names)
+static void canonicalize_names(struct client *client, struct command *command, struct arena *names)
 {
     const struct own_domains *own = store_own_domains(replica_store(client->node->replica));
     struct command made = *command;
@@ -226,19 +228,19 @@ static void make_names(struct client *client, struct command *command, struct ar
     command->domains_revision = own->revision;
 }
 
-/* For BREAK_REFUSAL: true when the node's own store refuses the command, which is then the answer. */
+/* Implements BREAK_REFUSAL. Returns true if the node's local store rejects the command, which then is the result. */
 static bool refuse_here(struct client *client, const struct command *command)
 {
     struct sim *sim = client->clients->sim;
     struct store *store = (struct store *)replica_store(client->node->replica);
     struct store_outcome outcome;
     if (sim->broken != BREAK_REFUSAL || store_would_change(store, command, store_time_ms(store), &outcome) ||
-        outcome.repeated || asks_again(outcome.error.code)) {
+        outcome.repeated || is_retryable(outcome.error.code)) {
         return false;
     }
     oracle_refused(sim->oracle, &client->seen, store, now_ms(client->node), client->known_until_ms,
                    client->op.command.key);
-    finish(client);
+    finish_operation(client);
     return true;
 }
 
@@ -246,7 +248,7 @@ static void send_write(struct client *client, int64_t timeout_ms)
 {
     struct arena names = {0};
     struct command command = client->op.command;
-    make_names(client, &command, &names);
+    canonicalize_names(client, &command, &names);
     bool leader_only = command.type == COMMAND_SET_FEATURE_LEVEL;
     client->write = (struct replica_write){.done = on_written, .owner = client, .leader_only = leader_only};
     client->known_until_ms = oracle_known_until_ms(client->clients->sim->oracle, command.key);
@@ -269,16 +271,17 @@ static void send_read(struct client *client, int64_t timeout_ms)
     if (client->clients->sim->broken == BREAK_READ) {
         struct replica_status status;
         replica_get_status(client->node->replica, &status);
-        look(client, status.time_ms);
-        finish(client);
+        check_read(client, status.time_ms);
+        finish_operation(client);
         return;
     }
     client->read = (struct replica_read){.done = on_read, .owner = client};
     replica_read(client->node->replica, &client->read, timeout_ms);
 }
 
-/* An old release has no call for a new command, and only leaders raise the level. */
-static bool takes(const struct sim_node *node, const struct command *command)
+/* Returns whether the node accepts the command. An old release has no RPC for a new command, and only a leader raises
+ * the feature level. */
+static bool accepts_command(const struct sim_node *node, const struct command *command)
 {
     if (level_of_field(&layout_disk_command, command->type) > node->level) {
         return false;
@@ -286,16 +289,16 @@ static bool takes(const struct sim_node *node, const struct command *command)
     return command->type != COMMAND_SET_FEATURE_LEVEL || replica_is_ready(node->replica);
 }
 
-/* Runs on the node's loop. */
-static void arrive(struct sim_node *node, void *arg, uint64_t tag)
+/* Submits the operation. Runs on the node's loop. */
+static void submit_operation(struct sim_node *node, void *arg, uint64_t tag)
 {
     struct client *client = arg;
     struct sim *sim = client->clients->sim;
     if (tag != client->attempt || client->waiting) {
         return;
     }
-    if (!client->op.is_read && !takes(node, &client->op.command)) {
-        finish(client);
+    if (!client->op.is_read && !accepts_command(node, &client->op.command)) {
+        finish_operation(client);
         return;
     }
     if (client->attempts == 1) {
@@ -305,7 +308,7 @@ static void arrive(struct sim_node *node, void *arg, uint64_t tag)
     client->waiting = true;
     client->incarnation = node->incarnation;
     client->inside = true;
-    int64_t timeout_ms = sim_between(sim, 100, 1500) + FAR_WAYS * sim->distance_us / SIM_MILLISECOND;
+    int64_t timeout_ms = sim_between(sim, 100, 1500) + FAR_DELAYS * sim->distance_us / SIM_MILLISECOND;
     if (client->op.is_read) {
         send_read(client, timeout_ms);
     } else {
@@ -314,7 +317,7 @@ static void arrive(struct sim_node *node, void *arg, uint64_t tag)
     client->inside = false;
 }
 
-static void ask(void *arg, uint64_t tag)
+static void start_attempt(void *arg, uint64_t tag)
 {
     struct client *client = arg;
     struct sim *sim = client->clients->sim;
@@ -324,17 +327,17 @@ static void ask(void *arg, uint64_t tag)
     client->node = client->pinned != NULL ? client->pinned : sim->nodes[sim_below(sim, sim->n_nodes)];
     client->attempts++;
     client->asked_us = sim->now_us;
-    if (!node_call(client->node, arrive, client, client->attempt)) {
+    if (!node_call(client->node, submit_operation, client, client->attempt)) {
         client->attempts--;
         back_off(client);
         return;
     }
-    int64_t patience = sim_chance(sim, 100000) ? 300 * SIM_MILLISECOND : 2 * SIM_SECOND;
-    patience += FAR_WAYS * sim->distance_us;
-    sim_after(sim, patience, give_up, client, client->attempt);
+    int64_t timeout_us = sim_chance(sim, 100000) ? 300 * SIM_MILLISECOND : 2 * SIM_SECOND;
+    timeout_us += FAR_DELAYS * sim->distance_us;
+    sim_after(sim, timeout_us, on_attempt_timeout, client, client->attempt);
 }
 
-static void begin(void *arg, uint64_t tag)
+static void begin_operation(void *arg, uint64_t tag)
 {
     struct client *client = arg;
     if (tag != client->attempt) {
@@ -352,10 +355,10 @@ static void begin(void *arg, uint64_t tag)
         workload_next(client->clients->workload, &client->op);
     }
     client->attempts = 0;
-    ask(client, tag);
+    start_attempt(client, tag);
 }
 
-/* --- */
+/* --- Public functions --------------------------------------------------------------------------------------------- */
 
 static struct client *client_new(struct clients *clients)
 {
@@ -373,7 +376,7 @@ struct clients *clients_new(struct sim *sim)
     clients->workload = workload_new(sim);
     uint32_t n = 3 + (uint32_t)sim_below(sim, 6);
     for (uint32_t i = 0; i < n; i++) {
-        think(client_new(clients));
+        schedule_next_operation(client_new(clients));
     }
     return clients;
 }
@@ -401,7 +404,7 @@ void clients_probe(struct clients *clients)
         struct client *client = client_new(clients);
         client->pinned = clients->sim->nodes[i];
         client->probe_steps = 2;
-        think(client);
+        schedule_next_operation(client);
     }
 }
 

@@ -1,11 +1,11 @@
-/* A binary heap on (time, order of insertion). */
+/* The queue is a binary heap, ordered by time and then by order of insertion. */
 #include "tests/sim/events.h"
 
 #include <stdlib.h>
 
 #include "base/bytes.h"
 
-static bool before(const struct event *a, const struct event *b)
+static bool is_earlier(const struct event *a, const struct event *b)
 {
     return a->at_us < b->at_us || (a->at_us == b->at_us && a->order < b->order);
 }
@@ -18,7 +18,7 @@ void events_add(struct events *events, struct event event)
     }
     event.order = events->next_order++;
     size_t at = events->n++;
-    while (at > 0 && before(&event, &events->heap[(at - 1) / 2])) {
+    while (at > 0 && is_earlier(&event, &events->heap[(at - 1) / 2])) {
         events->heap[at] = events->heap[(at - 1) / 2];
         at = (at - 1) / 2;
     }
@@ -34,10 +34,10 @@ static void sift_down(struct events *events, struct event event)
         if (child >= events->n) {
             break;
         }
-        if (child + 1 < events->n && before(&events->heap[child + 1], &events->heap[child])) {
+        if (child + 1 < events->n && is_earlier(&events->heap[child + 1], &events->heap[child])) {
             child++;
         }
-        if (before(&event, &events->heap[child])) {
+        if (is_earlier(&event, &events->heap[child])) {
             break;
         }
         events->heap[at] = events->heap[child];

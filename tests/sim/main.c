@@ -18,8 +18,8 @@
 
 struct settings {
     uint64_t first, count;
-    const struct profile *profile; /* NULL: all, in turn */
-    const char *guarantee;         /* only the profiles that serve it; NULL: all */
+    const struct profile *profile; /* NULL: all profiles in turn. */
+    const char *guarantee;         /* Run only the profiles for this guarantee; NULL: all. */
     int64_t virtual_us;
     enum sim_break broken;
     bool trace, twice, verbose, expect_caught;
@@ -55,13 +55,13 @@ static const char usage[] =
     "                       budget, task-end or held\n"
     "  --expect-caught      succeed when a violation is found, and fail when none is\n";
 
-/* --- A crash inside of a run is a finding, too --- */
+/* --- Reporting a crash during a run ------------------------------------------------------------------------------- */
 
 static char crash_note[512];
 
 static void on_crash(int signal_number)
 {
-    /* Does only what a signal handler may do; snprintf has bounded the length. */
+    /* Use only async-signal-safe functions. snprintf has bounded the length. */
     if (write(STDOUT_FILENO, crash_note, strlen(crash_note)) < 0) {
         _exit(3);
     }
@@ -92,7 +92,7 @@ static void prepare_crash_note(const struct settings *settings, uint64_t seed, c
 
 /* --- Runs --- */
 
-/* The struct has nothing but counters. */
+/* Adds up the structs as arrays, because they contain only counters. */
 static void add_governance(struct governance_counts *into, const struct governance_counts *from)
 {
     uint64_t counters[sizeof(*into) / sizeof(uint64_t)], more[sizeof(*into) / sizeof(uint64_t)];
@@ -195,16 +195,17 @@ static struct totals run_share(const struct settings *settings, uint32_t job)
     return totals;
 }
 
-/* A child's totals come through a pipe; a child that dies counts as a failure. */
+/* Runs a share of the seeds in a child process and writes the totals to the pipe `out`. A child that dies counts as a
+ * failure. */
 static void run_child(const struct settings *settings, uint32_t job, int out)
 {
-    prctl(PR_SET_PDEATHSIG, SIGKILL); /* no child goes on when the command is interrupted */
+    prctl(PR_SET_PDEATHSIG, SIGKILL); /* Exit when the parent is interrupted. */
     struct totals totals = run_share(settings, job);
     ssize_t written = write(out, &totals, sizeof(totals));
     _exit(written == (ssize_t)sizeof(totals) ? 0 : 3);
 }
 
-static void merge(struct totals *into, const struct totals *from)
+static void merge_totals(struct totals *into, const struct totals *from)
 {
     into->runs += from->runs;
     into->failures += from->failures;
@@ -249,7 +250,7 @@ static struct totals run_jobs(const struct settings *settings)
         }
         close(pipes[job]);
         waitpid(children[job], NULL, 0);
-        merge(&totals, &share);
+        merge_totals(&totals, &share);
     }
     return totals;
 }
@@ -266,7 +267,7 @@ static enum sim_break parse_break(const char *name)
     return BREAK_COUNT;
 }
 
-static bool parse(int argc, char **argv, struct settings *settings)
+static bool parse_options(int argc, char **argv, struct settings *settings)
 {
     static const struct option options[] = {{"seeds", required_argument, NULL, 'n'},
                                             {"first", required_argument, NULL, 'f'},
@@ -366,7 +367,7 @@ static void print_totals(const struct totals *totals, double seconds)
 int main(int argc, char **argv)
 {
     struct settings settings = {.first = 1, .count = 100, .jobs = 1, .program = argv[0]};
-    if (!parse(argc, argv, &settings)) {
+    if (!parse_options(argc, argv, &settings)) {
         fputs(usage, stderr);
         return 2;
     }

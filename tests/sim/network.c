@@ -8,16 +8,16 @@
 #include "tests/sim/node.h"
 #include "tests/sim/regions.h"
 
-/* A held connection keeps about as much as socket buffers do. */
+/* Number of frames that a cut link holds; about the capacity of socket buffers. */
 #define HELD_FRAMES_MAX 256u
 
 struct link {
-    uint64_t incarnation;  /* of the connection */
-    int64_t up_at_us;      /* it connects until then */
-    int64_t last_us;       /* delivery time of the latest frame: connections keep order */
-    int64_t delay_us;      /* mean, now */
-    int64_t base_delay_us; /* mean delay without faults */
-    int64_t distance_us;   /* in addition, between the regions */
+    uint64_t incarnation;  /* Incremented for each new connection. */
+    int64_t up_at_us;      /* The link is reconnecting until then. */
+    int64_t last_us;       /* Delivery time of the latest frame, to preserve the order. */
+    int64_t delay_us;      /* Current mean delay. */
+    int64_t base_delay_us; /* Mean delay without faults. */
+    int64_t distance_us;   /* Additional delay between the regions. */
     bool cut, hold;
     struct flight *held, **held_tail;
     uint32_t n_held;
@@ -29,7 +29,7 @@ struct network {
     struct link links[SIM_NODES_MAX][SIM_NODES_MAX];
 };
 
-/* A frame on its way. */
+/* A frame in flight. */
 struct flight {
     struct network *network;
     uint32_t from, to;
@@ -113,7 +113,7 @@ static void hold_frame(struct link *link, struct flight *flight)
     link->n_held++;
 }
 
-static void arrive(void *arg, uint64_t tag)
+static void deliver_flight(void *arg, uint64_t tag)
 {
     (void)tag;
     struct flight *flight = arg;
@@ -133,12 +133,12 @@ static int64_t draw_delay(struct sim *sim, const struct link *link)
 {
     int64_t delay = link->delay_us / 2 + (int64_t)sim_below(sim, (uint64_t)link->delay_us + 1);
     if (sim_chance(sim, 5000)) {
-        delay += sim_around(sim, 5 * link->delay_us); /* a retransmission */
+        delay += sim_around(sim, 5 * link->delay_us); /* Simulate a retransmission. */
     }
     return link->distance_us == 0 ? delay : delay + regions_draw_delay_us(sim, link->distance_us);
 }
 
-static void dispatch(struct network *network, struct link *link, uint32_t from, uint32_t to, struct slice frame)
+static void dispatch_frame(struct network *network, struct link *link, uint32_t from, uint32_t to, struct slice frame)
 {
     struct sim *sim = network->sim;
     struct flight *flight = mem_calloc(1, sizeof(*flight));
@@ -148,7 +148,7 @@ static void dispatch(struct network *network, struct link *link, uint32_t from, 
         at = at > link->last_us ? at : link->last_us + 1;
         link->last_us = at;
     }
-    events_add(&sim->events, (struct event){.at_us = at, .run = arrive, .drop = flight_free, .arg = flight});
+    events_add(&sim->events, (struct event){.at_us = at, .run = deliver_flight, .drop = flight_free, .arg = flight});
 }
 
 void network_send(struct network *network, uint32_t from, uint32_t to, struct slice frame)
@@ -159,9 +159,9 @@ void network_send(struct network *network, uint32_t from, uint32_t to, struct sl
     if (lost || (!sim->healed && sim_chance(sim, sim->profile->loss_ppm))) {
         return;
     }
-    dispatch(network, link, from, to, frame);
+    dispatch_frame(network, link, from, to, frame);
     if (sim->profile->datagrams && !sim->healed && sim_chance(sim, 20000)) {
-        dispatch(network, link, from, to, frame);
+        dispatch_frame(network, link, from, to, frame);
     }
 }
 
@@ -182,7 +182,7 @@ void network_mend(struct network *network, uint32_t from, uint32_t to)
         link->held = flight->next;
         link->last_us = max_i64(link->last_us, sim->now_us) + 1;
         events_add(&sim->events,
-                   (struct event){.at_us = link->last_us, .run = arrive, .drop = flight_free, .arg = flight});
+                   (struct event){.at_us = link->last_us, .run = deliver_flight, .drop = flight_free, .arg = flight});
     }
     held_drop(link);
 }
@@ -241,6 +241,7 @@ int64_t network_delay_max_us(const struct network *network)
             max = delay > max ? delay : max;
         }
     }
-    /* 1.5 means, and a retransmission of up to 8 times 5 means; between regions one of three ways. */
+    /* Allow 1.5 mean delays, plus a retransmission of up to 8 * 5 mean delays. Between regions, a retransmitted frame
+     * takes three one-way delays and some jitter. */
     return max * 42 + 4 * network->sim->distance_us;
 }

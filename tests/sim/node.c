@@ -11,11 +11,11 @@
 #include "tests/sim/oracle/oracle.h"
 #include "tests/sim/virtual_disk.h"
 
-/* Small, so that logs rotate often. */
+/* Segments are small, so that logs rotate often. */
 #define SEGMENT_BYTES (32u * 1024)
-/* How long a loop may sleep past its wake-up. */
+/* Maximum delay of a loop's wake-up. */
 #define LOOP_DELAY_US 60
-/* Longer than the slowest disk takes (FAULT_DISK_SLOW), but shorter than many faults. */
+/* Timeout for a hanging disk. It is longer than the slowest job (FAULT_DISK_SLOW), but shorter than many faults. */
 #define DISK_HANGS_MS 500
 
 struct input {
@@ -75,7 +75,7 @@ static void on_clock(void *arg, struct replica_time *now)
 
 /* --- The loop --- */
 
-static void loop(void *arg, uint64_t tag);
+static void run_loop(void *arg, uint64_t tag);
 
 static void wake_at(struct sim_node *node, int64_t at_us)
 {
@@ -84,7 +84,7 @@ static void wake_at(struct sim_node *node, int64_t at_us)
     }
     node->wake_at_us = at_us;
     node->wake_tag++;
-    events_add(&node->sim->events, (struct event){.at_us = at_us, .run = loop, .arg = node, .tag = node->wake_tag});
+    events_add(&node->sim->events, (struct event){.at_us = at_us, .run = run_loop, .arg = node, .tag = node->wake_tag});
 }
 
 static void wake_soon(struct sim_node *node)
@@ -124,8 +124,8 @@ static void input_free(struct input *input)
     free(input);
 }
 
-/* What each Hello says about the configuration, for nodes that don't know yet that the sender is a member. */
-static void hear_members(struct sim_node *node)
+/* Passes on the configuration from each peer's Hello, for a node that does not yet know that a sender is a member. */
+static void receive_members(struct sim_node *node)
 {
     for (uint32_t i = 0; i < node->sim->n_nodes; i++) {
         const struct sim_node *peer = node->sim->nodes[i];
@@ -142,8 +142,8 @@ static void hear_members(struct sim_node *node)
     }
 }
 
-/* A new node's settings name the nodes with which the cluster began. */
-static void join(struct sim_node *node)
+/* Gives a new node the cluster's initial members, as its settings would. */
+static void join_cluster(struct sim_node *node)
 {
     const struct replica_member *known;
     struct members members = {.n = 0};
@@ -161,13 +161,13 @@ lapse_result node_hear(struct sim_node *node, uint64_t from, struct slice frame,
     return replica_receive(node->replica, from, frame, error);
 }
 
-static void take_input(struct sim_node *node, struct input *input)
+static void process_input(struct sim_node *node, struct input *input)
 {
     struct input_spec *spec = &input->spec;
     if (spec->frame != NULL) {
         struct lapse_error error;
         if (!replica_is_welcome(node->replica, spec->from)) {
-            hear_members(node);
+            receive_members(node);
         }
         attacker_overhears(node->sim->attacker, node, spec->from, blob_slice(spec->frame));
         if (node_hear(node, spec->from, blob_slice(spec->frame), &error).code == LAPSE_INVALID_ARGUMENT) {
@@ -183,7 +183,7 @@ static void take_input(struct sim_node *node, struct input *input)
     }
 }
 
-static void end_by_itself(void *arg, uint64_t tag)
+static void exit_after_failure(void *arg, uint64_t tag)
 {
     struct sim_node *node = arg;
     if (node->incarnation == tag) {
@@ -191,7 +191,7 @@ static void end_by_itself(void *arg, uint64_t tag)
     }
 }
 
-static void restart(void *arg, uint64_t tag)
+static void restart_after_failure(void *arg, uint64_t tag)
 {
     struct sim_node *node = arg;
     if (!node->up && node->incarnation == tag + 1) {
@@ -201,12 +201,12 @@ static void restart(void *arg, uint64_t tag)
 
 static void stop_failed(struct sim_node *node)
 {
-    sim_after(node->sim, sim_between(node->sim, 10, 5000), end_by_itself, node, node->incarnation);
-    sim_after(node->sim, sim_between(node->sim, 20 * SIM_MILLISECOND, 600 * SIM_MILLISECOND), restart, node,
-              node->incarnation);
+    sim_after(node->sim, sim_between(node->sim, 10, 5000), exit_after_failure, node, node->incarnation);
+    sim_after(node->sim, sim_between(node->sim, 20 * SIM_MILLISECOND, 600 * SIM_MILLISECOND), restart_after_failure,
+              node, node->incarnation);
 }
 
-/* Doesn't save at each step, since a real process is also killed with an older state on the disk. */
+/* The clock is not saved at each iteration, because a real process is also killed with an older state on disk. */
 #define SAVE_CLOCK_US (100 * SIM_MILLISECOND)
 
 static void save_clock(struct sim_node *node)
@@ -222,7 +222,7 @@ static void save_clock(struct sim_node *node)
     }
 }
 
-static void loop(void *arg, uint64_t tag)
+static void run_loop(void *arg, uint64_t tag)
 {
     struct sim_node *node = arg;
     if (tag != node->wake_tag) {
@@ -239,7 +239,7 @@ static void loop(void *arg, uint64_t tag)
         if (node->inbox == NULL) {
             node->inbox_tail = &node->inbox;
         }
-        take_input(node, input);
+        process_input(node, input);
         input_free(input);
     }
     if (!node->fatal && replica_next_due_us(node->replica) <= node_boot_us(node)) {
@@ -280,7 +280,7 @@ uint32_t nodes_election_timeout_ms(const struct sim *sim)
     return (uint32_t)(20 * sim->distance_us / SIM_MILLISECOND);
 }
 
-static void take_gone(struct sim_node *node, void *arg, uint64_t id)
+static void process_peer_gone(struct sim_node *node, void *arg, uint64_t id)
 {
     (void)arg;
     sim_trace(node->sim, node->id, "peer-gone", id, 0, 0);
@@ -289,7 +289,7 @@ static void take_gone(struct sim_node *node, void *arg, uint64_t id)
 
 void node_handle_gone(struct sim_node *node, uint64_t id)
 {
-    (void)node_call(node, take_gone, NULL, id);
+    (void)node_call(node, process_peer_gone, NULL, id);
 }
 
 void node_pause(struct sim_node *node)
@@ -307,7 +307,7 @@ void node_resume(struct sim_node *node)
     }
 }
 
-/* --- What the replica does to the world --- */
+/* --- Callbacks of the replica ------------------------------------------------------------------------------------- */
 
 static void on_storage(void *arg, struct storage_job *job)
 {
@@ -326,8 +326,8 @@ static void on_send(void *arg, uint64_t to, struct slice frame)
     }
 }
 
-/* --break chain: this node's chain leaves the event out, or another byte of it was hashed. `head` is the store's own.
- */
+/* Implements --break chain: this node's chain omits the event, or its hash differs in one bit. `head` points into the
+ * store. */
 static void break_chain(struct sim_node *node, const struct chain_head *head)
 {
     struct chain_head *broken = (struct chain_head *)(uintptr_t)head;
@@ -373,7 +373,7 @@ static void on_leadership(void *arg, enum replica_state state, uint64_t leader, 
 {
     struct sim_node *node = arg;
     sim_trace(node->sim, node->id, "leadership", state, leader, term);
-    /* A handover to a preferred node needs no fault, and delays callers as an election does. */
+    /* A transfer to a preferred node happens without a fault, and delays callers as an election does. */
     struct sim *sim = node->sim;
     if (sim->now_us > sim->quiet_at_us - SIM_SECOND && store_preference(replica_store(node->replica)).n_nodes > 0) {
         sim->quiet_at_us = sim->now_us + SIM_SECOND + 10 * sim->distance_us;
@@ -404,7 +404,7 @@ static void on_warning(void *arg, const struct lapse_error *error)
     }
 }
 
-/* --- Life and death --- */
+/* --- Starting and stopping ---------------------------------------------------------------------------------------- */
 
 static const struct replica_io replica_io = {.clock = on_clock, .storage = on_storage, .send = on_send};
 static const struct replica_observer replica_observer = {.on_event = on_event,
@@ -421,7 +421,7 @@ static void process_new(struct sim_node *node)
                                       .election_timeout_ms = nodes_election_timeout_ms(sim),
                                       .snapshot_entries = sim->profile->snapshot_entries,
                                       .trailing_entries = sim->profile->trailing_entries,
-                                      /* Two of three read from their disk for followers that are behind. */
+                                      /* Two of three nodes read entries from disk for lagging followers. */
                                       .loaded_bytes = (uint64_t[]){0, 1, 2000}[node->id % 3],
                                       .disk_hangs_ms = DISK_HANGS_MS,
                                       .seed = prng_next(&sim->prng),
@@ -437,7 +437,8 @@ static void process_new(struct sim_node *node)
 
 static void start_again(void *arg, uint64_t tag);
 
-/* Only a disk that fails right now is an excuse. The process is then started again later. */
+/* Handles a failure to open the log. It is acceptable only if the disk is corrupt or currently faulty. With a faulty
+ * disk, the process is restarted later. */
 static void cannot_open(struct sim_node *node, const struct lapse_error *error)
 {
     struct sim *sim = node->sim;
@@ -460,7 +461,7 @@ static void start_again(void *arg, uint64_t tag)
     }
 }
 
-/* Nobody may say that a node's directory was put back when its disk is right (raft/peers/directory_ids.h). */
+/* Checks that a node with an intact disk is never considered rolled back (raft/peers/directory_ids.h). */
 static void check_position(struct sim_node *node, const struct log_state *state)
 {
     struct sim *sim = node->sim;
@@ -479,7 +480,7 @@ static void check_position(struct sim_node *node, const struct log_state *state)
     node->position = found;
 }
 
-/* --break level */
+/* Set by --break level. */
 static bool admits_all_levels;
 
 lapse_result __real_level_admits(uint32_t level, struct slice command, struct lapse_error *error);
@@ -494,7 +495,7 @@ uint32_t nodes_new_level(const struct sim *sim)
     return THIS_LEVEL + sim->profile->upgrades;
 }
 
-/* Each start may choose another release, back and forth, until an older one can't return. */
+/* Chooses the release for a process start. A node may upgrade and downgrade until the feature level is raised. */
 static uint32_t draw_level(struct sim *sim)
 {
     if (!sim->profile->upgrades) {
@@ -527,7 +528,7 @@ void node_start(struct sim_node *node)
         sim_fail(sim, STOP_FAILURE, "node %llu cannot start: %s", (unsigned long long)node->id, error.message);
     }
     log_state_free(&state);
-    join(node);
+    join_cluster(node);
     wake_soon(node);
 }
 

@@ -1,6 +1,6 @@
-/* Simulates a node's disk. Jobs wait in their disk queue. After a while the real storage_execute() does them together
- * on the virtual disk, and they are reported still later. A process can end at each of these moments, and in the middle
- * of the work. */
+/* Simulates a node's disk. Jobs wait in a disk queue. After a delay, the real storage_execute() runs them as a batch on
+ * the virtual disk, and their results are reported after another delay. A process can exit at each of these stages, and
+ * also during the execution. */
 #include "tests/sim/node.h"
 
 #include <stdlib.h>
@@ -8,8 +8,8 @@
 #include "base/check.h"
 #include "tests/sim/virtual_disk.h"
 
-/* How often a hanging disk is checked. */
-#define HANGS_AGAIN_US (5 * SIM_MILLISECOND)
+/* Interval at which a hanging disk is checked. */
+#define HANG_RECHECK_US (5 * SIM_MILLISECOND)
 
 static void disk_queue_work(void *arg, uint64_t tag);
 
@@ -39,7 +39,7 @@ static void disk_queue_begin(struct disk_queue *queue)
     sim_after(node->sim, draw_duration(queue), disk_queue_work, queue, node->incarnation);
 }
 
-/* Takes the jobs of one execution: a single one, or all that have gathered. */
+/* Removes and returns the next batch, which is either one job or all queued jobs. */
 static struct storage_job *disk_queue_take(struct disk_queue *queue)
 {
     struct storage_job *jobs = queue->first;
@@ -89,8 +89,8 @@ static void late_execute(struct disk_queue *queue)
     }
 }
 
-/* True when the job is only reported as done. It then waits until a job of another kind must be done. */
-static bool pretend(struct disk_queue *queue, struct storage_job *job)
+/* Returns true if the job is reported as done but deferred. It then runs before the next job of another kind. */
+static bool defer_job(struct disk_queue *queue, struct storage_job *job)
 {
     enum sim_break broken = queue->node->sim->broken;
     if (job->type != (broken == BREAK_VOTE ? STORAGE_VOTE : STORAGE_APPEND)) {
@@ -114,7 +114,7 @@ static void execute_broken(struct disk_queue *queue, struct storage_job *jobs)
     for (struct storage_job *job = jobs; job != NULL;) {
         struct storage_job *next = job->next;
         job->next = NULL;
-        if (!pretend(queue, job)) {
+        if (!defer_job(queue, job)) {
             storage_execute(queue->node->log, job);
         } else {
             job->result = lapse_ok();
@@ -124,9 +124,9 @@ static void execute_broken(struct disk_queue *queue, struct storage_job *jobs)
     }
 }
 
-/* --- */
+/* --- Execution ---------------------------------------------------------------------------------------------------- */
 
-static void execute(struct disk_queue *queue, struct storage_job *jobs)
+static void execute_jobs(struct disk_queue *queue, struct storage_job *jobs)
 {
     struct sim_node *node = queue->node;
     bool is_log = queue == &node->queues[STORAGE_QUEUE_LOG];
@@ -195,17 +195,17 @@ static void disk_queue_work(void *arg, uint64_t tag)
         return;
     }
     if (node->disk_hangs) {
-        sim_after(node->sim, HANGS_AGAIN_US, disk_queue_work, queue, tag);
+        sim_after(node->sim, HANG_RECHECK_US, disk_queue_work, queue, tag);
         return;
     }
     queue->busy = false;
     struct report *report = mem_calloc(1, sizeof(*report));
     *report = (struct report){node, disk_queue_take(queue)};
-    execute(queue, report->jobs);
+    execute_jobs(queue, report->jobs);
     sim_trace(node->sim, node->id, "executed", report->jobs->type, report->jobs->index, report->jobs->result.code);
     int64_t at_us = node->sim->now_us + (int64_t)sim_below(node->sim, 200);
     queue->reported_us =
-        at_us > queue->reported_us ? at_us : queue->reported_us; /* reports keep the disk queue's order */
+        at_us > queue->reported_us ? at_us : queue->reported_us; /* Reports keep the order of the disk queue. */
     events_add(&node->sim->events,
                (struct event){
                    .at_us = queue->reported_us, .run = report_done, .drop = report_drop, .arg = report, .tag = tag});
@@ -221,7 +221,7 @@ void disk_queue_submit(struct sim_node *node, struct storage_job *job)
     disk_queue_begin(queue);
 }
 
-/* Does the first jobs of a disk queue, up to a random write or sync. */
+/* Sometimes runs the queued jobs up to a random write or sync. */
 static void disk_queue_interrupt(struct disk_queue *queue)
 {
     struct sim_node *node = queue->node;
@@ -229,7 +229,7 @@ static void disk_queue_interrupt(struct disk_queue *queue)
         return;
     }
     virtual_disk_stop_at(node->disk, 1 + sim_below(node->sim, 8));
-    execute(queue, queue->first);
+    execute_jobs(queue, queue->first);
     virtual_disk_heal(node->disk);
 }
 

@@ -1,4 +1,4 @@
-/* The profiles, as data. */
+/* The table of profiles. */
 #include "tests/sim/profile.h"
 
 #include <string.h>

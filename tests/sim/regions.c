@@ -8,28 +8,28 @@
 #include "tests/sim/network.h"
 #include "tests/sim/node.h"
 
-#define LOOK_US (50 * SIM_MILLISECOND)
+#define CHECK_INTERVAL_US (50 * SIM_MILLISECOND)
 #define DISTANCE_US_MIN (10 * SIM_MILLISECOND)
-/* How long the region may be without a leader after the old one's process ended. The news of it, pre-vote, vote and the
- * first entry go one way seven times. When the first candidate has the shorter log, or votes are lost, another one
- * tries after four to twelve ways. */
-#define ELECTION_WAYS 24
+/* Maximum time without a leader after the leader's process has exited, in one-way delays. The exit hint, the pre-vote,
+ * the vote and the first entry take seven. If the first candidate has the shorter log, or votes are lost, another
+ * candidate starts after four to twelve more. */
+#define ELECTION_DELAYS 24
 #define ELECTION_US (150 * SIM_MILLISECOND)
-/* How many elections may fail in a row. */
+/* Maximum number of consecutive failed elections. */
 #define TERMS_MAX 8
-/* After giving up a leader by mistake, a node ignores for a while all news that the next one is gone. */
+/* After a false hint about a leader, a node ignores hints about the next leader for this long. */
 #define FORGET_US SIM_SECOND
 
 struct regions {
     struct sim *sim;
     int64_t ways_us[REGIONS][REGIONS];
     bool cut[REGIONS];
-    uint64_t healthy;        /* the nodes that reach each other, a bit for each; 0: they are no majority */
-    int64_t healthy_us;      /* since when these have been the same */
-    struct sim_node *leader; /* the last one that was ready in this part */
-    int64_t led_us;          /* when it was seen last */
-    uint64_t led_term;       /* the newest that had a leader */
-    bool killed;             /* only its process was lost */
+    uint64_t healthy;        /* Bit set of the nodes that reach each other; 0 if they are not a majority. */
+    int64_t healthy_us;      /* Time of the last change of `healthy`. */
+    struct sim_node *leader; /* Last leader that was ready in the healthy part. */
+    int64_t led_us;          /* When `leader` was last seen. */
+    uint64_t led_term;       /* Newest term that had a leader. */
+    bool killed;             /* The only change was that the leader's process exited. */
 };
 
 /* --- Distances --- */
@@ -110,14 +110,15 @@ void regions_heal(struct regions *regions)
     }
 }
 
-/* --- What is owed --- */
+/* --- Liveness check ----------------------------------------------------------------------------------------------- */
 
 static bool is_healthy(const struct regions *regions, const struct sim_node *node)
 {
     return regions->healthy >> node->place & 1;
 }
 
-/* When two regions are cut off, neither reaches the third. */
+/* Returns the bit set of healthy nodes, or 0 if they are not a majority. Two regions that are cut off do not reach the
+ * third. */
 static uint64_t find_healthy(const struct regions *regions)
 {
     const struct sim *sim = regions->sim;
@@ -151,7 +152,7 @@ static uint64_t highest_term(const struct sim *sim)
     return term;
 }
 
-static void look_for_leader(struct regions *regions)
+static void check_has_leader(struct regions *regions)
 {
     struct sim *sim = regions->sim;
     struct sim_node *leader = nodes_leader(sim);
@@ -166,17 +167,17 @@ static void look_for_leader(struct regions *regions)
         sim_fail(sim, "liveness", "%" PRIu64 " terms without a leader", term - regions->led_term);
     }
     int64_t since_us = max_i64(regions->led_us, regions->healthy_us);
-    int64_t owed_us = ELECTION_US + ELECTION_WAYS * sim->distance_us;
+    int64_t allowed_us = ELECTION_US + ELECTION_DELAYS * sim->distance_us;
     if (!regions->killed) {
-        owed_us += 4 * election_timeout_us(sim);
+        allowed_us += 4 * election_timeout_us(sim);
     }
-    if (regions->healthy != 0 && sim->now_us - since_us > owed_us) {
+    if (regions->healthy != 0 && sim->now_us - since_us > allowed_us) {
         sim_fail(sim, "liveness", "a majority is connected, and nobody has led it for %" PRId64 " ms, %" PRId64 " ways",
                  (sim->now_us - since_us) / 1000, (sim->now_us - since_us) / sim->distance_us);
     }
 }
 
-static void look(void *arg, uint64_t tag)
+static void check_regions(void *arg, uint64_t tag)
 {
     struct regions *regions = arg;
     struct sim *sim = regions->sim;
@@ -190,8 +191,8 @@ static void look(void *arg, uint64_t tag)
         regions->healthy = healthy;
         regions->healthy_us = sim->now_us;
     }
-    look_for_leader(regions);
-    sim_after(sim, LOOK_US, look, regions, 0);
+    check_has_leader(regions);
+    sim_after(sim, CHECK_INTERVAL_US, check_regions, regions, 0);
 }
 
 struct regions *regions_new(struct sim *sim)
@@ -200,7 +201,7 @@ struct regions *regions_new(struct sim *sim)
     regions->sim = sim;
     if (sim->profile->distance_ms > 0) {
         draw_distances(regions);
-        sim_after(sim, LOOK_US, look, regions, 0);
+        sim_after(sim, CHECK_INTERVAL_US, check_regions, regions, 0);
     }
     return regions;
 }

@@ -59,7 +59,7 @@ void restore_open(struct sim *sim)
     (void)node_call(sim->nodes[0], open_cluster, sim, 0);
 }
 
-/* Nobody knows who was logged out since the backup, so everybody logs in again. */
+/* Checks that no login is valid. Logouts since the backup are unknown, so all users must log in again. */
 static void check_logins(struct sim *sim, const struct store *store)
 {
     const struct object *object;

@@ -1,4 +1,5 @@
-/* Runs one simulation. After an eventful part all faults end, every node must serve again, and all must agree. */
+/* Runs one simulation. After the fault phase, all faults are undone; every node must then serve requests again, and all
+ * nodes must agree. */
 #include "tests/sim/sim.h"
 
 #include <inttypes.h>
@@ -20,22 +21,23 @@
 #include "tests/sim/timekeeper.h"
 #include "tests/sim/workload/workload_enforcement.h"
 
-/* How soon after the faults a cluster must work normally. Elections take less than a second. */
+/* Time after the fault phase within which the cluster must work normally. Elections take less than a second. */
 #define RECOVERY_US (10 * SIM_SECOND)
-/* How long it is watched at least, so that overdue grants have time to end. */
+/* Minimum time for which the run continues after the fault phase, so that overdue grants can expire. */
 #define SETTLE_US (2 * SIM_SECOND)
-/* A change of members that is under way ends. */
+/* Time for a membership change in progress to complete. */
 #define MEMBERS_US (SIM_SECOND / 2)
 /* Time for the receipts of all open barriers to be submitted and committed. */
 #define BARRIERS_US (2 * SIM_SECOND)
 /* Time for a restored node to become the leader, and then again to commit a command. */
 #define RESTORE_US (2 * SIM_SECOND)
-/* When an undisturbed cluster is certainly ready. */
+/* Time by which a cluster without faults is certainly ready. */
 #define FIRST_LEADER_US (3 * SIM_SECOND)
-/* Between regions everything takes longer: elections take a timeout or two each, and some round trips in between. */
-#define FAR_WAYS 100
+/* Extra recovery time between regions, in one-way delays. Each election takes one or two timeouts and some round
+ * trips. */
+#define FAR_DELAYS 100
 #define FAR_LENGTH 4
-/* Far more events than a run has: something loops. */
+/* Limit that detects a livelock; far more events than a normal run has. */
 #define EVENTS_MAX 20000000u
 
 const char *sim_break_name(enum sim_break broken)
@@ -47,7 +49,7 @@ const char *sim_break_name(enum sim_break broken)
     return names[broken];
 }
 
-/* Whether the oracle can still judge that guarantee. */
+/* Returns whether the oracle can still check this guarantee. */
 static bool is_judged(const struct sim *sim, const char *guarantee)
 {
     return !sim->has_diverged || strcmp(guarantee, STOP_FAILURE) == 0 || strcmp(guarantee, RESTORE_FAILURE) == 0;
@@ -96,7 +98,7 @@ void sim_trace(struct sim *sim, uint64_t node, const char *what, uint64_t a, uin
     }
 }
 
-/* --- Chance --- */
+/* --- Random numbers ----------------------------------------------------------------------------------------------- */
 
 uint64_t sim_below(struct sim *sim, uint64_t bound)
 {
@@ -114,7 +116,7 @@ bool sim_chance(struct sim *sim, uint32_t ppm)
     return ppm > 0 && sim_below(sim, 1000000) < ppm;
 }
 
-/* The sum of a geometric number of whole means and a uniform part of one. */
+/* The result is a geometrically distributed number of whole means, plus a uniform fraction of one. */
 int64_t sim_around(struct sim *sim, int64_t mean)
 {
     int64_t value = 1 + (int64_t)sim_below(sim, (uint64_t)mean);
@@ -136,7 +138,7 @@ void sim_after(struct sim *sim, int64_t delay_us, event_cb run, void *arg, uint6
     events_add(&sim->events, (struct event){.at_us = sim->now_us + delay_us, .run = run, .arg = arg, .tag = tag});
 }
 
-/* --- The course of a run --- */
+/* --- Phases of a run ---------------------------------------------------------------------------------------------- */
 
 static void run_until(struct sim *sim, int64_t until_us)
 {
@@ -153,7 +155,7 @@ static void run_until(struct sim *sim, int64_t until_us)
     }
 }
 
-/* Runs until `ready` or until the time is up; returns false when it is. */
+/* Runs until `ready` returns true. Returns false if `until_us` is reached first. */
 static bool run_until_ready(struct sim *sim, int64_t until_us, bool (*ready)(struct sim *sim))
 {
     while (!sim->failed && !ready(sim)) {
@@ -180,7 +182,7 @@ static bool serves_again(struct sim *sim)
     return clients_probed(sim->clients);
 }
 
-static bool agrees(struct sim *sim)
+static bool has_converged(struct sim *sim)
 {
     return oracle_has_converged(sim->oracle);
 }
@@ -190,10 +192,10 @@ static bool has_no_open_barrier(struct sim *sim)
     return oracle_barriers_are_done(sim->oracle);
 }
 
-static void recover(struct sim *sim)
+static void run_recovery(struct sim *sim)
 {
     sim_trace(sim, 0, "heal", 0, 0, 0);
-    int64_t far_us = FAR_WAYS * sim->distance_us;
+    int64_t far_us = FAR_DELAYS * sim->distance_us;
     int64_t until_us = sim->now_us + RECOVERY_US + far_us;
     int64_t settled_us = sim->now_us + SETTLE_US;
     chaos_heal(sim->chaos);
@@ -214,13 +216,13 @@ static void recover(struct sim *sim)
     if (!run_until_ready(sim, max_i64(sim->now_us, sim->quiet_at_us) + BARRIERS_US + far_us, has_no_open_barrier)) {
         sim_fail(sim, "liveness", "a barrier is still open after all faults have ended");
     }
-    (void)run_until_ready(sim, max_i64(sim->now_us, until_us) + SETTLE_US, agrees);
+    (void)run_until_ready(sim, max_i64(sim->now_us, until_us) + SETTLE_US, has_converged);
     if (!sim->failed) {
         oracle_check_converged(sim->oracle);
     }
 }
 
-/* Whatever came before, the node that an operator names now leads soon, and then nothing changes any more. */
+/* Checks that a newly preferred node soon becomes the leader and then remains the leader, whatever happened before. */
 static void check_preferred(struct sim *sim)
 {
     struct sim_node *wanted = sim->nodes[sim_below(sim, sim->n_voters)];
@@ -240,7 +242,7 @@ static void check_preferred(struct sim *sim)
     }
 }
 
-static void restore(struct sim *sim)
+static void run_restore(struct sim *sim)
 {
     if (!restore_begin(sim)) {
         return;
@@ -292,7 +294,7 @@ static void destroy_world(struct sim *sim)
     oracle_free(sim->oracle);
 }
 
-static void report(const struct sim *sim, struct sim_result *result)
+static void fill_result(const struct sim *sim, struct sim_result *result)
 {
     struct oracle_counts counts;
     oracle_counts(sim->oracle, &counts);
@@ -323,7 +325,7 @@ void sim_run(const struct sim_options *options, struct sim_result *result)
     draw_world(&sim, options);
     int64_t length_us = sim_between(&sim, 5 * SIM_SECOND, 15 * SIM_SECOND);
     if (sim.distance_us != 0) {
-        length_us *= FAR_LENGTH; /* faults and elections take longer there */
+        length_us *= FAR_LENGTH; /* Faults and elections take longer between regions. */
     }
     if (options->virtual_us != 0) {
         length_us = options->virtual_us;
@@ -333,17 +335,17 @@ void sim_run(const struct sim_options *options, struct sim_result *result)
     }
     run_until(&sim, length_us);
     if (!sim.failed && !sim.has_diverged) {
-        recover(&sim);
+        run_recovery(&sim);
     }
     if (!sim.failed && sim.profile->prefers) {
         check_preferred(&sim);
     }
     if (!sim.failed && sim.profile->restores) {
-        restore(&sim);
+        run_restore(&sim);
     }
     for (uint32_t i = 0; i < sim.n_nodes; i++) {
         node_count(sim.nodes[i]);
     }
-    report(&sim, result);
+    fill_result(&sim, result);
     destroy_world(&sim);
 }

@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "tests/sim/node.h"
 
-#define PATIENCE_MS 1000
+#define WRITE_TIMEOUT_MS 1000
 
 struct timekeeper {
     struct sim *sim;
@@ -13,7 +13,7 @@ struct timekeeper {
     bool waits;
 };
 
-/* The next check of the cluster shows whether it has helped. */
+/* Ignores the outcome, because the next check of the cluster shows whether the command took effect. */
 static void on_written(struct replica_write *write, const struct store_outcome *outcome)
 {
     struct timekeeper *keeper = write->owner;
@@ -21,7 +21,7 @@ static void on_written(struct replica_write *write, const struct store_outcome *
     keeper->waits = false;
 }
 
-static void say_time(struct sim_node *node, void *arg, uint64_t tag)
+static void submit_time(struct sim_node *node, void *arg, uint64_t tag)
 {
     struct timekeeper *keeper = arg;
     (void)tag;
@@ -31,19 +31,19 @@ static void say_time(struct sim_node *node, void *arg, uint64_t tag)
         .domains_revision = store_own_domains(replica_store(node->replica))->revision,
         .set_time = {.grants = TIME_GRANTS_KEEP, .time_ms = SIM_EPOCH_WALL_MS + node->sim->now_us / 1000}};
     keeper->write = (struct replica_write){.done = on_written, .owner = keeper};
-    replica_write(node->replica, &keeper->write, &command, PATIENCE_MS);
+    replica_write(node->replica, &keeper->write, &command, WRITE_TIMEOUT_MS);
 }
 
-static void say_preference(struct sim_node *node, void *arg, uint64_t id)
+static void submit_preference(struct sim_node *node, void *arg, uint64_t id)
 {
     struct timekeeper *keeper = arg;
-    const uint8_t value[] = {'\n', 2, 1 << 3, (uint8_t)id}; /* a lapse.v1.LeaderPreference */
+    const uint8_t value[] = {'\n', 2, 1 << 3, (uint8_t)id}; /* An encoded lapse.v1.LeaderPreference. */
     const struct command command = {.type = COMMAND_PREFER_LEADER,
                                     .principal = slice_str("user:operator"),
                                     .domains_revision = store_own_domains(replica_store(node->replica))->revision,
                                     .prefer_leader.preference = slice_of(value, sizeof value)};
     keeper->write = (struct replica_write){.done = on_written, .owner = keeper};
-    replica_write(node->replica, &keeper->write, &command, PATIENCE_MS);
+    replica_write(node->replica, &keeper->write, &command, WRITE_TIMEOUT_MS);
 }
 
 bool timekeeper_prefers(struct timekeeper *keeper, uint64_t id, int64_t since_ms)
@@ -54,18 +54,18 @@ bool timekeeper_prefers(struct timekeeper *keeper, uint64_t id, int64_t since_ms
     const struct leader_preference preference = store_preference(replica_store(leader->replica));
     if (preference.set_ms > since_ms && preference.nodes[0].id == id)
         return true;
-    keeper->waits = node_call(leader, say_preference, keeper, id);
+    keeper->waits = node_call(leader, submit_preference, keeper, id);
     return false;
 }
 
-static void change_mind(void *arg, uint64_t tag)
+static void change_preference(void *arg, uint64_t tag)
 {
     struct timekeeper *keeper = arg;
     struct sim *sim = keeper->sim;
     if (sim->quiet_at_us != INT64_MAX)
         return;
     (void)timekeeper_prefers(keeper, 1 + sim_below(sim, sim->n_voters), INT64_MAX);
-    sim_after(sim, sim_around(sim, SIM_SECOND), change_mind, keeper, tag);
+    sim_after(sim, sim_around(sim, SIM_SECOND), change_preference, keeper, tag);
 }
 
 struct timekeeper *timekeeper_new(struct sim *sim)
@@ -73,7 +73,7 @@ struct timekeeper *timekeeper_new(struct sim *sim)
     struct timekeeper *keeper = mem_calloc(1, sizeof *keeper);
     keeper->sim = sim;
     if (sim->profile->prefers)
-        sim_after(sim, SIM_SECOND, change_mind, keeper, 0);
+        sim_after(sim, SIM_SECOND, change_preference, keeper, 0);
     return keeper;
 }
 
@@ -91,6 +91,6 @@ bool timekeeper_is_content(struct timekeeper *keeper)
     if (status.time_ms != 0 && !store_cluster_time(replica_store(leader->replica))->unverified && !keeper->waits)
         return replica_is_ready(leader->replica);
     if (status.time_ms != 0 && !keeper->waits)
-        keeper->waits = node_call(leader, say_time, keeper, 0);
+        keeper->waits = node_call(leader, submit_time, keeper, 0);
     return false;
 }

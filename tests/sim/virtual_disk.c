@@ -8,7 +8,8 @@
 #define NAMES_MAX 512
 #define NAME_SIZE 96
 
-/* Memory holds the bytes up to `len`. The rest up to `size` is zeros, so that reserved space costs nothing. */
+/* A file's content. Only the first `len` bytes are stored. The rest up to `size` reads as zeros, so that reserved space
+ * needs no memory. */
 struct content {
     uint8_t *data;
     uint64_t len;
@@ -19,13 +20,13 @@ enum change_type { CHANGE_WRITE, CHANGE_TRUNCATE, CHANGE_RESERVE };
 
 struct change {
     enum change_type type;
-    uint64_t offset; /* the size, for the other two */
+    uint64_t offset; /* For CHANGE_TRUNCATE and CHANGE_RESERVE: the size. */
     size_t len;
     uint8_t *data;
 };
 
 struct inode {
-    unsigned refs; /* names, pending names, open files */
+    unsigned refs; /* Counts names, pending name changes and open files. */
     uint64_t born;
     struct content now;
     struct content durable;
@@ -46,7 +47,7 @@ struct directory {
     } entries[NAMES_MAX];
 };
 
-/* remove `from` if set, then let `to` name the inode if set */
+/* A directory change: removes `from` if it is set, and then links `to` to the inode if it is set. */
 struct name_change {
     char from[NAME_SIZE];
     char to[NAME_SIZE];
@@ -59,7 +60,7 @@ struct virtual_disk {
     struct directory durable;
     struct name_change *name_changes;
     size_t n_name_changes, name_changes_capacity;
-    uint64_t stop_at, fail_write, fail_sync; /* countdowns; 0: off */
+    uint64_t stop_at, fail_write, fail_sync; /* Countdowns to a fault; 0 if disabled. */
     bool stopped;
     uint64_t capacity;
     uint64_t births;
@@ -71,7 +72,7 @@ static struct virtual_disk *disk_of(const struct disk *disk)
     return CONTAINER_OF((struct disk *)disk, struct virtual_disk, base);
 }
 
-/* ---- contents ---- */
+/* --- Contents ----------------------------------------------------------------------------------------------------- */
 
 static void content_write(struct content *content, uint64_t offset, const uint8_t *data, size_t len)
 {
@@ -126,7 +127,7 @@ static bool content_equal(const struct content *a, const struct content *b)
     return a->size == b->size;
 }
 
-/* ---- inodes ---- */
+/* --- Inodes ------------------------------------------------------------------------------------------------------- */
 
 static void changes_clear(struct inode *inode)
 {
@@ -192,7 +193,7 @@ static void inode_sync(struct inode *inode)
     changes_clear(inode);
 }
 
-/* Writes a part: each sector that the write touches survives or doesn't, at random. */
+/* Applies a torn write. Each sector that the write touches survives or is lost at random. */
 static void crash_tear(struct content *content, const struct change *change, struct prng *prng)
 {
     uint64_t at = change->offset, end = change->offset + change->len;
@@ -220,7 +221,7 @@ static void inode_crash(struct inode *inode, struct prng *prng)
     content_copy(&inode->now, &inode->durable);
 }
 
-/* ---- names ---- */
+/* --- Names -------------------------------------------------------------------------------------------------------- */
 
 static size_t directory_find(const struct directory *directory, const char *name)
 {
@@ -272,7 +273,7 @@ static void name_change_add(struct virtual_disk *disk, const char *from, const c
     directory_apply(&disk->now, change);
 }
 
-/* Makes the pending names durable: all of them, or in a crash (`prng` set) each by chance. */
+/* Makes all pending name changes durable, or a random subset in a crash (if `prng` is set). */
 static void name_changes_settle(struct virtual_disk *disk, struct prng *prng)
 {
     for (size_t i = 0; i < disk->n_name_changes; i++) {
@@ -289,28 +290,28 @@ static struct inode *find_inode(const struct virtual_disk *disk, const char *nam
     return i < disk->now.n ? disk->now.entries[i].inode : NULL;
 }
 
-/* ---- faults ---- */
+/* --- Faults ------------------------------------------------------------------------------------------------------- */
 
 static bool countdown(uint64_t *n)
 {
     return *n > 0 && --*n == 0;
 }
 
-static lapse_result fault(struct lapse_error *error, const char *name)
+static lapse_result fail_injected(struct lapse_error *error, const char *name)
 {
     return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: injected fault", name);
 }
 
-/* Called by each changing operation after it has taken effect. */
-static lapse_result finish(struct virtual_disk *disk, const char *name, struct lapse_error *error)
+/* Counts a modifying operation after it has taken effect, and fails it if the disk has stopped. */
+static lapse_result finish_operation(struct virtual_disk *disk, const char *name, struct lapse_error *error)
 {
     disk->counts.operations++;
     if (countdown(&disk->stop_at))
         disk->stopped = true;
-    return disk->stopped ? fault(error, name) : lapse_ok();
+    return disk->stopped ? fail_injected(error, name) : lapse_ok();
 }
 
-static bool has_room(const struct virtual_disk *disk, const struct inode *inode, uint64_t size)
+static bool has_capacity(const struct virtual_disk *disk, const struct inode *inode, uint64_t size)
 {
     uint64_t used = 0;
     for (size_t i = 0; i < disk->now.n; i++)
@@ -318,12 +319,12 @@ static bool has_room(const struct virtual_disk *disk, const struct inode *inode,
     return disk->capacity == 0 || size <= inode->now.size || used + (size - inode->now.size) <= disk->capacity;
 }
 
-static lapse_result full(struct lapse_error *error, const char *name)
+static lapse_result fail_no_space(struct lapse_error *error, const char *name)
 {
     return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%s: no space left", name);
 }
 
-/* ---- operations ---- */
+/* --- Operations --------------------------------------------------------------------------------------------------- */
 
 static lapse_result virtual_open(struct disk *base, const char *name, bool create, struct disk_file **file,
                                  struct lapse_error *error)
@@ -331,13 +332,13 @@ static lapse_result virtual_open(struct disk *base, const char *name, bool creat
     struct virtual_disk *disk = disk_of(base);
     struct inode *inode = find_inode(disk, name);
     if (disk->stopped)
-        return fault(error, name);
+        return fail_injected(error, name);
     if (inode == NULL && !create)
         return lapse_fail(error, LAPSE_NOT_FOUND, "%s: no such file", name);
     if (inode == NULL) {
         inode = inode_new(disk);
         name_change_add(disk, "", name, inode);
-        lapse_result result = finish(disk, name, error);
+        lapse_result result = finish_operation(disk, name, error);
         if (!lapse_is_ok(result))
             return result;
     }
@@ -359,7 +360,7 @@ static void virtual_close(struct disk *base, struct disk_file *file)
 static lapse_result virtual_size(struct disk *base, struct disk_file *file, uint64_t *size, struct lapse_error *error)
 {
     if (disk_of(base)->stopped)
-        return fault(error, file->name);
+        return fail_injected(error, file->name);
     *size = file->inode->now.size;
     return lapse_ok();
 }
@@ -367,7 +368,7 @@ static lapse_result virtual_size(struct disk *base, struct disk_file *file, uint
 static lapse_result virtual_born(struct disk *base, struct disk_file *file, uint64_t *born, struct lapse_error *error)
 {
     if (disk_of(base)->stopped)
-        return fault(error, file->name);
+        return fail_injected(error, file->name);
     *born = file->inode->born;
     return lapse_ok();
 }
@@ -377,7 +378,7 @@ static lapse_result virtual_read(struct disk *base, struct disk_file *file, uint
 {
     const struct content *content = &file->inode->now;
     if (disk_of(base)->stopped)
-        return fault(error, file->name);
+        return fail_injected(error, file->name);
     if (offset + len > content->size)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "%s: unexpected end of file at byte %llu", file->name,
                           (unsigned long long)content->size);
@@ -395,46 +396,46 @@ static lapse_result virtual_write(struct disk *base, struct disk_file *file, uin
 {
     struct virtual_disk *disk = disk_of(base);
     if (disk->stopped)
-        return fault(error, file->name);
-    if (!has_room(disk, file->inode, offset + len))
-        return full(error, file->name);
+        return fail_injected(error, file->name);
+    if (!has_capacity(disk, file->inode, offset + len))
+        return fail_no_space(error, file->name);
     disk->counts.writes++;
     disk->counts.bytes_written += len;
     bool failing = countdown(&disk->fail_write);
     inode_change(file->inode, CHANGE_WRITE, offset, data, failing ? len / 2 : len);
-    lapse_result result = finish(disk, file->name, error);
-    return failing ? fault(error, file->name) : result;
+    lapse_result result = finish_operation(disk, file->name, error);
+    return failing ? fail_injected(error, file->name) : result;
 }
 
 static lapse_result virtual_truncate(struct disk *base, struct disk_file *file, uint64_t size,
                                      struct lapse_error *error)
 {
     if (disk_of(base)->stopped)
-        return fault(error, file->name);
+        return fail_injected(error, file->name);
     inode_change(file->inode, CHANGE_TRUNCATE, size, NULL, 0);
-    return finish(disk_of(base), file->name, error);
+    return finish_operation(disk_of(base), file->name, error);
 }
 
 static lapse_result virtual_reserve(struct disk *base, struct disk_file *file, uint64_t size, struct lapse_error *error)
 {
     if (disk_of(base)->stopped)
-        return fault(error, file->name);
-    if (!has_room(disk_of(base), file->inode, size))
-        return full(error, file->name);
+        return fail_injected(error, file->name);
+    if (!has_capacity(disk_of(base), file->inode, size))
+        return fail_no_space(error, file->name);
     inode_change(file->inode, CHANGE_RESERVE, size, NULL, 0);
-    return finish(disk_of(base), file->name, error);
+    return finish_operation(disk_of(base), file->name, error);
 }
 
 static lapse_result virtual_sync(struct disk *base, struct disk_file *file, struct lapse_error *error)
 {
     struct virtual_disk *disk = disk_of(base);
     if (disk->stopped)
-        return fault(error, file->name);
+        return fail_injected(error, file->name);
     disk->counts.syncs++;
     if (countdown(&disk->fail_sync))
-        return fault(error, file->name);
-    /* When the machine stops during a sync, the crash decides which of its writes arrived. */
-    lapse_result result = finish(disk, file->name, error);
+        return fail_injected(error, file->name);
+    /* If the machine stops during a sync, virtual_disk_crash decides which of its writes survive. */
+    lapse_result result = finish_operation(disk, file->name, error);
     if (lapse_is_ok(result))
         inode_sync(file->inode);
     return result;
@@ -445,33 +446,33 @@ static lapse_result virtual_rename(struct disk *base, const char *from, const ch
     struct virtual_disk *disk = disk_of(base);
     struct inode *inode = find_inode(disk, from);
     if (disk->stopped)
-        return fault(error, from);
+        return fail_injected(error, from);
     if (inode == NULL)
         return lapse_fail(error, LAPSE_NOT_FOUND, "%s: no such file", from);
     name_change_add(disk, from, to, inode);
-    return finish(disk, from, error);
+    return finish_operation(disk, from, error);
 }
 
 static lapse_result virtual_unlink(struct disk *base, const char *name, struct lapse_error *error)
 {
     struct virtual_disk *disk = disk_of(base);
     if (disk->stopped)
-        return fault(error, name);
+        return fail_injected(error, name);
     if (find_inode(disk, name) == NULL)
         return lapse_fail(error, LAPSE_NOT_FOUND, "%s: no such file", name);
     name_change_add(disk, name, "", NULL);
-    return finish(disk, name, error);
+    return finish_operation(disk, name, error);
 }
 
 static lapse_result virtual_sync_directory(struct disk *base, struct lapse_error *error)
 {
     struct virtual_disk *disk = disk_of(base);
     if (disk->stopped)
-        return fault(error, "data directory");
+        return fail_injected(error, "data directory");
     disk->counts.directory_syncs++;
     if (countdown(&disk->fail_sync))
-        return fault(error, "data directory");
-    lapse_result result = finish(disk, "data directory", error);
+        return fail_injected(error, "data directory");
+    lapse_result result = finish_operation(disk, "data directory", error);
     if (lapse_is_ok(result))
         name_changes_settle(disk, NULL);
     return result;
@@ -482,7 +483,7 @@ static lapse_result virtual_list(struct disk *base, void (*each)(void *arg, cons
 {
     struct virtual_disk *disk = disk_of(base);
     if (disk->stopped)
-        return fault(error, "data directory");
+        return fail_injected(error, "data directory");
     for (size_t i = 0; i < disk->now.n; i++)
         each(arg, disk->now.entries[i].name);
     return lapse_ok();
@@ -493,7 +494,7 @@ static lapse_result virtual_free_bytes(struct disk *base, uint64_t *bytes, struc
     struct virtual_disk *disk = disk_of(base);
     uint64_t used = 0;
     if (disk->stopped)
-        return fault(error, "data directory");
+        return fail_injected(error, "data directory");
     for (size_t i = 0; i < disk->now.n; i++)
         used += disk->now.entries[i].inode->now.size;
     *bytes = disk->capacity == 0 ? UINT64_MAX : disk->capacity > used ? disk->capacity - used : 0;
@@ -556,7 +557,7 @@ struct disk *virtual_disk_clone(const struct disk *base)
 void virtual_disk_crash(struct disk *base, struct prng *prng)
 {
     struct virtual_disk *disk = disk_of(base);
-    /* The inodes with a durable name, or one that may become durable. Only these can be opened later. */
+    /* Crash the inodes whose name is durable or may become durable. Only these can be opened later. */
     for (size_t i = 0; i < disk->n_name_changes; i++) {
         if (disk->name_changes[i].inode != NULL)
             inode_crash(disk->name_changes[i].inode, prng);

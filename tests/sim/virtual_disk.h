@@ -1,7 +1,7 @@
 /* An in-memory data directory that behaves like a disk in a crash: unsynced data may be kept, lost or torn.
  *
- * Each file has its current content, its durable content, and a list of the writes between the two. A crash replays
- * these writes in any order. Each survives completely, not at all, or in some of its 512-byte sectors. Likewise, each
+ * Each file has its current content, its durable content, and a list of the writes between the two. A crash treats
+ * these writes independently. Each survives completely, not at all, or in some of its 512-byte sectors. Likewise, each
  * creation, rename and removal that sync_directory has not yet covered may or may not survive. Synced data always
  * survives. An open file remains usable after it is removed. The disk is not thread-safe. */
 #ifndef LAPSE_TESTS_SIM_VIRTUAL_DISK_H
@@ -23,7 +23,7 @@ struct virtual_disk_counts {
 struct disk *virtual_disk_new(void);
 /* Frees the disk and any files that are still open, like the corresponding function of disk_ops. */
 void virtual_disk_free(struct disk *disk);
-/* Copies a disk's current and durable contents, but not its open files and faults. */
+/* Copies a disk's current contents, which are durable in the copy. Open files and faults are not copied. */
 struct disk *virtual_disk_clone(const struct disk *disk);
 
 /* Simulates a power loss, in which a random part of the unsynced writes survives. Open files must be closed before or

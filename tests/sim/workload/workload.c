@@ -1,4 +1,4 @@
-/* The first four commands assign roles. Then everybody works on the latest grants. */
+/* Number of recent grants that operations refer to, after the first commands have assigned the roles. */
 #include "tests/sim/workload/workload.h"
 
 #include <inttypes.h>
@@ -15,7 +15,7 @@
 #define RECENT 48u
 #define SUBJECTS 5u
 #define RESOURCES 6u
-#define SUBTREES_FROM 4u /* the last resources are requested as subtrees */
+#define SUBTREES_FROM 4u /* Resources from this number on are requested as subtrees. */
 
 struct known_grant {
     struct grant_id id;
@@ -25,7 +25,7 @@ struct known_grant {
 
 struct workload {
     struct sim *sim;
-    uint32_t n_roles; /* role bindings made so far */
+    uint32_t n_roles; /* Number of role bindings submitted so far. */
     struct known_grant recent[RECENT];
     uint64_t n_known;
     struct governance governance;
@@ -65,7 +65,7 @@ static void act_as_operator(struct workload_op *op)
     op->command.principal = slice_str(op->principal);
 }
 
-/* `suffix`: for a subtree's name. */
+/* Formats the name of a resource. `suffix` is appended if the resource is a subtree. */
 static struct slice name_resource(struct workload_op *op, uint32_t resource, const char *suffix)
 {
     snprintf(op->resource, sizeof(op->resource), "db/r%u%s", resource, resource < SUBTREES_FROM ? "" : suffix);
@@ -78,7 +78,7 @@ static void name_target(struct workload_op *op, uint32_t subject, uint32_t resou
     op->command.request.terms.resource = name_resource(op, resource, suffix);
 }
 
-/* --- Choosing --- */
+/* --- Choosing an operation ---------------------------------------------------------------------------------------- */
 
 /* Picks one of the latest grants, mostly a very recent one. */
 static const struct known_grant *draw_known(struct workload *workload)
@@ -97,10 +97,10 @@ static enum command_type draw_type(struct workload *workload)
     } kinds[] = {{COMMAND_REQUEST, 30},  {COMMAND_APPROVE, 30}, {COMMAND_DENY, 2},    {COMMAND_CANCEL, 3},
                  {COMMAND_USE, 10},      {COMMAND_COMPLETE, 4}, {COMMAND_REVOKE, 10}, {COMMAND_REVOKE_MATCHING, 2},
                  {COMMAND_RECORD_USE, 4}};
-    uint64_t ball = sim_below(workload->sim, 95);
+    uint64_t roll = sim_below(workload->sim, 95);
     size_t i = 0;
-    while (ball >= kinds[i].weight) {
-        ball -= kinds[i].weight;
+    while (roll >= kinds[i].weight) {
+        roll -= kinds[i].weight;
         i++;
     }
     return kinds[i].type;
@@ -137,8 +137,9 @@ void workload_probe(struct workload *workload, struct workload_op *op, bool is_r
     }
 }
 
-/* Extends a grant, mostly by its requester. The operation keeps subject and resource, which the command leaves out. */
-static void extend(struct workload *workload, struct workload_op *op)
+/* Extends a grant, mostly as its requester. The operation keeps the subject and the resource, which the command
+ * omits. */
+static void draw_extension(struct workload *workload, struct workload_op *op)
 {
     const struct known_grant *known = draw_known(workload);
     name_target(op, known->subject, known->resource, "/*");
@@ -154,7 +155,7 @@ static void request(struct workload *workload, struct workload_op *op)
     op->command.type = COMMAND_REQUEST;
     act_as(op, "user:req", sim_below(sim, 4));
     if (workload->n_known > 0 && governance_is_heavy(sim) && sim_chance(sim, 250000)) {
-        extend(workload, op);
+        draw_extension(workload, op);
     } else if (workload->n_known > 0 && sim_chance(sim, 250000)) {
         const struct known_grant *parent = draw_known(workload);
         op->command.request.terms.parent = parent->id;
@@ -178,18 +179,19 @@ static void bulk_revoke(struct workload *workload, struct workload_op *op)
     }
 }
 
-/* Under policies, requesters may try to approve themselves, and to use their other names. */
-static void decide(struct workload *workload, struct workload_op *op, const struct known_grant *known)
+/* Chooses the principal that approves or denies. Under policies, requesters may try to approve their own requests, also
+ * under their other names. */
+static void draw_approver(struct workload *workload, struct workload_op *op, const struct known_grant *known)
 {
     struct sim *sim = workload->sim;
-    uint64_t ball = governance_is_heavy(sim) ? sim_below(sim, 100) : 0;
+    uint64_t roll = governance_is_heavy(sim) ? sim_below(sim, 100) : 0;
     if (logins_are_there(sim) && sim_chance(sim, 400000)) {
         act_as(op, SIM_GROUP_MEMBERS, sim_below(sim, 2));
-    } else if (ball < 75) {
+    } else if (roll < 75) {
         act_as(op, "user:app", sim_below(sim, 3));
-    } else if (ball < 85) {
+    } else if (roll < 85) {
         act_as(op, "user:req", known->requester);
-    } else if (ball < 90) {
+    } else if (roll < 90) {
         act_as(op, "user:sub", known->subject);
     } else {
         static const char *const forms[] = {"spiffe://sim.test/user/req", "spiffe://sim.test/user/app",
@@ -198,8 +200,8 @@ static void decide(struct workload *workload, struct workload_op *op, const stru
     }
 }
 
-/* Picks one of the latest grants; in half of the cases one of the break-glass grants, if there are any. */
-static void govern(struct workload *workload, struct workload_op *op)
+/* Chooses a governance operation for one of the latest grants, preferably a break-glass grant. */
+static void draw_governance_op(struct workload *workload, struct workload_op *op)
 {
     const struct known_grant *known = workload->n_known == 0 ? NULL : draw_known(workload);
     for (int i = 0; known != NULL && !known->break_glass && i < 8 && sim_chance(workload->sim, 800000); i++) {
@@ -213,7 +215,7 @@ static void govern(struct workload *workload, struct workload_op *op)
     governance_next(&workload->governance, op, known == NULL ? NULL : &grant);
 }
 
-/* A node's batch, with one use of that grant. */
+/* Builds a node's usage batch with one entry for this grant. */
 static void record_use(struct workload *workload, struct workload_op *op, struct grant_id grant)
 {
     char id[GRANT_ID_TEXT_SIZE];
@@ -239,7 +241,7 @@ static void act_on(struct workload *workload, struct workload_op *op, enum comma
     switch (type) {
     case COMMAND_APPROVE:
     case COMMAND_DENY:
-        decide(workload, op, known);
+        draw_approver(workload, op, known);
         break;
     case COMMAND_USE:
         act_as(op, "user:ep", 1);
@@ -269,9 +271,9 @@ static bool all_know_the_next_level(const struct sim *sim)
     return true;
 }
 
-/* Uses the next release's command at any time: it must be refused, or known to all nodes. Sometimes it raises the
- * level. */
-static void upgrade(struct workload *workload, struct workload_op *op)
+/* Submits the next release's command at any time; it must be rejected unless all nodes support it. Sometimes raises the
+ * feature level instead. */
+static void draw_upgrade_op(struct workload *workload, struct workload_op *op)
 {
     struct sim *sim = workload->sim;
     act_as_operator(op);
@@ -285,15 +287,15 @@ static void upgrade(struct workload *workload, struct workload_op *op)
     }
 }
 
-static void next(struct workload *workload, struct workload_op *op)
+static void draw_next_op(struct workload *workload, struct workload_op *op)
 {
     struct sim *sim = workload->sim;
     if (sim_chance(sim, sim->profile->governance_ppm)) {
-        govern(workload, op);
+        draw_governance_op(workload, op);
         return;
     }
     if (sim->profile->upgrades && sim_chance(sim, 50000)) {
-        upgrade(workload, op);
+        draw_upgrade_op(workload, op);
         return;
     }
     if (workload->n_known > 0 && sim_chance(sim, 200000)) {
@@ -325,16 +327,16 @@ void workload_next(struct workload *workload, struct workload_op *op)
     } else if (logins_are_there(sim) && sim_chance(sim, sim->profile->logins_ppm)) {
         logins_next(&workload->logins, op);
     } else {
-        next(workload, op);
+        draw_next_op(workload, op);
         if (logins_are_there(sim)) {
             logins_call(&workload->logins, op);
         }
     }
 }
 
-/* --- A request's terms --- */
+/* --- Parameters of a request -------------------------------------------------------------------------------------- */
 
-/* From 50 ms to about a minute; short ones are as frequent as long ones. */
+/* Returns a duration from 50 ms to about 100 s, with a roughly uniform logarithm. */
 static int64_t draw_duration_ms(struct sim *sim)
 {
     return (50 + (int64_t)sim_below(sim, 50)) << sim_below(sim, 11);

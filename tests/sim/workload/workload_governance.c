@@ -26,7 +26,7 @@ bool governance_is_heavy(const struct sim *sim)
     return sim->profile->governance_ppm >= 100000;
 }
 
-/* --- What to do --- */
+/* --- Choosing an operation ---------------------------------------------------------------------------------------- */
 
 static enum command_type draw_kind(struct sim *sim)
 {
@@ -59,10 +59,10 @@ static enum command_type draw_kind(struct sim *sim)
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
         total += kinds[i].weight;
     }
-    uint64_t ball = sim_below(sim, total);
+    uint64_t roll = sim_below(sim, total);
     size_t i = 0;
-    while (ball >= kinds[i].weight) {
-        ball -= kinds[i].weight;
+    while (roll >= kinds[i].weight) {
+        roll -= kinds[i].weight;
         i++;
     }
     return kinds[i].type;
@@ -86,7 +86,8 @@ static struct slice name_object(struct workload_op *op, const char *prefix, uint
     return slice_str(op->name);
 }
 
-/* Picks subjects, requesters and approvers under both of their names, but never the operator or a point's principal. */
+/* Picks a subject, requester or approver under one of its names, but never the operator or an enforcement point's
+ * principal. */
 static struct slice draw_person(struct sim *sim, struct workload_op *op)
 {
     static const char *const forms[] = {"user:sub", "user:sub", "user:sub",
@@ -108,12 +109,12 @@ static void draw_roles(struct sim *sim, struct workload_op *op)
 static enum lock_kind draw_lock(struct sim *sim, struct workload_op *op)
 {
     static const char *const resources[] = {"db/r0", "db/r1", "db/r2", "db/r4/*", "db/r4/x", "db/*", "db/r5/*"};
-    uint64_t ball = sim_below(sim, 100);
-    if (ball < 55) {
+    uint64_t roll = sim_below(sim, 100);
+    if (roll < 55) {
         draw_person(sim, op);
         return LOCK_SUBJECT;
     }
-    if (ball < 60 && governance_is_heavy(sim)) {
+    if (roll < 60 && governance_is_heavy(sim)) {
         snprintf(op->member, sizeof(op->member), "ep%" PRIu64, sim_below(sim, POINT_IDS));
         return LOCK_POINT;
     }
@@ -128,7 +129,7 @@ static void put_lock_name(enum lock_kind kind, const char *target, char out[48])
     CHECK(fits);
 }
 
-/* Picks a lock, mostly one that was set lately. */
+/* Picks a lock, mostly one that was set recently. */
 static void name_lock(struct governance *governance, struct workload_op *op)
 {
     struct sim *sim = governance->sim;
@@ -154,7 +155,7 @@ static void close_review(struct sim *sim, struct workload_op *op, const struct g
     }
 }
 
-static void name_what(struct governance *governance, struct workload_op *op)
+static void draw_target(struct governance *governance, struct workload_op *op)
 {
     struct sim *sim = governance->sim;
     struct command *command = &op->command;
@@ -178,9 +179,10 @@ static void name_what(struct governance *governance, struct workload_op *op)
         command->close_campaign.name = name_object(op, "c", sim_below(sim, CAMPAIGNS));
         break;
     case COMMAND_SET_LIFECYCLE:
-        command->set_lifecycle.settings = slice_str("\x08\x01"); /* one mover: so that holds open among so few */
+        /* A threshold of one mover, so that holds open with so few users. */
+        command->set_lifecycle.settings = slice_str("\x08\x01");
         break;
-    case COMMAND_PREFER_LEADER: /* up to three of the nodes 3, 1, 2, 3, 1 in a row */
+    case COMMAND_PREFER_LEADER: /* Up to three consecutive nodes of the sequence 3, 1, 2, 3, 1. */
         command->prefer_leader.preference =
             slice_of(&"\n\2\10\3\n\2\10\1\n\2\10\2\n\2\10\3\n\2\10\1"[4 * sim_below(sim, 3)], 4 * sim_below(sim, 4));
         break;
@@ -232,14 +234,14 @@ void governance_next(struct governance *governance, struct workload_op *op, cons
     } else if (command->type == COMMAND_LOCK) {
         op->lock_kind = draw_lock(sim, op);
     } else {
-        name_what(governance, op);
+        draw_target(governance, op);
     }
 }
 
-/* --- What is in it --- */
+/* --- Filling in values -------------------------------------------------------------------------------------------- */
 
-/* The value stands in the operation's own memory. */
-static void end_value(struct workload_op *op, struct buf *out, lapse_result encoded)
+/* Copies the encoded value into the operation's memory, sets it as the command's object, and frees `out`. */
+static void store_value(struct workload_op *op, struct buf *out, lapse_result encoded)
 {
     CHECK(lapse_is_ok(encoded) && out->len <= sizeof(op->value));
     memcpy(op->value, out->data, out->len);
@@ -255,20 +257,21 @@ static void fill_lock(struct sim *sim, struct workload_op *op, int64_t now_ms)
     }
     struct buf out;
     buf_init(&out, sizeof(op->value));
-    end_value(op, &out, lock_encode(&lock, &out));
+    store_value(op, &out, lock_encode(&lock, &out));
 }
 
-/* Lists of patterns, with a space between each. */
+/* A policy under construction, with storage for its rules and patterns. */
 struct draft {
     struct policy_rule rules[DRAWN_RULES + 2];
     struct slice items[PATTERNS_MAX];
     uint32_t n_items, n_rules;
 };
 
-static struct policy_patterns list(struct draft *draft, const char *texts)
+/* Parses a space-separated list of patterns into the draft's storage. */
+static struct policy_patterns parse_patterns(struct draft *draft, const char *string)
 {
     struct policy_patterns patterns = {.items = draft->items + draft->n_items};
-    struct slice rest = slice_str(texts);
+    struct slice rest = slice_str(string);
     while (draft->n_items < PATTERNS_MAX && scope_next(&rest, &draft->items[draft->n_items])) {
         draft->n_items++;
         patterns.n++;
@@ -282,16 +285,16 @@ static struct policy_rule *add_rule(struct draft *draft, const char *name, const
     CHECK(draft->n_rules < ARRAY_LEN(draft->rules));
     struct policy_rule *rule = &draft->rules[draft->n_rules++];
     *rule = (struct policy_rule){.name = slice_str(name),
-                                 .requesters = list(draft, "*"),
-                                 .subjects = list(draft, "*"),
-                                 .resources = list(draft, resources),
+                                 .requesters = parse_patterns(draft, "*"),
+                                 .subjects = parse_patterns(draft, "*"),
+                                 .resources = parse_patterns(draft, resources),
                                  .delegation_depth = 4};
     return rule;
 }
 
 static void add_step(struct draft *draft, struct policy_rule *rule, uint32_t count, const char *approvers)
 {
-    rule->steps[rule->n_steps++] = (struct policy_step){count, list(draft, approvers)};
+    rule->steps[rule->n_steps++] = (struct policy_step){count, parse_patterns(draft, approvers)};
 }
 
 static void draw_limits(struct sim *sim, struct policy_rule *rule)
@@ -335,28 +338,28 @@ static void draw_rule(struct sim *sim, struct draft *draft)
     static const char *const resources[] = {"db/r0", "db/r1 db/r2", "db/r3 db/r4/*", "db/r4/* db/r5/*", "db/*"};
     static const char *const requesters[] = {"user:req*", "user:req0 user:req1", "user:req2", "*"};
     struct policy_rule *rule = add_rule(draft, names[draft->n_rules], PICK(sim, resources));
-    rule->requesters = list(draft, PICK(sim, requesters));
-    uint64_t ball = sim_below(sim, 10);
-    if (ball == 0) {
+    rule->requesters = parse_patterns(draft, PICK(sim, requesters));
+    uint64_t roll = sim_below(sim, 10);
+    if (roll == 0) {
         static const char *const denied[] = {"db/r0", "db/r4/x", "db/r5/x", "db/r4/*"};
         *rule = (struct policy_rule){.name = rule->name,
                                      .deny = true,
-                                     .requesters = list(draft, "user:req2 user:req3"),
-                                     .resources = list(draft, PICK(sim, denied))};
+                                     .requesters = parse_patterns(draft, "user:req2 user:req3"),
+                                     .resources = parse_patterns(draft, PICK(sim, denied))};
         return;
     }
     draw_approval(sim, draft, rule);
     draw_limits(sim, rule);
-    rule->break_glass = ball == 1;
+    rule->break_glass = roll == 1;
     rule->review_within_ms = rule->break_glass ? sim_between(sim, 1000, 4000) : 0;
-    rule->eligibility = ball == 2 || ball == 3;
+    rule->eligibility = roll == 2 || roll == 3;
     rule->token = (enum token_rule)sim_below(sim, 3);
     rule->delegation_depth = (uint32_t)sim_below(sim, 4);
     rule->max_duration_ms = sim_chance(sim, 300000) ? sim_between(sim, 5000, 60000) : 0;
     rule->decide_within_ms = sim_chance(sim, 300000) ? sim_between(sim, 1000, 3000) : 0;
 }
 
-/* The policy for everything that no other one covers: it needs one approver, and none in an emergency. */
+/* Drafts the fallback policy for all resources. It requires one approver, and sometimes none for break-glass access. */
 static void draft_base(struct sim *sim, struct draft *draft)
 {
     struct policy_rule *emergency = add_rule(draft, "emergency", "*");
@@ -386,7 +389,7 @@ static void fill_policy(struct governance *governance, struct workload_op *op)
     policy.rules = draft.rules;
     policy.n_rules = draft.n_rules;
     buf_init(&out, sizeof(op->value));
-    end_value(op, &out, policy_encode(&policy, &out));
+    store_value(op, &out, policy_encode(&policy, &out));
 }
 
 static void fill_eligibility(struct sim *sim, struct workload_op *op, int64_t now_ms)
@@ -401,7 +404,7 @@ static void fill_eligibility(struct sim *sim, struct workload_op *op, int64_t no
                                       .expires_ms = now_ms + sim_between(sim, 100, 8000)};
     struct buf out;
     buf_init(&out, sizeof(op->value));
-    end_value(op, &out, eligibility_encode(&eligibility, &out));
+    store_value(op, &out, eligibility_encode(&eligibility, &out));
 }
 
 static void fill_campaign(struct sim *sim, struct workload_op *op, int64_t now_ms)
@@ -410,7 +413,7 @@ static void fill_campaign(struct sim *sim, struct workload_op *op, int64_t now_m
     struct campaign campaign = {.name = name_object(op, "c", sim_below(sim, CAMPAIGNS)),
                                 .due_ms = now_ms + sim_between(sim, 100, 3000),
                                 .reason = slice_str("each quarter")};
-    /* Never the approvers: they would lapse, and nothing would be approved any more. */
+    /* Never include the approvers, because they would lose their role and nothing would be approved any more. */
     campaign.members[campaign.n_members++] = slice_str("user:req*");
     if (sim_chance(sim, 500000)) {
         campaign.members[campaign.n_members++] = slice_str("user:stand-in");
@@ -420,10 +423,10 @@ static void fill_campaign(struct sim *sim, struct workload_op *op, int64_t now_m
     }
     struct buf out;
     buf_init(&out, sizeof(op->value));
-    end_value(op, &out, campaign_encode(&campaign, &out));
+    store_value(op, &out, campaign_encode(&campaign, &out));
 }
 
-/* Mostly a new token, sometimes one of another grant. */
+/* Mostly generates a new token, and sometimes reuses the token of another grant. */
 static void fill_token(struct governance *governance, struct workload_op *op)
 {
     if (!sim_chance(governance->sim, 150000) || !governance_draw_token(governance, op->value)) {
@@ -432,7 +435,7 @@ static void fill_token(struct governance *governance, struct workload_op *op)
     op->command.set_token.token_sha256 = slice_of(op->value, 32);
 }
 
-/* Few accounts, so that they come and go again. */
+/* Builds a standing-access report. It uses few accounts, so that they repeatedly appear and disappear. */
 static void fill_standing(struct sim *sim, struct workload_op *op)
 {
     static const char *const accounts[] = {"dev1", "dev2", "app"};
@@ -447,10 +450,10 @@ static void fill_standing(struct sim *sim, struct workload_op *op)
     struct wire_writer writer = wire_writer(&out);
     standing_scan_write(&writer, &scan);
     standing_finding_put(&writer, FIELD_STANDING_SCAN_CHANGES, &finding);
-    end_value(op, &out, writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok());
+    store_value(op, &out, writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok());
 }
 
-/* The point "ep1" belongs to "user:ep1". */
+/* Builds a catalog. The enforcement point "ep1" belongs to "user:ep1". */
 static void fill_catalog(struct sim *sim, struct workload_op *op)
 {
     const struct catalog catalog = {.point = slice_str(op->principal + strlen("user:")),
@@ -461,10 +464,11 @@ static void fill_catalog(struct sim *sim, struct workload_op *op)
     buf_init(&out, sizeof(op->value));
     struct wire_writer writer = wire_writer(&out);
     catalog_write(&writer, &catalog);
-    end_value(op, &out, writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok());
+    store_value(op, &out, writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok());
 }
 
-/* A policy and an eligibility that the caller takes for new ones. Sometimes a third item is refused behind them. */
+/* Builds a change set with a policy and an eligibility that the caller assumes to be new. Sometimes a third item
+ * follows, which is rejected. */
 static void fill_changes(struct governance *governance, struct workload_op *op, int64_t now_ms)
 {
     struct sim *sim = governance->sim;
@@ -485,7 +489,7 @@ static void fill_changes(struct governance *governance, struct workload_op *op, 
     if (sim_chance(sim, 200000)) {
         change_item_put(&writer, FIELD_CHANGE_SET_ITEMS, &(struct change_item){ITEM_ISSUER, slice_str("none"), true});
     }
-    end_value(op, &out, writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok());
+    store_value(op, &out, writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok());
 }
 
 void governance_fill(struct governance *governance, struct workload_op *op, int64_t now_ms)

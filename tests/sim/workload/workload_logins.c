@@ -15,9 +15,9 @@ bool logins_are_there(const struct sim *sim)
     return sim->profile->logins_ppm > 0;
 }
 
-/* --- Whose --- */
+/* --- Choosing a user ---------------------------------------------------------------------------------------------- */
 
-/* Returns a recent key of the subject, whose login may have ended, or NULL. */
+/* Returns a recent key of the subject, whose login may no longer be valid, or NULL. */
 static const uint8_t *logins_draw_key(const struct logins *logins, const char *subject)
 {
     const struct known_login *fitting[ARRAY_LEN(logins->recent)];
@@ -47,31 +47,31 @@ static struct slice draw_person(struct sim *sim, char out[32])
     return slice_str(out);
 }
 
-/* Picks one of the latest; NULL: there is none. */
+/* Picks one of the latest logins. Returns NULL if there is none. */
 static const struct known_login *draw_known(const struct logins *logins)
 {
     uint64_t n = logins->n < ARRAY_LEN(logins->recent) ? logins->n : ARRAY_LEN(logins->recent);
     return n == 0 ? NULL : &logins->recent[(logins->n - 1 - sim_below(logins->sim, n)) % ARRAY_LEN(logins->recent)];
 }
 
-/* --- What to do --- */
+/* --- Choosing an operation ---------------------------------------------------------------------------------------- */
 
 static enum command_type draw_type(struct sim *sim)
 {
-    uint64_t ball = sim_below(sim, 100);
-    return ball < 38   ? COMMAND_LOG_IN
-           : ball < 49 ? COMMAND_ADD_ACCOUNT
-           : ball < 50 ? COMMAND_REMOVE_ACCOUNT
-           : ball < 72 ? COMMAND_RENEW_LOGIN
-           : ball < 88 ? COMMAND_LOG_OUT
-           : ball < 92 ? COMMAND_PUT_ISSUER
-           : ball < 98 ? COMMAND_SET_ROLES
-           : ball < 99 ? (sim_chance(sim, 500000) ? COMMAND_REMOVE_ISSUER : COMMAND_REGISTER_CERTIFICATE)
+    uint64_t roll = sim_below(sim, 100);
+    return roll < 38   ? COMMAND_LOG_IN
+           : roll < 49 ? COMMAND_ADD_ACCOUNT
+           : roll < 50 ? COMMAND_REMOVE_ACCOUNT
+           : roll < 72 ? COMMAND_RENEW_LOGIN
+           : roll < 88 ? COMMAND_LOG_OUT
+           : roll < 92 ? COMMAND_PUT_ISSUER
+           : roll < 98 ? COMMAND_SET_ROLES
+           : roll < 99 ? (sim_chance(sim, 500000) ? COMMAND_REMOVE_ISSUER : COMMAND_REGISTER_CERTIFICATE)
                        : COMMAND_RELEASE_NAME;
 }
 
-/* Writes the provider's present name of somebody to op->subject. */
-static void draw_called(struct sim *sim, struct workload_op *op)
+/* Writes the user's current name at the identity provider to op->subject. */
+static void draw_provider_name(struct sim *sim, struct workload_op *op)
 {
     if (sim_chance(sim, 150000)) {
         draw_person(sim, op->subject);
@@ -88,7 +88,7 @@ static void log_in(struct logins *logins, struct workload_op *op)
         snprintf(op->member, sizeof(op->member), "a stranger");
         draw_person(sim, op->subject);
     } else {
-        draw_called(sim, op);
+        draw_provider_name(sim, op);
     }
     if (logins->expects) {
         memcpy(op->login, logins->expected, sizeof(op->login));
@@ -98,15 +98,15 @@ static void log_in(struct logins *logins, struct workload_op *op)
     }
 }
 
-static void renew(struct sim *sim, struct workload_op *op, const struct known_login *known)
+static void renew_login(struct sim *sim, struct workload_op *op, const struct known_login *known)
 {
     snprintf(op->member, sizeof(op->member), "%s", known->account);
-    draw_called(sim, op);
+    draw_provider_name(sim, op);
     memcpy(op->login, known->key, sizeof(op->login));
 }
 
-/* Chooses the account's person, mostly the one who opened it. An operator adds the account, or the person's certificate
- * with the next key does. */
+/* Chooses an account and its owner, mostly the user who opened it. Either an operator adds the account, or the user
+ * does so with a certificate and the key of the next login. */
 static void add_account(struct sim *sim, struct workload_op *op)
 {
     draw_person(sim, op->member);
@@ -120,7 +120,7 @@ static void add_account(struct sim *sim, struct workload_op *op)
     }
 }
 
-/* Ends one login or all of somebody's, as that person or as an operator. */
+/* Revokes one login or all logins of a user, as that user or as an operator. */
 static void log_out(struct logins *logins, struct workload_op *op, const struct known_login *known)
 {
     struct sim *sim = logins->sim;
@@ -153,7 +153,7 @@ void logins_next(struct logins *logins, struct workload_op *op)
     if (command->type == COMMAND_LOG_IN) {
         log_in(logins, op);
     } else if (command->type == COMMAND_RENEW_LOGIN) {
-        renew(sim, op, known);
+        renew_login(sim, op, known);
     } else if (command->type == COMMAND_ADD_ACCOUNT) {
         add_account(sim, op);
     } else if (command->type == COMMAND_REMOVE_ACCOUNT) {
@@ -176,9 +176,9 @@ void logins_next(struct logins *logins, struct workload_op *op)
     command->principal = by_issuer ? (struct slice){0} : slice_str(op->principal);
 }
 
-/* --- What the issuer says --- */
+/* --- Filling in values -------------------------------------------------------------------------------------------- */
 
-static void end_value(struct workload_op *op, struct buf *out, lapse_result encoded)
+static void store_value(struct workload_op *op, struct buf *out, lapse_result encoded)
 {
     CHECK(lapse_is_ok(encoded) && out->len <= sizeof(op->value));
     memcpy(op->value, out->data, out->len);
@@ -201,7 +201,7 @@ static void fill_login(struct sim *sim, struct workload_op *op)
         login.groups[login.n_groups++] = slice_str("group:everybody");
     }
     buf_init(&out, sizeof(op->value));
-    end_value(op, &out, login_encode(&login, &out));
+    store_value(op, &out, login_encode(&login, &out));
 }
 
 static void fill_issuer(struct workload_op *op)
@@ -213,7 +213,7 @@ static void fill_issuer(struct workload_op *op)
                                   .person.groups = slice_str("groups")};
     struct buf out;
     buf_init(&out, sizeof(op->value));
-    end_value(op, &out, issuer_encode(&issuer, &out));
+    store_value(op, &out, issuer_encode(&issuer, &out));
 }
 
 static void fill_account(struct workload_op *op)
@@ -228,7 +228,7 @@ static void fill_account(struct workload_op *op)
         account.id = slice_str(op->member);
     }
     buf_init(&out, sizeof(op->value));
-    end_value(op, &out, account_encode(&account, &out));
+    store_value(op, &out, account_encode(&account, &out));
 }
 
 void logins_fill(struct logins *logins, struct workload_op *op)

@@ -7,10 +7,10 @@
 #include "proto/policy/policy.h"
 
 #define AGENTS "spiffe://sim.test/a"
-/* Answers for the agents, and is now and then locked by workload_governance.c. */
+/* The user who is responsible for the AI agents. workload_governance.c sometimes locks this user. */
 #define OWNER "user:sub0"
 
-static struct slice name(char out[32], const char *text)
+static struct slice copy_name(char out[32], const char *text)
 {
     snprintf(out, 32, "%s", text);
     return slice_str(out);
@@ -22,7 +22,7 @@ static struct slice draw_agent(struct sim *sim, char out[32])
     return slice_str(out);
 }
 
-/* Budgets are so small, and pauses so short, that a run meets each limit often. */
+/* Builds the agents' policy. Budgets are small and pauses are short, so that a run often reaches each limit. */
 static void apply_policy(struct sim *sim, struct workload_op *op)
 {
     struct slice agents = slice_str(AGENTS "*"), owner = slice_str(OWNER),
@@ -65,18 +65,18 @@ static void request(struct tasks *tasks, struct workload_op *op, uint64_t known)
                                             "db/r0",   SIM_HARMLESS, SIM_HARMLESS, SIM_HARMFUL, SIM_DENIED};
     struct sim *sim = tasks->sim;
     struct grant *terms = &op->command.request.terms;
-    const uint64_t ball = tasks->n_grants == 0 ? 0 : sim_below(sim, 100);
+    const uint64_t roll = tasks->n_grants == 0 ? 0 : sim_below(sim, 100);
     op->command.type = COMMAND_REQUEST;
     op->command.principal =
-        ball < 30 ? draw_agent(sim, op->principal) : name(op->principal, tasks->grants[known].subject);
-    terms->subject = sim_chance(sim, 250000) ? draw_agent(sim, op->subject) : name(op->subject, op->principal);
+        roll < 30 ? draw_agent(sim, op->principal) : copy_name(op->principal, tasks->grants[known].subject);
+    terms->subject = sim_chance(sim, 250000) ? draw_agent(sim, op->subject) : copy_name(op->subject, op->principal);
     terms->resource = slice_str(resources[sim_below(sim, ARRAY_LEN(resources))]);
-    if (ball >= 92) {
+    if (roll >= 92) {
         *terms = (struct grant){.extends = tasks->grants[known].id};
-        (void)name(op->subject, op->principal);
-    } else if (ball >= 85) {
+        (void)copy_name(op->subject, op->principal);
+    } else if (roll >= 85) {
         terms->task_id = tasks->grants[known].id;
-    } else if (ball >= 65) {
+    } else if (roll >= 65) {
         terms->parent = tasks->grants[known].id;
         terms->resource = slice_str("db/r4/x");
     }
@@ -88,35 +88,35 @@ void tasks_next(struct tasks *tasks, struct workload_op *op)
     struct sim *sim = tasks->sim;
     struct command *command = &op->command;
     const uint64_t n = tasks->n_grants < KNOWN_TASK_GRANTS ? tasks->n_grants : KNOWN_TASK_GRANTS;
-    const uint64_t known = n == 0 ? 0 : sim_below(sim, n), ball = n == 0 ? 10 : sim_below(sim, 100);
+    const uint64_t known = n == 0 ? 0 : sim_below(sim, n), roll = n == 0 ? 10 : sim_below(sim, 100);
     op->of_agents = true;
-    command->principal = name(op->principal, "user:operator");
+    command->principal = copy_name(op->principal, "user:operator");
     if (!tasks->has_role) {
         command->type = COMMAND_SET_ROLES;
         command->set_roles.member = slice_str(AGENTS "*");
         command->set_roles.roles = ROLE_REQUESTER;
         return;
     }
-    if (!tasks->has_policy || ball < 1) {
+    if (!tasks->has_policy || roll < 1) {
         apply_policy(sim, op);
         return;
     }
-    if (ball < 50) {
+    if (roll < 50) {
         request(tasks, op, known);
         return;
     }
-    if (ball < 72) {
+    if (roll < 72) {
         command->type = COMMAND_USE;
         command->use.count = 1 + (uint32_t)sim_below(sim, 2);
-        command->principal = name(op->principal, "user:ep1");
-    } else if (ball < 88) {
-        command->type = ball < 85 ? COMMAND_APPROVE : COMMAND_DENY;
-        command->principal = name(op->principal, "user:app0");
-    } else if (ball < 96) {
+        command->principal = copy_name(op->principal, "user:ep1");
+    } else if (roll < 88) {
+        command->type = roll < 85 ? COMMAND_APPROVE : COMMAND_DENY;
+        command->principal = copy_name(op->principal, "user:app0");
+    } else if (roll < 96) {
         command->type = COMMAND_REVOKE;
     } else {
         command->type = COMMAND_COMPLETE;
-        command->principal = name(op->principal, tasks->grants[known].subject);
+        command->principal = copy_name(op->principal, tasks->grants[known].subject);
     }
     command_set_grant(command, tasks->grants[known].id);
 }
@@ -128,6 +128,6 @@ void tasks_succeeded(struct tasks *tasks, const struct workload_op *op)
     if (op->command.type == COMMAND_REQUEST) {
         const uint64_t at = tasks->n_grants++ % KNOWN_TASK_GRANTS;
         tasks->grants[at].id = op->command.request.grant;
-        (void)name(tasks->grants[at].subject, op->subject);
+        (void)copy_name(tasks->grants[at].subject, op->subject);
     }
 }
