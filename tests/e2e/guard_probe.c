@@ -1,33 +1,34 @@
-/* guard-probe: an enforcement point for tests. It opens a guard by liblapse and asks it the same questions over and
- * over, as fast as it is told to, and leaves a record that survives its own kill -9.
+/* guard-probe is an enforcement point for tests. It opens a guard with liblapse, repeats the same checks at a
+ * configurable rate, and keeps a record of them that survives kill -9.
  *
- *   guard-probe --endpoints E --certificate C --key K --authorities A --id ID --scope S... --slots FILE
- *               [--ends nothing|sessions|always] [--lease-ms N] [--session-end-ms N] [--use-batch-size N] [--pause-us N]
- *               [--end-sessions-when-stale] [--location NAME] [--max-work-ms N]
+ *    guard-probe --endpoints E --certificate C --key K --authorities A --id ID --scope S... --slots FILE
+ *                [--ends nothing|sessions|always] [--lease-ms N] [--session-end-ms N] [--use-batch-size N] [--pause-us N]
+ *                [--end-sessions-when-stale] [--location NAME] [--max-work-ms N]
  *
  * The default is `--ends always`. With --location, the probe registers that location for each pattern of its scope. It
  * prints {"kind": "scan"} when the guard requests a scan, and completes the scan when it receives "scanned".
  *
- * Each question that is asked for good ("watch") has a slot of 64 bytes in FILE, which is mapped: when the latest check
- * that permitted it *began*, and how often it was asked. A revocation that has returned OK is wrong if a slot holds a
- * later beginning. The clock is CLOCK_MONOTONIC, which all processes of a machine share.
+ * Each repeated check ("watch") has a slot of 64 bytes in the memory-mapped FILE. The slot records when the latest
+ * permitting check *began*, and how often the check has run. A revocation that has returned OK is wrong if a slot holds
+ * a later start time. The clock is CLOCK_MONOTONIC, which all processes of a machine share.
  *
- * Commands come on standard input, a line each; every answer and all that happens meanwhile is an object of JSON on a
- * line of standard output, with its kind and "at_ns". Words are separated by one space.
+ * Commands are read from standard input, one per line, with words separated by one space. Each response and each event
+ * is printed as one line of JSON on standard output, with its "kind" and "at_ns".
  *
- *   watch NAME SUBJECT RESOURCE ACTION    {"kind": "watch", "slot": N}; from now on "change" when its decision changes
- *   check SUBJECT RESOURCE ACTION         {"kind": "check", "permit": ..., "verdict": ..., ...}
- *   wait REVISION MS                      {"kind": "wait", "code": ..., "message": ...}
- *   session SUBJECT RESOURCE ACTION DESCRIPTION
- *                                         {"kind": "session", "number": N or 0, "verdict": ..., "grant": ...}
- *   end NUMBER                            ends that session of itself
- *   hold | release [FAILURE]              sessions whose grants end are kept running, until "release" ends them
- *   fail REASON                           reports that the termination of each held session has failed, and keeps them
- *   scanned                               completes the running scan
- *   spend THREADS SUBJECT RESOURCE ACTION begins to spend uses without a pause
- *   rest                                  {"kind": "rest", "permits": N, "denials": N, "unknown": N}
- *   status                                {"kind": "status", ...}
- *   quit                                  closes the guard, with its goodbye, and ends; so does the end of the input */
+ *    watch NAME SUBJECT RESOURCE ACTION    {"kind": "watch", "slot": N}; then "change" whenever its decision changes
+ *    check SUBJECT RESOURCE ACTION         {"kind": "check", "permit": ..., "verdict": ..., ...}
+ *    wait REVISION MS                      {"kind": "wait", "code": ..., "message": ...}
+ *    session SUBJECT RESOURCE ACTION DESCRIPTION
+ *                                          {"kind": "session", "number": N or 0, "verdict": ..., "grant": ...}
+ *    end NUMBER                            closes that session, as if its user had disconnected
+ *    hold | release [FAILURE]              keeps sessions open that the guard terminates, until "release" closes them
+ *    fail REASON                           reports that the termination of each held session has failed, and keeps them
+ *    scanned                               completes the running scan
+ *    spend THREADS SUBJECT RESOURCE ACTION starts consuming uses continuously
+ *    rest                                  {"kind": "rest", "permits": N, "denials": N, "unknown": N}
+ *    status                                {"kind": "status", ...}
+ *    quit                                  closes and deregisters the guard, and exits; so does the end of the input
+ */
 #include <fcntl.h>
 #include <getopt.h>
 #include <inttypes.h>
@@ -50,9 +51,9 @@
 #define TEXT_MAX 256u
 
 struct slot {
-    _Atomic(int64_t) permit_began_ns, permit_ended_ns; /* of the latest check that permitted */
-    _Atomic(int64_t) permit_began_boot_ns;             /* the same by CLOCK_BOOTTIME */
-    _Atomic(int64_t) asked_ns;                         /* beginning of the latest check that has returned */
+    _Atomic(int64_t) permit_began_ns, permit_ended_ns; /* Start and end of the latest permitting check. */
+    _Atomic(int64_t) permit_began_boot_ns;             /* The same start on CLOCK_BOOTTIME. */
+    _Atomic(int64_t) asked_ns;                         /* Start of the latest check that has returned. */
     _Atomic(uint64_t) permits, denials;
     uint64_t unused[2];
 };
@@ -60,12 +61,12 @@ _Static_assert(sizeof(struct slot) == 64, "tests/e2e/probe.py reads it");
 
 struct question {
     char name[TEXT_MAX], subject[TEXT_MAX], resource[TEXT_MAX], action[TEXT_MAX];
-    const char *verdict; /* of the latest check; NULL: none yet */
+    const char *verdict; /* Verdict of the latest check; NULL before the first. */
     bool permit;
 };
 
 struct session {
-    struct lapse_guard_session *handle; /* NULL: ended */
+    struct lapse_guard_session *handle; /* NULL once the session is closed. */
     bool ending;
 };
 
@@ -88,7 +89,7 @@ struct probe {
     pthread_t hammer;
     struct spender spenders[SPENDERS_MAX];
     uint32_t n_spenders;
-    pthread_mutex_t lock; /* sessions */
+    pthread_mutex_t lock; /* Protects the sessions. */
     struct session sessions[SESSIONS_MAX];
     uint32_t n_sessions;
     bool holds;
@@ -101,8 +102,8 @@ static int64_t clock_ns(clockid_t clock)
     return now.tv_sec * 1000000000LL + now.tv_nsec;
 }
 
-/* Takes the object. */
-static void say(const char *kind, json_t *object)
+/* Prints `object` as one line with its kind and the time, and releases it. */
+static void print_event(const char *kind, json_t *object)
 {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
     CHECK(object != NULL);
@@ -122,7 +123,7 @@ static void die(const char *what)
     exit(64);
 }
 
-/* ---- Questions that are asked for good */
+/* --- Repeated checks ---------------------------------------------------------------------------------------------- */
 
 static struct lapse_guard_query query_of(const struct question *question)
 {
@@ -137,17 +138,17 @@ static json_t *json_decision(const struct lapse_guard_decision *decision)
                      (json_int_t)decision->staleness_ms, "valid_for_ms", (json_int_t)decision->valid_for_ms);
 }
 
-static void tell_change(const struct question *question, const struct lapse_guard_decision *decision, int64_t began_ns,
-                        int64_t began_boot_ns)
+static void print_change(const struct question *question, const struct lapse_guard_decision *decision, int64_t began_ns,
+                         int64_t began_boot_ns)
 {
     json_t *change = json_decision(decision);
     json_object_set_new(change, "name", json_string(question->name));
     json_object_set_new(change, "began_ns", json_integer(began_ns));
     json_object_set_new(change, "began_boot_ns", json_integer(began_boot_ns));
-    say("change", change);
+    print_event("change", change);
 }
 
-static void note(struct slot *slot, bool permit, int64_t began_ns, int64_t began_boot_ns)
+static void record_decision(struct slot *slot, bool permit, int64_t began_ns, int64_t began_boot_ns)
 {
     if (permit) {
         slot->permit_began_boot_ns = began_boot_ns;
@@ -160,37 +161,37 @@ static void note(struct slot *slot, bool permit, int64_t began_ns, int64_t began
     slot->asked_ns = began_ns;
 }
 
-/* The clocks are read before the check: what counts is when it began. */
-static void ask(struct probe *probe, uint32_t i)
+/* Runs repeated check `i`. The clocks are read first, because tests need the time at which the check began. */
+static void run_check(struct probe *probe, uint32_t i)
 {
     struct question *question = &probe->questions[i];
     struct lapse_guard_query query = query_of(question);
     struct lapse_guard_decision decision;
     int64_t began_boot_ns = clock_ns(CLOCK_BOOTTIME), began_ns = clock_ns(CLOCK_MONOTONIC);
     bool permit = lapse_guard_check(probe->guard, &query, &decision);
-    note(&probe->slots[i], permit, began_ns, began_boot_ns);
+    record_decision(&probe->slots[i], permit, began_ns, began_boot_ns);
     if (question->verdict != NULL && question->permit == permit && strcmp(question->verdict, decision.verdict) == 0)
         return;
     question->verdict = decision.verdict;
     question->permit = permit;
-    tell_change(question, &decision, began_ns, began_boot_ns);
+    print_change(question, &decision, began_ns, began_boot_ns);
 }
 
-static void *hammer(void *arg)
+static void *repeat_checks(void *arg)
 {
     struct probe *probe = arg;
     const struct timespec pause = {.tv_sec = probe->pause_us / 1000000, .tv_nsec = probe->pause_us % 1000000 * 1000};
     while (!probe->stops) {
         uint32_t n = probe->n_questions;
         for (uint32_t i = 0; i < n; i++)
-            ask(probe, i);
+            run_check(probe, i);
         if (probe->pause_us > 0)
             nanosleep(&pause, NULL);
     }
     return NULL;
 }
 
-static void fill(struct question *question, char *const words[])
+static void fill_query(struct question *question, char *const words[])
 {
     snprintf(question->subject, TEXT_MAX, "%s", words[0]);
     snprintf(question->resource, TEXT_MAX, "%s", words[1]);
@@ -203,9 +204,9 @@ static void cmd_watch(struct probe *probe, char *const words[])
     if (i == WATCHES_MAX)
         die("too many questions");
     snprintf(probe->questions[i].name, TEXT_MAX, "%s", words[0]);
-    fill(&probe->questions[i], words + 1);
+    fill_query(&probe->questions[i], words + 1);
     probe->n_questions = i + 1;
-    say("watch", json_pack("{s:i}", "slot", (int)i));
+    print_event("watch", json_pack("{s:i}", "slot", (int)i));
 }
 
 static void cmd_check(struct probe *probe, char *const words[])
@@ -213,7 +214,7 @@ static void cmd_check(struct probe *probe, char *const words[])
     const struct lapse_guard_query query = {.subject = words[0], .resource = words[1], .action = words[2]};
     struct lapse_guard_decision decision;
     (void)lapse_guard_check(probe->guard, &query, &decision);
-    say("check", json_decision(&decision));
+    print_event("check", json_decision(&decision));
 }
 
 static void cmd_wait(struct probe *probe, char *const words[])
@@ -221,9 +222,9 @@ static void cmd_wait(struct probe *probe, char *const words[])
     struct lapse_error error = {.code = LAPSE_OK};
     uint64_t revision = strtoull(words[0], NULL, 10);
     if (lapse_is_ok(lapse_guard_wait_revision(probe->guard, revision, (uint32_t)atol(words[1]), &error)))
-        say("wait", json_pack("{s:i}", "code", 0));
+        print_event("wait", json_pack("{s:i}", "code", 0));
     else
-        say("wait", json_pack("{s:i, s:s}", "code", (int)error.code, "message", error.message));
+        print_event("wait", json_pack("{s:i, s:s}", "code", (int)error.code, "message", error.message));
 }
 
 static void cmd_status(struct probe *probe, char *const words[])
@@ -231,18 +232,19 @@ static void cmd_status(struct probe *probe, char *const words[])
     (void)words;
     struct lapse_guard_status status;
     lapse_guard_get_status(probe->guard, &status);
-    say("status",
-        json_pack("{s:s, s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "state",
-                  lapse_guard_state_name(status.state), "message", status.message, "endpoint", status.endpoint,
-                  "revision", (json_int_t)status.revision, "staleness_ms", (json_int_t)status.staleness_ms,
-                  "valid_for_ms", (json_int_t)status.valid_for_ms, "grants", (json_int_t)status.grants, "sessions",
-                  (json_int_t)status.sessions, "resyncs", (json_int_t)status.resyncs, "reconnects",
-                  (json_int_t)status.reconnects, "registrations", (json_int_t)status.registrations));
+    print_event("status",
+                json_pack("{s:s, s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "state",
+                          lapse_guard_state_name(status.state), "message", status.message, "endpoint", status.endpoint,
+                          "revision", (json_int_t)status.revision, "staleness_ms", (json_int_t)status.staleness_ms,
+                          "valid_for_ms", (json_int_t)status.valid_for_ms, "grants", (json_int_t)status.grants,
+                          "sessions", (json_int_t)status.sessions, "resyncs", (json_int_t)status.resyncs, "reconnects",
+                          (json_int_t)status.reconnects, "registrations", (json_int_t)status.registrations));
 }
 
-/* ---- Sessions */
+/* --- Sessions ----------------------------------------------------------------------------------------------------- */
 
-/* The handle is taken under the lock and ended without it: the guard may wait for its own callback, which takes it. */
+/* Closes a session. The handle is closed outside the lock, because the guard may wait for its own callback, which
+ * acquires that lock. */
 static void end_session(struct probe *probe, struct session *session, const char *failure)
 {
     pthread_mutex_lock(&probe->lock);
@@ -264,8 +266,8 @@ static void on_terminate_session(void *arg, struct lapse_guard_session *handle,
     session->ending = true;
     bool holds = probe->holds;
     pthread_mutex_unlock(&probe->lock);
-    say("end_session", json_pack("{s:i, s:s, s:s, s:s}", "number", (int)(session - probe->sessions) + 1, "grant",
-                                 ending->grant, "reason", ending->reason, "detail", ending->detail));
+    print_event("end_session", json_pack("{s:i, s:s, s:s, s:s}", "number", (int)(session - probe->sessions) + 1,
+                                         "grant", ending->grant, "reason", ending->reason, "detail", ending->detail));
     if (!holds)
         end_session(probe, session, NULL);
 }
@@ -288,8 +290,8 @@ static void cmd_session(struct probe *probe, char *const words[])
     if (!session->ending)
         session->handle = handle;
     pthread_mutex_unlock(&probe->lock);
-    say("session", json_pack("{s:i, s:s, s:s}", "number", handle == NULL ? 0 : (int)++probe->n_sessions, "verdict",
-                             decision.verdict, "grant", decision.grant));
+    print_event("session", json_pack("{s:i, s:s, s:s}", "number", handle == NULL ? 0 : (int)++probe->n_sessions,
+                                     "verdict", decision.verdict, "grant", decision.grant));
 }
 
 static void cmd_end(struct probe *probe, char *const words[])
@@ -311,7 +313,7 @@ static void cmd_hold(struct probe *probe, char *const words[])
 {
     (void)words;
     set_holds(probe, true);
-    say("hold", json_object());
+    print_event("hold", json_object());
 }
 
 static void cmd_release(struct probe *probe, char *const words[])
@@ -324,7 +326,7 @@ static void cmd_release(struct probe *probe, char *const words[])
         if (ending)
             end_session(probe, &probe->sessions[i], words[0]);
     }
-    say("release", json_object());
+    print_event("release", json_object());
 }
 
 static void cmd_fail(struct probe *probe, char *const words[])
@@ -334,25 +336,25 @@ static void cmd_fail(struct probe *probe, char *const words[])
         if (probe->sessions[i].ending && probe->sessions[i].handle != NULL)
             lapse_guard_session_failed(probe->sessions[i].handle, words[0]);
     pthread_mutex_unlock(&probe->lock);
-    say("fail", json_object());
+    print_event("fail", json_object());
 }
 
-/* ---- Scans */
+/* --- Scans -------------------------------------------------------------------------------------------------------- */
 
 static void on_scan(void *arg)
 {
     (void)arg;
-    say("scan", json_object());
+    print_event("scan", json_object());
 }
 
 static void cmd_scanned(struct probe *probe, char *const words[])
 {
     (void)words;
     lapse_guard_scan_complete(probe->guard);
-    say("scanned", json_object());
+    print_event("scanned", json_object());
 }
 
-/* ---- Uses */
+/* --- Uses --------------------------------------------------------------------------------------------------------- */
 
 static void *spend(void *arg)
 {
@@ -376,14 +378,14 @@ static void cmd_spend(struct probe *probe, char *const words[])
     long n = atol(words[0]);
     if (probe->n_spenders > 0 || n < 1 || n > (long)SPENDERS_MAX)
         die("spend with 1 to 16 threads, once until rest");
-    fill(&probe->spent, words + 1);
+    fill_query(&probe->spent, words + 1);
     probe->rests = false;
     for (; probe->n_spenders < (uint32_t)n; probe->n_spenders++) {
         struct spender *spender = &probe->spenders[probe->n_spenders];
         *spender = (struct spender){.probe = probe};
         CHECK(pthread_create(&spender->thread, NULL, spend, spender) == 0);
     }
-    say("spend", json_object());
+    print_event("spend", json_object());
 }
 
 static void cmd_rest(struct probe *probe, char *const words[])
@@ -398,15 +400,15 @@ static void cmd_rest(struct probe *probe, char *const words[])
         unknown += probe->spenders[i].unknown;
     }
     probe->n_spenders = 0;
-    say("rest", json_pack("{s:I, s:I, s:I}", "permits", (json_int_t)permits, "denials", (json_int_t)denials, "unknown",
-                          (json_int_t)unknown));
+    print_event("rest", json_pack("{s:I, s:I, s:I}", "permits", (json_int_t)permits, "denials", (json_int_t)denials,
+                                  "unknown", (json_int_t)unknown));
 }
 
-/* ---- Commands */
+/* --- Commands ----------------------------------------------------------------------------------------------------- */
 
 static const struct command {
     const char *name;
-    uint32_t words; /* that it needs */
+    uint32_t words; /* Number of required arguments. */
     void (*run)(struct probe *probe, char *const words[]);
 } commands[] = {
     {"watch", 4, cmd_watch},   {"check", 3, cmd_check},     {"wait", 2, cmd_wait},   {"session", 4, cmd_session},
@@ -414,8 +416,8 @@ static const struct command {
     {"status", 0, cmd_status}, {"release", 0, cmd_release}, {"fail", 1, cmd_fail},   {"scanned", 0, cmd_scanned},
 };
 
-/* False: quit. */
-static bool obey(struct probe *probe, char *line)
+/* Executes one command line. Returns false for "quit". */
+static bool execute_line(struct probe *probe, char *line)
 {
     char *words[WORDS_MAX + 1] = {0}, *rest = line;
     uint32_t n = 0;
@@ -436,7 +438,7 @@ static bool obey(struct probe *probe, char *line)
 static void on_state(void *arg, enum lapse_guard_state state, const char *message)
 {
     (void)arg;
-    say("state", json_pack("{s:s, s:s}", "state", lapse_guard_state_name(state), "message", message));
+    print_event("state", json_pack("{s:s, s:s}", "state", lapse_guard_state_name(state), "message", message));
 }
 
 static void map_slots(struct probe *probe)
@@ -458,8 +460,8 @@ static void run(struct probe *probe)
     char line[WORDS_MAX * TEXT_MAX];
     if (!lapse_is_ok(lapse_guard_open(&probe->options, &callbacks, probe, &probe->guard, &error)))
         die(error.message);
-    CHECK(pthread_create(&probe->hammer, NULL, hammer, probe) == 0);
-    while (fgets(line, sizeof line, stdin) != NULL && obey(probe, line))
+    CHECK(pthread_create(&probe->hammer, NULL, repeat_checks, probe) == 0);
+    while (fgets(line, sizeof line, stdin) != NULL && execute_line(probe, line))
         continue;
     probe->stops = probe->rests = true;
     CHECK(pthread_join(probe->hammer, NULL) == 0);
@@ -503,7 +505,7 @@ static const struct option flags[] = {{"endpoints", 1, NULL, OPT_ENDPOINTS},
                                       {"max-work-ms", 1, NULL, OPT_MAX_WORK},
                                       {0}};
 
-static void take(struct probe *probe, int flag)
+static void parse_flag(struct probe *probe, int flag)
 {
     struct lapse_guard_options *options = &probe->options;
     switch (flag) {
@@ -569,7 +571,7 @@ int main(int argc, char **argv)
     int flag;
     probe.options.scope = probe.scope;
     while ((flag = getopt_long(argc, argv, "", flags, NULL)) != -1)
-        take(&probe, flag);
+        parse_flag(&probe, flag);
     if (probe.slots_path == NULL)
         die("--slots is missing");
     probe.options.locations = probe.locations;

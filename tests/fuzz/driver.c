@@ -1,10 +1,10 @@
-/* Runs a fuzz target without a fuzzer: every file of its corpus, then mutations of them from a seeded generator, so
- * that CI covers the same ground each time. For a real hunt, link the target with -fsanitize=fuzzer instead
+/* Runs a fuzz target without a fuzzer. It runs every corpus file, and then mutations from a seeded generator, so that
+ * CI covers the same inputs each time. For real fuzzing, link the target with -fsanitize=fuzzer instead
  * (docs/fuzzing.md).
  *
- *   fuzz-NAME CORPUS-DIRECTORY [MUTATIONS [SEED]]
+ *    fuzz-NAME CORPUS-DIRECTORY [MUTATIONS [SEED]]
  *
- * With LAPSE_LONG in the environment (scripts/test --all) there are four times as many mutations. */
+ * If LAPSE_LONG is set in the environment (scripts/test --all), there are four times as many mutations. */
 #include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,7 +21,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static struct buf corpus[CORPUS_MAX];
 static size_t n_corpus;
 
-static void load(const char *directory, const char *name)
+static void load_file(const char *directory, const char *name)
 {
     char path[1024];
     uint8_t bytes[4096];
@@ -41,7 +41,7 @@ static int by_name(const void *a, const void *b)
     return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
-/* In the order of names: the same corpus is the same run. */
+/* Loads the files in the order of their names, so that the same corpus gives the same run. */
 static void load_all(const char *directory)
 {
     char *names[CORPUS_MAX];
@@ -54,14 +54,14 @@ static void load_all(const char *directory)
         (void)closedir(dir);
     qsort(names, n, sizeof names[0], by_name);
     for (size_t i = 0; i < n; i++) {
-        load(directory, names[i]);
+        load_file(directory, names[i]);
         free(names[i]);
     }
 }
 
-static void run(struct slice input)
+static void run_input(struct slice input)
 {
-    /* A block of its own, so that the address sanitizer sees a read past its end. */
+    /* Use a separate allocation, so that AddressSanitizer detects a read past its end. */
     uint8_t *copy = mem_alloc(input.len);
     if (input.len > 0)
         memcpy(copy, input.data, input.len);
@@ -69,7 +69,7 @@ static void run(struct slice input)
     free(copy);
 }
 
-/* One small change: a bit, a byte, a cut, a repeated or inserted piece. */
+/* Makes one small change: flips a bit, replaces or appends a byte, truncates, or removes or repeats a range. */
 static void mutate(struct prng *prng, struct buf *input)
 {
     static const uint8_t edges[] = {0, 1, 0x7F, 0x80, 0xFF};
@@ -88,12 +88,12 @@ static void mutate(struct prng *prng, struct buf *input)
     case 2:
         input->len = at;
         break;
-    case 3: /* out of the middle */
+    case 3: /* Remove a range. */
         if (len > 0)
             memmove(input->data + at, input->data + at + len, input->len - at - len);
         input->len -= len;
         break;
-    case 4: /* a piece once more, at the end */
+    case 4: /* Repeat a range at the end. */
         if (len > 0 && lapse_is_ok(buf_reserve(input, len)))
             CHECK(lapse_is_ok(buf_append(input, input->data + at, len)));
         break;
@@ -117,15 +117,15 @@ int main(int argc, char **argv)
         return 1;
     }
     for (size_t i = 0; i < n_corpus; i++)
-        run(buf_slice(&corpus[i]));
-    run(slice_of(NULL, 0));
+        run_input(buf_slice(&corpus[i]));
+    run_input(slice_of(NULL, 0));
     for (uint64_t i = 0; i < mutations; i++) {
         buf_init(&input, INPUT_MAX);
         const struct buf *seed = &corpus[prng_below(&prng, n_corpus)];
         CHECK(lapse_is_ok(buf_append(&input, seed->data, seed->len)));
         for (uint64_t steps = 1 + prng_below(&prng, 8); steps > 0; steps--)
             mutate(&prng, &input);
-        run(buf_slice(&input));
+        run_input(buf_slice(&input));
         buf_free(&input);
     }
     printf("%zu corpus files, %llu mutations\n", n_corpus, (unsigned long long)mutations);

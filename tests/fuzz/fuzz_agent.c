@@ -1,8 +1,9 @@
-/* What reaches the agent from outside: a CheckRequest of Envoy's protocol, and a request's target, which whoever asks
- * chooses. Whatever comes: nothing is read past the input, and what is asked of the guard is a path in one spelling
- * that lies where the map says, never a pattern.
+/* Fuzzes the agent's untrusted inputs, such as Envoy's CheckRequest and the target of an HTTP request. Nothing may be
+ * read past the input. The resource that is passed to the guard must be a canonical path within the map's subtree, and
+ * never a pattern.
  *
- * The first byte chooses: 0 a CheckRequest, 1 a target, 2 a percent-encoded certificate, 3 an AuthZEN question. */
+ * The first byte selects the input: 0 a CheckRequest, 1 a target, 2 a percent-encoded certificate, 3 an AuthZEN
+ * request. */
 #include <ctype.h>
 #include <stdlib.h>
 
@@ -16,30 +17,30 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static struct agent_maps maps;
 
-static void set(const char *map, const char *key, const char *value)
+static void set_map_key(const char *map, const char *key, const char *value)
 {
     struct lapse_error error;
     CHECK(lapse_is_ok(settings_set(agent_map_settings, NULL, key, value, agent_maps_get(&maps, map), &error)));
 }
 
-/* Every variable, and maps that are reached by what is chosen. */
+/* Creates maps that use every variable, and that are selected by the fuzzed input. */
 static void make_maps(void)
 {
-    set("whole", "match.path", "/whole/*");
-    set("whole", "subject", "user:${header:x-forwarded-user}");
-    set("whole", "resource", "web/${path}");
-    set("whole", "action", "${method}");
-    set("parts", "match.method", "POST");
-    set("parts", "subject", "${source.principal}");
-    set("parts", "resource", "web/whole/${path:2}-${query:id}-${host}");
-    set("parts", "action.POST", "write");
-    set("rest", "subject", "${client.certificate.spiffe-id}");
-    set("rest", "token", "${header:authorization}");
-    set("rest", "resource", "web/whole/${client.ip}/${header:x-tenant}");
-    set("rest", "action.*", "read");
+    set_map_key("whole", "match.path", "/whole/*");
+    set_map_key("whole", "subject", "user:${header:x-forwarded-user}");
+    set_map_key("whole", "resource", "web/${path}");
+    set_map_key("whole", "action", "${method}");
+    set_map_key("parts", "match.method", "POST");
+    set_map_key("parts", "subject", "${source.principal}");
+    set_map_key("parts", "resource", "web/whole/${path:2}-${query:id}-${host}");
+    set_map_key("parts", "action.POST", "write");
+    set_map_key("rest", "subject", "${client.certificate.spiffe-id}");
+    set_map_key("rest", "token", "${header:authorization}");
+    set_map_key("rest", "resource", "web/whole/${client.ip}/${header:x-tenant}");
+    set_map_key("rest", "action.*", "read");
 }
 
-/* No pattern, and below web/whole in every spelling: where all maps lead. */
+/* Checks that the resource is not a pattern, and is below web/whole in every encoding. All maps lead there. */
 static void check_question(const struct agent_question *question)
 {
     struct slice resource = slice_str(question->resource);
@@ -52,7 +53,7 @@ static void check_question(const struct agent_question *question)
     CHECK((*question->subject != '\0' || question->has_token) && *question->action != '\0');
 }
 
-static bool ask(const struct agent_request *request)
+static bool try_request(const struct agent_request *request)
 {
     struct agent_question question;
     char detail[AGENT_DETAIL_SIZE] = "";
@@ -64,7 +65,7 @@ static bool ask(const struct agent_request *request)
     return refusal == AGENT_ASKS;
 }
 
-/* As careless servers do it: what can't be decoded stays as it is. */
+/* Percent-decodes in place as a lenient server does, leaving invalid escapes unchanged. Returns the new length. */
 static size_t decode_again(char *text, size_t len)
 {
     size_t n = 0;
@@ -79,8 +80,8 @@ static size_t decode_again(char *text, size_t len)
     return n;
 }
 
-/* Whether the path is below /whole for a server that decodes it several times, takes backslashes for slashes, cuts
- * parameters and spaces off, and then takes each step. */
+/* Returns whether the path is below /whole for a server that decodes it `times` times, treats backslashes as slashes,
+ * strips parameters and spaces, and then resolves "." and "..". */
 static bool stays_below(struct slice target, int times)
 {
     const uint8_t *query = memchr(target.data, '?', target.len);
@@ -104,7 +105,7 @@ static bool stays_below(struct slice target, int times)
     return stays && depth > 0;
 }
 
-static void ask_target(struct slice target, const char *method)
+static void try_target(struct slice target, const char *method)
 {
     struct agent_request request = {.target = target,
                                     .method = slice_str(method),
@@ -112,17 +113,17 @@ static void ask_target(struct slice target, const char *method)
                                     .address = slice_str("192.0.2.1"),
                                     .principal = slice_str("spiffe://example.org/user/dev1")};
     agent_request_add(&request, slice_str("X-Forwarded-User"), slice_str("dev1"));
-    /* Only what is below /whole has a map for GET and this caller. */
-    if (ask(&request) && strcmp(method, "GET") == 0)
+    /* For GET and this caller, only paths below /whole have a map. */
+    if (try_request(&request) && strcmp(method, "GET") == 0)
         for (int times = 1; times <= 3; times++)
             CHECK(stays_below(target, times));
 }
 
-static void ask_ext_authz(struct slice message)
+static void try_ext_authz(struct slice message)
 {
     struct agent_request request;
     if (ext_authz_decode(message, &request))
-        (void)ask(&request);
+        (void)try_request(&request);
 }
 
 static void read_certificate(struct slice escaped)
@@ -132,8 +133,9 @@ static void read_certificate(struct slice escaped)
         CHECK(strlen(attributes.certificate_sha256) == 64 && strlen(attributes.spiffe_id) <= LIMIT_PRINCIPAL);
 }
 
-/* What is taken is a subject or a token, a resource and an action; what isn't gets a reason that repeats no token. */
-static void ask_authzen(struct slice json)
+/* Checks that an accepted request has a subject or a token, a resource and an action, and that a rejected one has an
+ * error message. */
+static void try_authzen(struct slice json)
 {
     struct authzen_question question;
     struct lapse_error error = {LAPSE_OK, ""};
@@ -155,17 +157,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct slice input = slice_of(copy, size - 1);
     switch (data[0] % 4) {
     case 0:
-        ask_ext_authz(input);
+        try_ext_authz(input);
         break;
     case 1:
-        ask_target(input, "GET");
-        ask_target(input, "POST");
+        try_target(input, "GET");
+        try_target(input, "POST");
         break;
     case 2:
         read_certificate(input);
         break;
     default:
-        ask_authzen(input);
+        try_authzen(input);
     }
     free(copy);
     return 0;

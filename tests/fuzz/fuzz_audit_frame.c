@@ -1,12 +1,12 @@
-/* What a node says to another about the audit, and signed heads in it. Whatever comes: it is refused, or it is taken,
- * and then walking its records ends within its bytes. What was taken is written again as it was. */
+/* Fuzzes the audit frames between nodes, and the signed heads in them. If a frame is accepted, iterating over its
+ * records must stay within its bytes, and its encoding must be stable. */
 #include "base/check.h"
 #include "node/audit/audit_frame.h"
 #include "node/audit/audit_sign.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static uint64_t walk(const struct audit_frame *frame)
+static uint64_t count_records(const struct audit_frame *frame)
 {
     struct slice all = frame->records.records, list = all;
     struct audit_frame_record record;
@@ -16,7 +16,7 @@ static uint64_t walk(const struct audit_frame *frame)
     return n;
 }
 
-static void check_again(const struct audit_frame *frame)
+static void check_round_trip(const struct audit_frame *frame)
 {
     struct audit_frame again;
     struct buf once, twice;
@@ -38,8 +38,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (!lapse_is_ok(audit_frame_decode(slice_of(data, size), &frame, NULL)))
         return 0;
     if (frame.kind == AUDIT_RECORDS)
-        CHECK(walk(&frame) == (frame.records.first == 0 ? 0 : frame.records.last - frame.records.first + 1));
-    check_again(&frame);
+        CHECK(count_records(&frame) == (frame.records.first == 0 ? 0 : frame.records.last - frame.records.first + 1));
+    check_round_trip(&frame);
     if (frame.kind == AUDIT_HEAD_TOLD &&
         lapse_is_ok(audit_head_read(frame.head_told.signed_head, slice_str("test"), &claim, NULL)))
         (void)audit_claim_is_signed(&claim, slice_str("test"));

@@ -1,5 +1,5 @@
-/* A line of an export, of kept heads or of keys, which somebody else has written. Whatever comes: it is refused with a
- * message, or what was read is written as a line that reads as the same; and the verifier takes it without harm. */
+/* Fuzzes an untrusted line of an audit export, of saved heads or of keys. A line must be rejected with a message, or
+ * survive a round trip. The verifier must process an accepted line safely. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,7 +9,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static json_t *written(const struct audit_line *line)
+static json_t *format_line(const struct audit_line *line)
 {
     switch (line->kind) {
     case AUDIT_LINE_HEADER:
@@ -27,15 +27,15 @@ static json_t *written(const struct audit_line *line)
     return NULL;
 }
 
-/* What is read from our own line is written as that line. */
+/* Checks that a line that we have written is parsed and written again unchanged. */
 static void check_round_trip(const struct audit_line *line)
 {
-    json_t *first = written(line);
+    json_t *first = format_line(line);
     struct audit_line again;
     struct lapse_error error;
     char *text = json_dumps(first, JSON_COMPACT);
     CHECK(text != NULL && lapse_is_ok(audit_line_parse(text, strlen(text), &again, &error)));
-    json_t *second = written(&again);
+    json_t *second = format_line(&again);
     CHECK(json_equal(first, second));
     json_decref(first);
     json_decref(second);
@@ -43,7 +43,7 @@ static void check_round_trip(const struct audit_line *line)
     free(text);
 }
 
-/* Behind a header that fits it, and on its own. */
+/* Passes the line to the verifier, after a matching header unless it is a header itself. */
 static void check_verifier(const uint8_t *data, size_t size, const struct audit_line *line)
 {
     static const uint8_t zeros[LAPSE_AUDIT_HASH_BYTES];

@@ -1,5 +1,5 @@
-/* Any bytes as a command: decoded, validated, and applied to a store with a few grants. What is accepted must encode to
- * bytes that decode to the same. */
+/* Fuzzes commands. The input is decoded, validated, and applied to a store with a few grants. A decoded command must
+ * survive a round trip. */
 #include "base/check.h"
 #include "proto/policy/issuer.h"
 #include "store/exposures.h"
@@ -16,7 +16,8 @@ static void apply(struct store *store, const struct command *command, int64_t ti
     CHECK(store_revision(store) - before == outcome.n_events);
 }
 
-/* A point with a session under an active grant, a barrier that waits for it, and an ended point's exposure. */
+/* Adds an enforcement point with a session under an active grant, a barrier that waits for it, and the exposure of a
+ * deregistered point. */
 static void add_point(struct store *store)
 {
     struct command join = {
@@ -61,7 +62,7 @@ static void add_point(struct store *store)
     CHECK(store_revision(store) == FUZZ_EXPOSURE && store_exposures_open(store) == 1);
 }
 
-/* Somebody who is logged in. */
+/* Adds an issuer and a logged-in user. */
 static void add_login(struct store *store)
 {
     struct buf value;
@@ -95,7 +96,7 @@ static struct store *seeded_store(void)
         .type = COMMAND_SET_ROLES, .principal = slice_str("user:a"), .set_roles.roles = ROLE_APPROVER};
     init.init.first_operator = slice_str("user:a");
     apply(store, &init, 1000);
-    bind.set_roles.member = slice_str("user:c"); /* what nobody could approve is refused */
+    bind.set_roles.member = slice_str("user:c"); /* A request is rejected unless it has a possible approver. */
     apply(store, &bind, 1000);
     struct command request = {.type = COMMAND_REQUEST, .principal = slice_str("user:a"), .request.grant = {{1}}};
     request.request.terms.subject = slice_str("user:b");
@@ -135,7 +136,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     check_round_trip(&command);
     struct store *store = seeded_store();
     apply(store, &command, 2000);
-    if (command.type == COMMAND_REPORT_EXPOSURES) /* completes the barrier against what was reported */
+    if (command.type == COMMAND_REPORT_EXPOSURES) /* Complete the barrier with the reported exposures. */
         apply(store,
               &(struct command){.type = COMMAND_DEREGISTER_POINT,
                                 .deregister_point = {.instance = {{1}}, .cause = POINT_END_LEASE_EXPIRED}},

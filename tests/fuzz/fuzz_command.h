@@ -1,5 +1,5 @@
-/* What the seeds of fuzz_command.c must know of its store: one byte of an active grant's id, and the barrier that waits
- * for instance 1. */
+/* Facts about the store of fuzz_command.c that its seeds need: the first byte of an active grant's ID, and the barrier
+ * that waits for instance 1. */
 #ifndef LAPSE_TESTS_FUZZ_FUZZ_COMMAND_H
 #define LAPSE_TESTS_FUZZ_FUZZ_COMMAND_H
 

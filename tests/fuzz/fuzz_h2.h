@@ -1,4 +1,4 @@
-/* What both HTTP/2 fuzzers share: a stream end that sends the input in pieces and ignores what comes back. */
+/* Shared by both HTTP/2 fuzzers: a stream endpoint that sends the input in chunks and ignores the responses. */
 #ifndef LAPSE_TESTS_FUZZ_FUZZ_H2_H
 #define LAPSE_TESTS_FUZZ_FUZZ_H2_H
 
@@ -11,7 +11,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 struct feeder {
     struct slice input;
-    struct stream *stream; /* NULL once closed */
+    struct stream *stream; /* NULL once closed. */
 };
 
 static inline void feeder_on_open(struct stream *stream, const struct stream_peer *peer)
@@ -35,7 +35,8 @@ static inline void feeder_begin(struct feeder *feeder, struct stream *stream, st
     stream_set_handler(stream, (struct stream_handler){.on_open = feeder_on_open, .on_close = feeder_on_close}, feeder);
 }
 
-/* Until the input has been read and answered, then hangs up and lets everything end. Never waits for a timer. */
+/* Runs the loop until the input has been processed, then closes the stream and drains the loop. It never waits for a
+ * timer. */
 static inline void feeder_finish(struct feeder *feeder, uv_loop_t *loop)
 {
     int turns_at_rest = 0;

@@ -1,7 +1,7 @@
-/* A client's channel with calls under way against any bytes from its server: each call ends exactly once, and nothing
- * is left behind.
+/* Fuzzes a client's channel, with calls in progress, with arbitrary bytes from the server. Each call must complete
+ * exactly once, and nothing may leak.
  *
- * Input: a byte that says in which pieces it arrives and whether one reader pauses, then what the server sends. */
+ * The first byte selects the chunk size and whether a reader pauses. The rest is what the server sends. */
 #include "fuzz_h2.h"
 #include "net/grpc/grpc_client.h"
 
@@ -12,7 +12,7 @@ static bool closed, pausing;
 
 static void on_message(struct grpc_request *request, struct slice message)
 {
-    volatile uint8_t sum = 0; /* every byte is there */
+    volatile uint8_t sum = 0; /* Read every byte, so that the sanitizer checks it. */
     for (size_t i = 0; i < message.len; i++)
         sum = (uint8_t)(sum + message.data[i]);
     if (pausing)
@@ -53,7 +53,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static const struct grpc_channel_handler handler = {.on_open = on_open, .on_close = on_close};
     static const struct grpc_channel_options options = {.authority = "x"};
     static const size_t chunks[] = {0, 1, 7, 100};
-    static const struct stream_peer nobody;
+    static const struct stream_peer no_peer;
     struct stream *a = NULL, *b = NULL;
     struct feeder feeder;
     uv_loop_t loop;
@@ -64,7 +64,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     memset(done, 0, sizeof done);
     pausing = data[0] & 4;
     CHECK(uv_loop_init(&loop) == 0);
-    stream_pair(&loop, &nobody, &nobody, chunks[data[0] % 4], &a, &b);
+    stream_pair(&loop, &no_peer, &no_peer, chunks[data[0] % 4], &a, &b);
     (void)grpc_channel_new(&loop, a, &options, &handler, NULL);
     feeder_begin(&feeder, b, slice_of(data + 1, size - 1));
     feeder_finish(&feeder, &loop);

@@ -1,8 +1,8 @@
-/* A server's connection against any bytes: it must end, close every call that its application knew of, and leave
- * nothing behind.
+/* Fuzzes a server's connection with arbitrary bytes. The connection must close, and must close every call that it has
+ * passed to the application. Nothing may leak.
  *
- * Input: a byte that says how it begins (raw; after a preface and SETTINGS; inside of an open call, of gRPC or as JSON)
- * and in which pieces it arrives, then what the client sends. */
+ * The first byte selects the chunk size and the initial state: raw, after a preface and SETTINGS, or inside an open
+ * gRPC or JSON call. The rest is what the client sends. */
 #include <stdatomic.h>
 
 #include "fuzz_h2.h"
@@ -14,11 +14,11 @@
 #define PREFACE "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0"
 #define FIELD(name, value) "\0" name value
 #define REQUEST FIELD("\7:method", "\4POST") FIELD("\12:authority", "\1x") FIELD("\7:scheme", "\5https")
-/* HEADERS of stream 1 for ECHO_CHAT: literals, each with its length in octal before it. */
+/* HEADERS of stream 1 for ECHO_CHAT, as literals that are each preceded by their length in octal. */
 #define OPEN_CALL                                                                                                      \
     "\0\0\156\1\4\0\0\0\1" REQUEST FIELD("\5:path", "\17/test.Echo/Chat")                                              \
         FIELD("\14content-type", "\20application/grpc") FIELD("\2te", "\10trailers")
-/* The same for a watch as JSON. */
+/* The same for a Watch call in JSON. */
 #define OPEN_JSON                                                                                                      \
     "\0\0\150\1\4\0\0\0\1" REQUEST FIELD("\5:path", "\26/lapse.v1.Grants/Watch")                                       \
         FIELD("\14content-type", "\20application/json")
@@ -38,7 +38,7 @@ static void on_json_close(struct grpc_call *call)
     atomic_fetch_sub(&echo_calls_open, 1);
 }
 
-/* Answers with the request itself, which is no message of the answer's type in most cases. */
+/* Responds with the request itself, which is usually not a valid message of the response type. */
 static void on_json(struct grpc_call *call, struct slice message)
 {
     struct blob *blob = blob_new(message);
@@ -72,7 +72,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const struct grpc_server_handler handler = {.on_close = on_close, .transcoder = &json_transcoder};
     static const size_t chunks[] = {0, 1, 7, 100};
-    static const struct stream_peer nobody;
+    static const struct stream_peer no_peer;
     struct grpc_method methods[ECHO_METHODS + REFLECTION_METHODS + ARRAY_LEN(json_methods)];
     struct stream *a = NULL, *b = NULL;
     struct feeder feeder;
@@ -88,7 +88,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (lapse_is_ok(buf_append(&input, data + 1, size - 1))) {
         closed = false;
         CHECK(uv_loop_init(&loop) == 0);
-        stream_pair(&loop, &nobody, &nobody, chunks[data[0] / 3 % 4], &a, &b);
+        stream_pair(&loop, &no_peer, &no_peer, chunks[data[0] / 3 % 4], &a, &b);
         feeder_begin(&feeder, a, buf_slice(&input));
         (void)grpc_serve(&loop, b, methods, ARRAY_LEN(methods), NULL, &handler, NULL);
         feeder_finish(&feeder, &loop);

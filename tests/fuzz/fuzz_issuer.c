@@ -1,11 +1,13 @@
-/* Issuers' documents, tokens and claims. The first byte says what follows:
- *   0  a lapse.v1.Issuer: if it decodes, its encoding is the input
- *   1  a token, as somebody shows it
- *   2  claims in JSON, which the issuer has signed: who they name is a valid principal of the right kind, and is in the
- *      issuer's part of the trust domain
- *   3  a template, a newline, claims in JSON: what comes of it is the path of a SPIFFE ID
- *   4  a provider's keys in JSON
- * The input is a heap block of its exact size, so that the address sanitizer sees a read past its end. */
+/* Fuzzes issuers' documents, tokens and claims. The first byte selects what follows:
+ *
+ *    0  A lapse.v1.Issuer. If it decodes, its encoding must equal the input.
+ *    1  A token, as a caller presents it.
+ *    2  Claims in JSON, as signed by the issuer. They must yield a valid principal of the right kind, within the
+ *       issuer's part of the trust domain.
+ *    3  A template, a newline, and claims in JSON. The result must be the path of a SPIFFE ID.
+ *    4  A provider's keys in JSON.
+ *
+ * The input is copied to an allocation of its exact size, so that AddressSanitizer detects a read past its end. */
 #include <jansson.h>
 #include <stdlib.h>
 
@@ -44,7 +46,7 @@ static void try_token(struct slice token)
     if (keys == NULL)
         CHECK(lapse_is_ok(token_keys_read(read, &keys, &error)));
     json_decref(read);
-    /* Its private half is in no seed. */
+    /* No token can be valid, because no seed has the private key. */
     CHECK(!lapse_is_ok(token_verify(token, keys, &terms, &claims, &error)) && claims == NULL);
     CHECK(error.message[0] != '\0');
 }

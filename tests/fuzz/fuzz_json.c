@@ -1,6 +1,7 @@
-/* Any bytes as an event that a webhook is told: what json_of_message makes of them is JSON to others, whatever they
- * are, and a delivery is made or refused, never the end of the process. And any bytes as JSON that somebody sends: it
- * is refused with a reason, or becomes a message that is written and read as the same. */
+/* Fuzzes the conversions between events and JSON, in both directions:
+ * - As an encoded event for a webhook, the input must yield valid JSON or an error, and building the delivery must not
+ *   crash.
+ * - As JSON from a client, the input must be rejected with a reason, or become a message that survives a round trip. */
 #include <jansson.h>
 #include <stdlib.h>
 
@@ -13,7 +14,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 #define BODY_MAX (1u << 20)
 
-/* Texts may have a NUL here: that is JSON. */
+/* Checks that `text` is valid JSON. Its strings may contain NUL, which JSON permits. */
 static void check_json(struct slice text)
 {
     json_error_t error;
@@ -80,7 +81,7 @@ static void try_body(struct slice bytes, bool is_message)
     buf_free(&body);
 }
 
-/* Twice the same: a message about several things. */
+/* Adds the event twice, to produce a chat message about several events. */
 static void try_chat(struct slice bytes, bool is_message, enum hook_kind kind)
 {
     const struct hook_options hook = {.kind = kind, .console = "https://a"};
@@ -101,7 +102,7 @@ static void try_chat(struct slice bytes, bool is_message, enum hook_kind kind)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    uint8_t *exact = mem_alloc(size + 1); /* the sanitizer sees a read past its end */
+    uint8_t *exact = mem_alloc(size + 1); /* The sanitizer detects a read past its end. */
     if (size > 0)
         memcpy(exact + 1, data, size);
     bool is_message = try_message(slice_of(exact + 1, size));

@@ -1,4 +1,5 @@
-/* Lease frames: what was taken can be walked through, and keeps within its limits. */
+/* Fuzzes lease frames. It must be possible to iterate over an accepted frame, and its values must be within their
+ * limits. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -8,7 +9,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static volatile uint8_t sum;
 
-/* Every byte is there. */
+/* Reads every byte, so that the sanitizer checks it. */
 static void read_all(struct slice bytes)
 {
     for (size_t i = 0; i < bytes.len; i++)
@@ -52,7 +53,7 @@ static void walk_rest(const struct lease_frame *frame)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct lease_frame frame;
-    uint8_t *exact = mem_alloc(size > 0 ? size : 1); /* the sanitizer sees a read past its end */
+    uint8_t *exact = mem_alloc(size > 0 ? size : 1); /* The sanitizer detects a read past its end. */
     if (size > 0)
         memcpy(exact, data, size);
     struct slice bytes = slice_of(exact, size);

@@ -1,6 +1,8 @@
-/* A segment's and a snapshot's bytes, as a damaged disk or a hostile leader would give them. The first byte chooses,
- * and says whether the frames are sealed again first: whoever writes damage on purpose also writes its checksum.
- * Whatever comes in: no crash, no read out of bounds, and what is accepted stays inside its file. */
+/* Fuzzes segment and snapshot files, as a damaged disk or a malicious leader would supply them. No input may cause a
+ * crash or an out-of-bounds read, and accepted data must be within its file.
+ *
+ * The first byte selects the kind of file, and whether the frames' checksums are recomputed first, as an attacker would
+ * do. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -38,7 +40,7 @@ static void fuzz_segment(struct slice bytes)
     scan_bytes(bytes, &seen, &scan);
     CHECK(scan.end <= bytes.len && scan.witness < (bytes.len == 0 ? 1 : bytes.len));
     CHECK(!scan.header_ok || scan.at.index + 1 >= scan.header.first);
-    /* Cutting where the scan ended gives the same log. */
+    /* Truncating the file where the scan stopped must give the same log. */
     struct segment_scan again;
     scan_bytes(slice_of(bytes.data, (size_t)scan.end), &seen_again, &again);
     CHECK(again.at.index == scan.at.index && again.at.chain == scan.at.chain && again.witness == 0);
@@ -72,9 +74,8 @@ static void append(struct buf *out, const void *data, size_t len)
     CHECK(lapse_is_ok(result));
 }
 
-/* The same frames with right checksums, each chained to the one before; from the first thing that is no frame on, the
- * same bytes. */
-static void seal_again(struct slice bytes, struct buf *out)
+/* Copies the frames with correct, chained checksums. The bytes from the first invalid frame on are copied unchanged. */
+static void recompute_checksums(struct slice bytes, struct buf *out)
 {
     uint32_t previous = bytes.len >= FRAME_HEADER_SIZE ? get_u32(bytes.data + 8) : 0;
     while (bytes.len >= FRAME_HEADER_SIZE) {
@@ -90,7 +91,7 @@ static void seal_again(struct slice bytes, struct buf *out)
     append(out, bytes.data, bytes.len);
 }
 
-static void fuzz(struct slice bytes, bool segment)
+static void fuzz_file(struct slice bytes, bool segment)
 {
     if (segment)
         fuzz_segment(bytes);
@@ -106,8 +107,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct slice bytes = slice_of(data + 1, size - 1);
     buf_init(&sealed, 2 * size + FRAME_HEADER_SIZE);
     if (data[0] & 2)
-        seal_again(bytes, &sealed);
-    fuzz(data[0] & 2 ? buf_slice(&sealed) : bytes, data[0] & 1);
+        recompute_checksums(bytes, &sealed);
+    fuzz_file(data[0] & 2 ? buf_slice(&sealed) : bytes, data[0] & 1);
     buf_free(&sealed);
     return 0;
 }

@@ -1,5 +1,6 @@
-/* What agents and servers say to the MCP gateway. An agent's message is refused with an error; or what the gateway writes
- * of it is one line that it would read as the same call. A stream has the same events, in whatever pieces it arrives. */
+/* Fuzzes the messages that AI agents and servers send to the MCP gateway. An AI agent's message must be rejected with
+ * an error, or be forwarded as one line that parses as the same call. A stream must yield the same events, however it
+ * is split into chunks. */
 #include "base/check.h"
 #include "base/limits.h"
 #include "client/enforce/mcp/http_text.h"
@@ -10,7 +11,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* Whatever a call or an entry of a list says, its resource is valid and lies at this server. */
+/* Checks that the resource of any call or list entry is valid and is within this server's subtree. */
 static void try_mapping(const json_t *params)
 {
     static const struct mcp_mappings mappings = {1, {{"query", "${table}/rows/${path:path}", "read"}}};

@@ -1,5 +1,5 @@
-/* Every decoder of lapse.v1, and what is made of its messages: a byte that says which, then the message. What was taken
- * must survive being encoded and decoded again. */
+/* Fuzzes the decoders of lapse.v1 and the conversions of their messages. The first byte selects the message type. An
+ * accepted message must survive a round trip. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -45,7 +45,7 @@ static const struct decoder decoders[FUZZ_MESSAGE_KINDS] = {
 #undef DECODER
 };
 
-static void use(enum fuzz_message which, const void *message)
+static void use_message(enum fuzz_message which, const void *message)
 {
     if (which == FUZZ_RequestRequest)
         use_request(message);
@@ -55,7 +55,7 @@ static void use(enum fuzz_message which, const void *message)
         use_roles(message);
 }
 
-/* Encoding what was decoded, and decoding that, changes nothing more. */
+/* Checks that the encoding of a decoded message is stable when it is decoded and encoded again. */
 static void round_trip(const struct decoder *decoder, const void *message)
 {
     struct buf once, twice;
@@ -78,14 +78,14 @@ static void try_decoder(enum fuzz_message which, struct slice bytes)
     struct lapse_error error = {0};
     if (lapse_is_ok(proto_decode(decoder->type, bytes, message, &error))) {
         round_trip(decoder, message);
-        use(which, message);
+        use_message(which, message);
     } else {
         CHECK(error.code == LAPSE_INVALID_ARGUMENT && error.message[0] != '\0');
     }
     free(message);
 }
 
-/* Those written by hand. */
+/* Runs the handwritten decoders. */
 static void try_others(struct slice bytes)
 {
     struct buf answer;
@@ -98,7 +98,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size == 0)
         return 0;
-    uint8_t *exact = mem_alloc(size - 1); /* the sanitizer sees a read past its end */
+    uint8_t *exact = mem_alloc(size - 1); /* The sanitizer detects a read past its end. */
     memcpy(exact, data + 1, size - 1);
     enum fuzz_message which = (enum fuzz_message)(data[0] % FUZZ_MESSAGE_KINDS);
     if (which == FUZZ_OTHERS)

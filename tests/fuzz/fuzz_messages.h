@@ -1,5 +1,5 @@
-/* Which message of lapse.v1 the first byte of an input chooses; shared by fuzz_messages.c and make_corpus_messages.c.
- * Append only: the numbers are in the corpus. */
+/* The messages of lapse.v1 that the first byte of an input selects; shared by fuzz_messages.c and
+ * make_corpus_messages.c. Only append to this list, because the corpus contains the numbers. */
 #ifndef LAPSE_TESTS_FUZZ_FUZZ_MESSAGES_H
 #define LAPSE_TESTS_FUZZ_FUZZ_MESSAGES_H
 
@@ -40,7 +40,7 @@
     X(ListExposuresRequest)                                                                                            \
     X(ResolveExposureRequest)
 
-/* The decoders that have callbacks or are written by hand come first: they share number 0. */
+/* Decoders that have callbacks or are handwritten share the number 0. */
 enum fuzz_message {
     FUZZ_OTHERS,
 #define FUZZ_NUMBER(name) FUZZ_##name,

@@ -1,5 +1,5 @@
-/* What is decoded of a peer's bytes before a replica sees any of it, each decoder alone: the first byte chooses. What
- * was taken must survive being encoded and decoded again. */
+/* Fuzzes each decoder that processes a peer's bytes before they reach a replica. The first byte selects the decoder.
+ * Accepted input must survive a round trip. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -14,7 +14,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static volatile uint8_t sum;
 
-/* Every byte is there. */
+/* Reads every byte, so that the sanitizer checks it. */
 static void read_all(struct slice bytes)
 {
     for (size_t i = 0; i < bytes.len; i++)
@@ -59,7 +59,7 @@ static void fuzz_frame(struct slice bytes)
         read_all(message.chunk.configuration);
         read_all(message.chunk.data);
     }
-    /* A varint may have come with zeros in front; the encoder's form never changes again. */
+    /* The input may have padded varints, so compare the encoder's output, which must be stable. */
     encode(&message, &once);
     CHECK(once.len <= bytes.len);
     lapse_result result = frame_decode(buf_slice(&once), &back, &error);
@@ -127,8 +127,8 @@ static bool on_frame(void *arg, struct slice frame)
     return true;
 }
 
-/* False once the stream was refused. */
-static bool feed(struct slice bytes, size_t piece, struct cut *cut)
+/* Feeds `bytes` to a frame reader in chunks of `piece` bytes. Returns false if the stream is rejected. */
+static bool feed_reader(struct slice bytes, size_t piece, struct cut *cut)
 {
     struct peer_frame_reader reader;
     bool taken = true;
@@ -141,12 +141,12 @@ static bool feed(struct slice bytes, size_t piece, struct cut *cut)
     return taken;
 }
 
-/* In whatever pieces a stream arrives, the same frames come out. */
+/* Checks that a stream yields the same frames, however it is split into chunks. */
 static void fuzz_reader(struct slice bytes)
 {
     struct cut whole = {0}, pieces = {0};
-    bool taken = feed(bytes, bytes.len, &whole);
-    CHECK(feed(bytes, 3, &pieces) == taken);
+    bool taken = feed_reader(bytes, bytes.len, &whole);
+    CHECK(feed_reader(bytes, 3, &pieces) == taken);
     CHECK(whole.frames == pieces.frames && whole.bytes == pieces.bytes && whole.bytes <= bytes.len);
 }
 
@@ -158,7 +158,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     };
     if (size == 0)
         return 0;
-    uint8_t *exact = mem_alloc(size - 1); /* the sanitizer sees a read past its end */
+    uint8_t *exact = mem_alloc(size - 1); /* The sanitizer detects a read past its end. */
     memcpy(exact, data + 1, size - 1);
     decoders[data[0] % FUZZ_PEER_DECODERS](slice_of(exact, size - 1));
     free(exact);

@@ -1,4 +1,4 @@
-/* Which decoder the first byte of an input chooses; shared by fuzz_peer_bytes.c and make_corpus_peers.c. */
+/* The decoders that the first byte of an input selects; shared by fuzz_peer_bytes.c and make_corpus_peers.c. */
 #ifndef LAPSE_TESTS_FUZZ_FUZZ_PEER_BYTES_H
 #define LAPSE_TESTS_FUZZ_FUZZ_PEER_BYTES_H
 

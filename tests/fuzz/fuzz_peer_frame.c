@@ -1,5 +1,5 @@
-/* Frames from another node, as its certificate alone would let them in: decoded, then given to a follower that runs.
- * Whatever comes in: no crash, no read out of bounds, nothing in the store that was not committed, and the node goes on. */
+/* Fuzzes a running follower with frames from a peer that has a valid certificate. No input may cause a crash or an
+ * out-of-bounds read, put uncommitted data into the store, or stop the node. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -35,7 +35,7 @@ static void on_send(void *arg, uint64_t to, struct slice frame)
     CHECK(lapse_is_ok(result));
 }
 
-/* The disk of a fuzzer does everything it is asked, except that what was received never makes a store. */
+/* Completes all storage jobs successfully, except that restoring a snapshot and reading from disk fail. */
 static void do_jobs(struct follower *follower)
 {
     while (follower->jobs != NULL) {
@@ -54,7 +54,7 @@ static void on_fatal(void *arg, const struct lapse_error *error)
     CHECK(false);
 }
 
-static void start(struct follower *follower)
+static void start_follower(struct follower *follower)
 {
     static const struct replica_member members[] = {
         {1, "n1:1", REPLICA_VOTER}, {2, "n2:1", REPLICA_VOTER}, {3, "n3:1", REPLICA_VOTER}};
@@ -74,11 +74,12 @@ static void start(struct follower *follower)
     free(state.entries);
 }
 
-/* The input is a list of frames: one byte sender and time, two bytes length, the frame. */
+/* The input is a list of frames. Each has one byte for the sender and the elapsed time, two bytes for the length, and
+ * then the frame itself. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct follower follower;
-    start(&follower);
+    start_follower(&follower);
     while (size > 3) {
         size_t len = (size_t)data[1] << 8 | data[2];
         len = len < size - 3 ? len : size - 3;

@@ -1,8 +1,11 @@
-/* Policies as bytes, their patterns, and decisions by them. The first byte says what follows:
- *   0  a lapse.v1.Policy: if it decodes, its encoding is the input, and it decides about requests made of its own words
- *   1  a text pattern, NUL, a text
- *   2  a pattern of principals, NUL, a principal
- * The input is a heap block of its exact size, so that the address sanitizer sees a read past its end. */
+/* Fuzzes encoded policies, their patterns and their decisions. The first byte selects what follows:
+ *
+ *    0  A lapse.v1.Policy. If it decodes, its encoding must equal the input. It then decides requests that are built
+ *       from its own patterns.
+ *    1  A text pattern, NUL, and a string.
+ *    2  A principal pattern, NUL, and a principal.
+ *
+ * The input is copied to an allocation of its exact size, so that AddressSanitizer detects a read past its end. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -22,17 +25,18 @@ static void check_encoding(const struct policy *policy, struct slice bytes)
     buf_free(&again);
 }
 
-static struct slice exact(struct slice pattern)
+static struct slice strip_wildcard(struct slice pattern)
 {
     bool open = pattern.len > 1 && pattern.data[pattern.len - 1] == '*';
     return slice_of(pattern.data, pattern.len - open);
 }
 
-/* A request that asks for what the rule gives, as far as one can tell from its patterns. */
+/* Returns a request that matches the rule, as far as its patterns determine one. */
 static struct grant terms_for(const struct policy_rule *rule)
 {
     struct grant terms = {.resource = rule->resources.items[0],
-                          .subject = exact((rule->subjects.n > 0 ? &rule->subjects : &rule->requesters)->items[0]),
+                          .subject =
+                              strip_wildcard((rule->subjects.n > 0 ? &rule->subjects : &rule->requesters)->items[0]),
                           .actions = {rule->actions.n > 0 ? rule->actions.items[0] : slice_str("read")},
                           .n_actions = 1,
                           .duration_ms = rule->max_duration_ms > 0 ? rule->max_duration_ms : 60000,
@@ -49,16 +53,16 @@ static struct grant terms_for(const struct policy_rule *rule)
 static void check_rule(const struct policy *policy, const struct policy_rule *rule)
 {
     struct grant terms = terms_for(rule);
-    struct policy_request request = {exact(rule->requesters.items[0]), &terms, 1};
+    struct policy_request request = {strip_wildcard(rule->requesters.items[0]), &terms, 1};
     struct policy_decision decision = {0};
     struct lapse_error error = {0};
     lapse_result result = policy_decide(&policy, 1, &request, NULL, &decision, &error);
     terms.requester = request.requester;
-    /* What would be allowed now is what still is: offline there are no limits. */
+    /* policy_still_allows must agree with a new decision, because no limits apply offline. */
     CHECK(policy_still_allows(policy, &terms) == lapse_is_ok(result));
     CHECK((decision.rule != NULL) == lapse_is_ok(result) && error.code == result.code);
     CHECK(decision.rule == NULL || (!decision.rule->deny && !decision.needs_manual_approval));
-    /* The very request of a deny rule is denied. */
+    /* A request that is built from a deny rule must be denied. */
     CHECK(!rule->deny || result.code == LAPSE_PERMISSION_DENIED);
 }
 
@@ -76,8 +80,8 @@ static void run_policy(struct slice bytes)
     policy_free(policy);
 }
 
-/* What stands before the first NUL and behind it. */
-static void halves(struct slice input, struct slice *first, struct slice *second)
+/* Splits the input at the first NUL. */
+static void split_at_nul(struct slice input, struct slice *first, struct slice *second)
 {
     const uint8_t *nul = input.len == 0 ? NULL : memchr(input.data, '\0', input.len);
     size_t len = nul == NULL ? input.len : (size_t)(nul - input.data);
@@ -85,7 +89,7 @@ static void halves(struct slice input, struct slice *first, struct slice *second
     *second = nul == NULL ? (struct slice){0} : slice_of(nul + 1, input.len - len - 1);
 }
 
-static uint32_t characters(struct slice text)
+static uint32_t count_characters(struct slice text)
 {
     uint32_t n = 0;
     for (size_t i = 0; i < text.len; i++)
@@ -98,7 +102,7 @@ static void run_text(struct slice input)
     struct slice pattern, text;
     struct lapse_error error = {0};
     uint32_t fewest, most;
-    halves(input, &pattern, &text);
+    split_at_nul(input, &pattern, &text);
     if (!lapse_is_ok(text_pattern_validate(pattern, &error))) {
         CHECK(error.code == LAPSE_INVALID_ARGUMENT && error.message[0] != '\0');
         return;
@@ -106,20 +110,20 @@ static void run_text(struct slice input)
     text_pattern_lengths(pattern, &fewest, &most);
     CHECK(fewest <= most && fewest <= LIMIT_TEXT_STATES);
     if (text_matches(pattern, text) && pattern.len > 0)
-        CHECK(characters(text) >= fewest && characters(text) <= most);
+        CHECK(count_characters(text) >= fewest && count_characters(text) <= most);
 }
 
 static void run_principal(struct slice input)
 {
     struct slice pattern, principal;
-    halves(input, &pattern, &principal);
+    split_at_nul(input, &pattern, &principal);
     bool matches = principal_matches(pattern, principal);
     CHECK(!matches || (pattern.len > 0 && principal.len > 0));
     bool open = pattern.len > 0 && pattern.data[pattern.len - 1] == '*';
     CHECK(open || matches == (pattern.len > 0 && slice_equal(pattern, principal)));
     if (!open || pattern.len < 2)
         return;
-    /* A shorter beginning matches whatever a longer one does. */
+    /* A shorter prefix must match everything that a longer one matches. */
     uint8_t *shorter = mem_alloc(pattern.len - 1);
     memcpy(shorter, pattern.data, pattern.len - 1);
     shorter[pattern.len - 2] = '*';

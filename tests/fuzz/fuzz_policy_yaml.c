@@ -1,7 +1,7 @@
-/* A policy or its tests as a file, which somebody else may have written. Whatever comes: it is refused with a message,
- * or becomes a policy that, written as a file again, reads as the same policy.
+/* Fuzzes untrusted policy files and policy test files. A file must be rejected with a message or be parsed. A parsed
+ * policy must survive being written as YAML and parsed again.
  *
- * The first byte chooses: "t" tests, anything else (a comment's "#", as a rule) a policy. */
+ * If the first byte is "t", the input is a test file. Otherwise (usually the "#" of a comment) it is a policy. */
 #include <stdlib.h>
 
 #include "base/check.h"

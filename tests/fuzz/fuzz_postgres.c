@@ -1,7 +1,8 @@
-/* What a client and a server of PostgreSQL say to the proxy. The first packet is refused, or has all its parts inside of
- * itself. Afterwards the same statements are told, in whatever pieces the same bytes arrive.
+/* Fuzzes the bytes that a PostgreSQL client and server send to the proxy. The first packet must be rejected, or have
+ * all its fields within its bounds. The same statements must be reported, however the bytes are split into chunks.
  *
- * Input: pieces of 'c' (the client) or anything else (the server), a length byte, and as many bytes. */
+ * The input is a list of records. Each has a sender ('c' for the client, anything else for the server), a length byte,
+ * and that many bytes. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -18,7 +19,7 @@ struct connection {
     struct pg_frames client, server;
     struct buf told;
     int64_t now_us;
-    bool over; /* the client has sent what can't be followed */
+    bool over; /* The client has sent data that the trace cannot follow. */
 };
 
 static void try_opening(struct slice bytes)
@@ -44,7 +45,7 @@ static void on_statement(void *arg, const struct pg_statement *statement)
     struct connection *connection = arg;
     struct buf shown;
     CHECK(statement->took_us >= 0 && statement->text.len <= statement->len);
-    buf_init(&shown, 4 * statement->text.len + 16); /* as much as statement_log.c has */
+    buf_init(&shown, 4 * statement->text.len + 16); /* The same capacity as in statement_log.c. */
     (void)pg_hide_passwords(statement->text, &shown);
     CHECK(lapse_is_ok(buf_append(&connection->told, shown.data, shown.len)));
     CHECK(lapse_is_ok(buf_append(&connection->told, statement->result.data, statement->result.len)));
@@ -68,7 +69,7 @@ static void on_client_message(void *arg, char type, struct slice front, uint32_t
     pg_trace_client(connection->trace, type, front, len, ++connection->now_us);
 }
 
-static void hear(struct connection *connection, bool client, struct slice bytes)
+static void receive_bytes(struct connection *connection, bool client, struct slice bytes)
 {
     struct pg_frames *frames = client ? &connection->client : &connection->server;
     if (connection->over)
@@ -77,8 +78,8 @@ static void hear(struct connection *connection, bool client, struct slice bytes)
     connection->over = client && (frames->broken || !pg_trace_can_follow(connection->trace));
 }
 
-/* In pieces of at most `piece` bytes. */
-static void run(struct slice input, size_t piece, struct buf *told)
+/* Replays the input in chunks of at most `piece` bytes, and stores the reported statements in `told`. */
+static void replay_input(struct slice input, size_t piece, struct buf *told)
 {
     struct connection connection = {.now_us = 1};
     connection.trace = pg_trace_new(on_statement, &connection);
@@ -89,7 +90,8 @@ static void run(struct slice input, size_t piece, struct buf *told)
     while (input.len > 2) {
         size_t len = input.data[1] < input.len - 2 ? input.data[1] : input.len - 2;
         for (size_t at = 0; at < len; at += piece)
-            hear(&connection, input.data[0] == 'c', slice_of(input.data + 2 + at, len - at < piece ? len - at : piece));
+            receive_bytes(&connection, input.data[0] == 'c',
+                          slice_of(input.data + 2 + at, len - at < piece ? len - at : piece));
         input = slice_of(input.data + 2 + len, input.len - 2 - len);
     }
     pg_trace_free(connection.trace, ++connection.now_us);
@@ -103,8 +105,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct buf whole, pieces;
     struct slice input = slice_of(data, size);
     try_opening(input);
-    run(input, 255, &whole);
-    run(input, 1, &pieces);
+    replay_input(input, 255, &whole);
+    replay_input(input, 1, &pieces);
     CHECK(slice_equal(buf_slice(&whole), buf_slice(&pieces)));
     buf_free(&whole);
     buf_free(&pieces);

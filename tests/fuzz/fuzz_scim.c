@@ -1,5 +1,5 @@
-/* What a SCIM sender writes: a filter, or the body of a PUT or a PATCH. What is kept of it never has a password, and reads
- * back as it was. The first byte says which it is, and whether it is about users or groups. */
+/* Fuzzes the input of a SCIM client: a filter, or the body of a PUT or PATCH request. The stored resource must never
+ * contain a password, and must survive a round trip. The first byte selects PUT or PATCH, and users or groups. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -9,10 +9,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void check_kept(const struct scim_draft *draft)
 {
-    char room[LIMIT_SCIM_ATTRIBUTES];
+    char storage[LIMIT_SCIM_ATTRIBUTES];
     struct scim_resource resource = {0};
     struct scim_draft again;
-    scim_draft_resource(draft, &resource, room);
+    scim_draft_resource(draft, &resource, storage);
     scim_draft_init(&again, draft->type, &resource);
     CHECK(resource.external_name.len > 0 && scim_member(draft->attributes, "password") == NULL);
     CHECK(resource.attributes.len == 0 || resource.external_id.len == 0 ||

@@ -1,5 +1,5 @@
-/* Any bytes as a snapshot: refused, or a store that works and whose own snapshot restores to an equal one; both go on
- * equally, with commands that ask all books that are derived from objects and grants. */
+/* Fuzzes snapshots. The input must be rejected, or yield a working store whose own snapshot restores to an equal store.
+ * Both stores must then remain equal under commands that use all indexes derived from objects and grants. */
 #include "base/check.h"
 #include "store/store.h"
 
@@ -36,7 +36,7 @@ static void expect_same(const struct store *store, const struct store *again)
     CHECK(a.words[0] == b.words[0] && a.words[1] == b.words[1]);
 }
 
-/* The same command to both. */
+/* Applies a command to both stores and compares the results. */
 static void apply(struct store *store, struct store *again, const struct command *command, int64_t time_ms)
 {
     struct store_outcome a, b;
@@ -52,7 +52,7 @@ static bool keep_first(void *arg, const struct grant *grant)
     return false;
 }
 
-/* Copies of what the store's own changes would move. */
+/* Copies of names, because the store may move the originals when it changes. */
 struct names {
     char operator[LIMIT_PRINCIPAL], subject[LIMIT_PRINCIPAL];
 };
@@ -62,7 +62,7 @@ static struct slice copy(char *to, struct slice from)
     return slice_of(memcpy(to, from.data, from.len), from.len);
 }
 
-/* The first operator; empty: there is none. */
+/* Returns the first operator, or an empty slice if there is none. */
 static struct slice find_operator(const struct store *store, struct names *names)
 {
     struct role_binding binding;
@@ -72,7 +72,7 @@ static struct slice find_operator(const struct store *store, struct names *names
     return (struct slice){0};
 }
 
-/* Of the first grant. */
+/* Returns the subject of the first grant. */
 static struct slice find_subject(const struct store *store, struct names *names)
 {
     struct grant first = {.subject = slice_str("user:b")};
@@ -82,7 +82,7 @@ static struct slice find_subject(const struct store *store, struct names *names)
     return copy(names->subject, first.subject);
 }
 
-static void go_on(struct store *store, struct store *again)
+static void apply_more_commands(struct store *store, struct store *again)
 {
     struct names names;
     struct slice who = find_operator(store, &names), whom = find_subject(store, &names);
@@ -117,7 +117,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct store *again = restore(buf_slice(&bytes), 100000);
     CHECK(again != NULL);
     expect_same(store, again);
-    go_on(store, again);
+    apply_more_commands(store, again);
     buf_free(&bytes);
     store_free(store);
     store_free(again);

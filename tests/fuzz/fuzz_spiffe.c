@@ -1,5 +1,5 @@
-/* The parser of principals: never reads past its input, and what it takes has exactly one spelling.
- * The input is a heap block of its exact size, so that the address sanitizer sees a read past its end. */
+/* Fuzzes the parser of principals. It must never read past its input, and must accept only canonical names. The input
+ * is copied to an allocation of its exact size, so that AddressSanitizer detects a read past its end. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -8,10 +8,10 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void check_taken(struct slice text, struct slice domain, struct slice path)
+static void check_accepted(struct slice text, struct slice domain, struct slice path)
 {
     CHECK(text.len <= LIMIT_PRINCIPAL && domain.len > 0 && path.len > 0 && path.data != NULL);
-    /* The parts are all there is: scheme, domain, slash, path. */
+    /* The scheme, the domain, a slash and the path must cover the whole input. */
     CHECK(domain.data == text.data + strlen("spiffe://"));
     CHECK(path.data == domain.data + domain.len + 1 && path.data + path.len == text.data + text.len);
     CHECK(memchr(text.data, '\0', text.len) == NULL && memchr(text.data, '%', text.len) == NULL);
@@ -29,10 +29,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         memcpy(copy, data, size);
     struct slice text = slice_of(copy, size);
     if (lapse_is_ok(spiffe_id_parse(text, &domain, &path, &error)))
-        check_taken(text, domain, path);
+        check_accepted(text, domain, path);
     else
         CHECK(domain.data == NULL && path.data == NULL && error.message[0] != '\0');
-    /* A name is either a SPIFFE ID or a login's escaped one. */
+    /* A name is either a SPIFFE ID or a login's escaped name, but never both. */
     CHECK(!login_uri_is_person(text) || (domain.data == NULL && login_uri_is_made(text, "example.org")));
     free(copy);
     return 0;

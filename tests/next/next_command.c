@@ -1,4 +1,4 @@
-/* The command NOTE: leaves an event behind, and changes nothing else. */
+/* Implements the command NOTE, which emits an event and changes nothing else. */
 #include "proto/command/levels.h"
 #include "store/changes/events.h"
 #include "store/operations/command_validate.h"

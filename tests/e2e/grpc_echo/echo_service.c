@@ -34,7 +34,7 @@ static void on_unary(struct grpc_call *call, struct slice message)
     grpc_call_finish(call, (enum lapse_code)code, *rest == ' ' ? rest + 1 : rest);
 }
 
-static void count_on(struct grpc_call *call)
+static void continue_count(struct grpc_call *call)
 {
     struct count *count = grpc_call_data(call);
     bool more = true;
@@ -61,10 +61,10 @@ static void on_count(struct grpc_call *call, struct slice message)
     grpc_call_set_data(call, count);
     if (slice_to_cstr(message, text, sizeof text))
         count->end = (unsigned)strtoul(text, NULL, 10);
-    count_on(call);
+    continue_count(call);
 }
 
-/* The first message or half-close of a stream counts it; its data says that this was done. */
+/* Counts a stream as open at its first message or half-close. The call's data marks that it has been counted. */
 static void chat_begins(struct grpc_call *call)
 {
     if (grpc_call_data(call) != NULL)
@@ -77,7 +77,7 @@ static void on_chat(struct grpc_call *call, struct slice message)
 {
     chat_begins(call);
     struct blob *blob = blob_new(message);
-    (void)grpc_call_send(call, blob); /* the client reads as it sends */
+    (void)grpc_call_send(call, blob); /* The client reads while it sends. */
     blob_unref(blob);
 }
 
@@ -89,7 +89,7 @@ static void on_chat_end(struct grpc_call *call)
 
 const struct grpc_method echo_methods[ECHO_METHODS] = {
     {.path = ECHO_UNARY, .on_message = on_unary, .on_close = on_close},
-    {.path = ECHO_COUNT, .on_message = on_count, .on_writable = count_on, .on_close = on_close},
+    {.path = ECHO_COUNT, .on_message = on_count, .on_writable = continue_count, .on_close = on_close},
     {.path = ECHO_CHAT,
      .client_streams = true,
      .on_message = on_chat,

@@ -1,9 +1,10 @@
-/* Methods for tests of the gRPC layer alone; messages are plain bytes.
+/* Methods for testing the gRPC layer in isolation. Messages are plain bytes.
  *
- *   Unary  answers with its message; "!5 text" ends with status 5 and that text; "?" is never answered; "=text" is
- *          the call's id, too
- *   Count  a decimal n: answers with the messages "0" ... "n-1", no faster than they are read
- *   Chat   answers each message of the client with itself, ends when the client does */
+ *    Unary  Echoes its message. "!5 text" finishes with status 5 and that text, "?" never gets a response, and
+ *           "=text" also sets the call's ID.
+ *    Count  Takes a decimal n and streams the messages "0" to "n-1", no faster than the client reads them.
+ *    Chat   Echoes each message, and finishes when the client half-closes.
+ */
 #ifndef LAPSE_TESTS_E2E_GRPC_ECHO_ECHO_SERVICE_H
 #define LAPSE_TESTS_E2E_GRPC_ECHO_ECHO_SERVICE_H
 
@@ -16,7 +17,8 @@
 #define ECHO_METHODS 3
 extern const struct grpc_method echo_methods[ECHO_METHODS];
 
-/* Calls whose on_close is still owed, and the most bytes a Count ever queued ahead of its reader. */
+/* Number of calls whose on_close has not run yet, and the largest number of bytes that a Count call has queued ahead of
+ * its reader. */
 extern _Atomic int echo_calls_open;
 extern _Atomic size_t echo_ahead_max;
 

@@ -1,5 +1,6 @@
-/* A gRPC server on loopback without TLS, for checking our gRPC against a foreign client (test_echo.py): echo, health
- * and reflection. Prints its port, serves until its standard input ends. */
+/* A gRPC server on loopback without TLS, for testing our gRPC implementation against a third-party client
+ * (test_echo.py). It serves echo, health and reflection. It prints its port and runs until the end of its standard
+ * input. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -37,7 +38,7 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *bytes)
     *bytes = uv_buf_init(sink, sizeof sink);
 }
 
-/* The test toggles our health with a line, and ends us with the end of its pipe. */
+/* A line of input toggles the health status. The end of the input stops the server. */
 static void on_input(uv_stream_t *stream, ssize_t n, const uv_buf_t *bytes)
 {
     (void)bytes;

@@ -1,6 +1,8 @@
-/* node/identity/login on a pipe, for test_issuers.py: oidc_probe [CONFIG]. A line in is a JSON list of questions, which are asked
- * at the same time; the answer's line has theirs, in the same order. A question
- * without a list is asked, and with the next line the node ends while it is under way. */
+/* Runs node/identity/login on a pipe, for test_issuers.py. Usage: oidc_probe [CONFIG].
+ *
+ * Each input line is a JSON array of requests, which run concurrently. The output line has their results in the same
+ * order. A single request that is not in an array is started, and the next line then simulates a node shutdown while it
+ * is in progress. */
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +14,7 @@
 
 struct question {
     struct oidc_ask ask;
-    json_t *text; /* what the ask's slices point to */
+    json_t *text; /* Owns the memory that the slices in `ask` point to. */
     json_t *answer;
     uint32_t *left;
     uv_loop_t *loop;
@@ -85,32 +87,32 @@ static void ask(struct oidc *oidc, struct mailbox *mailbox, struct question *que
     issuer_free(issuer);
 }
 
-static void finish(struct question *question, json_t *answers)
+static void collect_result(struct question *question, json_t *answers)
 {
     CHECK(json_array_append_new(answers, question->answer) == 0);
     oidc_ask_clear(&question->ask);
 }
 
-static void ask_all(struct oidc *oidc, struct mailbox *mailbox, uv_loop_t *loop, const json_t *texts)
+static void run_requests(struct oidc *oidc, struct mailbox *mailbox, uv_loop_t *loop, const json_t *requests)
 {
-    uint32_t n = (uint32_t)json_array_size(texts), left = n;
+    uint32_t n = (uint32_t)json_array_size(requests), left = n;
     struct question *questions = mem_calloc(n, sizeof *questions);
     json_t *answers = json_array();
     for (uint32_t i = 0; i < n; i++) {
-        questions[i] = (struct question){.text = json_array_get(texts, i), .left = &left, .loop = loop};
+        questions[i] = (struct question){.text = json_array_get(requests, i), .left = &left, .loop = loop};
         ask(oidc, mailbox, &questions[i]);
     }
     while (left > 0)
         (void)uv_run(loop, UV_RUN_DEFAULT);
     for (uint32_t i = 0; i < n; i++)
-        finish(&questions[i], answers);
+        collect_result(&questions[i], answers);
     CHECK(json_dumpf(answers, stdout, JSON_COMPACT) == 0 && puts("") >= 0 && fflush(stdout) == 0);
     json_decref(answers);
     free(questions);
 }
 
-/* Asked, and then the node ends. */
-static void ask_and_leave(struct oidc *oidc, struct mailbox *mailbox, uv_loop_t *loop, json_t *text)
+/* Starts a request, and shuts down while it is in progress. */
+static void start_and_shut_down(struct oidc *oidc, struct mailbox *mailbox, uv_loop_t *loop, json_t *text)
 {
     uint32_t left = 1;
     json_t *answers = json_array();
@@ -122,7 +124,7 @@ static void ask_and_leave(struct oidc *oidc, struct mailbox *mailbox, uv_loop_t 
     oidc_free(oidc);
     while (left > 0)
         (void)uv_run(loop, UV_RUN_DEFAULT);
-    finish(&question, answers);
+    collect_result(&question, answers);
     CHECK(json_dumpf(answers, stdout, JSON_COMPACT) == 0 && puts("") >= 0);
     json_decref(answers);
 }
@@ -143,14 +145,14 @@ int main(int argc, char **argv)
     mailbox_init(&mailbox, &loop, 8, METRIC_EDGE_MAIL);
     struct oidc *oidc = oidc_new(&config, "example.org");
     while (getline(&line, &size, stdin) > 0) {
-        json_t *texts = json_loads(line, 0, NULL);
-        if (json_is_object(texts)) {
-            ask_and_leave(oidc, &mailbox, &loop, texts);
+        json_t *requests = json_loads(line, 0, NULL);
+        if (json_is_object(requests)) {
+            start_and_shut_down(oidc, &mailbox, &loop, requests);
             oidc = NULL;
         } else {
-            ask_all(oidc, &mailbox, &loop, texts);
+            run_requests(oidc, &mailbox, &loop, requests);
         }
-        json_decref(texts);
+        json_decref(requests);
     }
     oidc_free(oidc);
     mailbox_close(&mailbox);

@@ -1,7 +1,8 @@
-/* Writes the fuzzers' seeds: small inputs that the decoders take, made by the encoders, so that a mutation starts deep
- * inside of the format. Run it again when a format changes, and commit what it wrote.
+/* Writes the fuzzers' seeds. They are small valid inputs from the real encoders, so that mutations reach deep into each
+ * format. When a format changes, run this program again and commit its output.
  *
- *   make-corpus tests/fuzz/corpus */
+ *    make-corpus tests/fuzz/corpus
+ */
 #include "tests/fuzz/seeds/make_corpus.h"
 
 #include <errno.h>

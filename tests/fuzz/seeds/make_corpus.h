@@ -1,21 +1,21 @@
-/* Writing seeds for the fuzzers: each part makes those of some targets with the real encoders. */
+/* Generators of the fuzzers' seeds. Each file generates the seeds of some targets with the real encoders. */
 #ifndef LAPSE_TESTS_FUZZ_SEEDS_MAKE_CORPUS_H
 #define LAPSE_TESTS_FUZZ_SEEDS_MAKE_CORPUS_H
 
 #include "proto/command/command.h"
 
-/* A seed longer than this is refused: mutating long inputs finds little. */
+/* Limit on a seed's size, because mutating long inputs finds few defects. */
 #define SEED_BYTES_MAX (16u * 1024)
 #define SEED_NO_PREFIX (-1)
 
-/* Writes corpus/TARGET/NAME: the byte `first`, if it is one, then `bytes`. */
+/* Writes corpus/TARGET/NAME with the byte `first` (unless it is SEED_NO_PREFIX), followed by `bytes`. */
 void seed_write(const char *target, const char *name, int first, struct slice bytes);
 
-/* Values that use every field and stay small. */
+/* Returns grant parameters with a small value in every field. */
 struct grant sample_terms(void);
-/* A grant that was asked for with those terms, approved, activated, used and ended. */
+/* Returns a grant that was requested with sample_terms(), approved, activated, used and revoked. */
 struct grant sample_grant(void);
-/* Any type of command with all its fields. */
+/* Returns a command of this type with all its fields set. */
 struct command sample_command(enum command_type type);
 const char *sample_command_name(enum command_type type);
 

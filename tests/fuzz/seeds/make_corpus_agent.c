@@ -1,4 +1,4 @@
-/* Seeds of fuzz_agent: a CheckRequest as Envoy sends it, targets, and questions of AuthZEN. */
+/* Seeds of fuzz_agent: a CheckRequest as Envoy sends it, request targets, and AuthZEN requests. */
 #include "base/check.h"
 #include "base/wire.h"
 #include "tests/fuzz/seeds/make_corpus.h"

@@ -1,9 +1,9 @@
-/* Seeds of what governs: each command of it, a snapshot with each kind of object, and the events of it all, as the
- * store makes them.
+/* Seeds for governance: each of its commands, a snapshot with each kind of object, and the events that the store emits
+ * for them.
  *
- * One story: a policy, eligibility and a campaign over it, a break-glass grant and its review, a token, points, locks,
- * an offboarding, logins, a webhook. Every command that is told is a seed, by a principal that has all roles in
- * fuzz_command.c's store; so is the first event of each type. */
+ * One scenario covers a policy, eligibilities and a campaign, a break-glass grant and its review, a token, enforcement
+ * points, locks, an offboarding, logins and a webhook. Each command that is passed to apply_and_seed becomes a seed,
+ * with a principal that has all roles in fuzz_command.c's store. The first event of each type also becomes a seed. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -23,19 +23,19 @@
 #define HOUR_MS (3600LL * 1000)
 #define DAY_MS (24 * HOUR_MS)
 
-struct story {
+struct scenario {
     struct store *store;
     int64_t now_ms;
-    struct event_types told; /* those that have a seed */
+    struct event_types told; /* Event types that already have a seed. */
 };
 
 static void on_event(void *arg, const struct store_event *event)
 {
-    struct story *story = arg;
+    struct scenario *scenario = arg;
     char name[64];
-    if (event_types_have(story->told, event->type))
+    if (event_types_have(scenario->told, event->type))
         return;
-    event_types_add(&story->told, event->type);
+    event_types_add(&scenario->told, event->type);
     (void)snprintf(name, sizeof name, "event-%s", store_event_name(event->type));
     seed_write("json", name, SEED_NO_PREFIX, event->encoded);
     struct buf text;
@@ -46,17 +46,17 @@ static void on_event(void *arg, const struct store_event *event)
     buf_free(&text);
 }
 
-static void tell(struct story *story, struct command command)
+static void apply_step(struct scenario *scenario, struct command command)
 {
     struct store_outcome outcome;
-    store_apply(story->store, &command, story->now_ms, on_event, story, &outcome);
+    store_apply(scenario->store, &command, scenario->now_ms, on_event, scenario, &outcome);
     if (outcome.error.code != LAPSE_OK)
         (void)fprintf(stderr, "make-corpus: %s\n", outcome.error.message);
     CHECK(outcome.error.code == LAPSE_OK);
 }
 
-/* The same, and a seed of this name. */
-static void tell_seed(struct story *story, const char *name, struct command command)
+/* Applies a command and also writes it as the seed `name`. */
+static void apply_and_seed(struct scenario *scenario, const char *name, struct command command)
 {
     struct command seed = command;
     struct buf bytes;
@@ -66,7 +66,7 @@ static void tell_seed(struct story *story, const char *name, struct command comm
     CHECK(lapse_is_ok(result));
     seed_write("command", name, SEED_NO_PREFIX, buf_slice(&bytes));
     buf_free(&bytes);
-    tell(story, command);
+    apply_step(scenario, command);
 }
 
 static struct command by_ops(enum command_type type, const char *name, const char *text)
@@ -79,8 +79,8 @@ static struct command by_ops(enum command_type type, const char *name, const cha
     return command;
 }
 
-/* Bytes that stay until the next call. */
-static struct slice kept(lapse_result result, struct buf *bytes)
+/* Takes ownership of `bytes` and returns its content, which is valid until the next call. */
+static struct slice keep_bytes(lapse_result result, struct buf *bytes)
 {
     static struct buf last;
     CHECK(lapse_is_ok(result));
@@ -96,9 +96,9 @@ static struct command with_value(enum command_type type, struct slice value)
     return command;
 }
 
-/* --- chapters ----------------------------------------------------------------------------------------------------- */
+/* --- Steps of the scenario ---------------------------------------------------------------------------------------- */
 
-static void put_eligibility(struct story *story, const char *name, const char *member)
+static void put_eligibility(struct scenario *scenario, const char *name, const char *member)
 {
     struct buf bytes;
     struct eligibility eligibility = {.name = slice_str(name),
@@ -111,10 +111,10 @@ static void put_eligibility(struct story *story, const char *name, const char *m
                                       .expires_ms = T0 + 30 * DAY_MS};
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     lapse_result result = eligibility_encode(&eligibility, &bytes);
-    tell_seed(story, "put-eligibility", with_value(COMMAND_PUT_ELIGIBILITY, kept(result, &bytes)));
+    apply_and_seed(scenario, "put-eligibility", with_value(COMMAND_PUT_ELIGIBILITY, keep_bytes(result, &bytes)));
 }
 
-static void start_campaign(struct story *story, const char *name)
+static void start_campaign(struct scenario *scenario, const char *name)
 {
     struct buf bytes;
     struct campaign campaign = {.name = slice_str(name),
@@ -126,85 +126,87 @@ static void start_campaign(struct story *story, const char *name)
                                 .reason = slice_str("the quarter")};
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     lapse_result result = campaign_encode(&campaign, &bytes);
-    tell_seed(story, "start-campaign", with_value(COMMAND_START_CAMPAIGN, kept(result, &bytes)));
+    apply_and_seed(scenario, "start-campaign", with_value(COMMAND_START_CAMPAIGN, keep_bytes(result, &bytes)));
 }
 
-static void eligibilities(struct story *story)
+static void eligibilities(struct scenario *scenario)
 {
-    put_eligibility(story, "orders", "user:dev1");
-    put_eligibility(story, "once", "user:dev3");
-    start_campaign(story, "quarter");
-    start_campaign(story, "short");
+    put_eligibility(scenario, "orders", "user:dev1");
+    put_eligibility(scenario, "once", "user:dev3");
+    start_campaign(scenario, "quarter");
+    start_campaign(scenario, "short");
     struct command certify = by_ops(COMMAND_CERTIFY_ELIGIBILITY, "orders", "still on call");
     certify.certify_eligibility.expires_ms = T0 + 60 * DAY_MS;
-    tell_seed(story, "certify", certify);
-    tell_seed(story, "close-campaign", by_ops(COMMAND_CLOSE_CAMPAIGN, "short", "a mistake"));
-    tell_seed(story, "remove-eligibility", by_ops(COMMAND_REMOVE_ELIGIBILITY, "once", "over"));
+    apply_and_seed(scenario, "certify", certify);
+    apply_and_seed(scenario, "close-campaign", by_ops(COMMAND_CLOSE_CAMPAIGN, "short", "a mistake"));
+    apply_and_seed(scenario, "remove-eligibility", by_ops(COMMAND_REMOVE_ELIGIBILITY, "once", "over"));
 }
 
-/* Two break-glass grants: one is reviewed, the other's review becomes overdue. */
-static void reviews(struct story *story)
+/* Creates two break-glass grants. One is reviewed, and the other's review becomes overdue. */
+static void reviews(struct scenario *scenario)
 {
     for (uint64_t i = 1; i <= 2; i++) {
         struct command request = fixture_request(i);
         request.request.terms.break_glass = true;
         request.request.terms.duration_ms = HOUR_MS;
-        tell(story, request);
+        apply_step(scenario, request);
     }
     struct command set_token = fixture_about(COMMAND_SET_TOKEN, 1, "user:req1");
     set_token.set_token.token_sha256 = slice_str("0123456789abcdef0123456789abcdef");
-    tell_seed(story, "set-token", set_token);
-    tell(story, fixture_about(COMMAND_REVOKE, 1, "user:ops"));
+    apply_and_seed(scenario, "set-token", set_token);
+    apply_step(scenario, fixture_about(COMMAND_REVOKE, 1, "user:ops"));
     struct command close = fixture_about(COMMAND_CLOSE_REVIEW, 1, "user:b1");
     close.close_review.verdict = 1;
     close.close_review.comment = slice_str("the database was down");
-    tell_seed(story, "close-review", close);
-    story->now_ms += 31000;
-    tell(story, fixture_advance(100));
+    apply_and_seed(scenario, "close-review", close);
+    scenario->now_ms += 31000;
+    apply_step(scenario, fixture_advance(100));
 }
 
-static void put_lock(struct story *story, const char *name, enum lock_kind kind, const char *target, int64_t until_ms)
+static void put_lock(struct scenario *scenario, const char *name, enum lock_kind kind, const char *target,
+                     int64_t until_ms)
 {
     struct buf bytes;
     struct lock lock = {
         .kind = kind, .target = slice_str(target), .reason = slice_str("incident"), .until_ms = until_ms};
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     lapse_result result = lock_encode(&lock, &bytes);
-    tell_seed(story, name, with_value(COMMAND_LOCK, kept(result, &bytes)));
+    apply_and_seed(scenario, name, with_value(COMMAND_LOCK, keep_bytes(result, &bytes)));
 }
 
-static void locks(struct story *story)
+static void locks(struct scenario *scenario)
 {
-    tell(story, fixture_register("edge-2", 2, "db/*"));
-    put_lock(story, "lock-subject", LOCK_SUBJECT, "user:dev2", 0);
-    put_lock(story, "lock-resource", LOCK_RESOURCE, "web/*", T0 + 10 * DAY_MS);
-    put_lock(story, "lock-point", LOCK_POINT, "edge-9", 0);
-    put_lock(story, "lock-resource-ended", LOCK_RESOURCE, "vm/a", 0);
-    tell_seed(story, "unlock", by_ops(COMMAND_UNLOCK, "resource:vm/a", "found again"));
+    apply_step(scenario, fixture_register("edge-2", 2, "db/*"));
+    put_lock(scenario, "lock-subject", LOCK_SUBJECT, "user:dev2", 0);
+    put_lock(scenario, "lock-resource", LOCK_RESOURCE, "web/*", T0 + 10 * DAY_MS);
+    put_lock(scenario, "lock-point", LOCK_POINT, "edge-9", 0);
+    put_lock(scenario, "lock-resource-ended", LOCK_RESOURCE, "vm/a", 0);
+    apply_and_seed(scenario, "unlock", by_ops(COMMAND_UNLOCK, "resource:vm/a", "found again"));
     struct command offboard = by_ops(COMMAND_OFFBOARD, "", "left the company");
     offboard.offboard.subject = slice_str("user:dev4");
-    tell_seed(story, "offboard", offboard);
+    apply_and_seed(scenario, "offboard", offboard);
 }
 
-/* The second break-glass grant gets a session, is revoked, and the point says that it denies. */
-static void enforcement(struct story *story)
+/* The second break-glass grant gets a session and is revoked. The enforcement point then sends a FAILED receipt, and
+ * its lease expires. */
+static void enforcement(struct scenario *scenario)
 {
     struct command bind = by_ops(COMMAND_SET_ROLES, "", "");
 
     bind.set_roles.member = slice_str("user:new");
     bind.set_roles.roles = ROLE_ENFORCER;
     bind.set_roles.scope = slice_str("db/* web/*");
-    tell(story, bind);
-    tell(story, fixture_session(COMMAND_REPORT_SESSION_START, 1, 1, 2, "sshd pts/3"));
-    tell(story, fixture_session(COMMAND_REPORT_SESSION_END, 1, 1, 0, ""));
-    tell(story, fixture_about(COMMAND_REVOKE, 2, "user:ops"));
-    tell(story, fixture_receipt(store_revision(story->store), 1, RECEIPT_FAILED, story->now_ms));
-    tell(story,
-         (struct command){.type = COMMAND_DEREGISTER_POINT,
-                          .deregister_point = {.instance = fixture_random_id(1), .cause = POINT_END_LEASE_EXPIRED}});
+    apply_step(scenario, bind);
+    apply_step(scenario, fixture_session(COMMAND_REPORT_SESSION_START, 1, 1, 2, "sshd pts/3"));
+    apply_step(scenario, fixture_session(COMMAND_REPORT_SESSION_END, 1, 1, 0, ""));
+    apply_step(scenario, fixture_about(COMMAND_REVOKE, 2, "user:ops"));
+    apply_step(scenario, fixture_receipt(store_revision(scenario->store), 1, RECEIPT_FAILED, scenario->now_ms));
+    apply_step(scenario, (struct command){
+                             .type = COMMAND_DEREGISTER_POINT,
+                             .deregister_point = {.instance = fixture_random_id(1), .cause = POINT_END_LEASE_EXPIRED}});
 }
 
-static void put_issuer(struct story *story, const char *name)
+static void put_issuer(struct scenario *scenario, const char *name)
 {
     struct buf bytes;
     const struct issuer issuer = {.name = slice_str(name),
@@ -214,11 +216,11 @@ static void put_issuer(struct story *story, const char *name)
                                   .person.groups = slice_str("groups")};
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     lapse_result result = issuer_encode(&issuer, &bytes);
-    tell_seed(story, "put-issuer", with_value(COMMAND_PUT_ISSUER, kept(result, &bytes)));
+    apply_and_seed(scenario, "put-issuer", with_value(COMMAND_PUT_ISSUER, keep_bytes(result, &bytes)));
 }
 
-static void word_of_issuer(struct story *story, const char *name, enum command_type type, const char *subject,
-                           const char *key)
+static void seed_login(struct scenario *scenario, const char *name, enum command_type type, const char *subject,
+                       const char *key)
 {
     struct buf bytes;
     const struct login login = {.subject = slice_str(subject),
@@ -233,66 +235,66 @@ static void word_of_issuer(struct story *story, const char *name, enum command_t
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     lapse_result result = login_encode(&login, &bytes);
     struct command command = {.type = type};
-    command_set_object(&command, kept(result, &bytes));
-    tell_seed(story, name, command);
+    command_set_object(&command, keep_bytes(result, &bytes));
+    apply_and_seed(scenario, name, command);
 }
 
-static void add_account(struct story *story, const char *name, struct account account)
+static void add_account(struct scenario *scenario, const char *name, struct account account)
 {
     struct buf bytes;
     account.person = slice_str("user:dev5");
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     lapse_result result = account_encode(&account, &bytes);
-    struct command command = with_value(COMMAND_ADD_ACCOUNT, kept(result, &bytes));
+    struct command command = with_value(COMMAND_ADD_ACCOUNT, keep_bytes(result, &bytes));
     if (account.key.len > 0)
         command.principal = account.person;
-    tell_seed(story, name, command);
+    apply_and_seed(scenario, name, command);
 }
 
-static void accounts(struct story *story)
+static void accounts(struct scenario *scenario)
 {
     const struct account expected = {.key = slice_str("a key that comes with a login..."), .until_ms = -60000};
     const char *ids[] = {"00u5", "00u6"};
     for (size_t i = 0; i < ARRAY_LEN(ids); i++)
-        add_account(story, "add-account", (struct account){.issuer = slice_str("corp"), .id = slice_str(ids[i])});
-    add_account(story, "expect-account", expected);
-    tell_seed(story, "remove-account", by_ops(COMMAND_REMOVE_ACCOUNT, "corp 00u6", "left"));
+        add_account(scenario, "add-account", (struct account){.issuer = slice_str("corp"), .id = slice_str(ids[i])});
+    add_account(scenario, "expect-account", expected);
+    apply_and_seed(scenario, "remove-account", by_ops(COMMAND_REMOVE_ACCOUNT, "corp 00u6", "left"));
 }
 
-/* The login with FUZZ_LOGIN_KEY is in fuzz_command.c's store, too. */
-static void logins(struct story *story)
+/* The login with FUZZ_LOGIN_KEY also exists in fuzz_command.c's store. */
+static void logins(struct scenario *scenario)
 {
     struct command log_out = by_ops(COMMAND_LOG_OUT, "", "a laptop is gone");
     log_out.log_out.subject = slice_str("user:dev6");
-    put_issuer(story, "corp");
-    put_issuer(story, "old");
-    tell_seed(story, "remove-issuer", by_ops(COMMAND_REMOVE_ISSUER, "old", "moved"));
-    word_of_issuer(story, "log-in", COMMAND_LOG_IN, "user:dev5", "a key that only this one shows..");
-    word_of_issuer(story, "log-in-again", COMMAND_LOG_IN, "user:dev6", FUZZ_LOGIN_KEY);
-    word_of_issuer(story, "renew-login", COMMAND_RENEW_LOGIN, "user:dev6", FUZZ_LOGIN_KEY);
-    tell_seed(story, "log-out", log_out);
-    tell_seed(story, "free-name", by_ops(COMMAND_RELEASE_NAME, "user:dev6", ""));
+    put_issuer(scenario, "corp");
+    put_issuer(scenario, "old");
+    apply_and_seed(scenario, "remove-issuer", by_ops(COMMAND_REMOVE_ISSUER, "old", "moved"));
+    seed_login(scenario, "log-in", COMMAND_LOG_IN, "user:dev5", "a key that only this one shows..");
+    seed_login(scenario, "log-in-again", COMMAND_LOG_IN, "user:dev6", FUZZ_LOGIN_KEY);
+    seed_login(scenario, "renew-login", COMMAND_RENEW_LOGIN, "user:dev6", FUZZ_LOGIN_KEY);
+    apply_and_seed(scenario, "log-out", log_out);
+    apply_and_seed(scenario, "free-name", by_ops(COMMAND_RELEASE_NAME, "user:dev6", ""));
     struct command certificate = by_ops(COMMAND_REGISTER_CERTIFICATE, "", "");
     certificate.register_certificate.expires_ms = T0 + 365 * DAY_MS;
-    tell_seed(story, "register-certificate", certificate);
+    apply_and_seed(scenario, "register-certificate", certificate);
 }
 
-static void webhook(struct story *story)
+static void webhook(struct scenario *scenario)
 {
-    tell_seed(story, "hook-done",
-              (struct command){.type = COMMAND_SET_WEBHOOK_CURSOR,
-                               .set_webhook_cursor = {.name = slice_str("chat"), .revision = 3}});
+    apply_and_seed(scenario, "hook-done",
+                   (struct command){.type = COMMAND_SET_WEBHOOK_CURSOR,
+                                    .set_webhook_cursor = {.name = slice_str("chat"), .revision = 3}});
 }
 
-static void far_nodes(struct story *story)
+static void far_nodes(struct scenario *scenario)
 {
-    tell_seed(story, "allow-far-nodes", (struct command){.type = COMMAND_ALLOW_DISTANT_NODES});
+    apply_and_seed(scenario, "allow-far-nodes", (struct command){.type = COMMAND_ALLOW_DISTANT_NODES});
     struct command prefer = by_ops(COMMAND_PREFER_LEADER, "", "");
-    prefer.prefer_leader.preference = slice_str("\n\2\10\2\n\2\10\1"); /* node 2, then 1 */
-    tell_seed(story, "prefer-leader", prefer);
+    prefer.prefer_leader.preference = slice_str("\n\2\10\2\n\2\10\1"); /* Node 2, then node 1. */
+    apply_and_seed(scenario, "prefer-leader", prefer);
 }
 
-static void door(struct story *story)
+static void seed_probe_report(struct scenario *scenario)
 {
     const struct probe_report report = {.target = slice_str("orders-db"),
                                         .kind = slice_str("postgresql"),
@@ -304,12 +306,12 @@ static void door(struct story *story)
     struct command bind = by_ops(COMMAND_SET_ROLES, "", "");
     bind.set_roles.member = slice_str("user:ops");
     bind.set_roles.roles = ROLE_OPERATOR | ROLE_PROBER;
-    tell(story, bind);
-    tell_seed(story, "report-door", fixture_report_door("user:ops", &report));
+    apply_step(scenario, bind);
+    apply_and_seed(scenario, "report-door", fixture_report_door("user:ops", &report));
 }
 
-/* One with a helper and a refusal stays for the snapshot; another one ends. */
-static void tasks(struct story *story)
+/* Starts two tasks. One, with a helper and a refusal, remains for the snapshot; the other is revoked. */
+static void tasks(struct scenario *scenario)
 {
     struct policy_rule rule = governed_rule("agents", "mcp/*");
     rule.automatic = true;
@@ -322,26 +324,26 @@ static void tasks(struct story *story)
     CHECK(lapse_is_ok(
         policy_encode(&(struct policy){.name = slice_str("agents"), .rules = &rule, .n_rules = 1}, &bytes)));
     policy.apply_policy.policy = buf_slice(&bytes);
-    tell_seed(story, "apply-policy-with-budget", policy);
+    apply_and_seed(scenario, "apply-policy-with-budget", policy);
     buf_free(&bytes);
     request.principal = slice_str("user:req2");
     request.request.terms.subject = slice_str("spiffe://a/agent");
     request.request.terms.resource = slice_str("mcp/db/query");
     request.request.terms.policy = slice_str("agents");
-    tell(story, request);
+    apply_step(scenario, request);
     request.request.grant = fixture_id(6702);
-    tell(story, request);
+    apply_step(scenario, request);
     request.request.grant = fixture_id(6703);
     request.request.terms.task_id = fixture_id(6701);
     request.request.terms.subject = slice_str("spiffe://a/helper");
-    tell_seed(story, "request-in-task", request);
-    tell(story, fixture_about(COMMAND_REVOKE, 6703, "user:ops"));
-    tell(story, fixture_about(COMMAND_REVOKE, 6702, "user:ops"));
+    apply_and_seed(scenario, "request-in-task", request);
+    apply_step(scenario, fixture_about(COMMAND_REVOKE, 6703, "user:ops"));
+    apply_step(scenario, fixture_about(COMMAND_REVOKE, 6702, "user:ops"));
 }
 
-static void standing(struct story *story)
+static void standing(struct scenario *scenario)
 {
-    static uint8_t room[256];
+    static uint8_t storage[256];
     const struct standing_finding finding = {
         .kind = slice_str("login"), .account = slice_str("dev1"), .detail = slice_str("may log in")};
     const struct standing_scan scan = {.resource = slice_str("db/prod/orders"),
@@ -350,94 +352,96 @@ static void standing(struct story *story)
                                        .interval_ms = 3600000};
     struct command bind = by_ops(COMMAND_SET_ROLES, "", ""), command = by_ops(COMMAND_REPORT_STANDING_ACCESS, "", "");
     struct buf bytes;
-    buf_init(&bytes, sizeof room);
+    buf_init(&bytes, sizeof storage);
     struct wire_writer writer = wire_writer(&bytes);
     standing_scan_write(&writer, &scan);
     standing_finding_put(&writer, FIELD_STANDING_SCAN_CHANGES, &finding);
     CHECK(!writer.failed);
-    command.report_standing_access.scan = slice_of(memcpy(room, bytes.data, bytes.len), bytes.len);
+    command.report_standing_access.scan = slice_of(memcpy(storage, bytes.data, bytes.len), bytes.len);
     buf_free(&bytes);
     bind.set_roles.member = command.principal = slice_str("spiffe://a/proxy");
     bind.set_roles.roles = ROLE_ENFORCER;
-    tell(story, bind);
-    tell_seed(story, "report-standing", command);
+    apply_step(scenario, bind);
+    apply_and_seed(scenario, "report-standing", command);
 }
 
-static void used(struct story *story)
+static void used(struct scenario *scenario)
 {
     const struct grant_use use = {.count = 3, .first_ms = T0, .last_ms = T0 + 1};
     struct command request = fixture_request(53);
     request.principal = request.request.terms.subject = slice_str("user:req2");
-    fixture_open(story->store, "use");
-    tell(story, request);
-    tell(story, fixture_about(COMMAND_APPROVE, 53, "user:app1"));
-    tell_seed(story, "record-use", fixture_record_use(3, (struct use_batch){.sequence = 1, .through_ms = T0}, 53, use));
+    fixture_open(scenario->store, "use");
+    apply_step(scenario, request);
+    apply_step(scenario, fixture_about(COMMAND_APPROVE, 53, "user:app1"));
+    apply_and_seed(scenario, "record-use",
+                   fixture_record_use(3, (struct use_batch){.sequence = 1, .through_ms = T0}, 53, use));
 }
 
-static void role_expiry(struct story *story)
+static void role_expiry(struct scenario *scenario)
 {
     struct command command = by_ops(COMMAND_SET_ROLE_EXPIRY, "", "for the yearly audit");
     command.set_role_expiry.owner = slice_str("user:ops");
     command.set_role_expiry.member = slice_str("group:auditors");
     command.set_role_expiry.roles = ROLE_AUDITOR;
     command.set_role_expiry.expires_ms = -LIMIT_ROLE_EXPIRY_BRIEF_MS;
-    tell_seed(story, "set-role-term", command);
+    apply_and_seed(scenario, "set-role-term", command);
 }
 
-static void changes(struct story *story, struct policy_rule *rule)
+static void changes(struct scenario *scenario, struct policy_rule *rule)
 {
     struct command singles[] = {governed_policy(rule, 1), by_ops(COMMAND_SET_ROLE_EXPIRY, "", "")};
     singles[1].set_role_expiry.owner = slice_str("user:ops");
     singles[1].set_role_expiry.member = slice_str("group:reviewers");
     singles[1].set_role_expiry.roles = ROLE_APPROVER;
     singles[1].set_role_expiry.expires_ms = T0 + 90 * DAY_MS;
-    tell_seed(story, "apply-changes", fixture_changes(story->store, singles, 2));
+    apply_and_seed(scenario, "apply-changes", fixture_changes(scenario->store, singles, 2));
 }
 
-/* Two people lose their role at once, which is more than may: confirmed, dismissed, and left open. */
-static void holds(struct story *story)
+/* Two users lose their role at once, which exceeds the threshold. The resulting holds are confirmed, dismissed and left
+ * open. */
+static void holds(struct scenario *scenario)
 {
     static const uint8_t one_mover[] = {1 << 3, 1};
     struct command set = by_ops(COMMAND_SET_LIFECYCLE, "", ""), bind = by_ops(COMMAND_SET_ROLES, "", "");
     set.set_lifecycle.settings = slice_of(one_mover, sizeof one_mover);
-    tell_seed(story, "set-lifecycle", set);
+    apply_and_seed(scenario, "set-lifecycle", set);
     struct policy_rule rule = governed_rule("any", "*");
-    tell(story, governed_policy(&rule, 1));
+    apply_step(scenario, governed_policy(&rule, 1));
     bind.set_roles.member = slice_str("user:mover*");
     for (uint64_t round = 0; round < 3; round++) {
         bind.set_roles.roles = ROLE_REQUESTER;
-        tell(story, bind);
-        tell(story, fixture_advance(1000));
+        apply_step(scenario, bind);
+        apply_step(scenario, fixture_advance(1000));
         for (uint64_t i = 0; round < 2 && i < 2; i++) {
             struct command request = fixture_request(900 + 2 * round + i);
             request.principal = request.request.terms.subject = slice_str(i == 0 ? "user:mover1" : "user:mover2");
             request.request.terms.resource = slice_str("moved/x");
-            tell(story, request);
+            apply_step(scenario, request);
         }
         bind.set_roles.roles = 0;
-        tell(story, bind);
-        tell(story, fixture_advance(1000));
+        apply_step(scenario, bind);
+        apply_step(scenario, fixture_advance(1000));
         if (round == 0)
-            tell_seed(story, "confirm-hold", by_ops(COMMAND_CONFIRM_HOLD, "roles", "seen"));
+            apply_and_seed(scenario, "confirm-hold", by_ops(COMMAND_CONFIRM_HOLD, "roles", "seen"));
         if (round == 1)
-            tell_seed(story, "dismiss-hold", by_ops(COMMAND_DISMISS_HOLD, "roles", "seen"));
-        tell(story, fixture_advance(1000));
+            apply_and_seed(scenario, "dismiss-hold", by_ops(COMMAND_DISMISS_HOLD, "roles", "seen"));
+        apply_step(scenario, fixture_advance(1000));
     }
 }
 
-static void tell_resource(struct story *story, const char *seed, struct scim_resource resource)
+static void seed_scim_resource(struct scenario *scenario, const char *seed, struct scim_resource resource)
 {
     struct buf bytes;
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     struct wire_writer writer = wire_writer(&bytes);
     scim_resource_write(&writer, &resource);
-    tell_seed(
-        story, seed,
-        (struct command){.type = COMMAND_PUT_SCIM_RESOURCE, .put_scim_resource.resource = kept(lapse_ok(), &bytes)});
+    apply_and_seed(scenario, seed,
+                   (struct command){.type = COMMAND_PUT_SCIM_RESOURCE,
+                                    .put_scim_resource.resource = keep_bytes(lapse_ok(), &bytes)});
 }
 
-/* One person is disabled; another one is enabled again. */
-static void leavers(struct story *story)
+/* Disables one user, and disables and re-enables another. */
+static void leavers(struct scenario *scenario)
 {
     const struct slice user = slice_str("hr Users 00000000000000000000000000000001"),
                        other = slice_str("hr Users 00000000000000000000000000000002"),
@@ -452,70 +456,74 @@ static void leavers(struct story *story)
         struct wire_writer writer = wire_writer(&bytes);
         scim_client_write(
             &writer, &(struct scim_client){slice_str(senders[i]), slice_str("corp"), slice_of(token, sizeof token)});
-        tell_seed(story, "put-scim-sender", with_value(COMMAND_PUT_SCIM_CLIENT, kept(lapse_ok(), &bytes)));
+        apply_and_seed(scenario, "put-scim-sender",
+                       with_value(COMMAND_PUT_SCIM_CLIENT, keep_bytes(lapse_ok(), &bytes)));
     }
-    tell_seed(story, "remove-scim-sender", by_ops(COMMAND_REMOVE_SCIM_CLIENT, "old", "moved"));
-    tell_resource(story, "scim-put-group", (struct scim_resource){group, slice_str("dba")});
-    tell_resource(story, "scim-put-user",
-                  (struct scim_resource){user, slice_str("dev5"), slice_str("00u5"), true, slice_str("{}")});
-    tell_resource(story, "scim-put-user", (struct scim_resource){other, slice_str("dev7"), slice_str("00u7")});
-    tell(story, members);
+    apply_and_seed(scenario, "remove-scim-sender", by_ops(COMMAND_REMOVE_SCIM_CLIENT, "old", "moved"));
+    seed_scim_resource(scenario, "scim-put-group", (struct scim_resource){group, slice_str("dba")});
+    seed_scim_resource(scenario, "scim-put-user",
+                       (struct scim_resource){user, slice_str("dev5"), slice_str("00u5"), true, slice_str("{}")});
+    seed_scim_resource(scenario, "scim-put-user", (struct scim_resource){other, slice_str("dev7"), slice_str("00u7")});
+    apply_step(scenario, members);
     members.update_scim_members.add = 1;
-    tell_seed(story, "scim-members", members);
-    tell_seed(story, "scim-delete",
-              (struct command){.type = COMMAND_DELETE_SCIM_RESOURCE, .delete_scim_resource.name = other});
-    tell_seed(story, "enable", by_ops(COMMAND_ENABLE_ACCOUNT, "corp 00u7", "deleted by mistake"));
+    apply_and_seed(scenario, "scim-members", members);
+    apply_and_seed(scenario, "scim-delete",
+                   (struct command){.type = COMMAND_DELETE_SCIM_RESOURCE, .delete_scim_resource.name = other});
+    apply_and_seed(scenario, "enable", by_ops(COMMAND_ENABLE_ACCOUNT, "corp 00u7", "deleted by mistake"));
 }
 
-static void new_epoch(struct story *story)
+static void new_epoch(struct scenario *scenario)
 {
-    const uint64_t epoch = epoch_after(store_epoch(story->store), 0, 1);
+    const uint64_t epoch = epoch_after(store_epoch(scenario->store), 0, 1);
     struct command open = by_ops(COMMAND_OPEN_CLUSTER, "", "");
-    tell_seed(story, "begin-epoch",
-              (struct command){.type = COMMAND_BEGIN_EPOCH,
-                               .begin_epoch = {.epoch = epoch, .keep_grants = 1, .reason = slice_str("restored")}});
+    apply_and_seed(
+        scenario, "begin-epoch",
+        (struct command){.type = COMMAND_BEGIN_EPOCH,
+                         .begin_epoch = {.epoch = epoch, .keep_grants = 1, .reason = slice_str("restored")}});
     open.open_cluster.epoch = epoch;
-    tell_seed(story, "open-cluster", open);
+    apply_and_seed(scenario, "open-cluster", open);
 }
 
-static void wrong_clocks(struct story *story)
+static void wrong_clocks(struct scenario *scenario)
 {
     struct command set = by_ops(COMMAND_SET_TIME, "", "");
-    set.set_time.time_ms = story->now_ms + DAY_MS;
-    tell_seed(story, "doubt-time", (struct command){.type = COMMAND_MARK_TIME_UNVERIFIED});
-    tell_seed(story, "set-time", set);
+    set.set_time.time_ms = scenario->now_ms + DAY_MS;
+    apply_and_seed(scenario, "doubt-time", (struct command){.type = COMMAND_MARK_TIME_UNVERIFIED});
+    apply_and_seed(scenario, "set-time", set);
 }
 
-static void policies(struct story *story, struct policy_rule *rule)
+static void policies(struct scenario *scenario, struct policy_rule *rule)
 {
-    tell_seed(story, "apply-policy", governed_policy(rule, 1));
+    apply_and_seed(scenario, "apply-policy", governed_policy(rule, 1));
     struct command remove = by_ops(COMMAND_REMOVE_POLICY, "other", "not needed");
-    fixture_open(story->store, "other");
-    tell_seed(story, "remove-policy", remove);
+    fixture_open(scenario->store, "other");
+    apply_and_seed(scenario, "remove-policy", remove);
 }
 
-/* Its id is its principal's from then on. */
-static void owned_point(struct story *story)
+/* Registers an enforcement point, whose ID then belongs to its principal. */
+static void owned_point(struct scenario *scenario)
 {
     struct command command = fixture_register("edge-3", 3, "db/*");
-    tell(story, command);
+    apply_step(scenario, command);
     const struct catalog catalog = {.point = slice_str("edge-3"),
                                     .entries = {{slice_str("db/prod/orders"), {slice_str("read")}, 1}},
                                     .n_entries = 1,
                                     .connectable = true};
-    tell_seed(story, "set-catalog", fixture_set_catalog("user:ep", &catalog));
+    apply_and_seed(scenario, "set-catalog", fixture_set_catalog("user:ep", &catalog));
 }
 
 /* Leaves one exposure open, for the snapshot. */
-static void exposures(struct story *story)
+static void exposures(struct scenario *scenario)
 {
     const struct unverified_session sessions[] = {fixture_unverified(1, 53), fixture_unverified(2, 53)};
-    tell_seed(story, "report-exposures", fixture_report(3, (struct exposure_report){.version = 2}, sessions, 2));
-    tell_seed(story, "resolve-exposure",
-              fixture_attest(store_revision(story->store), (struct exposure_selector){.point = slice_str("edge-3")}));
+    apply_and_seed(scenario, "report-exposures",
+                   fixture_report(3, (struct exposure_report){.version = 2}, sessions, 2));
+    apply_and_seed(
+        scenario, "resolve-exposure",
+        fixture_attest(store_revision(scenario->store), (struct exposure_selector){.point = slice_str("edge-3")}));
 }
 
-/* --- */
+/* --- The scenario ------------------------------------------------------------------------------------------------- */
 
 static void seed_governed_snapshot(struct store *store)
 {
@@ -532,33 +540,33 @@ void seed_events(void)
     rule.break_glass = rule.automatic = true;
     rule.review_within_ms = 30000;
     governed_reviewers(&rule, "user:b*");
-    struct story story = {.store = governed_store(&rule, 1), .now_ms = T0};
+    struct scenario scenario = {.store = governed_store(&rule, 1), .now_ms = T0};
     rule.review_within_ms = 20000;
-    policies(&story, &rule);
-    eligibilities(&story);
-    reviews(&story);
-    tell(&story, fixture_register("edge-1", 1, "db/*"));
-    enforcement(&story);
-    locks(&story);
-    logins(&story);
-    accounts(&story);
-    webhook(&story);
-    owned_point(&story);
-    far_nodes(&story);
-    door(&story);
-    role_expiry(&story);
-    standing(&story);
-    used(&story);
-    exposures(&story);
-    holds(&story);
-    tasks(&story);
-    leavers(&story);
-    changes(&story, &rule);
-    new_epoch(&story);
-    wrong_clocks(&story);
-    seed_governed_snapshot(story.store);
-    /* All that ends by itself. */
-    story.now_ms = T0 + 400 * DAY_MS;
-    tell(&story, fixture_advance(1000));
-    store_free(story.store);
+    policies(&scenario, &rule);
+    eligibilities(&scenario);
+    reviews(&scenario);
+    apply_step(&scenario, fixture_register("edge-1", 1, "db/*"));
+    enforcement(&scenario);
+    locks(&scenario);
+    logins(&scenario);
+    accounts(&scenario);
+    webhook(&scenario);
+    owned_point(&scenario);
+    far_nodes(&scenario);
+    seed_probe_report(&scenario);
+    role_expiry(&scenario);
+    standing(&scenario);
+    used(&scenario);
+    exposures(&scenario);
+    holds(&scenario);
+    tasks(&scenario);
+    leavers(&scenario);
+    changes(&scenario, &rule);
+    new_epoch(&scenario);
+    wrong_clocks(&scenario);
+    seed_governed_snapshot(scenario.store);
+    /* Let everything expire. */
+    scenario.now_ms = T0 + 400 * DAY_MS;
+    apply_step(&scenario, fixture_advance(1000));
+    store_free(scenario.store);
 }

@@ -1,5 +1,5 @@
-/* Seeds for the HTTP/2 fuzzers: what our own client and server really write to each other, taped while they talk over
- * a pair of streams. The server's fuzzer gets the client's half and the client's fuzzer the server's. */
+/* Seeds for the HTTP/2 fuzzers, recorded from real exchanges between our client and server over a pair of streams. The
+ * server's fuzzer gets the client's bytes, and the client's fuzzer gets the server's bytes. */
 #include <stdio.h>
 #include <uv.h>
 
@@ -14,9 +14,9 @@
 #define CALLS_MAX 4
 #define CLIENT_PREFACE_BYTES 24 /* RFC 9113, section 3.4 */
 
-/* --- the tape ----------------------------------------------------------------------------------------------------- */
+/* --- Recording ---------------------------------------------------------------------------------------------------- */
 
-/* A stream whose writes are taped on their way. */
+/* A stream whose writes are recorded. */
 struct tape {
     struct stream *stream;
     const struct stream_ops *ops;
@@ -41,18 +41,18 @@ static void tape_begin(struct tape *tape, struct stream *stream, struct stream_o
     stream->ops = taped;
 }
 
-/* --- a talk ------------------------------------------------------------------------------------------------------- */
+/* --- An exchange -------------------------------------------------------------------------------------------------- */
 
 struct call {
     const char *path, *message;
-    bool more; /* sends `message` three times, then ends its side; else once */
+    bool more; /* Send `message` three times and half-close, instead of sending it once. */
     bool cancel;
 };
 
 struct talk {
     const char *name;
     struct call calls[CALLS_MAX];
-    bool goaway; /* the server shuts down while calls are open */
+    bool goaway; /* The server shuts down while calls are open. */
 };
 
 struct run {
@@ -118,8 +118,8 @@ static void turn(uv_loop_t *loop)
         (void)uv_run(loop, UV_RUN_NOWAIT);
 }
 
-/* Until nothing moves; then what the talk cancels or ends, and the client hangs up. */
-static void let_run(uv_loop_t *loop, struct run *run)
+/* Runs the loop until it is idle, performs the exchange's cancellations and shutdown, and closes the client. */
+static void run_exchange(uv_loop_t *loop, struct run *run)
 {
     turn(loop);
     for (size_t i = 0; i < CALLS_MAX; i++)
@@ -134,23 +134,23 @@ static void let_run(uv_loop_t *loop, struct run *run)
     CHECK(run->client_closed && run->server_closed);
 }
 
-static void hold(const struct talk *talk, const struct grpc_method *methods, size_t n)
+static void record_exchange(const struct talk *talk, const struct grpc_method *methods, size_t n)
 {
     static const struct grpc_channel_handler client = {.on_open = on_channel_open, .on_close = on_channel_close};
     static const struct grpc_server_handler server = {.on_close = on_connection_close};
     static const struct grpc_channel_options options = {.authority = "x"};
-    static const struct stream_peer nobody;
+    static const struct stream_peer no_peer;
     struct stream_ops taped_client, taped_server;
     struct stream *a = NULL, *b = NULL;
     struct run run = {.talk = talk};
     uv_loop_t loop;
     CHECK(uv_loop_init(&loop) == 0);
-    stream_pair(&loop, &nobody, &nobody, 0, &a, &b);
+    stream_pair(&loop, &no_peer, &no_peer, 0, &a, &b);
     tape_begin(&of_client, a, &taped_client);
     tape_begin(&of_server, b, &taped_server);
     run.channel = grpc_channel_new(&loop, a, &options, &client, &run);
     run.connection = grpc_serve(&loop, b, methods, n, NULL, &server, &run);
-    let_run(&loop, &run);
+    run_exchange(&loop, &run);
     CHECK(uv_loop_close(&loop) == 0);
 }
 
@@ -160,9 +160,9 @@ static void tapes_free(void)
     buf_free(&of_server.bytes);
 }
 
-/* --- for the server: what a client writes ------------------------------------------------------------------------- */
+/* --- Seeds for the server: what a client sends -------------------------------------------------------------------- */
 
-/* The first byte's meaning in fuzz_h2_server.c. */
+/* Values of the first byte in fuzz_h2_server.c. */
 enum { RAW, AFTER_PREFACE, INSIDE_A_CALL };
 #define SERVER_MODES 3
 #define IN_PIECES_OF_7 2
@@ -193,7 +193,7 @@ static void seed_client_talks(void)
     memcpy(methods, echo_methods, sizeof echo_methods);
     memcpy(methods + ECHO_METHODS, reflection_methods, sizeof reflection_methods);
     for (size_t i = 0; i < ARRAY_LEN(client_talks); i++) {
-        hold(&client_talks[i], methods, ARRAY_LEN(methods));
+        record_exchange(&client_talks[i], methods, ARRAY_LEN(methods));
         struct slice bytes = buf_slice(&of_client.bytes);
         seed_write("h2_server", client_talks[i].name, RAW, bytes);
         (void)snprintf(name, sizeof name, "%s-in-pieces", client_talks[i].name);
@@ -205,7 +205,7 @@ static void seed_client_talks(void)
 
 #define FRAME(length, type, flags, stream) "\0\0" length type flags "\0\0\0" stream
 
-/* Frames inside of the call that the fuzzer opened as stream 1; a client that means well sends few of them. */
+/* Writes frames for the call that the fuzzer opens as stream 1. A well-behaved client sends few of them. */
 static void seed_frames(void)
 {
     static const struct {
@@ -244,7 +244,7 @@ static void seed_frames(void)
 #define SEED_JSON(name, frames)                                                                                        \
     seed_write("h2_server", "json-" name, AS_JSON + INSIDE_A_CALL, slice_of(frames, sizeof(frames) - 1))
 
-/* What stands in the watch as JSON that the fuzzer opened as stream 1, or is asked beside it. */
+/* Writes bodies for the JSON Watch call that the fuzzer opens as stream 1, and a concurrent request. */
 static void seed_json(void)
 {
     SEED_JSON("watch", FRAME("\42", "\0", "\1", "\1") "{\"epoch\":1,\"scope\":{\"person\":\"x\"}}");
@@ -254,10 +254,10 @@ static void seed_json(void)
                                                      "\0\15last-event-id\0014\0\22connect-timeout-ms\0019");
 }
 
-/* --- for the client: what a server answers to the three calls of fuzz_h2_client.c --------------------------------- */
+/* --- Seeds for the client: a server's responses to the three calls of fuzz_h2_client.c ---------------------------- */
 
 #define PLAIN 0
-#define PIECES_AND_PAUSE 6 /* of 7 bytes; the reader pauses */
+#define PIECES_AND_PAUSE 6 /* Chunks of 7 bytes, and the reader pauses. */
 
 static void send_watch(struct grpc_call *call, lapse_result result, struct buf *bytes)
 {
@@ -315,7 +315,7 @@ static void seed_server_talk(const char *name, struct grpc_method method, bool g
     method.on_close = forget;
     for (size_t i = 0; i < 3; i++)
         talk.calls[i] = (struct call){"/x", "x", i == 1, false};
-    hold(&talk, &method, 1);
+    record_exchange(&talk, &method, 1);
     seed_write("h2_client", name, PLAIN, buf_slice(&of_server.bytes));
     (void)snprintf(path, sizeof path, "%s-in-pieces", name);
     seed_write("h2_client", path, PIECES_AND_PAUSE, buf_slice(&of_server.bytes));

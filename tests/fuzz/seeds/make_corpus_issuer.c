@@ -1,4 +1,4 @@
-/* Seeds of fuzz_issuer: documents by the encoder; a token (RFC 7515, A.3), claims and templates as they come. */
+/* Seeds of fuzz_issuer: encoded documents, and a literal token (RFC 7515, A.3), claims and templates. */
 #include "base/check.h"
 #include "proto/policy/issuer.h"
 #include "tests/fuzz/seeds/make_corpus.h"

@@ -1,4 +1,4 @@
-/* Seeds of the API: one message of each type with all its fields, and those that differ in kind. */
+/* Seeds of the API: one message of each type with all its fields, and one for each variant. */
 #include "base/check.h"
 #include "proto/api/codec.h"
 #include "proto/api/convert.h"
@@ -137,7 +137,7 @@ static void seed_enforcement(void)
          .kind.ended = {lapse_v1_PointEnded_Cause_FENCED, "a newer instance has this id"});
 }
 
-/* What a server writes is made by its own encoder. */
+/* Writes a response that the server's own encoder has produced. */
 static void seed_encoded(enum fuzz_message which, const char *name, struct buf *bytes, lapse_result result)
 {
     CHECK(lapse_is_ok(result));
@@ -200,7 +200,7 @@ static void seed_answers(void)
     buf_free(&out);
 }
 
-/* ServerReflectionRequest: what is asked for is one string field each. */
+/* Writes ServerReflectionRequest messages, each with one string field that selects the query. */
 static void seed_reflection(void)
 {
     seed_write("messages", "reflection-list", FUZZ_OTHERS, slice_str("\x0A\x01h\x3A\x01*"));

@@ -1,4 +1,4 @@
-/* Seeds of what nodes send each other: single frames for the decoders, conversations for a follower that runs. */
+/* Seeds of the peer protocol: single frames for the decoders, and sequences of frames for a running follower. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -30,7 +30,7 @@ static const char *const type_names[MESSAGE_TYPES] = {
     [MESSAGE_SNAPSHOT_TURN] = "snapshot-turn",
 };
 
-/* --- parts -------------------------------------------------------------------------------------------------------- */
+/* --- Parts -------------------------------------------------------------------------------------------------------- */
 
 static struct blob *members_blob(void)
 {
@@ -55,7 +55,7 @@ static struct buf command_bytes(enum command_type type)
     return bytes;
 }
 
-/* A batch with one command of each of these types. */
+/* Returns a batch with one command of each of these types. */
 static struct blob *batch(const enum command_type *types, size_t n)
 {
     struct entry_writer writer;
@@ -68,9 +68,9 @@ static struct blob *batch(const enum command_type *types, size_t n)
     return entry_take(&writer);
 }
 
-/* --- messages ----------------------------------------------------------------------------------------------------- */
+/* --- Messages ----------------------------------------------------------------------------------------------------- */
 
-/* From the leader of term 2, with every field of the envelope. */
+/* Returns a message of term 2 with every field of the envelope set. */
 static struct message message_of(enum message_type type, bool leading)
 {
     return (struct message){.type = type,
@@ -86,7 +86,7 @@ static struct message message_of(enum message_type type, bool leading)
                                          .upper_us = 1800000000005000}};
 }
 
-/* Three entries behind the two that the follower has. */
+/* Returns an append of three entries after the two that the follower has. */
 static struct message append_of(struct buf *list)
 {
     static const enum command_type types[] = {COMMAND_SET_ROLES, COMMAND_REQUEST};
@@ -128,7 +128,7 @@ static struct message refused_of(struct buf *list)
     return message;
 }
 
-/* A piece of a snapshot of 19 bytes that holds entries up to 9. */
+/* Returns a chunk of a 19-byte snapshot that covers the entries up to 9. */
 static struct message chunk_of(uint64_t offset, const char *data, struct slice configuration)
 {
     struct message message = message_of(MESSAGE_CHUNK, true);
@@ -139,8 +139,8 @@ static struct message chunk_of(uint64_t offset, const char *data, struct slice c
     return message;
 }
 
-/* A message of each type that uses all its fields. Lists go to `list`. */
-static struct message full(enum message_type type, struct buf *list, struct slice configuration)
+/* Returns a message of this type with all its fields set. Its list, if any, is stored in `list`. */
+static struct message full_message(enum message_type type, struct buf *list, struct slice configuration)
 {
     struct message message = message_of(type, type == MESSAGE_READ_INDEX || type == MESSAGE_PROBE);
     switch (type) {
@@ -193,31 +193,31 @@ static struct message full(enum message_type type, struct buf *list, struct slic
     return message;
 }
 
-/* --- conversations with the follower of fuzz_peer_frame.c --------------------------------------------------------- */
+/* --- Frame sequences for the follower of fuzz_peer_frame.c -------------------------------------------------------- */
 
-/* One frame of a conversation; `wait` is what its first byte does to the follower's clock, in steps of 5 ms. */
-static void say(struct buf *talk, unsigned from, unsigned wait, const struct message *message)
+/* Appends one frame to a sequence. `wait` advances the follower's clock first, in steps of 5 ms. */
+static void append_frame(struct buf *sequence, unsigned from, unsigned wait, const struct message *message)
 {
     struct buf frame;
     buf_init(&frame, LIMIT_PEER_FRAME);
     lapse_result result = frame_encode(message, &frame);
     CHECK(lapse_is_ok(result) && frame.len <= UINT16_MAX);
     const uint8_t head[] = {(uint8_t)(wait << 2 | (from - 2)), (uint8_t)(frame.len >> 8), (uint8_t)frame.len};
-    result = buf_append(talk, head, sizeof head);
+    result = buf_append(sequence, head, sizeof head);
     CHECK(lapse_is_ok(result));
-    result = buf_append(talk, frame.data, frame.len);
+    result = buf_append(sequence, frame.data, frame.len);
     CHECK(lapse_is_ok(result));
     buf_free(&frame);
 }
 
-static void finish(const char *name, struct buf *talk)
+static void finish(const char *name, struct buf *sequence)
 {
-    seed_write("peer_frame", name, SEED_NO_PREFIX, buf_slice(talk));
-    buf_clear(talk);
+    seed_write("peer_frame", name, SEED_NO_PREFIX, buf_slice(sequence));
+    buf_clear(sequence);
 }
 
-/* Node 2 is elected, then writes and goes on with heartbeats; or hands over. */
-static void seed_leader_2(struct buf *talk)
+/* Node 2 is elected, appends entries and sends heartbeats, or transfers leadership. */
+static void seed_leader_2(struct buf *sequence)
 {
     struct buf list;
     struct message vote = message_of(MESSAGE_VOTE_REQUEST, false), beat = message_of(MESSAGE_APPEND, true);
@@ -225,30 +225,30 @@ static void seed_leader_2(struct buf *talk)
     struct message append = append_of(&list);
     vote.envelope.term = 1, vote.vote_request.term = 2, vote.vote_request.index = 2, vote.vote_request.index_term = 1,
     vote.vote_request.pre_vote = true;
-    say(talk, 2, 40, &vote);
+    append_frame(sequence, 2, 40, &vote);
     vote.envelope.term = 2, vote.vote_request.pre_vote = false;
-    say(talk, 2, 1, &vote);
-    say(talk, 2, 1, &append);
+    append_frame(sequence, 2, 1, &vote);
+    append_frame(sequence, 2, 1, &append);
     beat.append.index = 5, beat.append.index_term = 2, beat.append.commit = 5;
-    say(talk, 2, 2, &beat);
-    finish("elected-then-appends", talk);
+    append_frame(sequence, 2, 2, &beat);
+    finish("elected-then-appends", sequence);
     struct message timeout_now = message_of(MESSAGE_TIMEOUT_NOW, true);
     timeout_now.timeout_now.index = 5, timeout_now.timeout_now.index_term = 2;
-    say(talk, 2, 1, &append);
-    say(talk, 2, 1, &timeout_now);
-    finish("told-to-take-over", talk);
+    append_frame(sequence, 2, 1, &append);
+    append_frame(sequence, 2, 1, &timeout_now);
+    finish("told-to-take-over", sequence);
     append.append.index = 7;
-    say(talk, 2, 1, &append);
+    append_frame(sequence, 2, 1, &append);
     append.append.index = 2, append.append.commit = 0;
-    say(talk, 2, 1, &append);
+    append_frame(sequence, 2, 1, &append);
     append.envelope.term = 3, append.append.commit = 3;
-    say(talk, 3, 1, &append);
-    finish("gap-then-another-leader", talk);
+    append_frame(sequence, 3, 1, &append);
+    finish("gap-then-another-leader", sequence);
     buf_free(&list);
 }
 
-/* The follower's time runs out and both others give it their votes: it leads, and is asked things. */
-static void seed_candidate(struct buf *talk)
+/* The follower times out, wins the election, and receives requests as the leader. */
+static void seed_candidate(struct buf *sequence)
 {
     struct buf list;
     struct message vote = message_of(MESSAGE_VOTE, false), result = message_of(MESSAGE_APPEND_RESULT, false);
@@ -256,56 +256,56 @@ static void seed_candidate(struct buf *talk)
     buf_init(&list, LIMIT_PEER_FRAME);
     struct message forward = forward_of(&list);
     vote.envelope.term = 1, vote.vote.term = 2, vote.vote.granted = vote.vote.pre_vote = true;
-    say(talk, 3, 63, &ack);
-    say(talk, 2, 63, &vote);
+    append_frame(sequence, 3, 63, &ack);
+    append_frame(sequence, 2, 63, &vote);
     vote.envelope.term = 2, vote.vote.pre_vote = false;
-    say(talk, 2, 1, &vote);
+    append_frame(sequence, 2, 1, &vote);
     result.append_result.index = 3;
-    say(talk, 2, 1, &result);
-    say(talk, 3, 1, &forward);
+    append_frame(sequence, 2, 1, &result);
+    append_frame(sequence, 3, 1, &forward);
     read.read.sequence = 5;
-    say(talk, 3, 1, &read);
-    say(talk, 3, 1, &ack);
+    append_frame(sequence, 3, 1, &read);
+    append_frame(sequence, 3, 1, &ack);
     result.append_result.index = 4;
-    say(talk, 2, 1, &result);
-    finish("elects-itself-and-is-asked", talk);
+    append_frame(sequence, 2, 1, &result);
+    finish("elects-itself-and-is-asked", sequence);
     buf_free(&list);
 }
 
-static void seed_transfer(struct buf *talk, struct slice configuration)
+static void seed_transfer(struct buf *sequence, struct slice configuration)
 {
     struct message first = chunk_of(0, "the content ", configuration), last = chunk_of(12, "content", configuration);
     struct message beat = message_of(MESSAGE_APPEND, true);
     beat.append.index = 2, beat.append.index_term = 1;
-    say(talk, 2, 1, &beat);
-    say(talk, 2, 1, &first);
-    say(talk, 2, 1, &last);
-    finish("snapshot-in-two-pieces", talk);
-    say(talk, 2, 1, &beat);
-    say(talk, 2, 1, &first);
-    say(talk, 3, 1, &first);
-    say(talk, 2, 1, &first);
-    finish("snapshot-from-two-nodes", talk);
+    append_frame(sequence, 2, 1, &beat);
+    append_frame(sequence, 2, 1, &first);
+    append_frame(sequence, 2, 1, &last);
+    finish("snapshot-in-two-pieces", sequence);
+    append_frame(sequence, 2, 1, &beat);
+    append_frame(sequence, 2, 1, &first);
+    append_frame(sequence, 3, 1, &first);
+    append_frame(sequence, 2, 1, &first);
+    finish("snapshot-from-two-nodes", sequence);
 }
 
-/* --- each decoder alone ------------------------------------------------------------------------------------------- */
+/* --- Single decoders ---------------------------------------------------------------------------------------------- */
 
 static void seed_frames(struct slice configuration)
 {
     for (enum message_type type = MESSAGE_VOTE_REQUEST; type < MESSAGE_TYPES; type++) {
-        struct buf list, frame, talk;
+        struct buf list, frame, sequence;
         buf_init(&list, LIMIT_PEER_FRAME);
         buf_init(&frame, LIMIT_PEER_FRAME);
-        buf_init(&talk, LIMIT_PEER_FRAME);
-        struct message message = full(type, &list, configuration);
+        buf_init(&sequence, LIMIT_PEER_FRAME);
+        struct message message = full_message(type, &list, configuration);
         lapse_result result = frame_encode(&message, &frame);
         CHECK(lapse_is_ok(result));
         char name[64];
         (void)snprintf(name, sizeof name, "frame-%s", type_names[type]);
         seed_write("peer_bytes", name, FUZZ_PEER_FRAME, buf_slice(&frame));
-        say(&talk, 2, 1, &message);
-        finish(type_names[type], &talk);
-        buf_free(&talk);
+        append_frame(&sequence, 2, 1, &message);
+        finish(type_names[type], &sequence);
+        buf_free(&sequence);
         buf_free(&frame);
         buf_free(&list);
     }
@@ -323,7 +323,7 @@ static void seed_entries(void)
     blob_unref(all);
 }
 
-/* A Hello, and a stream that begins with one. */
+/* Writes a Hello, and a stream that begins with one. */
 static void seed_hello(const char *name, const struct peer_hello *hello)
 {
     char path[64];
@@ -368,15 +368,15 @@ static void seed_hellos(void)
 void seed_peers(void)
 {
     struct blob *configuration = members_blob();
-    struct buf talk;
-    buf_init(&talk, LIMIT_PEER_FRAME);
+    struct buf sequence;
+    buf_init(&sequence, LIMIT_PEER_FRAME);
     seed_frames(blob_slice(configuration));
     seed_entries();
     seed_write("peer_bytes", "members", FUZZ_PEER_MEMBERS, blob_slice(configuration));
     seed_hellos();
-    seed_leader_2(&talk);
-    seed_candidate(&talk);
-    seed_transfer(&talk, blob_slice(configuration));
-    buf_free(&talk);
+    seed_leader_2(&sequence);
+    seed_candidate(&sequence);
+    seed_transfer(&sequence, blob_slice(configuration));
+    buf_free(&sequence);
     blob_unref(configuration);
 }

@@ -1,4 +1,4 @@
-/* Seeds of policies: documents by the encoder, and pairs of a pattern and what it is for. */
+/* Seeds of fuzz_policy: encoded documents, and pairs of a pattern and a value to match. */
 #include "base/check.h"
 #include "tests/fuzz/seeds/make_corpus.h"
 #include "tests/unit/proto/policy_fixture.h"

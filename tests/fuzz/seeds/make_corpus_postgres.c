@@ -3,7 +3,7 @@
 #include "client/enforce/db/postgres/pg_message.h"
 #include "tests/fuzz/seeds/make_corpus.h"
 
-/* "c" or "s", the message's type, and its body with "|" for NUL. */
+/* One message: its sender ('c' or 's'), its type, and its body with "|" for NUL. */
 struct line {
     char who, type;
     const char *body;

@@ -1,4 +1,4 @@
-/* Seeds of fuzz_scim: what providers send. */
+/* Seeds of fuzz_scim: filters and request bodies as identity providers send them. */
 #include "base/check.h"
 #include "tests/fuzz/seeds/make_corpus.h"
 

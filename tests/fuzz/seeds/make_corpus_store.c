@@ -1,4 +1,4 @@
-/* Seeds of what a disk holds: commands, snapshots of the store, segments and snapshot files of the log. */
+/* Seeds of the on-disk formats: commands, snapshots of the store, and the log's segment and snapshot files. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -12,7 +12,7 @@
 #include "tests/unit/store/governance/governed_fixture.h"
 #include "tests/unit/store/store_fixture.h"
 
-/* --- commands ----------------------------------------------------------------------------------------------------- */
+/* --- Commands ----------------------------------------------------------------------------------------------------- */
 
 const char *sample_command_name(enum command_type type)
 {
@@ -37,7 +37,7 @@ const char *sample_command_name(enum command_type type)
     return names[type];
 }
 
-/* A grant that fuzz_command.c has in its store, so that most commands take effect there. */
+/* Returns a command for a grant that exists in fuzz_command.c's store, so that most commands take effect there. */
 static struct command about_grant(enum command_type type)
 {
     struct command command = {.type = type, .key = fixture_key(9), .principal = slice_str("user:a")};
@@ -48,7 +48,7 @@ static struct command about_grant(enum command_type type)
     return command;
 }
 
-/* About the point that fuzz_command.c has in its store; its revocation has opened the barrier. */
+/* Returns a command for the enforcement point in fuzz_command.c's store, where a revocation has opened a barrier. */
 static struct command about_point(enum command_type type)
 {
     struct command command = {.type = type, .principal = slice_str("user:a")};
@@ -135,7 +135,7 @@ static void seed_command(const char *name, const struct command *command)
     buf_free(&bytes);
 }
 
-/* As many of everything as is allowed. */
+/* Returns a request with the maximum number of labels, actions and networks. */
 static struct command widest_request(void)
 {
     static char names[LIMIT_LABELS][4];
@@ -212,7 +212,7 @@ void seed_commands(void)
     buf_free(&receipts);
 }
 
-/* --- the store's snapshot ----------------------------------------------------------------------------------------- */
+/* --- Snapshots of the store --------------------------------------------------------------------------------------- */
 
 static void request(struct store *store, uint64_t number, struct grant terms)
 {
@@ -220,7 +220,7 @@ static void request(struct store *store, uint64_t number, struct grant terms)
     command.key = fixture_key(number);
     if (terms.subject.len > 0) {
         command.request.terms = terms;
-        command.request.terms.policy = (struct slice){0}; /* none is applied here */
+        command.request.terms.policy = (struct slice){0}; /* This store has no policy. */
     } else {
         command.request.terms.duration_ms = terms.duration_ms > 0 ? terms.duration_ms : 1800000;
         command.request.terms.not_before_ms = terms.not_before_ms;
@@ -231,14 +231,14 @@ static void request(struct store *store, uint64_t number, struct grant terms)
     fixture_must(store, command, T0);
 }
 
-static void about(struct store *store, enum command_type type, uint64_t number, const char *principal)
+static void apply_to_grant(struct store *store, enum command_type type, uint64_t number, const char *principal)
 {
     struct command command = fixture_about(type, number, principal);
     fixture_set_comment(&command, "why");
     fixture_must(store, command, T0 + 1000);
 }
 
-/* One grant in each state; its number is the state's. */
+/* Returns a store with one grant in each state. A grant's number equals its state. */
 static struct store *store_of_all_states(void)
 {
     struct store *store = fixture_store(NULL);
@@ -254,12 +254,12 @@ static struct store *store_of_all_states(void)
     static const enum grant_state approved[] = {GRANT_APPROVED, GRANT_ACTIVE,    GRANT_EXPIRED,
                                                 GRANT_REVOKED,  GRANT_COMPLETED, GRANT_EXHAUSTED};
     for (size_t i = 0; i < ARRAY_LEN(approved); i++)
-        about(store, COMMAND_APPROVE, approved[i], "user:app1");
-    about(store, COMMAND_DENY, GRANT_DENIED, "user:app1");
-    about(store, COMMAND_CANCEL, GRANT_CANCELLED, "user:req1");
-    about(store, COMMAND_REVOKE, GRANT_REVOKED, "user:ops");
-    about(store, COMMAND_COMPLETE, GRANT_COMPLETED, "user:req1");
-    about(store, COMMAND_USE, GRANT_EXHAUSTED, "user:ep");
+        apply_to_grant(store, COMMAND_APPROVE, approved[i], "user:app1");
+    apply_to_grant(store, COMMAND_DENY, GRANT_DENIED, "user:app1");
+    apply_to_grant(store, COMMAND_CANCEL, GRANT_CANCELLED, "user:req1");
+    apply_to_grant(store, COMMAND_REVOKE, GRANT_REVOKED, "user:ops");
+    apply_to_grant(store, COMMAND_COMPLETE, GRANT_COMPLETED, "user:req1");
+    apply_to_grant(store, COMMAND_USE, GRANT_EXHAUSTED, "user:ep");
     fixture_must(store, fixture_advance(100), T0 + 60000);
     for (uint64_t state = GRANT_PENDING; state <= GRANT_TIMED_OUT; state++)
         CHECK((uint64_t)fixture_state(store, state) == state);
@@ -273,7 +273,8 @@ static struct store *store_of_one_grant(void)
     return store;
 }
 
-/* Steps half done and done, automatic and break-glass grants, a review that is open and one that is overdue. */
+/* Returns a store with partial and complete approvals, automatic and break-glass grants, and an open and an overdue
+ * review. */
 static struct store *store_of_approvals(void)
 {
     struct policy_rule rules[] = {governed_rule("glass", "db/*"), governed_rule("automatic", "web/*"),
@@ -287,10 +288,10 @@ static struct store *store_of_approvals(void)
     for (uint64_t i = 1; i <= 4; i++)
         request(store, i, (struct grant){0});
     for (uint64_t i = 2; i <= 4; i++)
-        about(store, COMMAND_APPROVE, i, "user:a1");
+        apply_to_grant(store, COMMAND_APPROVE, i, "user:a1");
     for (uint64_t i = 3; i <= 4; i++)
-        about(store, COMMAND_APPROVE, i, "user:a2");
-    about(store, COMMAND_APPROVE, 4, "user:b1");
+        apply_to_grant(store, COMMAND_APPROVE, i, "user:a2");
+    apply_to_grant(store, COMMAND_APPROVE, 4, "user:b1");
     struct command command = fixture_request(5);
     command.request.terms.resource = slice_str("web/shop");
     fixture_must(store, command, T0);
@@ -307,7 +308,7 @@ static struct store *store_of_a_family(void)
 {
     struct store *store = fixture_store(NULL);
     request(store, 1, (struct grant){0});
-    about(store, COMMAND_APPROVE, 1, "user:app1");
+    apply_to_grant(store, COMMAND_APPROVE, 1, "user:app1");
     request(store, 2, (struct grant){.parent = fixture_id(1), .duration_ms = 60000});
     return store;
 }
@@ -322,7 +323,8 @@ static struct command session(uint64_t number, uint64_t instance, uint64_t grant
                                                      .session = fixture_random_id(number)}};
 }
 
-/* Points in each state, barriers open and done, receipts of each level but one, sessions. */
+/* Returns a store with enforcement points in each state, open and completed barriers, receipts of all levels but one,
+ * and sessions. */
 static struct store *store_of_points(void)
 {
     struct store *store = fixture_store(NULL);
@@ -332,7 +334,7 @@ static struct store *store_of_points(void)
     fixture_must(store, fixture_register("edge-2", 3, "db/prod/orders web/*"), T0);
     for (uint64_t i = 1; i <= 4; i++) {
         request(store, i, (struct grant){0});
-        about(store, COMMAND_APPROVE, i, "user:app1");
+        apply_to_grant(store, COMMAND_APPROVE, i, "user:app1");
     }
     fixture_must(store, session(1, 2, 4), T0 + 1000);
     fixture_must(store, session(2, 3, 4), T0 + 1000);
@@ -381,9 +383,9 @@ void seed_snapshots(void)
     }
 }
 
-/* --- the log's files ---------------------------------------------------------------------------------------------- */
+/* --- Files of the log --------------------------------------------------------------------------------------------- */
 
-/* What fuzz_log.c is told by its first byte. */
+/* Values of the first byte in fuzz_log.c. */
 enum { AS_SNAPSHOT = 0, AS_SEGMENT = 1, SEALED_AGAIN = 2 };
 
 static void seed_file(const char *name, int as, struct slice bytes)
@@ -456,8 +458,8 @@ static void append_three(struct node *node, uint64_t index, uint64_t term)
     CHECK(lapse_is_ok(result));
 }
 
-/* The first segment as it lies on disk, at most `spare` of its reserved zeros included; `damage` is xored into the
- * byte in its middle. */
+/* Writes the first segment as it is stored on disk, with at most `spare` of its reserved zeros. The byte in its middle
+ * is XORed with `damage`. */
 static void seed_segment(const char *name, const struct node *node, size_t spare, uint8_t damage)
 {
     const char *file = NULL;

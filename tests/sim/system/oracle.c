@@ -130,7 +130,7 @@ static bool is_past_deadline(const struct instance *instance, const struct known
            (!may_miss_jump && !grant->is_from_old_epoch && grant->deadline_ms <= history_time_ms());
 }
 
-/* Asks a guard about `asked`, and checks that it was right if it permits. */
+/* Runs a guard's check for `asked`, and verifies the decision if it permits. */
 static void check_decision(const struct instance *instance, const struct known_grant *asked,
                            const struct known_login *login)
 {

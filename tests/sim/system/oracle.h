@@ -61,7 +61,8 @@ bool command_covers_access(const struct command_run *command, const struct acces
 void oracle_check_success(struct command_run *command);
 /* Forgets the commands that are in force, because a restore may undo them. */
 void oracle_forget_locks(void);
-/* Asks every guard about the grant. No guard may permit it after its deadline, or after a command has succeeded. */
+/* Runs every guard's check for the grant. No guard may permit it after its deadline, or after a command has
+ * succeeded. */
 void oracle_check_decisions(const struct known_grant *grant);
 /* Records that an enforcement point has permitted one use of a grant. */
 void oracle_count_use(const struct enforcement_point *point, struct known_grant *grant);

@@ -89,7 +89,7 @@ static void lift_all_locks(struct lapse_client *operator)
             commands_unlock(operator, list.locks[i].name);
 }
 
-/* A new grant must reach the enforcement point, and its revocation must get an answer. */
+/* Checks that a new grant reaches the enforcement point, and that its revocation returns a result. */
 static void check_point_recovered(struct lapse_client *operator, struct lapse_client * requester,
                                   const struct enforcement_point *point)
 {
