@@ -1,9 +1,9 @@
 /* guard-probe is an enforcement point for tests. It opens a guard with liblapse, repeats the same checks at a
  * configurable rate, and keeps a record of them that survives kill -9.
  *
- *    guard-probe --endpoints E --certificate C --key K --authorities A --id ID --scope S... --slots FILE
- *                [--ends nothing|sessions|always] [--lease-ms N] [--session-end-ms N] [--use-batch-size N] [--pause-us N]
- *                [--end-sessions-when-stale] [--location NAME] [--max-work-ms N]
+ *   guard-probe --endpoints E --certificate C --key K --authorities A --id ID --scope S... --slots FILE
+ *               [--ends nothing|sessions|always] [--lease-ms N] [--session-end-ms N] [--use-batch-size N] [--pause-us N]
+ *               [--end-sessions-when-stale] [--location NAME] [--max-work-ms N]
  *
  * The default is `--ends always`. With --location, the probe registers that location for each pattern of its scope. It
  * prints {"kind": "scan"} when the guard requests a scan, and completes the scan when it receives "scanned".
@@ -15,19 +15,19 @@
  * Commands are read from standard input, one per line, with words separated by one space. Each response and each event
  * is printed as one line of JSON on standard output, with its "kind" and "at_ns".
  *
- *    watch NAME SUBJECT RESOURCE ACTION    {"kind": "watch", "slot": N}; then "change" whenever its decision changes
- *    check SUBJECT RESOURCE ACTION         {"kind": "check", "permit": ..., "verdict": ..., ...}
- *    wait REVISION MS                      {"kind": "wait", "code": ..., "message": ...}
- *    session SUBJECT RESOURCE ACTION DESCRIPTION
- *                                          {"kind": "session", "number": N or 0, "verdict": ..., "grant": ...}
- *    end NUMBER                            closes that session, as if its user had disconnected
- *    hold | release [FAILURE]              keeps sessions open that the guard terminates, until "release" closes them
- *    fail REASON                           reports that the termination of each held session has failed, and keeps them
- *    scanned                               completes the running scan
- *    spend THREADS SUBJECT RESOURCE ACTION starts consuming uses continuously
- *    rest                                  {"kind": "rest", "permits": N, "denials": N, "unknown": N}
- *    status                                {"kind": "status", ...}
- *    quit                                  closes and deregisters the guard, and exits; so does the end of the input
+ *   watch NAME SUBJECT RESOURCE ACTION    {"kind": "watch", "slot": N}; then "change" whenever its decision changes
+ *   check SUBJECT RESOURCE ACTION         {"kind": "check", "permit": ..., "verdict": ..., ...}
+ *   wait REVISION MS                      {"kind": "wait", "code": ..., "message": ...}
+ *   session SUBJECT RESOURCE ACTION DESCRIPTION
+ *                                         {"kind": "session", "number": N or 0, "verdict": ..., "grant": ...}
+ *   end NUMBER                            closes that session, as if its user had disconnected
+ *   hold | release [FAILURE]              keeps sessions open that the guard terminates, until "release" closes them
+ *   fail REASON                           reports that the termination of each held session has failed, and keeps them
+ *   scanned                               completes the running scan
+ *   spend THREADS SUBJECT RESOURCE ACTION starts consuming uses continuously
+ *   rest                                  {"kind": "rest", "permits": N, "denials": N, "unknown": N}
+ *   status                                {"kind": "status", ...}
+ *   quit                                  closes and deregisters the guard, and exits; so does the end of the input
  */
 #include <fcntl.h>
 #include <getopt.h>

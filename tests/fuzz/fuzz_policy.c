@@ -2,7 +2,7 @@
  *
  *    0  A lapse.v1.Policy. If it decodes, its encoding must equal the input. It then decides requests that are built
  *       from its own patterns.
- *    1  A text pattern, NUL, and a string.
+ *    1  A pattern for strings, NUL, and a string.
  *    2  A principal pattern, NUL, and a principal.
  *
  * The input is copied to an allocation of its exact size, so that AddressSanitizer detects a read past its end. */

@@ -2,7 +2,7 @@
  *
  *    OUTSIDER   Poses as a node that never was a member, or was removed. Its frames must have no effect, so all checks
  *               of the oracle apply, also during recovery. It poses as a removed node only to nodes that have applied
- *               the removal. Other nodes still accept that node as a member, which is why certificates are revoked first.
+ *               the removal. Other nodes still accept it as a member, which is why certificates are revoked first.
  *    STOLEN     Kills one voter's process and uses its ID. All checks of the oracle apply, because it omits what the
  *               protocol permits to a voter or an elected leader (restrict_message). Raft trusts members, so two votes
  *               in a term, an acknowledgement of unwritten entries, or a forged entry can rewrite history. After the

@@ -1,5 +1,5 @@
-/* Plants the peer defects of --break (strangers, claims, unread, read-vote) on all nodes. Each omits a check that a
- * node makes before it trusts a frame. */
+/* Plants BREAK_STRANGERS, BREAK_CLAIMS, BREAK_UNREAD and BREAK_READ_VOTE on all nodes. Each omits a check that a node
+ * makes before it trusts a frame. */
 #include "raft/consensus/consensus_internal.h"
 #include "raft/replica/replica_internal.h"
 #include "tests/sim/node.h"
@@ -18,8 +18,8 @@ bool __wrap_replica_is_welcome(const struct replica *replica, uint64_t id)
     return planted == BREAK_STRANGERS || __real_replica_is_welcome(replica, id);
 }
 
-/* Accepts every claim to lead a term. A leader still checks the frames of its own term, because libraft corrupts the heap
- * when a leader receives entries in that term, and the run would crash before the oracle reports a violation. */
+/* Accepts every claim to lead a term. A leader still checks the frames of its own term, because libraft corrupts the
+ * heap when a leader receives entries in that term. The run would crash before the oracle reports a violation. */
 lapse_result __real_consensus_check_terms(const struct consensus *core, int64_t wall_ms, uint64_t from,
                                           const struct message *message, struct lapse_error *error);
 lapse_result __wrap_consensus_check_terms(const struct consensus *core, int64_t wall_ms, uint64_t from,

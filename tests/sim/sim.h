@@ -97,11 +97,10 @@ struct sim {
     uint64_t trace_hash; /* Hash of all traced events. */
     bool healed;         /* The fault phase is over. */
     bool has_diverged;   /* A restore or a usurper has replaced the history that the oracle recorded. */
-    int64_t
-        /* From this time no delay is excused: there are no faults, and there has been a leader for some time. */
-        quiet_at_us;
+    /* From this time no delay is excused: there are no faults, and there has been a leader for some time. */
+    int64_t quiet_at_us;
     uint64_t n_events, early_elections, wrong_hints;
-    bool raises_level; /* An operator has requested the new feature level, so no node runs the old release any more. */
+    bool raises_level; /* An operator has requested the new feature level, so no node still runs the old release. */
 
     bool failed;
     char failure[1024];

@@ -80,7 +80,7 @@ static struct command by_ops(enum command_type type, const char *name, const cha
 }
 
 /* Takes ownership of `bytes` and returns its content, which is valid until the next call. */
-static struct slice keep_bytes(lapse_result result, struct buf *bytes)
+static struct slice retain_value(lapse_result result, struct buf *bytes)
 {
     static struct buf last;
     CHECK(lapse_is_ok(result));
@@ -111,7 +111,7 @@ static void put_eligibility(struct scenario *scenario, const char *name, const c
                                       .expires_ms = T0 + 30 * DAY_MS};
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     lapse_result result = eligibility_encode(&eligibility, &bytes);
-    apply_and_seed(scenario, "put-eligibility", with_value(COMMAND_PUT_ELIGIBILITY, keep_bytes(result, &bytes)));
+    apply_and_seed(scenario, "put-eligibility", with_value(COMMAND_PUT_ELIGIBILITY, retain_value(result, &bytes)));
 }
 
 static void start_campaign(struct scenario *scenario, const char *name)
@@ -126,7 +126,7 @@ static void start_campaign(struct scenario *scenario, const char *name)
                                 .reason = slice_str("the quarter")};
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     lapse_result result = campaign_encode(&campaign, &bytes);
-    apply_and_seed(scenario, "start-campaign", with_value(COMMAND_START_CAMPAIGN, keep_bytes(result, &bytes)));
+    apply_and_seed(scenario, "start-campaign", with_value(COMMAND_START_CAMPAIGN, retain_value(result, &bytes)));
 }
 
 static void eligibilities(struct scenario *scenario)
@@ -171,7 +171,7 @@ static void put_lock(struct scenario *scenario, const char *name, enum lock_kind
         .kind = kind, .target = slice_str(target), .reason = slice_str("incident"), .until_ms = until_ms};
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     lapse_result result = lock_encode(&lock, &bytes);
-    apply_and_seed(scenario, name, with_value(COMMAND_LOCK, keep_bytes(result, &bytes)));
+    apply_and_seed(scenario, name, with_value(COMMAND_LOCK, retain_value(result, &bytes)));
 }
 
 static void locks(struct scenario *scenario)
@@ -216,7 +216,7 @@ static void put_issuer(struct scenario *scenario, const char *name)
                                   .person.groups = slice_str("groups")};
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     lapse_result result = issuer_encode(&issuer, &bytes);
-    apply_and_seed(scenario, "put-issuer", with_value(COMMAND_PUT_ISSUER, keep_bytes(result, &bytes)));
+    apply_and_seed(scenario, "put-issuer", with_value(COMMAND_PUT_ISSUER, retain_value(result, &bytes)));
 }
 
 static void seed_login(struct scenario *scenario, const char *name, enum command_type type, const char *subject,
@@ -235,7 +235,7 @@ static void seed_login(struct scenario *scenario, const char *name, enum command
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     lapse_result result = login_encode(&login, &bytes);
     struct command command = {.type = type};
-    command_set_object(&command, keep_bytes(result, &bytes));
+    command_set_object(&command, retain_value(result, &bytes));
     apply_and_seed(scenario, name, command);
 }
 
@@ -245,7 +245,7 @@ static void add_account(struct scenario *scenario, const char *name, struct acco
     account.person = slice_str("user:dev5");
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
     lapse_result result = account_encode(&account, &bytes);
-    struct command command = with_value(COMMAND_ADD_ACCOUNT, keep_bytes(result, &bytes));
+    struct command command = with_value(COMMAND_ADD_ACCOUNT, retain_value(result, &bytes));
     if (account.key.len > 0)
         command.principal = account.person;
     apply_and_seed(scenario, name, command);
@@ -437,7 +437,7 @@ static void seed_scim_resource(struct scenario *scenario, const char *seed, stru
     scim_resource_write(&writer, &resource);
     apply_and_seed(scenario, seed,
                    (struct command){.type = COMMAND_PUT_SCIM_RESOURCE,
-                                    .put_scim_resource.resource = keep_bytes(lapse_ok(), &bytes)});
+                                    .put_scim_resource.resource = retain_value(lapse_ok(), &bytes)});
 }
 
 /* Disables one user, and disables and re-enables another. */
@@ -457,7 +457,7 @@ static void leavers(struct scenario *scenario)
         scim_client_write(
             &writer, &(struct scim_client){slice_str(senders[i]), slice_str("corp"), slice_of(token, sizeof token)});
         apply_and_seed(scenario, "put-scim-sender",
-                       with_value(COMMAND_PUT_SCIM_CLIENT, keep_bytes(lapse_ok(), &bytes)));
+                       with_value(COMMAND_PUT_SCIM_CLIENT, retain_value(lapse_ok(), &bytes)));
     }
     apply_and_seed(scenario, "remove-scim-sender", by_ops(COMMAND_REMOVE_SCIM_CLIENT, "old", "moved"));
     seed_scim_resource(scenario, "scim-put-group", (struct scim_resource){group, slice_str("dba")});

@@ -26,10 +26,9 @@ struct history_key {
     struct request_key key;
     uint64_t revision;
     int64_t time_ms;
-    bool
-        /* The command changed nothing, because its result already existed at `revision`. The store does not remember
-         * its key. */
-        unchanged;
+    /* The command changed nothing, because its result already existed at `revision`. The store does not remember its
+     * key. */
+    bool unchanged;
     bool acknowledged; /* The caller received a response. */
 };
 

@@ -6,7 +6,7 @@
  *
  *       ms ^            .' at most           A failover that resets, freezes or jumps cluster time leaves the corridor.
  *          |         .'  .'
- *          |       o'  .'  at least          SLACK_MS covers the time that a correct cluster can lose in a leader change:
+ *          |       o'  .'  at least          SLACK_MS covers what a correct cluster can lose in a leader change:
  *          |        .x'                      the delay of the fastest frame that carried the time to the next leader.
  *          +-----------------------> us
  *

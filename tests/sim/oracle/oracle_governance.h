@@ -73,9 +73,8 @@ struct governance_model {
     uint32_t n_logins, logins_max;
     struct seen_account *accounts;
     uint32_t n_accounts, accounts_max;
-    uint8_t expected[16]
-                    /* The latest keys with which users who have a certificate are expected to log in. */
-                    [LOGIN_KEY_BYTES];
+    /* The latest keys with which users who have a certificate are expected to log in. */
+    uint8_t expected[16][LOGIN_KEY_BYTES];
     uint32_t n_expected;
     uint32_t issuers; /* Number of issuers for human users. */
     uint64_t applied; /* Revision after the latest command. */

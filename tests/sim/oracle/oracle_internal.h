@@ -103,7 +103,7 @@ int64_t clock_model_low_ms(const struct clock_model *model, int64_t at_us);
 int64_t clock_model_due_ms(const struct clock_model *model, int64_t at_us);
 /* Records that cluster time was set or became unknown. It runs at half speed until `slow_until_ms`. */
 void clock_model_set(struct clock_model *model, int64_t slow_until_ms);
-/* Call it when a process has exited. If no majority knows cluster time any more, it may be derived again from wall
+/* Call it when a process has exited. If a majority no longer knows cluster time, it may be derived again from wall
  * clocks. */
 void clock_model_recount(struct clock_model *model);
 

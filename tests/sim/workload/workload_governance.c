@@ -413,7 +413,7 @@ static void fill_campaign(struct sim *sim, struct workload_op *op, int64_t now_m
     struct campaign campaign = {.name = name_object(op, "c", sim_below(sim, CAMPAIGNS)),
                                 .due_ms = now_ms + sim_between(sim, 100, 3000),
                                 .reason = slice_str("each quarter")};
-    /* Never include the approvers, because they would lose their role and nothing would be approved any more. */
+    /* Never include the approvers, because they would lose their role and all approvals would stop. */
     campaign.members[campaign.n_members++] = slice_str("user:req*");
     if (sim_chance(sim, 500000)) {
         campaign.members[campaign.n_members++] = slice_str("user:stand-in");
