@@ -98,6 +98,7 @@ void cluster_start_node(struct cluster_node *node)
     if (node->host->is_powered_off || (node->process != NULL && node->process->state != PROCESS_DEAD))
         return;
     sim_trace("starts %s", node->host->name);
+    node->has_known_leader = false;
     node->process = process_start(node->host, node->host->name, run_node, node);
 }
 

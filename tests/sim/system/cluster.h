@@ -17,6 +17,7 @@ struct cluster_node {
     struct process *process; /* The latest process, which may be dead. */
     struct node *node;       /* NULL unless the process has started and has not been asked to stop. */
     struct core *core;       /* Valid while `node` is. */
+    bool has_known_leader;   /* The latest process has known a leader. */
 };
 
 extern struct cluster {

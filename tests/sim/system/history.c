@@ -190,10 +190,31 @@ WRAP(void, core_audit_event, (struct core * core, const struct store_event *even
         oracle_report(ONE_HISTORY, "revision %" PRIu64 " differs from another node's", event->revision);
 }
 
+/* If a majority has restarted since it last had a leader, a new leader may continue from a saved clock. Cluster time then
+ * loses the drift between the nodes since that clock was saved (G3 in docs/guarantees.md). */
+static void allow_for_saved_clocks(void)
+{
+    uint32_t restarted = 0;
+    int32_t slowest_ppm = INT32_MAX, fastest_ppm = INT32_MIN;
+    for (const struct cluster_node *node = cluster.nodes; node < cluster.nodes + cluster.n_nodes; node++) {
+        restarted += !node->has_known_leader;
+        slowest_ppm = (int32_t)min_i64(slowest_ppm, node->host->drift_ppm);
+        fastest_ppm = (int32_t)max_i64(fastest_ppm, node->host->drift_ppm);
+    }
+    if (restarted < cluster.quorum)
+        return;
+    for (uint32_t i = 0; i < world.n_grants; i++)
+        world.grants[i]->deadline_us += sim_now_us() * (fastest_ppm - slowest_ppm) / 1000000;
+}
+
 WRAP(void, core_lease_on_leadership, (struct core * core, enum replica_state state, uint64_t leader, uint64_t term))
 {
-    if (state == REPLICA_LEADER)
+    if (state == REPLICA_LEADER) {
         history.elected_us = sim_now_us();
+        allow_for_saved_clocks();
+    }
+    for (struct cluster_node *node = cluster.nodes; node < cluster.nodes + cluster.n_nodes; node++)
+        node->has_known_leader |= leader != 0 && node->host == process_current()->host;
     __real_core_lease_on_leadership(core, state, leader, term);
 }
 
