@@ -1,4 +1,5 @@
-/* A configuration file of the test's own. Whoever includes this defines `load`, which reads it by the module under test. */
+/* A temporary configuration file for tests. The including file defines `load`, which parses it with the module under
+ * test. */
 #ifndef LAPSE_TESTS_UNIT_AGENT_CONFIG_FILE_H
 #define LAPSE_TESTS_UNIT_AGENT_CONFIG_FILE_H
 

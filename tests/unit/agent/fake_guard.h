@@ -1,4 +1,4 @@
-/* A guard for tests of what asks it: it knows a few grants, and says what the test tells it to. */
+/* A fake guard for testing code that calls the guard. The test sets its grants and controls its responses. */
 #ifndef LAPSE_TESTS_UNIT_AGENT_FAKE_GUARD_H
 #define LAPSE_TESTS_UNIT_AGENT_FAKE_GUARD_H
 
@@ -8,21 +8,21 @@
 
 struct fake_grant {
     const char *subject, *resource, *action, *id;
-    uint32_t uses; /* left, when it counts them; 0: it does not */
+    uint32_t uses; /* Remaining uses, if `counts` is set. */
     bool counts;
     const char *spiffe_id, *address;
     const uint8_t *certificate_sha256;
-    const uint8_t *token; /* its SHA-256 */
+    const uint8_t *token; /* SHA-256 of the token. */
 };
 
 #define FAKE_GUARD_SESSIONS 8
 
 struct lapse_guard_session {
     struct lapse_guard *guard;
-    void *data;                   /* NULL: it is over */
-    char grant[27];               /* "": it may go over to another one */
-    char failure[96];             /* why it was not ended */
-    _Atomic(uint32_t) n_failures; /* calls of lapse_guard_session_failed */
+    void *data;                   /* NULL once the session is over. */
+    char grant[27];               /* Empty if the session may move to another grant. */
+    char failure[96];             /* Reason why termination failed. */
+    _Atomic(uint32_t) n_failures; /* Number of calls to lapse_guard_session_failed. */
 };
 
 struct lapse_guard {
@@ -30,24 +30,24 @@ struct lapse_guard {
     struct fake_grant grants[FAKE_GUARD_GRANTS];
     uint32_t n_grants;
     _Atomic(uint64_t) revision;
-    bool locked;                                              /* everybody is */
-    bool use_fails;                                           /* the cluster can't be reached */
-    bool reload_fails;                                        /* the files can't be used */
-    _Atomic(uint32_t) reloads;                                /* how often it was asked to */
-    _Atomic(bool) hold;                                       /* uses wait until it is false */
-    _Atomic(uint32_t) holding;                                /* how many do */
-    struct lapse_guard_session sessions[FAKE_GUARD_SESSIONS]; /* all that there were */
+    bool locked;                                              /* Every subject is locked. */
+    bool use_fails;                                           /* Simulates an unreachable cluster. */
+    bool reload_fails;                                        /* Simulates unusable files on reload. */
+    _Atomic(uint32_t) reloads;                                /* Number of reload requests. */
+    _Atomic(bool) hold;                                       /* Uses block while this is true. */
+    _Atomic(uint32_t) holding;                                /* Number of blocked uses. */
+    struct lapse_guard_session sessions[FAKE_GUARD_SESSIONS]; /* All sessions, including closed ones. */
     _Atomic(uint32_t) n_sessions, n_open;
-    _Atomic(uint32_t) n_scans; /* calls of lapse_guard_scan_complete */
-    /* Not NULL: the guard's thread calls it for each session that is over, at that moment. */
+    _Atomic(uint32_t) n_scans; /* Number of calls to lapse_guard_scan_complete. */
+    /* If not NULL, the guard's thread calls this as soon as a session must be terminated. */
     void (*on_terminate_session)(struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
-    /* What it was opened with. */
+    /* Arguments that were passed to lapse_guard_open. */
     struct lapse_guard_callbacks callbacks;
     void *arg;
     bool closed;
 };
 
-/* The one that lapse_guard_open gives. */
+/* The guard that lapse_guard_open returns. */
 extern struct lapse_guard *fake_guard_next;
 
 void fake_guard_init(struct lapse_guard *guard);

@@ -1,4 +1,4 @@
-/* A guard, its application and a cluster of one node (fake_enforcement.h), for the guard's tests. */
+/* Fixture for the guard's tests: a guard, its application, and a cluster of one fake node (fake_enforcement.h). */
 #ifndef LAPSE_TESTS_UNIT_CLIENT_GUARD_FIXTURE_H
 #define LAPSE_TESTS_UNIT_CLIENT_GUARD_FIXTURE_H
 
@@ -14,21 +14,21 @@
 #include "tests/unit/net/tls_fixture.h"
 #include "tests/unit/unit.h"
 
-/* What the callbacks saw. */
+/* Values recorded by the callbacks. */
 struct seen {
     pthread_mutex_t lock;
     enum lapse_guard_state state;
     uint32_t n_states, n_grants, n_ends, n_heads, n_scans;
-    uint8_t head[LAPSE_GUARD_HEAD_MAX]; /* the last one */
-    struct lapse_guard_history history; /* likewise */
+    uint8_t head[LAPSE_GUARD_HEAD_MAX]; /* The last head. */
+    struct lapse_guard_history history; /* The last history. */
     size_t head_len;
     char reason[32], detail[64], ended_grant[27];
     uint32_t n_gone;
     char gone_grant[27];
     uint32_t n_moves, n_warnings;
     char moved_to[27];
-    int64_t left_ms;   /* at the last warning */
-    bool ends_at_once; /* on_terminate_session ends them */
+    int64_t left_ms;   /* From the last warning. */
+    bool ends_at_once; /* on_terminate_session closes the session immediately. */
     const char *failure;
     struct lapse_guard_session *last;
 };
@@ -169,7 +169,7 @@ static const struct lapse_guard_callbacks guard_callbacks = {.on_state = on_stat
     while (!(condition))                                                                                               \
     usleep(1000)
 
-/* A cluster of one node, where grant 1 is active. */
+/* Starts a cluster of one node in which grant 1 is active, and fills in the guard's options. */
 static inline void prepare(struct fixture *f)
 {
     memset(f, 0, sizeof *f);
@@ -218,7 +218,7 @@ static inline void begin(struct fixture *f)
 
 static inline void end(struct fixture *f)
 {
-    WAIT_FOR(f->edge, true); /* for what the nodes' threads have written */
+    WAIT_FOR(f->edge, true); /* Synchronizes with the writes of the node threads. */
     expect_eq(f->edge->messages.n_false, 0, "it confirmed what it had not been told");
     lapse_guard_close(f->guard);
     fake_edge_free(f->edge);
@@ -236,7 +236,7 @@ static inline struct lapse_guard_decision ask(struct fixture *f, const char *act
     return decision;
 }
 
-/* A session for that question. NULL: it is denied, and `decision` says why. */
+/* Starts a session for the resource and action. Returns NULL if access is denied; `decision` then has the reason. */
 static inline struct lapse_guard_session *begin_session(struct fixture *f, const char *resource, const char *action,
                                                         struct lapse_guard_decision *decision)
 {

@@ -1,4 +1,4 @@
-/* A grant's record made by hand, for what a real store would never write. */
+/* Builds a grant's audit record by hand, for contents that a real store would never write. */
 #ifndef LAPSE_TESTS_UNIT_CLIENT_TOLD_GRANT_H
 #define LAPSE_TESTS_UNIT_CLIENT_TOLD_GRANT_H
 
@@ -6,7 +6,8 @@
 
 #include "tests/unit/client/export_fixture.h"
 
-/* Grant "g1" of user:dev1 on db/prod; with a reason it was ended by user:ops. */
+/* Returns an event for grant "g1" of user:dev1 on db/prod. With a non-empty `reason`, the grant was ended by
+ * user:ops. */
 static inline json_t *grant_event(const char *type, const char *reason)
 {
     const char *state = *reason == '\0' ? "ACTIVE" : type + strlen("EVENT_");

@@ -1,4 +1,4 @@
-/* A WatchResponse with an event, as a node makes it in two steps. */
+/* Encodes a WatchResponse that contains an event, in the same two steps as a node. */
 #ifndef LAPSE_TESTS_UNIT_CLIENT_WATCH_EVENT_H
 #define LAPSE_TESTS_UNIT_CLIENT_WATCH_EVENT_H
 

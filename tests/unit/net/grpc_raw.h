@@ -1,5 +1,6 @@
-/* The other end of an HTTP/2 connection, made of hand-written frames: what no well-behaved library would send. Header
- * blocks are HPACK literals without indexing, what comes back is cut into frames and its headers decompressed. */
+/* An HTTP/2 peer that sends hand-written frames, including those that no well-behaved library would send. It encodes
+ * header blocks as HPACK literals without indexing. It splits received data into frames and decompresses their
+ * headers. */
 #ifndef LAPSE_TESTS_UNIT_NET_GRPC_RAW_H
 #define LAPSE_TESTS_UNIT_NET_GRPC_RAW_H
 
@@ -29,13 +30,13 @@ enum { END_STREAM = 1, ACK = 1, END_HEADERS = 4 };
 struct raw {
     struct stream *stream; /* NULL once closed */
     bool open, closed;
-    struct buf in;     /* not yet parsed */
-    bool skip_preface; /* the other end is a client: its preface comes first */
+    struct buf in;     /* Received bytes that are not parsed yet. */
+    bool skip_preface; /* The remote side is a client, so its preface arrives first. */
     nghttp2_hd_inflater *inflater;
-    char headers[8192]; /* all headers received, "name: value\n" */
-    struct buf data;    /* all DATA received */
-    int goaway;         /* its error code; -1: none */
-    int reset;          /* the last RST_STREAM's error code; -1: none */
+    char headers[8192]; /* All headers received, each as "name: value\n". */
+    struct buf data;    /* Payloads of all DATA frames received. */
+    int goaway;         /* Error code of the GOAWAY frame, or -1. */
+    int reset;          /* Error code of the last RST_STREAM frame, or -1. */
     unsigned ends, settings, ping_acks;
 };
 
@@ -128,7 +129,7 @@ static inline void raw_end(struct raw *raw)
 
 static inline void raw_send(struct raw *raw, const void *bytes, size_t len)
 {
-    /* A server that hung up is what some tests are about. */
+    /* Some tests expect the server to have closed the connection. */
     if (raw->stream != NULL)
         (void)!lapse_is_ok(stream_write(raw->stream, slice_of(bytes, len)));
 }
@@ -153,7 +154,7 @@ static inline void raw_frame(struct raw *raw, uint8_t type, uint8_t flags, uint3
     free(frame);
 }
 
-/* Appends one field as a literal without indexing; lengths below 127. */
+/* Appends one header field as a literal without indexing. Name and value must be shorter than 127 bytes. */
 static inline size_t raw_field(uint8_t *out, const char *name, const char *value)
 {
     size_t n = strlen(name), m = strlen(value);
@@ -166,7 +167,7 @@ static inline size_t raw_field(uint8_t *out, const char *name, const char *value
     return 3 + n + m;
 }
 
-/* HEADERS from name, value, ..., NULL. */
+/* Sends a HEADERS frame. `fields` alternates names and values and ends with NULL. */
 static inline void raw_headers(struct raw *raw, uint8_t flags, uint32_t stream_id, const char *const *fields)
 {
     uint8_t block[4096];
@@ -176,7 +177,8 @@ static inline void raw_headers(struct raw *raw, uint8_t flags, uint32_t stream_i
     raw_frame(raw, F_HEADERS, flags, stream_id, block, len);
 }
 
-/* DATA with one gRPC message; `flag` is the compressed flag, `claimed` the length that its prefix claims. */
+/* Sends a DATA frame with one gRPC message. `flag` is the compressed flag, and `claimed` is the length in its
+ * prefix. */
 static inline void raw_message(struct raw *raw, uint8_t flags, uint32_t stream_id, uint8_t flag, uint32_t claimed,
                                const char *text)
 {

@@ -1,4 +1,5 @@
-/* Certificates for tests: a good authority by way of net/pki/pki.h, and leafs that pki_issue would never make. */
+/* Certificates for tests: a valid CA created with net/pki/pki.h, and leaf certificates that pki_issue would never
+ * create. */
 #ifndef LAPSE_TESTS_UNIT_NET_TLS_FIXTURE_H
 #define LAPSE_TESTS_UNIT_NET_TLS_FIXTURE_H
 
@@ -17,7 +18,7 @@
 #include "net/tls/tls.h"
 #include "tests/unit/unit.h"
 
-/* A fresh directory with an authority of `domain` in it. The caller frees with fixture_remove. */
+/* Creates a temporary directory with a CA for `domain`. The caller frees it with fixture_remove. */
 static inline char *fixture_authority(const char *domain)
 {
     char template[] = "/tmp/lapse-test-XXXXXX";
@@ -76,15 +77,16 @@ static inline struct tls_identity *fixture_identity(const char *dir, const char 
     return identity;
 }
 
-/* What is wrong, or right, with a leaf. */
+/* Describes a valid or invalid leaf certificate. */
 struct fixture_leaf {
-    const char *names;       /* as in openssl.cnf: "URI:spiffe://...,URI:..." ; NULL: none */
+    const char *names;       /* In openssl.cnf syntax ("URI:spiffe://...,URI:..."), or NULL for none. */
     const char *constraints; /* NULL: "critical,CA:FALSE" */
-    const char *usage;       /* extended key usage; NULL: both; "": no such extension */
-    long from_s, until_s;    /* from now; both 0: an hour around now */
-    const char *signer;      /* DIR/SIGNER.{pem,key}, sent along with the leaf; NULL: DIR's authority, which isn't */
-    long login_end_s;        /* from now, as a login's certificate says it; 0: it doesn't */
-    bool marked;             /* as a login authority */
+    const char *usage;       /* Extended key usage. NULL: client and server; "": no extension. */
+    long from_s, until_s;    /* Validity relative to now. If both are 0, from an hour ago to an hour ahead. */
+    /* DIR/SIGNER.{pem,key}, which is sent with the leaf. NULL selects DIR's CA, which is not sent. */
+    const char *signer;
+    long login_end_s; /* Login expiry in the certificate, relative to now; 0 omits it. */
+    bool marked;      /* Marks the certificate as a login CA. */
 };
 
 static inline void fixture_extend(X509 *leaf, X509 *issuer, int nid, const char *value)
@@ -131,7 +133,7 @@ static inline void fixture_write(const char *dir, const char *name, X509 *leaf, 
     expect_eq(chmod(path, 0600), 0);
 }
 
-/* DIR/NAME.pem + DIR/MORE.pem --> DIR/NAME.pem */
+/* Appends the file DIR/MORE to the file DIR/NAME. */
 static inline void fixture_append(const char *dir, const char *name, const char *more)
 {
     char buffer[16384];
@@ -143,7 +145,7 @@ static inline void fixture_append(const char *dir, const char *name, const char 
     expect_eq(fclose(to), 0);
 }
 
-/* Signs what is wanted with `issuer_key`; `issuer` NULL: itself, a root. */
+/* Creates the certificate `wanted` and signs it with `issuer_key`. If `issuer` is NULL, it is a self-signed root. */
 static inline void fixture_sign(const char *dir, const char *name, const struct fixture_leaf *wanted, X509 *issuer,
                                 EVP_PKEY *issuer_key)
 {
@@ -179,7 +181,7 @@ static inline void fixture_craft_root(const char *dir, const char *name, const s
     fixture_sign(dir, name, wanted, NULL, NULL);
 }
 
-/* Signs such a leaf and writes DIR/NAME.{pem,key}. */
+/* Signs the leaf certificate `wanted` and writes DIR/NAME.{pem,key}. */
 static inline void fixture_craft(const char *dir, const char *name, const struct fixture_leaf *wanted)
 {
     char file[100], signer[100], signer_key[100];

@@ -1,5 +1,5 @@
-/* Enforcement.Subscribe with a core that the test plays: real gRPC, real ring, real subscription; the test answers the
- * core's questions, admits and ends the point, and turns the clock. */
+/* Runs Enforcement.Subscribe with real gRPC, a real ring and a real subscription, while the test acts as the core. The
+ * test responds to core calls, admits and deregisters the point, and advances the clock. */
 #ifndef LAPSE_TESTS_UNIT_NODE_POINT_STREAM_FIXTURE_H
 #define LAPSE_TESTS_UNIT_NODE_POINT_STREAM_FIXTURE_H
 
@@ -14,54 +14,54 @@
 #define ASKED_MAX 1100
 #define TOLD_MAX 8192
 
-/* What the point got. */
+/* A message that the point received. */
 struct seen {
     pb_size_t kind;
-    uint64_t epoch, revision; /* of events, marks, registered; a pong's sequence */
-    uint32_t number;          /* event type, ttl, code, cause, lease */
+    uint64_t epoch, revision; /* Of an event, mark or registration; or a pong's sequence number. */
+    uint32_t number;          /* Event type, TTL, code, cause or lease, depending on `kind`. */
     int64_t time_us;
     uint32_t reconnect_window_ms;
-    uint64_t mark; /* in a pong */
+    uint64_t mark; /* Set for a pong. */
     bool has_hash;
-    char text[513]; /* grant id, request_id, reason */
+    char text[513]; /* Grant ID, request_id or reason, depending on `kind`. */
 };
 
 struct fixture {
-    uint64_t n_refusals; /* told by the point, and passed on */
+    uint64_t n_refusals; /* Refusals that the point reported and the node forwarded. */
     struct edge edge;
     struct ring *ring;
     int64_t now_ms;
-    /* The point. */
-    struct grpc_request *request; /* NULL: ended */
+    /* State of the point. */
+    struct grpc_request *request; /* NULL once the call has completed. */
     struct seen seen[SEEN_MAX];
     uint32_t n_seen;
     enum lapse_code code;
     char message[LAPSE_ERROR_MESSAGE_SIZE];
     bool ended;
-    /* The core. */
-    struct core_call *asked[ASKED_MAX]; /* not answered yet */
+    /* State of the fake core. */
+    struct core_call *asked[ASKED_MAX]; /* Calls that await a response. */
     uint32_t n_asked;
-    bool holds_writes;           /* the test answers them: otherwise they take effect at once */
-    struct lapse_error guard;    /* the answer to CORE_GUARD_OPEN; OK: it may */
-    struct lapse_error write;    /* to writes */
-    bool superseded, registered; /* likewise */
+    bool holds_writes;           /* The test responds to writes. Otherwise they succeed immediately. */
+    struct lapse_error guard;    /* Result of CORE_GUARD_OPEN; OK allows it. */
+    struct lapse_error write;    /* Result of writes. */
+    bool superseded, registered; /* Further results that the core returns. */
     char asked_point[LIMIT_POINT_ID + 1];
-    uint64_t quorum_revision;     /* 0: the ring's newest */
-    uint64_t registered_revision; /* the answer to REGISTER */
-    uint32_t n_guard, n_scans;    /* questions asked */
-    char scope[LIMIT_SCOPE + 1];  /* of the last one */
+    uint64_t quorum_revision;     /* 0 means the ring's newest revision. */
+    uint64_t registered_revision; /* Revision returned for a registration. */
+    uint32_t n_guard, n_scans;    /* Numbers of requests received. */
+    char scope[LIMIT_SCOPE + 1];  /* Scope of the last request. */
     struct command written[ASKED_MAX];
-    char texts[ASKED_MAX][128]; /* their `text` */
+    char texts[ASKED_MAX][128]; /* Copies of the strings in `written`. */
     uint32_t n_written;
-    struct buf snapshot; /* what a scan answers */
-    struct buf locks[2]; /* and the slices of one of locks */
+    struct buf snapshot; /* Result of a scan. */
+    struct buf locks[2]; /* Results of a lock scan, one per slice. */
     uint32_t n_locks, n_lock_scans;
-    bool is_busy; /* the core has too much waiting */
-    /* The audit. */
+    bool is_busy; /* Simulates a full core queue. */
+    /* State of the fake audit log. */
     bool has_audit, audit_is_busy;
-    struct audit_job *checks[8]; /* not answered yet */
+    struct audit_job *checks[8]; /* Checks that await a response. */
     uint32_t n_checks;
-    uint64_t head_revision; /* of the newest head, which consists of `head` */
+    uint64_t head_revision; /* Revision of the newest head, whose bytes are in `head`. */
     char head[16];
     const struct core_point_handler *point;
     void *owner;
@@ -69,41 +69,41 @@ struct fixture {
     struct core_point_tell told[TOLD_MAX];
     uint32_t n_told;
     uint32_t n_woken, n_told_when_woken;
-    struct promise promise; /* what the stream's gate says */
+    struct promise promise; /* Lease renewal that the stream's gate returns. */
 };
 extern struct fixture f;
 
 void fixture_begin(void);
-/* Checks that everything was given back. */
+/* Checks that all resources were released. */
 void fixture_end(void);
 void fixture_turn(void);
-/* Time has passed on the edge. */
+/* Notifies the edge that time has passed. */
 void fixture_tick(void);
-/* Until nothing moves. */
+/* Runs until there is no more activity. */
 void fixture_run(void);
 
-/* The point's side. */
-lapse_v1_SubscribeRequest registration(void); /* edge-1, db/prod/..., 3 s */
+/* Functions that act as the point. */
+lapse_v1_SubscribeRequest registration(void); /* For edge-1, db/prod/..., with a lease of 3 s. */
 void subscribe(const lapse_v1_SubscribeRequest *first);
 void subscribe_bytes(struct slice first);
 void say(const lapse_v1_SubscribeRequest *message);
 void send_ping(uint64_t sequence);
 void send_ack(uint64_t received, uint64_t enforced);
-/* Registered, admitted at the ring's newest revision, and its (empty) snapshot complete. */
+/* Registers the point, admits it at the ring's newest revision, and completes its empty snapshot. */
 void be_served(void);
-/* How many of a kind were seen, and the last one. */
+/* Return the number of received messages of a kind, and the last such message. */
 uint32_t count_seen(pb_size_t kind);
 const struct seen *last_seen(pb_size_t kind);
 
-/* The edge's one subscription. */
+/* Returns the edge's only subscription. */
 struct subscription *first_subscription(void);
 
-/* The core's side. */
+/* Functions that act as the core. */
 uint64_t append_event(enum store_event_type type, enum grant_state state, const char *resource);
-uint64_t append(const struct store_event *event); /* its revision is the next one */
+uint64_t append(const struct store_event *event); /* Appends the event at the next revision. */
 uint64_t newest(void);
 void answer(struct core_call *call, const struct lapse_error *error);
-/* The first check that waits. */
+/* Responds to the oldest pending check. */
 void answer_check(enum audit_verdict verdict, enum lapse_code code);
 struct grant_id some_grant(void);
 

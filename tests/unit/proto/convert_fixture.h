@@ -1,5 +1,5 @@
-/* Shared by the tests of conversions: things to try, and the comparison of bytes that are encoded by hand with those of
- * a generated codec. Every run of a test tries the same things. */
+/* Shared by the conversion tests. Generates test values and compares the output of hand-written encoders with that of
+ * the generated codec. The values are the same in every run. */
 #ifndef LAPSE_TESTS_UNIT_PROTO_CONVERT_FIXTURE_H
 #define LAPSE_TESTS_UNIT_PROTO_CONVERT_FIXTURE_H
 
@@ -9,16 +9,18 @@
 #include "proto/command/event.h"
 #include "tests/unit/unit.h"
 
-/* A test's `init` and `fini`. */
+/* Use these as a test's `init` and `fini` functions. */
 void convert_begin(void);
 void convert_end(void);
 extern struct buf by_codec, by_hand;
 
 void encode(const pb_msgdesc_t *type, const void *message);
-/* `written`: the result of an encoder for by_hand, which is cleared afterwards. */
+/* Expects by_hand to equal by_codec. `written` is the result of the encoder that filled by_hand, which is cleared
+ * afterwards. */
 void expect_same_bytes(lapse_result written);
 
-/* A random value: a text that is empty, short, of full length, or between; a number that is zero, small, or large. */
+/* Generators of random values. A string is empty, short, of maximum length, or in between. A number is zero, small or
+ * large. */
 uint64_t any(uint64_t below);
 struct slice text(size_t max);
 struct slice some_text(size_t max);
@@ -37,7 +39,7 @@ struct bulk_revocation some_bulk_revocation(void);
 void fill(const struct grant *grant, lapse_v1_Grant *message);
 void fill_point(const struct point *point, lapse_v1_Point *message);
 void fill_barrier(const struct barrier *barrier, lapse_v1_Barrier *message);
-/* INVALID_ARGUMENT when a text is longer than its limit. */
+/* Returns INVALID_ARGUMENT if a string exceeds its limit. */
 lapse_result filter_fill(const struct store_filter *filter, lapse_v1_Filter *out,
                          struct lapse_error *error) LAPSE_MUST_USE;
 void fill_event(const struct event_message *event, lapse_v1_Event *message);

@@ -1,11 +1,11 @@
-/* Short ways to write policies and requests. */
+/* Macros that abbreviate policies and requests in tests. */
 #ifndef LAPSE_TESTS_UNIT_PROTO_POLICY_FIXTURE_H
 #define LAPSE_TESTS_UNIT_PROTO_POLICY_FIXTURE_H
 
 #include "proto/policy/policy.h"
 
 #define S(text) slice_str(text)
-/* Patterns, each a string. */
+/* A list of patterns, each given as a slice. */
 #define LIST(...)                                                                                                      \
     {                                                                                                                  \
         .items = (struct slice[]){__VA_ARGS__}, .n = sizeof((struct slice[]){__VA_ARGS__}) / sizeof(struct slice)      \

@@ -1,5 +1,5 @@
-/* The store's rules once more, as plainly as possible: an array of grants, where every question looks at all of them.
- * It shares no code with the store except the command itself. */
+/* A reference model of the store's rules, kept as simple as possible: an array of grants that every query scans in
+ * full. It shares no code with the store except the command type. */
 #ifndef LAPSE_TESTS_UNIT_STORE_STORE_MODEL_H
 #define LAPSE_TESTS_UNIT_STORE_STORE_MODEL_H
 
@@ -8,10 +8,13 @@
 #define MODEL_GRANTS 4096
 #define MODEL_KEYS 4096
 
-/* The rules of the policy in a governed world, by resource. "a/b" is automatic. Everything else below "a/" needs p0 or
- * p1, then anybody. "a" needs two approvers, one of whom may be the requester. Other resources have no rule. */
+/* The policy rules of a governed model, by resource:
+ * - "a/b" is approved automatically.
+ * - Any other resource below "a/" needs p0 or p1, then any approver.
+ * - "a" needs two approvers, one of whom may be the requester.
+ * - Other resources have no rule. */
 enum model_rule { MODEL_BUILT_IN, MODEL_AUTOMATIC, MODEL_STEPS, MODEL_SELF, MODEL_RULES };
-/* The rules' names, and how many generations of grants may be derived. */
+/* The name and the maximum delegation depth of each rule. */
 extern const char *const model_rule_names[MODEL_RULES];
 extern const uint32_t model_rule_depths[MODEL_RULES];
 
@@ -24,13 +27,13 @@ struct model_grant {
     char approvers[2][32];
     uint64_t approval_revisions[2];
     uint32_t n_approvals;
-    uint32_t actions; /* bits: 1 read, 2 write */
+    uint32_t actions; /* Bit mask: 1 is read, 2 is write. */
     char spiffe_id[32], certificate[33];
-    uint32_t networks; /* bits of model_networks */
+    uint32_t networks; /* Bit mask over model_networks. */
     int64_t duration_ms, deadline_ms, not_before_ms, pending_until_ms, ended_ms, end_recorded_ms;
     uint32_t max_uses, uses;
     uint64_t requested_revision, revision;
-    int ends; /* how often it has ended */
+    int ends; /* Number of times that the grant has ended. */
     struct grant_id extends;
     int64_t activated_ms, access_started_ms;
 };
@@ -50,28 +53,28 @@ struct model_key {
 struct model_role {
     char member[32];
     uint32_t roles;
-    bool certified;     /* has registered a certificate */
-    int64_t expires_ms; /* of its admin roles; 0: not set. No run lasts that long */
+    bool certified;     /* The member has registered a certificate. */
+    int64_t expires_ms; /* Expiry of its admin roles, or 0. No run lasts that long. */
 };
 
 struct model {
     struct model_grant grants[MODEL_GRANTS];
     uint32_t n_grants;
-    struct model_key keys[MODEL_KEYS]; /* by age */
+    struct model_key keys[MODEL_KEYS]; /* Ordered by age. */
     uint32_t n_keys;
     struct model_role roles[64];
     uint32_t n_roles;
     uint64_t revision;
     int64_t now_ms;
     bool initialised, governed;
-    bool logs_in; /* people log in here, so requests for unknown people wait */
+    bool logs_in; /* Logins are in use, so requests for unknown users stay pending. */
     uint32_t live_max, ended_max, keys_max;
     int64_t retention_ms;
-    uint32_t n_events; /* of the last command */
+    uint32_t n_events; /* Number of events of the last command. */
     bool repeated;
 };
 
-/* `content` stands for the whole command except its key and a new grant's id. */
+/* Applies a command to the model. `content` identifies the whole command except its key and a new grant's ID. */
 enum lapse_code model_apply(struct model *model, const struct command *command, uint64_t content, int64_t time_ms);
 struct model_grant *model_find(struct model *model, struct grant_id id);
 int64_t model_next_due(struct model *model);

@@ -1,4 +1,4 @@
-/* The invariant that random runs hold the store to: the last way in can't be lost. */
+/* An invariant that random runs check: the store never loses its last usable operator. */
 #ifndef LAPSE_TESTS_UNIT_STORE_WAY_IN_H
 #define LAPSE_TESTS_UNIT_STORE_WAY_IN_H
 
@@ -6,7 +6,8 @@
 #include "proto/model.h"
 #include "store/store.h"
 
-/* Whether somebody is an operator by their whole name, isn't locked, and has more than a brief term. */
+/* Returns true if some principal is an operator by its exact name, is not locked, and has a role that is not
+ * short-lived. */
 static inline bool fixture_has_way_in(const struct store *store)
 {
     struct role_binding binding;

@@ -1,5 +1,5 @@
-/* Audits of a few nodes in one process, with real files in a temporary directory, and a chain of made-up events that
- * all of them are told. */
+/* Runs the audit logs of several nodes in one process, with real files in a temporary directory. All nodes receive the
+ * same chain of synthetic events. */
 #ifndef LAPSE_TESTS_UNIT_NODE_AUDIT_FIXTURE_H
 #define LAPSE_TESTS_UNIT_NODE_AUDIT_FIXTURE_H
 
@@ -13,15 +13,16 @@
 #define AUDIT_EPOCH 7
 #define AUDIT_TIME_MS INT64_C(1700000000000)
 
-/* Events 1 to n; event r has the time AUDIT_TIME_MS + 1000 r. */
+/* Events 1 to n. Event r has the time AUDIT_TIME_MS + 1000 * r. */
 struct made_chain {
     uint32_t n, capacity;
-    struct blob **events;       /* [0] is that of revision 1 */
-    struct audit_place *places; /* [0] is the beginning */
+    struct blob **events;       /* Index 0 holds revision 1. */
+    struct audit_place *places; /* Index 0 is the start of the chain. */
 };
-/* Grants in turn: grant i % 10 of subject "user:dev(i % 10)" on "db/prod/(i % 10)", by "user:oncall". */
+/* Appends events that cycle through ten grants: grant i % 10 of "user:dev(i % 10)" on "db/prod/(i % 10)", by
+ * "user:oncall". */
 void chain_grow(struct made_chain *chain, uint32_t n);
-void chain_add(struct made_chain *chain, struct event_message *words); /* revision and time are filled in */
+void chain_add(struct made_chain *chain, struct event_message *words); /* Fills in the revision and the time. */
 void chain_free(struct made_chain *chain);
 struct grant_id made_grant_id(uint32_t i);
 
@@ -30,37 +31,38 @@ struct audit_node {
     struct audit_world *world;
     uint64_t id;
     char dir[64];
-    struct audit *audit; /* NULL: down */
+    struct audit *audit; /* NULL while the node is down. */
     uint64_t told;
 };
 struct audit_world {
     char dir[48];
     struct made_chain chain;
     struct audit_node nodes[AUDIT_NODES];
-    pthread_mutex_t lock;   /* of `audit` of the nodes, for frames */
-    _Atomic(uint64_t) liar; /* its records are changed on the way */
+    pthread_mutex_t lock;   /* Protects the nodes' `audit` pointers during frame delivery. */
+    _Atomic(uint64_t) liar; /* ID of the node whose records are altered in transit. */
     _Atomic(uint64_t) frames;
-    /* The test's own words for a node that is down, to whoever asks it for records. On the asker's thread. */
+    /* Lets the test respond to a request for records in place of a node that is down. Runs on the requester's
+     * thread. */
     void (*puppet)(struct audit_node *asker, uint64_t asked_id, const struct audit_frame_range *asked);
     uint64_t reserve_bytes;
     int64_t gather_us;
-    uint64_t segment_records; /* few, so that most tests meet several segments */
+    uint64_t segment_records; /* Small, so that most tests span several segments. */
     int64_t keep_ms;
     uint64_t keep_bytes;
 };
 
 struct audit_world *audit_world_new(void);
 void audit_world_free(struct audit_world *world);
-/* Starts with a store at `revision` of the chain. */
+/* Starts node `i` with a store at `revision` of the chain. */
 void audit_node_start(struct audit_world *world, uint32_t i, uint64_t revision);
 void audit_node_stop(struct audit_node *node);
-/* The events behind what it was told, up to `revision`. */
+/* Delivers the events that the node has not received yet, up to `revision`. */
 void audit_node_tell(struct audit_node *node, uint64_t revision);
-/* All nodes that run may ask each other. */
+/* Allows all running nodes to send requests to each other. */
 void audit_connect(struct audit_world *world);
 
 struct audit_status audit_now(const struct audit_node *node);
-/* Until the condition holds; fails the test after a minute. */
+/* Waits until the condition holds. Fails the test after a minute. */
 #define AUDIT_EVENTUALLY(condition)                                                                                    \
     do {                                                                                                               \
         bool holds_ = false;                                                                                           \
@@ -69,16 +71,17 @@ struct audit_status audit_now(const struct audit_node *node);
         expect(holds_, "never: " #condition);                                                                          \
     } while (0)
 void audit_nap(void);
-/* Asks and waits for the answer. */
+/* Submits the job and waits for its result. */
 void audit_node_ask(struct audit_node *node, struct audit_job *job);
-/* Files of a node that is down, or up: the segment that has `revision`, or the catalog. */
+/* The functions below open the segment that contains `revision`, or the catalog for this value. The node may be up or
+ * down. */
 #define AUDIT_CATALOG 0u
-/* The first column of the first row; -1: there is none, or no such file yet. */
+/* Returns the first column of the first row, or -1 if there is no row or the file does not exist yet. */
 int64_t audit_number(const struct audit_node *node, uint64_t revision, const char *sql);
 void audit_execute(const struct audit_node *node, uint64_t revision, const char *sql);
-/* Records in all segments. */
+/* Returns the number of records in all segments. */
 int64_t audit_count(const struct audit_node *node);
-/* SHA-256 of all records and links, as text. */
+/* Writes the SHA-256 of all records and links to `out` as a string. */
 void audit_digest(const struct audit_node *node, char out[65]);
 
 static inline bool has_all(const struct audit_node *node, uint64_t revision)

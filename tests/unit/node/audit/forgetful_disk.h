@@ -1,11 +1,11 @@
-/* A disk that forgets what was not synced: an SQLite VFS that notes, beside each file, what every write has replaced
- * since the last sync. Whoever comes after a process that was killed undoes that, as a loss of power would have. */
+/* An SQLite VFS that simulates the loss of unsynced writes. Next to each file, it logs the data that each write has
+ * replaced since the last sync. After a process is killed, the test undoes those writes, as a power failure would. */
 #ifndef LAPSE_TESTS_UNIT_NODE_AUDIT_FORGETFUL_DISK_H
 #define LAPSE_TESTS_UNIT_NODE_AUDIT_FORGETFUL_DISK_H
 
-/* For all SQLite files of this process that are opened from now on. */
+/* Enables the VFS for all SQLite files that this process opens from now on. */
 void forgetful_disk_use(void);
-/* Undoes what was not synced in the files of `dir`; all but the first `kept` percent of it. Nobody has them open. */
+/* Undoes the unsynced writes to the files in `dir`, except for the first `kept` percent. The files must not be open. */
 void forgetful_disk_forget(const char *dir, unsigned kept);
 
 #endif

@@ -1,6 +1,9 @@
-/* A small world for leases, in true time: nodes with real stores and clocks that drift, a log that commits what the
- * leader of the present term proposes, a network that is as bad as a test wants it, enforcement points, and an oracle
- * that knows until when each of them really may decide. */
+/* A small simulation for lease tests, which runs in true time. It contains:
+ * - nodes with real stores and drifting clocks
+ * - a log that commits the proposals of the current term's leader
+ * - a network with configurable faults
+ * - enforcement points
+ * - an oracle that tracks until when each point can really make decisions */
 #ifndef LAPSE_TESTS_UNIT_NODE_LEASE_FIXTURE_H
 #define LAPSE_TESTS_UNIT_NODE_LEASE_FIXTURE_H
 
@@ -20,36 +23,36 @@ struct world_node {
     struct world *world;
     uint64_t id, life, term;
     int64_t offset_us;
-    int drift; /* of 1000 */
+    int drift; /* In parts per thousand. */
     struct store *store;
-    uint32_t applied; /* entries */
+    uint32_t applied; /* Number of log entries applied. */
     struct lease_node *node;
     struct lease_leader *leader;
     bool leads;
-    uint32_t ready_at;   /* entries that must be applied */
-    int64_t evidence_us; /* when a majority was last heard, on its clock */
-    bool cut_off, stuck; /* from the network; does not apply */
-    bool paused;         /* SIGSTOP: what is sent to it waits */
-    struct buf gone;     /* its newest report that began with a stream that is gone */
+    uint32_t ready_at;   /* Number of entries that must be applied before it is ready. */
+    int64_t evidence_us; /* Last contact with a majority, on the node's clock. */
+    bool cut_off, stuck; /* Partitioned from the network; not applying entries. */
+    bool paused;         /* Simulates SIGSTOP: frames sent to the node are queued. */
+    struct buf gone;     /* The node's latest report that began with a closed stream. */
     uint32_t admitted, ended, progress;
     enum lease_end why;
-    struct lease_progress last_progress; /* without the points */
+    struct lease_progress last_progress; /* Without its list of points. */
     uint8_t first_level;
     uint32_t frames;
 };
 
 struct world_point {
-    uint64_t number; /* of its instance */
-    uint32_t node;   /* where its stream is; UINT32_MAX: nowhere */
+    uint64_t number; /* Instance number. */
+    uint32_t node;   /* Index of the node that has its stream, or UINT32_MAX. */
     struct lease_stream *stream;
     int drift;
     int64_t ping_due_us;
-    int64_t promise_until_us; /* true time */
+    int64_t promise_until_us; /* Lease expiry, in true time. */
     uint64_t received, enforced;
-    bool deaf;   /* pings, but acknowledges nothing */
-    bool busy;   /* receives, but does not confirm */
-    bool silent; /* does nothing at all */
-    bool over;   /* the store has ended it */
+    bool deaf;   /* Sends pings but no acknowledgements. */
+    bool busy;   /* Receives events but does not confirm them. */
+    bool silent; /* Does nothing. */
+    bool over;   /* The store has deregistered the point. */
 };
 
 struct world_frame;
@@ -67,18 +70,18 @@ struct world {
     uint32_t n_log, log_capacity;
     struct world_frame *frames;
     uint64_t term;
-    uint32_t leader; /* index */
+    uint32_t leader; /* Index in `nodes`. */
     enum lease_broken broken;
-    unsigned lose, repeat;              /* percent of frames */
-    int64_t delay_us_min, delay_us_max; /* on top of it, at random */
-    int64_t evidence_age_us;            /* what leaders hear of a majority is at least so old: a round trip */
-    bool refuse;                        /* proposals get lost */
-    bool hold;                          /* ... or are kept, and commit with world_release */
+    unsigned lose, repeat;              /* Percentage of frames that are lost or duplicated. */
+    int64_t delay_us_min, delay_us_max; /* Range of the random additional delay. */
+    int64_t evidence_age_us;            /* Minimum age of a leader's contact with a majority (one round trip). */
+    bool refuse;                        /* Proposals are lost. */
+    bool hold;                          /* Proposals are held until world_release commits them. */
     struct buf held[8];
     uint32_t n_held;
     uint64_t n_grants;
-    /* The oracle: LEASE_EXPIRED or FENCED was proposed for a point that could still decide, or ENFORCED for one that had not.
-     */
+    /* Number of violations that the oracle found. A violation is LEASE_EXPIRED or FENCED proposed for a point that
+     * could still make decisions, or ENFORCED proposed for a point that had not enforced. */
     uint32_t violations;
     uint32_t proposals, receipts[RECEIPT_LEFT + 1];
 };
@@ -86,24 +89,24 @@ struct world {
 struct world *world_new(uint64_t seed, enum lease_broken broken);
 void world_free(struct world *world);
 void world_run(struct world *world, int64_t ms);
-/* Registers a point whose stream is at that node, and waits until it has a promise. */
+/* Registers a point with a stream to `node`, and waits until it holds a lease. */
 struct world_point *world_point(struct world *world, uint32_t node);
 void world_connect(struct world *world, struct world_point *point, uint32_t node);
 void world_disconnect(struct world *world, struct world_point *point);
 void world_elect(struct world *world, uint32_t node);
-/* It hears of the present term. */
+/* Reconnects the node, which learns the current term. */
 void world_heal(struct world *world, uint32_t node);
-/* kill -9, and up again at once with an empty memory. */
+/* Kills the node, as with kill -9, and restarts it immediately without its in-memory state. */
 void world_restart(struct world *world, uint32_t node);
-void world_set_members(struct world *world, uint32_t without /* an index; UINT32_MAX: all */);
+void world_set_members(struct world *world, uint32_t without /* node index, or UINT32_MAX for none */);
 void world_release(struct world *world);
-/* Grants and revokes; the barrier's id. */
+/* Creates and revokes a grant. Returns the barrier's ID. */
 uint64_t world_revoke(struct world *world);
 void world_commit(struct world *world, const struct command *command);
 /* Commits the point's set of unverified sessions: one session of the grant with this number, or none if it is 0. */
 void world_report(struct world *world, const struct world_point *point, uint64_t grant);
 struct barrier world_barrier(const struct world *world, uint64_t id);
-/* Milliseconds until the barrier is done at the leader; -1 when it is not by then. */
+/* Returns the milliseconds until the barrier completes on the leader, or -1 if it does not within `ms_max`. */
 int64_t world_wait(struct world *world, uint64_t id, int64_t ms_max);
 struct world_node *world_leader(struct world *world);
 int64_t world_clock(const struct world_node *node);

@@ -1,4 +1,4 @@
-/* Issuers and people who log in, for tests of the store. The values of commands are valid for the next few commands. */
+/* Issuers and logins for store tests. A command's value stays valid for the next few commands. */
 #ifndef LAPSE_TESTS_UNIT_STORE_GOVERNANCE_LOGINS_FIXTURE_H
 #define LAPSE_TESTS_UNIT_STORE_GOVERNANCE_LOGINS_FIXTURE_H
 
@@ -9,26 +9,26 @@
 #define HOUR_MS 3600000
 
 struct slice keep(const struct buf *value);
-/* SHA-256 of a key, as far as the store can tell. */
+/* Returns 32 bytes that the store treats as the SHA-256 of a key. */
 struct slice key(uint8_t number);
 
 struct command put_issuer(const char *name);
-/* A login by "corp" that lasts 10 hours, unless it says otherwise. */
+/* Returns a command for a login through the issuer "corp". It lasts 10 hours unless `login` specifies otherwise. */
 struct command word_of_issuer(enum command_type type, struct login login);
-/* The same with one group, or none. The issuer's id for a person is their name. */
+/* Returns a login with one group or none. The issuer's ID for the user is the user's name. */
 struct login login_of(const char *subject, uint8_t number, const char *group);
 struct command log_in(const char *subject, uint8_t number, const char *group);
 struct command log_out(const char *by, const char *whom);
 struct command put_account(const char *by, const struct account *account);
 struct command give_roles(const char *member, uint32_t roles);
 
-/* Adds the SCIM sender "hr" for "corp", and returns its command that disables the account with this id. */
+/* Adds the SCIM client "hr" for "corp", and returns its command that disables the account with this ID. */
 struct command scim_disable(struct store *store, const char *person);
 
-/* fixture_store() with the issuer "corp". */
+/* Returns fixture_store() with the issuer "corp". */
 struct store *store_with_issuer(void);
 
-/* The command must fail with this code, and with this word in its message. */
+/* Expects the command to fail with `code` and a message that contains `word`. */
 void expect_refused(struct store *store, struct command command, enum lapse_code code, const char *word);
 
 #endif

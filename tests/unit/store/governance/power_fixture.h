@@ -1,4 +1,4 @@
-/* Commands about power over Lapse itself, for tests of the store. Their values are valid for the next few commands. */
+/* Commands about admin roles for store tests. A command's value stays valid for the next few commands. */
 #ifndef LAPSE_TESTS_UNIT_STORE_GOVERNANCE_POWER_FIXTURE_H
 #define LAPSE_TESTS_UNIT_STORE_GOVERNANCE_POWER_FIXTURE_H
 
@@ -10,27 +10,27 @@
 #define DAY_MS (24LL * HOUR_MS)
 #define ALL_ROLES "lapse/roles/approver lapse/roles/auditor lapse/roles/operator"
 
-/* fixture_store() with the issuer "corp". Everybody may request the three roles, and all else, with one
+/* Returns fixture_store() with the issuer "corp". Any user may request the three roles, or any other resource, with one
  * approver. */
 struct store *power_store(void);
-/* The same command from another caller. */
+/* Returns the command with `principal` as its caller. */
 struct command sent_by(const char *principal, struct command command);
-/* A request for oneself, for an hour. */
+/* Returns the principal's request to hold the role for an hour. */
 struct command ask_for_role(uint64_t number, const char *principal, uint32_t role);
-/* These are by user:ops. A negative time counts from the command's. */
+/* These functions return commands by user:ops. A negative time specifies an offset from the command's time. */
 struct command give_term(const char *member, uint32_t roles, int64_t expires_ms);
 struct command lock_on(enum lock_kind kind, const char *target, int64_t until_ms);
 struct command lift_lock(const char *name);
 struct command offboard_one(const char *member);
-/* `resource` NULL: all. */
+/* A NULL `resource` selects all resources. */
 struct command start_campaign_on(const char *name, const char *resource, int64_t due_ms);
-/* Does all that is due. */
+/* Runs all timers that are due at `now_ms`. */
 void catch_up_to(struct store *store, int64_t now_ms);
-/* Of POWER_ROLES, with a certificate that isn't a login's. */
+/* Returns the principal's admin roles (POWER_ROLES) when it uses a certificate that is not from a login. */
 uint32_t power_at(const struct store *store, const char *principal, int64_t now_ms);
-/* Its member is empty when there is none. */
+/* Returns the member's role expiry. Its `member` field is empty if there is none. */
 struct role_expiry term_for(const struct store *store, const char *member);
-/* A store made from this one's snapshot. */
+/* Returns a store restored from a snapshot of `store`. */
 struct store *restored_from(struct store *store);
 
 #endif

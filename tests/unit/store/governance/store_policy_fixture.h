@@ -5,22 +5,22 @@
 #include "tests/unit/proto/policy_fixture.h"
 #include "tests/unit/store/store_fixture.h"
 
-/* The events of one command; `policy` is freed by the test. */
+/* The events of one command. The test frees `policy`. */
 struct heard {
     enum store_event_type types[64];
     uint32_t n;
-    struct buf policy; /* of the last event about one */
+    struct buf policy; /* The policy in the last policy event. */
 };
 struct store_outcome fixture_apply_heard(struct store *store, struct command command, int64_t time_ms,
                                          struct heard *heard);
 
-/* A command by user:ops that applies the policy. Its bytes are valid until the next call. */
+/* Returns a command by user:ops that applies the policy. Its bytes are valid until the next call. */
 struct command fixture_applying(const struct policy *policy);
 struct command fixture_removing(const char *name);
-/* The policy "p": by its one rule "r", which lies in `rule`, every user:req* may request anything for anybody. */
+/* Returns the policy "p". Its only rule "r", stored in `rule`, lets user:req* request any resource for any subject. */
 struct policy fixture_open_policy(struct policy_rule *rule);
 
-/* There must be one. */
+/* Returns the grant `number`, which must exist. */
 struct grant fixture_get(const struct store *store, uint64_t number);
 
 #endif

@@ -1,4 +1,4 @@
-/* Agents and their tasks, for tests of the store. */
+/* AI agents and their tasks, for store tests. */
 #ifndef LAPSE_TESTS_UNIT_STORE_GOVERNANCE_TASKS_FIXTURE_H
 #define LAPSE_TESTS_UNIT_STORE_GOVERNANCE_TASKS_FIXTURE_H
 
@@ -12,33 +12,34 @@
 #define HELPER2 "spiffe://a/helper2"
 #define MINUTE_MS 60000
 
-/* Everybody may request, for themselves and for helpers, and gets at once what a rule allows:
+/* Returns a store in which any principal may request access for itself and for helpers, under these rules:
  *
- *   mcp/db/drop    denied                   purpose destroy, if `purposes`
- *   mcp/db/wipe    at once                  purpose destroy
- *   mcp/db/read    at once                  purpose read
- *   mcp/db/ask     by an approver           with the budget
- *   mcp/db/inner   at once, within a task
- *   mcp/work/...   at once                  with the budget
- *   db/...         at once */
+ *   mcp/db/drop    denied                     purpose destroy, if `purposes`
+ *   mcp/db/wipe    automatic                  purpose destroy
+ *   mcp/db/read    automatic                  purpose read
+ *   mcp/db/ask     needs an approver          with the budget
+ *   mcp/db/inner   automatic, within a task
+ *   mcp/work/...   automatic                  with the budget
+ *   db/...         automatic
+ */
 struct store *tasks_store(struct task_budget budget, bool purposes);
 
-/* A request of `who` for `subject` (NULL: for themselves), for a minute. */
+/* Returns a one-minute request by `who` for `subject`, or for `who` if `subject` is NULL. */
 struct command task_ask(uint64_t number, const char *who, const char *subject, const char *resource);
-/* The same, derived from the grant `parent`. */
+/* Like task_ask, but derives the grant from the grant `parent`. */
 struct command task_pass_on(uint64_t number, uint64_t parent, const char *who, const char *subject);
 struct command task_use(uint64_t number, uint32_t count);
-/* The grant that the command makes, which must take effect. */
+/* Applies the command, which must succeed, and returns the grant that it creates. */
 struct grant task_got(struct store *store, struct command command, int64_t time_ms);
-/* There must be one. */
+/* Returns the task `number`, which must exist. */
 struct task task_numbered(const struct store *store, uint64_t number);
 bool task_has(const struct grant *grant, uint64_t number);
-/* The command must fail with this code, and with these words in its message. */
+/* Expects the command to fail with `code` and a message that contains `says`. */
 struct store_outcome task_refuses(struct store *store, struct command command, int64_t time_ms, enum lapse_code code,
                                   const char *says);
-/* Does all that is due until then. */
+/* Runs all timers that are due at `time_ms`. */
 void tasks_advance(struct store *store, int64_t time_ms);
-/* Frees the store, and returns the one that its snapshot gives. */
+/* Frees the store and returns a store restored from its snapshot. */
 struct store *tasks_restored(struct store *store);
 
 #endif

@@ -1,5 +1,5 @@
-/* Makes random commands of all kinds, for tests of the whole store. The world is small, so that commands collide: few
- * names (some of them of the same person), few resources, and times of some milliseconds. */
+/* Generates random commands of all types, for tests of the whole store. The value space is small so that commands
+ * conflict: few names (some for the same person), few resources, and durations of a few milliseconds. */
 #ifndef LAPSE_TESTS_UNIT_STORE_RANDOM_COMMANDS_H
 #define LAPSE_TESTS_UNIT_STORE_RANDOM_COMMANDS_H
 
@@ -9,13 +9,13 @@
 
 struct random_commands {
     struct fixture_random random;
-    const struct store *store; /* shows what exists already */
+    const struct store *store; /* Used to look up existing objects. */
     int64_t now_ms;
     uint32_t n_grants, n_instances;
-    uint32_t recent[RANDOM_RECENT]; /* requests that took effect, by number */
+    uint32_t recent[RANDOM_RECENT]; /* Numbers of requests that succeeded. */
     uint32_t n_recent;
-    struct buf value;                   /* of the latest command */
-    uint8_t kept[3][LIMIT_OBJECT_NAME]; /* names of the store's objects in that command */
+    struct buf value;                   /* Value of the latest command. */
+    uint8_t kept[3][LIMIT_OBJECT_NAME]; /* Copies of the object names in the latest command. */
     uint32_t n_kept;
 };
 
@@ -23,21 +23,23 @@ void random_commands_init(struct random_commands *world, uint64_t seed);
 void random_commands_free(struct random_commands *world);
 uint32_t random_pick(struct random_commands *world, uint32_t n);
 bool random_chance(struct random_commands *world, uint32_t percent);
-/* The next command; valid until the one after it. */
+/* Returns the next command, which is valid until the next call. */
 struct command random_command(struct random_commands *world);
-/* An APPLY_POLICY, likewise. */
+/* Like random_command, but always returns APPLY_POLICY. */
 struct command random_policy(struct random_commands *world);
-/* Call it for each command that took effect. It remembers REQUESTs, so that later commands concern them. */
+/* Call this for each command that succeeded. It records REQUEST commands so that later commands can refer to their
+ * grants. */
 void random_command_done(struct random_commands *world, const struct command *command);
 
-/* --- For what makes commands --- */
+/* --- Helpers for command generators ------------------------------------------------------------------------------- */
 
 struct slice random_person(struct random_commands *world);
-/* A time shortly ahead, which many others get, too, since the order of simultaneous timers must also be defined. */
+/* Returns a time in the near future. Many calls return the same time, because the order of simultaneous timers must
+ * also be defined. */
 int64_t random_time(struct random_commands *world);
-/* Empty room for a command's value. */
+/* Returns an empty buffer for a command's value. */
 struct buf *random_value(struct random_commands *world);
-/* A copy that stays until the next command. */
+/* Returns a copy of `text` that is valid until the next command. */
 struct slice random_keep(struct random_commands *world, struct slice text);
 
 #endif

@@ -1,4 +1,5 @@
-/* The login part of random_commands.h: few keys, which are used again, and callers who show them, ended or not. */
+/* The login part of random_commands.h. A few keys are reused, and callers present them whether or not the login is
+ * still valid. */
 #ifndef LAPSE_TESTS_UNIT_STORE_RANDOM_LOGINS_H
 #define LAPSE_TESTS_UNIT_STORE_RANDOM_LOGINS_H
 
@@ -6,7 +7,7 @@
 
 /* Fills a command about logins, issuers or names. */
 void random_login_fill(struct random_commands *world, struct command *command);
-/* Perhaps the command's caller has a login. */
+/* Randomly attaches a login to the command's caller. */
 void random_login_show(struct random_commands *world, struct command *command);
 
 #endif
