@@ -21,7 +21,7 @@ lapse_result lapse_guard_open(const struct lapse_guard_options *options, const s
     return lapse_ok();
 }
 
-/* The real one tells how far it has seen the history then, too. */
+/* Like the real guard, reports its position in the history when it is closed. */
 void lapse_guard_close(struct lapse_guard *guard)
 {
     if (guard == NULL)
@@ -169,7 +169,7 @@ static void *end_session(void *arg)
     return NULL;
 }
 
-/* Waits for a callback that is under way, as the real one does. */
+/* Like the real guard, waits for a callback that is in progress. */
 void lapse_guard_session_close(struct lapse_guard_session *session, const struct lapse_guard_session_result *end)
 {
     const char *failure = end == NULL || end->failure == NULL ? "" : end->failure;

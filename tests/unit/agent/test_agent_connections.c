@@ -1,4 +1,4 @@
-/* Real TCP connections over loopback, each with an end that plays the client and one that plays the proxy. */
+/* Uses real TCP connections over loopback. One side acts as the client and the other as the proxy. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <linux/netlink.h>
@@ -15,7 +15,7 @@
 #include "tests/unit/unit.h"
 
 static struct sockets sockets;
-static struct closer *closer; /* until `connections` has it */
+static struct closer *closer; /* Owned by the test until `connections` takes it over. */
 static struct connections *connections;
 static struct lapse_guard guard;
 static struct lapse_error error;
@@ -38,7 +38,7 @@ static int listen_on(const char *address, uint16_t *port)
     return fd;
 }
 
-/* As a proxy would tell of it. */
+/* Returns the connection as a proxy would report it. */
 static struct agent_connection told_as(const char *protocol, const char *address, uint16_t client_port,
                                        uint16_t server_port)
 {
@@ -160,7 +160,7 @@ Test(agent_connections, what_waits_to_be_sent_is_counted_and_not_sent)
         ;
     expect_eq(sockets_look(&sockets, &pair.connection, &pair.found), SOCKET_OPEN);
     expect_gt(pair.found.unconfirmed, 0);
-    (void)close(pair.proxy); /* the kernel would go on sending for it */
+    (void)close(pair.proxy); /* The kernel would continue to send its queued data. */
     expect(lapse_is_ok(closer_end(closer, &pair.connection, pair.found.cookie, &error)), "%s", error.message);
     while (recv(pair.client, bytes, sizeof bytes, 0) > 0)
         ;
@@ -206,7 +206,7 @@ Test(agent_connections, says_what_is_missing)
     expect_str_eq(error.message, "the capability CAP_NET_ADMIN is missing");
 }
 
-/* ---- Who was let in */
+/* ---- Admitted connections */
 
 static struct pair open_all(void)
 {

@@ -1,4 +1,4 @@
-/* Envoy's external authorisation: messages by field number, and a call over real gRPC. */
+/* Tests Envoy's external authorisation API, with messages built by field number and calls over real gRPC. */
 #include <arpa/inet.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -31,7 +31,7 @@ static void put_header(struct wire_writer *writer, const char *name, const char 
     wire_end(writer, entry);
 }
 
-/* As Envoy sends it; `path` NULL: of a connection that is no HTTP. */
+/* Builds a check request as Envoy sends it. `path` is NULL for a non-HTTP connection. */
 static void make_check(const char *path, const char *user)
 {
     buf_free(&message);
@@ -223,7 +223,7 @@ static void call(struct slice bytes)
         (void)uv_run(&t.loop, UV_RUN_ONCE);
 }
 
-/* The bytes of a field of the answer, along a path of numbers ended by 0. */
+/* Returns the bytes of a nested response field. `path` lists field numbers and ends with 0. */
 static struct slice field_of(struct slice bytes, const uint32_t *path, uint64_t *value)
 {
     struct wire_reader reader = wire_reader(bytes);
@@ -353,11 +353,11 @@ Test(ext_authz_call, a_caller_that_gives_up_while_waiting_harms_nobody)
     while (t.ended == 0)
         (void)uv_run(&t.loop, UV_RUN_ONCE);
     expect_eq(t.code, LAPSE_CANCELLED);
-    /* Behind this answer the server has seen the end of the other call. */
+    /* Once this response arrives, the server has seen the cancellation of the other call. */
     make_check("/reports/q3", "dev1");
     call(buf_slice(&message));
     t.guard.hold = false;
-    /* Not left to the suite's end, where a crash would not count. */
+    /* Stop here, because a crash in the suite's teardown would not count. */
     stop();
     memset(&t, 0, sizeof t);
     start();

@@ -1,4 +1,4 @@
-/* The agent's HTTP ends over real sockets, with a guard that says what the test wants. */
+/* Tests the agent's HTTP endpoints over real sockets, with a fake guard. */
 #include <arpa/inet.h>
 #include <netinet/in.h>
 #include <pthread.h>
@@ -96,7 +96,7 @@ static void send_text(int fd, const char *text)
     expect_eq(send(fd, text, strlen(text), MSG_NOSIGNAL), (ssize_t)strlen(text));
 }
 
-/* Until the server closes. */
+/* Reads until the server closes the connection. */
 static const char *read_all(int fd)
 {
     size_t len = 0;
@@ -320,7 +320,7 @@ Test(agent_http, wrong_questions_are_told_what_is_wrong)
     assert_says(ask_at(agent_http_port(http), "GET /v1/check HTTP/1.1\r\n" END), "HTTP/1.1 405 ");
 }
 
-/* ---- Web pages, which a browser on this machine lets ask */
+/* ---- Requests from web pages in a browser on this machine */
 
 #define QUESTION "{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\"}"
 
@@ -373,7 +373,7 @@ Test(agent_http, programs_call_it_by_loopbacks_names_and_by_those_that_are_set)
     assert_says(post("/v1/check", "Host: example.org\r\n" IS_JSON), "HTTP/1.1 403 ");
 }
 
-/* Everybody on this machine reaches loopback. */
+/* Sends a request as the user `uid`. Every local user can connect to loopback. */
 static const char *ask_as(uid_t uid, const char *request)
 {
     int ends[2];
@@ -645,7 +645,7 @@ Test(agent_http, a_unix_socket_is_for_its_owner_and_group_and_outlives_a_crash)
     (void)snprintf(at.sun_path, sizeof at.sun_path, "%s/x.sock", dir);
     (void)snprintf(address, sizeof address, "unix:%s/x.sock", dir);
     (void)umask(0117);
-    /* What a process leaves that was killed. */
+    /* Create the stale socket that a killed process leaves behind. */
     int left = socket(AF_UNIX, SOCK_STREAM, 0);
     expect_eq(bind(left, (struct sockaddr *)&at, sizeof at), 0);
     (void)close(left);

@@ -1,4 +1,4 @@
-/* The agent's local socket: what is said on it, and which processes belong together. */
+/* Tests the messages on the agent's local socket, and how related processes are found. */
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/prctl.h>

@@ -130,7 +130,7 @@ Test(agent_map, what_is_public_is_asked_about_by_nobody)
     expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_NO_SUBJECT);
 }
 
-/* ---- Spelling */
+/* ---- Normalization */
 
 Test(agent_map, paths_are_decoded_once_and_have_one_spelling)
 {
@@ -285,7 +285,7 @@ static enum agent_refusal ask_to_upgrade(const char *to, const char *also)
     return agent_maps_ask(&maps, &request, &question, detail);
 }
 
-/* In a tunnel somebody asks for more, and nobody asks us. */
+/* Further requests inside a tunnel would bypass the agent. */
 Test(agent_map, a_tunnel_is_opened_for_a_websocket_only)
 {
     add_map("all", "/*", "web/x");
@@ -398,7 +398,7 @@ static void read_file(const char *path, char *out, size_t size)
     expect_eq(fclose(file), 0);
 }
 
-/* As nginx' $ssl_client_escaped_cert. */
+/* Escapes `text` like nginx's $ssl_client_escaped_cert. */
 static void escape(const char *text, char *out)
 {
     for (; *text != '\0'; text++) {

@@ -1,4 +1,4 @@
-/* Programs that hold connections, over real sockets, with a guard that says what the test wants. */
+/* Tests programs that hold connections, over real sockets and with a fake guard. */
 #include <arpa/inet.h>
 #include <netinet/in.h>
 #include <stdio.h>
@@ -69,7 +69,7 @@ static void end(void)
 
 TestSuite(agent_programs, .init = begin, .fini = end);
 
-/* ---- What a program says and hears */
+/* ---- Requests and events of a program */
 
 struct reader {
     int fd;
@@ -87,7 +87,7 @@ static struct reader ask(const char *request)
     return reader;
 }
 
-/* Reads until it has come. */
+/* Reads until `text` has arrived. */
 static void hears(struct reader *reader, const char *text)
 {
     while (strstr(reader->text, text) == NULL) {
@@ -112,7 +112,7 @@ static struct reader open_stream(const char *last_id, char id[33])
     return reader;
 }
 
-/* The stream breaks, and the agent notices with its next words. */
+/* Closes the stream and waits until the agent detects this on its next write. */
 static void break_stream(struct reader *reader)
 {
     struct programs_status status;
@@ -171,7 +171,7 @@ Test(agent_programs, a_connection_ends_when_the_program_says_so_and_not_before)
     confirm("{\"ended\":true}", id, "c17");
     expect_eq(guard.n_open, 1);
     expect_null(guard.sessions[0].data);
-    confirm("{\"ended\":true}", id, "c17"); /* its answer may have been lost */
+    confirm("{\"ended\":true}", id, "c17"); /* A retry, as after a lost response. */
     (void)close(stream.fd);
 }
 

@@ -1,4 +1,4 @@
-/* What a point keeps of the cluster's history over its restarts. */
+/* Tests the record of the cluster's history that an enforcement point keeps across restarts. */
 #include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -46,7 +46,7 @@ Test(history_file, a_directory_that_it_makes_can_be_entered_whatever_the_umask)
 {
     struct stat there;
     expect_eq(rmdir(directory), 0);
-    mode_t before = umask(0117); /* the agent's, for its sockets */
+    mode_t before = umask(0117); /* The umask that the agent sets for its sockets. */
     expect(lapse_is_ok(open_file(false)));
     (void)umask(before);
     expect(stat(directory, &there) == 0 && (there.st_mode & 0777) == 0700);

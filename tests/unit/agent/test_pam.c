@@ -1,4 +1,4 @@
-/* What a line in /etc/pam.d says, and the texts that are made of it. */
+/* Tests the options of a line in /etc/pam.d, and the strings that are built from them. */
 #include <stdio.h>
 #include <string.h>
 

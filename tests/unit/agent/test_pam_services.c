@@ -1,4 +1,4 @@
-/* Which services of PAM are named as ways past the grant for sudo. */
+/* Tests which PAM services are reported as ways to bypass the grant for sudo. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* A point's life, from its beginning to its end, with a guard that says what a test wants. */
+/* Tests an enforcement point from startup to shutdown, with a fake guard. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -93,7 +93,7 @@ static void end(struct fixture *f)
     clean(f);
 }
 
-/* Until every file was looked at once: what changes before that is no change to the one who looks. */
+/* Runs the loop. Each file must be polled once first, because the poller does not detect earlier changes. */
 static void run_turns(struct fixture *f, int n)
 {
     for (int i = 0; i < n; i++)
@@ -117,7 +117,7 @@ Test(point, a_key_that_comes_later_is_not_missed)
     struct fixture f;
     begin(&f);
     run_turns(&f, 6);
-    f.guard.reload_fails = true; /* the certificate is not that key's */
+    f.guard.reload_fails = true; /* The certificate does not match the key yet. */
     write_file(f.config.certificate, "certificate two");
     while (f.guard.reloads == 0)
         run_turns(&f, 1);
@@ -208,7 +208,7 @@ Test(point, one_that_can_not_begin_says_goodbye_and_leaves_nothing_to_end)
 {
     struct fixture f;
     prepare(&f);
-    snprintf(f.config.metrics, AGENT_PATH_SIZE, "unix:%s/a.pem", f.directory); /* a file, and not a socket */
+    snprintf(f.config.metrics, AGENT_PATH_SIZE, "unix:%s/a.pem", f.directory); /* A regular file, not a socket. */
     expect_eq(begin_point(&f).code, LAPSE_UNAVAILABLE);
     expect_not_null(strstr(error.message, f.config.metrics), "%s", error.message);
     expect(f.guard.closed);

@@ -1,4 +1,4 @@
-/* What a program is as a door: lapse-probe(5), PROGRAMS. */
+/* Tests programs as probe targets. See PROGRAMS in lapse-probe(5). */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,7 +17,7 @@ static void make_door(void)
     const int fd = mkstemp(script);
     expect_geq(fd, 0);
     (void)close(fd);
-    expect(signal(SIGPIPE, SIG_IGN) != SIG_ERR); /* as the prober does */
+    expect(signal(SIGPIPE, SIG_IGN) != SIG_ERR); /* As in the prober. */
     door = (struct probe_door){.name = "tool", .kind = PROBE_EXEC, .timeout_ms = 60000};
 }
 
@@ -28,7 +28,7 @@ static void remove_door(void)
 
 TestSuite(probe_door, .init = make_door, .fini = remove_door);
 
-/* Comes to a program that is this shell script. */
+/* Makes an access attempt on a target that runs the shell script `text`. */
 static struct visit *knock(const char *text)
 {
     char command[64];

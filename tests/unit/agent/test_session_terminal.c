@@ -1,4 +1,4 @@
-/* What is written to whose terminal when a session ends: a pseudo-terminal, and processes on it. */
+/* Tests which terminal receives which notice when a session is terminated, using processes on a pseudo-terminal. */
 #include <fcntl.h>
 #include <poll.h>
 #include <pty.h>
@@ -13,7 +13,7 @@
 
 static const struct agent_question question = {.resource = "host/web1", .action = "sudo"};
 
-/* A process on a terminal of its own, which reads nothing; `streams`: it has the terminal open. */
+/* Starts a process on its own terminal. The process reads nothing. With `streams`, it keeps the terminal open. */
 static pid_t start(int *terminal, bool streams)
 {
     int ready[2];

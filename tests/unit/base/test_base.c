@@ -27,7 +27,7 @@ Test(result, a_long_message_is_cut_at_a_character)
     struct lapse_error error;
     char text[LAPSE_ERROR_MESSAGE_SIZE + 10];
     memset(text, 'a', sizeof text);
-    /* A three-byte character crosses the end: there are 318 bytes before it, and room for one more. */
+    /* A three-byte character crosses the limit: 318 bytes precede it, and only one more byte fits. */
     memcpy(text + LAPSE_ERROR_MESSAGE_SIZE - 2, "\xE2\x82\xAC", 4);
     expect_eq(lapse_fail(&error, LAPSE_NOT_FOUND, "%s", text).code, LAPSE_NOT_FOUND);
     expect_eq(error.code, LAPSE_NOT_FOUND);
@@ -206,7 +206,7 @@ Test(text, blanks_of_any_kind_are_nothing_to_read)
 
 /* ---- log ---- */
 
-/* All that was written to the pipe, which is closed. */
+/* Closes the pipe and returns everything that was written to it. */
 static const char *read_log(int ends[2])
 {
     static char lines[16384];
@@ -218,7 +218,7 @@ static const char *read_log(int ends[2])
     return lines;
 }
 
-/* The line that logging `value` under both formats writes. */
+/* Logs `value` in the given format and returns the line. */
 static const char *logged(enum log_format format, const char *message, struct slice value)
 {
     int ends[2];
@@ -260,7 +260,7 @@ Test(log, plain_values_are_bare_in_text)
     expect_not_null(strstr(logged(LOG_TEXT, "event", slice_str("")), "event value=\"\" n=-7\n"));
 }
 
-/* As systemd does it for a service whose output goes to the journal. */
+/* Sets JOURNAL_STREAM as systemd does for a service whose output goes to the journal. */
 static void name_journal(int fd)
 {
     char stream[64];
@@ -491,7 +491,7 @@ Test(random, no_piece_is_given_out_twice)
     static uint8_t ids[IDS][16];
     for (int i = 0; i < IDS; i++)
         random_bytes(ids[i], sizeof ids[i]);
-    int zeros = 0; /* what was given out before is erased: no piece begins or ends in it */
+    int zeros = 0; /* Used bytes are zeroed, so excess zeros would show that two IDs overlap. */
     for (int i = 0; i < IDS; i++)
         zeros += (ids[i][0] == 0) + (ids[i][15] == 0);
     expect_lt(zeros, IDS / 20);
@@ -521,7 +521,7 @@ Test(random, a_child_does_not_repeat_what_its_parent_draws)
 {
     uint8_t ours[64], theirs[64];
     int ends[2];
-    random_bytes(ours, 16); /* parent and child would both continue after this */
+    random_bytes(ours, 16); /* Parent and child would share the rest of the pool. */
     expect_eq(pipe(ends), 0);
     pid_t child = fork();
     expect_geq(child, 0);
@@ -569,7 +569,7 @@ struct woken_loop {
 static void on_woken(struct async_notify *notify)
 {
     struct woken_loop *woken = CONTAINER_OF(notify, struct woken_loop, wake);
-    /* Everything sent before has been seen now. If one wake-up were lost, the loop would never end. */
+    /* All earlier sends are visible now. If a wake-up were lost, the loop would never stop. */
     if (atomic_load(&woken->sent) == SENDERS * SENDINGS)
         uv_stop(&woken->loop);
 }
@@ -597,7 +597,7 @@ Test(wake, no_wake_up_is_lost_and_none_comes_after_the_end)
     expect(async_notify_init(&woken.wake, &woken.loop, on_woken));
     for (int i = 0; i < SENDERS; i++)
         expect_eq(pthread_create(&senders[i], NULL, send_often, &woken), 0);
-    expect_neq(uv_run(&woken.loop, UV_RUN_DEFAULT), 0); /* stopped, with the handle open */
+    expect_neq(uv_run(&woken.loop, UV_RUN_DEFAULT), 0); /* The loop stopped with the handle still open. */
     async_notify_close(&woken.wake, on_wake_closed);
     for (int i = 0; i < SENDERS; i++)
         expect_eq(pthread_join(senders[i], NULL), 0);

@@ -1,5 +1,5 @@
-/* Pauses of a machine that its boot clock doesn't count: on a simulated machine, whose clocks the test reads, and on
- * this one. */
+/* Tests the detection of machine pauses that the boot clock does not count, on a simulated machine and on the real
+ * one. */
 #include <math.h>
 #include <pthread.h>
 
@@ -10,10 +10,10 @@
 
 #define SECOND 1000000.0
 
-/* `true_us` is the real time. */
+/* A simulated machine. `true_us` is the real time. */
 struct machine {
     double true_us, boot_us, count;
-    double per_us; /* the counter's speed */
+    double per_us; /* Counter ticks per microsecond. */
     struct pause_mark mark;
 };
 
@@ -38,7 +38,7 @@ static int64_t look(struct machine *machine)
     return now.boot_us + machine->mark.missed_us;
 }
 
-/* Read every 300 us, as a busy process does. */
+/* Runs for `us` and reads the clock every 300 us, like a busy process. */
 static void work(struct machine *machine, double us, double boot_speed)
 {
     for (double done = 0; done < us; done += 300) {
@@ -81,8 +81,8 @@ Test(pause, a_machine_that_runs_has_missed_nothing)
 {
     struct machine machine = machine_started();
     for (int i = 0; i < 2000; i++) {
-        work(&machine, 0.05 * SECOND, i % 2 == 0 ? 1.0005 : 0.9995); /* as far as NTP goes */
-        run(&machine, i % 50 == 0 ? 20 * SECOND : 0, 1);             /* nobody reads the clock for a while */
+        work(&machine, 0.05 * SECOND, i % 2 == 0 ? 1.0005 : 0.9995); /* NTP's maximum slew. */
+        run(&machine, i % 50 == 0 ? 20 * SECOND : 0, 1);             /* The clock is not read for a while. */
     }
     expect_eq(machine.mark.missed_us, 0);
 }
@@ -90,7 +90,7 @@ Test(pause, a_machine_that_runs_has_missed_nothing)
 Test(pause, suspended_time_is_not_counted_twice)
 {
     struct machine machine = machine_started();
-    machine.boot_us += 100 * SECOND; /* the boot clock runs on, and the counter may stand */
+    machine.boot_us += 100 * SECOND; /* The boot clock continues, but the counter may stop. */
     look(&machine);
     run(&machine, 100 * SECOND, 1);
     look(&machine);

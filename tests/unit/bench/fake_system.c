@@ -9,7 +9,7 @@ struct call {
     struct call *next;
     struct system_writer *writer;
     uint32_t item;
-    int64_t ttl_ms; /* -1: it ends the item */
+    int64_t ttl_ms; /* -1 ends the item. */
     system_done done;
     void *arg;
 };
@@ -17,7 +17,7 @@ struct call {
 struct system_writer {
     struct fake_system *fake;
     uint32_t node;
-    struct call *calls; /* in order, newest first */
+    struct call *calls; /* Newest first. */
     uv_async_t answer;
 };
 
@@ -281,7 +281,7 @@ uint32_t fake_system_calls(struct fake_system *fake, uint32_t node)
     return change.found;
 }
 
-/* The pool and the record ask whether the nodes still run. This system has none. */
+/* The pool and the record call this to check that the nodes are running. The fake system has no node processes. */
 lapse_result system_check(struct system *system, struct lapse_error *error)
 {
     (void)system, (void)error;

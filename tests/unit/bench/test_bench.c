@@ -1,4 +1,4 @@
-/* The benchmark's arithmetic and texts: it must print what it measured. */
+/* Tests the benchmark's calculations and output, which must match what it measured. */
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,7 +18,7 @@
 static struct samples samples_of(int64_t n)
 {
     struct samples samples = {0};
-    /* The numbers 1 to n in a mixed order, from both ends. */
+    /* Add the numbers 1 to n, alternating between the lowest and the highest. */
     for (int64_t i = 1; i <= n; i++)
         samples_add(&samples, i % 2 == 1 ? (i + 1) / 2 : n + 1 - i / 2);
     return samples;
@@ -135,7 +135,7 @@ Test(bench, a_report_holds_distributions_series_and_notes)
 Test(bench, a_part_that_nodes_counted_in_buckets_has_estimates_between_their_bounds)
 {
     struct report *report = a_report();
-    /* 80 of 100 to 200 us, 19 of 1 to 2 ms, and one beyond all bounds. */
+    /* 80 samples of 100 to 200 us, 19 of 1 to 2 ms, and one above the highest bound. */
     const uint64_t buckets[REPORT_BUCKETS] = {[7] = 80, [10] = 19, [REPORT_BUCKETS - 1] = 1},
                    none[REPORT_BUCKETS] = {0};
     report_part(report, "disk", "a sync", buckets);

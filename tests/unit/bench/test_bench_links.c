@@ -1,5 +1,5 @@
-/* How the benchmark's NATS client reads a server's bytes, however these are cut, and how it matches
- * answers to requests. tests/e2e/test_bench_peers.py uses real servers. */
+/* Tests how the benchmark's NATS client parses server data that is split at any position, and how it matches responses
+ * to requests. tests/e2e/test_bench_peers.py uses real servers. */
 #include <stdio.h>
 
 #include "bench/peers/nats_link.h"
@@ -38,7 +38,7 @@ static void on_closed(struct peer_link *link, const struct lapse_error *why)
 
 static const struct peer_link_user user = {on_ready, on_answer, on_gone, on_closed};
 
-/* A link in its first state, without a stream: what it writes is lost. */
+/* Returns a link in its initial state. It has no stream, so its output is discarded. */
 static struct peer_link fresh(const struct peer_link_protocol *protocol)
 {
     struct peer_link link;
@@ -54,7 +54,7 @@ static void finish(struct peer_link *link)
     peer_link_free(link);
 }
 
-/* The bytes in two pieces, cut at each place in turn. */
+/* Feeds the bytes in two parts, split at `cut`. */
 static void feed_cut(struct peer_link *link, struct slice bytes, size_t cut)
 {
     peer_link_feed(link, slice_of(bytes.data, cut));

@@ -1,4 +1,4 @@
-/* The messages between the benchmark and its peers, byte by byte, and how items are stored there. */
+/* Tests the exact messages between the benchmark and the compared systems, and how items are stored in them. */
 #include <stdio.h>
 
 #include "bench/peers/etcd/etcd_messages.h"
@@ -57,7 +57,7 @@ Test(bench_peers, quiet_items_are_those_from_a_number_on)
     expect(!system_is_quiet(&system, 9) && system_is_quiet(&system, 10));
 }
 
-/* --- beginning ---------------------------------------------------------------------------------------------------- */
+/* --- startup ------------------------------------------------------------------------------------------------------ */
 
 Test(bench_peers, endpoints_and_tunings_are_checked)
 {

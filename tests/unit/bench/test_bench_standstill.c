@@ -1,4 +1,4 @@
-/* The measurement of a gap, with streams whose result is known. */
+/* Tests the measurement of stalls, using streams whose result is known. */
 
 #include "base/check.h"
 #include "bench/harness/standstill.h"
@@ -8,14 +8,14 @@
 #define N 400
 #define BEGIN (1000 * MS)
 
-/* One each 5 ms from BEGIN on, done 1 ms later. */
+/* Creates one call every 5 ms from BEGIN. Each completes after 1 ms. */
 static void make_steady(struct standstill_item items[N])
 {
     for (int64_t i = 0; i < N; i++)
         items[i] = (struct standstill_item){BEGIN + i * 5 * MS, BEGIN + i * 5 * MS + MS};
 }
 
-/* Calls that were due or under way in [from, to) are done at `to`, one after the other. */
+/* Simulates a stall: calls that are due or in progress in [from_ns, to_ns) complete in sequence from to_ns. */
 static void stop(struct standstill_item items[N], int64_t from_ns, int64_t to_ns)
 {
     for (int64_t i = 0; i < N; i++)
@@ -41,7 +41,7 @@ Test(standstill, it_lasts_from_the_first_that_waits_to_the_next_that_is_done)
     struct standstill_item items[N];
     make_steady(items);
     stop(items, BEGIN + 503 * MS, BEGIN + 753 * MS);
-    /* The first call that was due in it was due 2 ms after its beginning. */
+    /* The first call in the stall was due 2 ms after the stall began. */
     expect_eq(longest(items) / MS, 248);
     expect_eq(standstill_longest(items, N, 0, BEGIN + 503 * MS), MS, "before it");
     expect_eq(standstill_longest(items, N, BEGIN + 800 * MS, INT64_MAX), MS, "and after it");
@@ -51,7 +51,7 @@ Test(standstill, what_goes_on_until_a_fault_takes_hold_does_not_hide_it)
 {
     struct standstill_item items[N];
     make_steady(items);
-    /* Said to begin at 500 ms, and three more are done meanwhile. */
+    /* The fault nominally starts at 500 ms, but three more calls complete before it takes effect. */
     stop(items, BEGIN + 516 * MS + 1, BEGIN + 760 * MS);
     expect_eq(standstill_longest(items, N, BEGIN + 500 * MS, INT64_MAX) / MS, 240);
 }

@@ -1,4 +1,5 @@
-/* The benchmark's writers and watchers when nodes die, hang or refuse. A stall must show in the figures. */
+/* Tests the benchmark's writers and watchers when nodes are down, hang or reject calls. A stall must appear in the
+ * results. */
 #include <stdlib.h>
 #include <time.h>
 
@@ -12,7 +13,7 @@
 
 #define NODES 3
 #define ITEMS 60
-/* Only a failure takes this long. */
+/* Only a failing test reaches this timeout. */
 #define PATIENCE_MS 60000
 #define MS 1000000LL
 
@@ -204,14 +205,14 @@ Test(bench_pool, asks_no_node_again_while_it_closes)
     for (uint32_t node = 1; node <= NODES; node++)
         fake_system_set(fake, node, FAKE_HANGS);
     writer_pool_send_closed(pool, writes, ITEMS, ITEMS, NULL, NULL);
-    fake_system_close_slowly(fake, 50); /* writes without an attempt under way are tried again every 10 ms */
+    fake_system_close_slowly(fake, 50); /* Writes with no attempt in progress are retried every 10 ms. */
     writer_pool_close(pool);
     pool = NULL;
     for (uint32_t node = 1; node <= NODES; node++)
         expect_eq(fake_system_calls(fake, node), ITEMS / NODES);
 }
 
-/* --- who was told ------------------------------------------------------------------------------------------------- */
+/* --- watcher notifications ---------------------------------------------------------------------------------------- */
 
 static struct watcher_times *watcher_times_of(uint32_t per_node)
 {
@@ -291,7 +292,7 @@ Test(bench_pool, the_record_waits_for_what_is_still_to_come)
     watcher_times_close(times);
 }
 
-/* --- moments ------------------------------------------------------------------------------------------------------ */
+/* --- timers ------------------------------------------------------------------------------------------------------- */
 
 struct alarm {
     struct pacer *pacer;

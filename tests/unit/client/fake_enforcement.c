@@ -18,12 +18,12 @@
 #include "tests/unit/client/watch_event.h"
 #include "tests/unit/net/tls_fixture.h"
 
-/* Bytes that all streams of a node shall get. */
+/* A message or action for all streams of a node. */
 struct errand {
     STAILQ_ENTRY(errand) entry;
     enum { ERRAND_BYTES, ERRAND_RESYNC, ERRAND_FINISH, ERRAND_CUT } kind;
     enum lapse_code code;
-    uint64_t told; /* by these bytes */
+    uint64_t told; /* Revision that these bytes deliver. */
     size_t len;
     uint8_t bytes[];
 };
@@ -31,8 +31,8 @@ struct errand {
 struct fake_stream {
     TAILQ_ENTRY(fake_stream) entry;
     struct grpc_call *call;
-    uint32_t sent; /* entries of the log */
-    uint64_t told; /* the highest revision that it was brought to */
+    uint32_t sent; /* Number of log entries sent. */
+    uint64_t told; /* Highest revision delivered on this stream. */
     uint64_t received, enforced;
 };
 
@@ -50,8 +50,8 @@ struct fake_edge_node {
     struct tls_identity *identity;
     struct tls_listener *listener;
     uint16_t port;
-    bool stop, stopping, mute;     /* under the edge's lock */
-    STAILQ_HEAD(, errand) errands; /* likewise */
+    bool stop, stopping, mute;     /* Protected by the edge's lock. */
+    STAILQ_HEAD(, errand) errands; /* Protected by the edge's lock. */
     _Atomic uint32_t n_streams;
     TAILQ_HEAD(, connection) connections;
     TAILQ_HEAD(, fake_stream) streams;
@@ -122,7 +122,7 @@ static uint32_t event_type(const struct fake_grant *grant)
     }
 }
 
-/* ---- Sending. Under the edge's lock. */
+/* ---- Sending. The caller holds the edge's lock. */
 
 static void send_buf(struct grpc_call *call, struct buf *bytes)
 {
@@ -197,7 +197,7 @@ static void send_snapshot(struct fake_edge *edge, struct grpc_call *call)
     send_buf(call, &bytes);
 }
 
-/* A SubscribeResponse of up to three numbers. */
+/* Sends a SubscribeResponse with up to three numeric fields. */
 static void send_numbers(struct fake_edge *edge, struct grpc_call *call, uint32_t kind, uint64_t one, uint64_t two,
                          uint64_t three)
 {
@@ -249,7 +249,7 @@ static void push(struct fake_edge *edge, struct fake_stream *stream)
     }
 }
 
-/* ---- What a guard says */
+/* ---- Messages from the guard */
 
 static struct fake_edge_node *node_of(struct grpc_call *call)
 {
@@ -278,7 +278,7 @@ static void note_registration(struct fake_messages *messages, const lapse_v1_Reg
     strcpy(noted->address, message->address);
 }
 
-/* The log's first entry behind a revision. */
+/* Returns the index of the first log entry after `revision`. */
 static uint32_t behind(const struct fake_edge *edge, uint64_t revision)
 {
     uint32_t i = 0;
@@ -299,7 +299,7 @@ static void on_registration(struct fake_edge_node *node, struct grpc_call *call,
     stream->call = call;
     grpc_call_set_data(call, stream);
     atomic_fetch_add(&node->n_streams, 1);
-    stream->sent = UINT32_MAX; /* until it is registered: no events */
+    stream->sent = UINT32_MAX; /* No events are sent before registration. */
     TAILQ_INSERT_TAIL(&node->streams, stream, entry);
     if (edge->holds_registrations)
         return;
@@ -395,7 +395,7 @@ static void on_use(struct fake_edge_node *node, struct grpc_call *call, const la
     edge->refuses_uses = LAPSE_OK;
     if (code == LAPSE_OK && use->count > 0)
         code = spend(edge, use);
-    push(edge, grpc_call_data(call)); /* the event comes before the answer */
+    push(edge, grpc_call_data(call)); /* The event precedes the response. */
     encode_result(use->request_id, code, &bytes);
     send_buf(call, &bytes);
 }
@@ -409,7 +409,7 @@ static void check_told(struct fake_messages *messages, struct grpc_call *call, u
     grpc_call_finish(call, LAPSE_INVALID_ARGUMENT, "acknowledge only what has arrived");
 }
 
-/* Within a stream watermarks never go back. */
+/* Records an ack. Within one stream, the watermarks never decrease. */
 static void note_ack(struct fake_messages *messages, struct fake_stream *stream, const lapse_v1_Ack *ack)
 {
     stream->received = ack->received > stream->received ? ack->received : stream->received;
@@ -462,7 +462,7 @@ static void on_word(struct fake_edge_node *node, struct grpc_call *call, const l
     }
 }
 
-/* It is answered like a use. */
+/* Records a use batch and responds to it as to a single use. */
 static void on_batch(struct fake_edge_node *node, struct grpc_call *call, struct slice message)
 {
     struct fake_messages *messages = &node->edge->messages;
@@ -629,7 +629,7 @@ static void run_errand(struct fake_edge_node *node, const struct errand *errand)
             send_snapshot(node->edge, stream->call);
             stream->sent = node->edge->n_log;
             stream->told = node->edge->revision;
-            stream->received = stream->enforced = 0; /* it may be another history */
+            stream->received = stream->enforced = 0; /* The history may have changed. */
         } else if (errand->kind == ERRAND_BYTES) {
             CHECK(lapse_is_ok(buf_append(&bytes, errand->bytes, errand->len)));
             send_buf(stream->call, &bytes);

@@ -16,7 +16,7 @@
 struct watch {
     TAILQ_ENTRY(watch) entry;
     struct grpc_call *call;
-    uint64_t sent; /* up to this revision */
+    uint64_t sent; /* Last revision sent. */
 };
 
 struct connection {
@@ -41,7 +41,7 @@ struct fake_node {
     TAILQ_HEAD(, watch) watches;
 };
 
-/* ---- Grants and events that are always the same for the same number */
+/* ---- Grants and events, derived deterministically from a number */
 
 static void grant_of(uint64_t number, struct grant *grant)
 {
@@ -91,11 +91,11 @@ static void hang_up(struct grpc_call *call)
 {
     struct lapse_error why = {LAPSE_UNAVAILABLE, "hung up"};
     struct stream *stream = grpc_connection_stream(grpc_call_connection(call));
-    if (stream != NULL) /* else it is closing already */
+    if (stream != NULL) /* NULL if the connection is already closing. */
         stream_close(stream, &why);
 }
 
-/* True when the mode has dealt with the call. */
+/* Applies the node's fault mode. Returns true if that has handled the call. */
 static bool misbehave(struct grpc_call *call)
 {
     struct fake_node *node = node_of(call);
@@ -120,7 +120,7 @@ static bool misbehave(struct grpc_call *call)
     }
 }
 
-/* Does the write, unless its request_id was there before. */
+/* Records a write. Returns false if its request_id has been seen before. */
 static bool write_once(struct fake_cluster *cluster, const char *request_id)
 {
     cluster->attempts++;
@@ -175,7 +175,7 @@ static void on_get(struct grpc_call *call, struct slice message)
     buf_free(&answer);
 }
 
-/* Echoes the request's terms as a grant, by way of the nodes' own conversions. */
+/* Returns the request's parameters as a grant, using the same conversions as a real node. */
 static void on_request(struct grpc_call *call, struct slice message)
 {
     struct fake_node *node = node_of(call);
@@ -215,7 +215,7 @@ static void on_transfer(struct grpc_call *call, struct slice message)
         grpc_call_reply(call, slice_of(leader_two, sizeof leader_two));
 }
 
-/* Three pieces of FAKE_PIECE bytes, after an answer without any. */
+/* Serves an empty first response, then three chunks of FAKE_PIECE bytes. */
 static void on_backup(struct grpc_call *call, struct slice message)
 {
     struct fake_node *node = node_of(call);

@@ -1,4 +1,5 @@
-/* A directory of archives is read as one story, also in part; what a file says of its time can't hide anything. */
+/* Tests that a directory of archives is read as one history, in whole or in part. A false time in a file cannot hide
+ * records. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -9,7 +10,7 @@
 #include "tests/unit/client/export_fixture.h"
 #include "tests/unit/unit.h"
 
-#define RECORDS 5 /* of a file */
+#define RECORDS 5 /* Per file. */
 #define FILES 8
 
 static struct export_fixture fixture;
@@ -26,7 +27,7 @@ static const char *path_of(uint64_t file, char path[128])
     return path;
 }
 
-/* `lie`: replaces "time_ms" of the first record's readable form; 0: the truth. */
+/* Writes an archive file. A nonzero `lie` replaces "time_ms" in the readable form of its first record. */
 static void write_file(uint64_t file, json_int_t lie)
 {
     struct fixture_lines lines = fixture_export(&fixture, &node1, file * RECORDS + 1, (file + 1) * RECORDS);
@@ -79,7 +80,7 @@ static int64_t time_of(uint64_t revision)
     return time_ms;
 }
 
-/* From the first record of file `from` to that of file `to`. */
+/* Reads and verifies the span from the first record of file `from` to the first record of file `to`. */
 static bool read_span(uint64_t from, uint64_t to, bool *is_whole)
 {
     struct audit_verify *verify = audit_verify_new(keys, NULL, NULL);

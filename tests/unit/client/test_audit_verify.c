@@ -1,5 +1,5 @@
-/* The offline verifier finds out each way of tampering, and names the first bad record. The records are a real store's.
- */
+/* Tests that the offline verifier detects each kind of tampering and reports the first bad record. The records come
+ * from a real store. */
 #include <openssl/pem.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -41,7 +41,7 @@ static void teardown(void)
 
 TestSuite(audit_verify, .init = setup, .fini = teardown);
 
-/* Verifies the lines, with a head from elsewhere. True when all is good. */
+/* Verifies the lines against `head`, an optional head from another source. Returns true if verification succeeds. */
 static bool verify_with(const struct lapse_signed_head *head)
 {
     struct audit_verify *verify = audit_verify_new(keys, NULL, NULL);
@@ -175,7 +175,7 @@ Test(audit_verify, finds_a_dropped_record)
     must_be_bad(NULL, "record 4 is missing");
 }
 
-/* Numbers are easily mended; the hash is not. */
+/* An attacker can renumber records, but the hashes then no longer match. */
 Test(audit_verify, finds_a_dropped_record_whose_successors_were_numbered_anew)
 {
     line_drop(4);
@@ -204,7 +204,7 @@ Test(audit_verify, finds_an_inserted_record)
     must_be_bad(NULL, "record 5 stands where 6 must");
 }
 
-/* Whoever can compute hashes can make a chain of their own; they can't sign its head. */
+/* An attacker can compute a new hash chain, but cannot sign its head. */
 Test(audit_verify, finds_a_history_that_was_hashed_anew)
 {
     struct chain_head head = {{0}};
@@ -222,7 +222,8 @@ Test(audit_verify, finds_a_history_that_was_hashed_anew)
     must_be_bad(NULL, "node 1 signed (the export) another hash for it");
 }
 
-/* The same with a record left out and the others numbered anew: their bytes know their own numbers. */
+/* The chain is recomputed with one record omitted and the others renumbered. Each encoded event still contains its
+ * original revision. */
 Test(audit_verify, finds_records_under_other_numbers_than_their_own)
 {
     struct chain_head head = fixture.records[3].hash;
@@ -251,7 +252,7 @@ Test(audit_verify, finds_a_cut_end_by_the_trailer)
     lines.n = fixture.n + 2;
 }
 
-/* An end that was cut with care: header, head and trailer fit. Only who has seen more can tell. */
+/* The export is truncated with a consistent header, head and trailer. Only a later head reveals the truncation. */
 Test(audit_verify, finds_a_truncated_tail_by_a_later_head_from_elsewhere)
 {
     struct fixture_signer kept = node1;
@@ -264,7 +265,7 @@ Test(audit_verify, finds_a_truncated_tail_by_a_later_head_from_elsewhere)
     must_be_bad(later, what);
 }
 
-/* The cluster went on from an old backup: as many records, other ones. */
+/* The cluster continued from an old backup, so it has the same number of records but different ones. */
 Test(audit_verify, finds_a_restored_backup_by_a_head_from_elsewhere)
 {
     static struct export_fixture restored;
@@ -331,7 +332,7 @@ Test(audit_verify, finds_a_head_with_an_unknown_key)
     audit_keys_free(others);
 }
 
-/* The key of one node under the name of another. */
+/* The head is signed with one node's key but names another node. */
 Test(audit_verify, finds_a_head_that_names_another_node)
 {
     fixture_sign(&node1, &fixture, 3);
@@ -423,7 +424,8 @@ Test(audit_verify, refuses_headers_that_can_not_be)
     must_be_bad(NULL, "record 1: the hash before it must be zero");
 }
 
-/* A newer cluster's event: hashed as it is, and not compared with a form that this build can't make. */
+/* An event from a newer cluster is hashed unchanged. It is not compared with its readable form, which this build cannot
+ * generate. */
 Test(audit_verify, takes_records_of_a_newer_cluster)
 {
     static const uint8_t more[] = {0xF8, 0x06, 1}; /* field 111 */
@@ -448,7 +450,8 @@ static void must_be_next(void *told, const struct lapse_audit_record *record, co
     expect_eq((uint64_t)audit_number(event, "revision"), record->revision);
 }
 
-/* Verifies exports of these ranges, `changed` of another history, as one story. */
+/* Verifies the exports of these ranges as one history. The export at index `changed` is altered to belong to another
+ * history. */
 static bool verify_ranges(const uint64_t ranges[][2], size_t n, size_t changed)
 {
     uint64_t told = ranges[0][0] - 1;
@@ -600,7 +603,7 @@ Test(audit_verify, takes_no_bytes_that_are_no_event)
     expect_eq(error.code, LAPSE_DATA_LOSS);
 }
 
-/* ---- What is made to look right */
+/* ---- Plausible forgeries */
 
 Test(audit_verify, finds_a_header_that_names_an_earlier_epoch)
 {
@@ -653,7 +656,7 @@ Test(audit_verify, takes_no_number_for_another_and_no_member_twice)
     }
 }
 
-/* What stands behind a zero must not be passed over: a file that shows more than was verified. */
+/* Data after a NUL byte must not be ignored, or a file could show more than was verified. */
 Test(audit_verify, refuses_what_hides_behind_a_zero)
 {
     char text[256];

@@ -1,4 +1,4 @@
-/* The `lapse` command before it talks to anybody: parsing, values, help, completion, output. */
+/* Tests the parts of the `lapse` command that need no connection: parsing, values, help, completion and output. */
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
@@ -18,7 +18,7 @@
 
 #define ARGS_MAX 32
 
-/* cli_parse of words separated by spaces. */
+/* Splits `line` at spaces and calls cli_parse. */
 static lapse_result parse(struct cli *cli, const char *line, struct lapse_error *error)
 {
     static char text[1024];
@@ -36,7 +36,7 @@ static void clear_environment(void)
     for (const struct cli_flag *flag = cli_global_flags; flag->name != NULL; flag++)
         if (flag->environment != NULL)
             unsetenv(flag->environment);
-    setenv("XDG_CONFIG_HOME", "/nonexistent", 1); /* the profiles of whoever runs this */
+    setenv("XDG_CONFIG_HOME", "/nonexistent", 1); /* Ignore the current user's profiles. */
 }
 
 #define REMOTE " --endpoints a:1 --cert c --key k --ca a"
@@ -409,7 +409,7 @@ Test(cli, each_text_of_a_grant_can_be_given_with_request_and_extend_and_is_shown
     free(text);
 }
 
-/* ---- The table itself */
+/* ---- The command table */
 
 Test(cli, every_command_can_be_found_and_has_examples_that_parse)
 {
@@ -459,7 +459,7 @@ static void print_completion(FILE *out, const void *arg)
     expect(cli_print_completion(out, arg));
 }
 
-/* What bash would offer for a line that ends at the cursor, by running the script in a real bash. */
+/* Runs the completion script in a real bash and returns the completions for a line that ends at the cursor. */
 static char *completed(const char *line)
 {
     char *script = captured(print_completion, "bash"), *reply = NULL, path[] = "/tmp/lapse-completion-XXXXXX",

@@ -1,4 +1,4 @@
-/* What people are told to do next can be done. tests/e2e/test_words.py does it, for the common refusals. */
+/* Tests that the commands which messages suggest are valid. tests/e2e/test_words.py runs them for the common errors. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -32,7 +32,8 @@ static char *some_value(const struct cli_flag *flag)
                                          : "1";
 }
 
-/* What is wrong with a command of suggested_commands.py, which has the kinds. NULL: nothing. */
+/* Returns the problem with a command from suggested_commands.py, or NULL if it is valid. That script defines the
+ * kinds. */
 static const char *fault_of(const char *kind, char **words, int n)
 {
     static struct cli cli;
@@ -41,7 +42,7 @@ static const char *fault_of(const char *kind, char **words, int n)
     const bool is_prose = strcmp(kind, "prose") == 0;
     int argc = 1, used = 0;
     const struct cli_command *command = cli_find((const char *const *)words, n, &used);
-    if (command == NULL) { /* the name of a group is fine, and in prose a word that has no flag behind it */
+    if (command == NULL) { /* Accept the name of a command group. In prose, also accept a word that no flag follows. */
         int group = 0;
         while (group < n && words[group][0] != '-' && words[group][0] != '?')
             group++;
@@ -62,7 +63,7 @@ static const char *fault_of(const char *kind, char **words, int n)
         if (has_value || strcmp(kind, "whole") != 0)
             argv[argc++] = has_value && !is_prose && strcmp(words[i], "?") != 0 ? words[i] : some_value(flag);
     }
-    if (strcmp(kind, "whole") != 0) { /* then nothing is required */
+    if (strcmp(kind, "whole") != 0) { /* With --help, no argument is required. */
         memmove(argv + 2, argv + 1, (size_t)argc++ * sizeof *argv);
         argv[1] = "--help";
     }
@@ -130,7 +131,7 @@ Test(words, a_value_is_one_word_of_a_shell_or_stays_a_placeholder)
         expect_not(reason_advice("NO_GRANT", &(struct reason_case){unfit[i], "read"}, text), "%zu", i);
         expect_not_null(strstr(text, "--resource RESOURCE --action read --duration"), "%s", text);
     }
-    for (size_t len = 1; len < sizeof quotes; len++) { /* whatever fits, the end of the command is there */
+    for (size_t len = 1; len < sizeof quotes; len++) { /* The end of the command must survive values of any length. */
         const char *value = quotes + sizeof quotes - 1 - len;
         (void)reason_explain("USE_REQUIRED", &(struct reason_case){value, value, value, value}, text);
         expect_not_null(strstr(text, "--reason WHY"));

@@ -1,5 +1,5 @@
-/* liblapse's calls against real servers that misbehave on demand (fake_node.h): outcomes, repeats, deadlines, failover,
- * cancelling, and the codec against the generated one. */
+/* Tests liblapse's calls against real servers that inject faults (fake_node.h). Covers results, retries, deadlines,
+ * failover and cancellation, and compares the codec with the generated one. */
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,7 +15,7 @@
 #include "tests/unit/net/tls_fixture.h"
 #include "tests/unit/unit.h"
 
-#define LONG_MS 60000 /* longer than any test runs: outcomes must not depend on it */
+#define LONG_MS 60000 /* Longer than any test runs, so that no result depends on it. */
 
 static struct lapse_client *connect_on(struct client_thread *thread, struct fake_cluster *cluster,
                                        const char *endpoints)
@@ -285,7 +285,7 @@ Test(client, a_backup_that_cannot_be_written_down_brings_no_more_pieces)
     expect_eq(pieces.n, 2);
 }
 
-/* ---- Repeats */
+/* ---- Retries */
 
 Test(client, a_write_whose_answer_was_lost_is_repeated_with_the_same_request_id_and_done_once)
 {
@@ -298,7 +298,7 @@ Test(client, a_write_whose_answer_was_lost_is_repeated_with_the_same_request_id_
     char both[128];
     snprintf(both, sizeof both, "%s,127.0.0.1:%u", endpoint, fake_node_port(good));
 
-    /* The first endpoint is random: go on until the broken node was the one. */
+    /* The first endpoint is chosen at random, so repeat until the broken node is chosen. */
     for (int i = 0; fake_node_calls(broken) == 0; i++) {
         struct lapse_client *client = connect_to(cluster, both);
         struct lapse_mutation done;
@@ -329,7 +329,7 @@ Test(client, a_call_moves_on_when_a_node_cannot_serve)
     fake_cluster_free(cluster);
 }
 
-/* Its edge lives, so that the connection shows nothing. */
+/* The node's edge is alive, so the connection appears healthy. */
 Test(client, a_node_that_never_answers_costs_a_call_half_of_its_time)
 {
     struct fake_cluster *cluster = fake_cluster_new();
@@ -360,7 +360,7 @@ Test(client, calls_survive_the_death_of_each_node_in_turn)
     struct lapse_error error;
     for (int i = 0; i < 3; i++) {
         expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_OK, "%s", error.message);
-        fake_node_stop(cluster->nodes[0]); /* stopping takes it out; the last one moves up */
+        fake_node_stop(cluster->nodes[0]); /* The last node takes the stopped node's slot. */
         expect_eq(cluster->n_nodes, 2u);
         expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_OK, "%s", error.message);
         for (int j = 0; j < 3; j++) {
@@ -426,7 +426,7 @@ Test(client, a_deadline_ends_a_call_that_nobody_answers_and_says_that_the_outcom
     struct fake_node *node = fake_node_start(cluster, 0);
     struct lapse_client *client = connect_to(cluster, fake_endpoints(cluster));
     struct lapse_error error;
-    /* Connected before: otherwise the time may be over before anything is sent. */
+    /* Connect first, or the deadline could pass before anything is sent. */
     expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_OK, "%s", error.message);
     fake_node_set_mode(node, FAKE_SILENT);
     expect_eq(revoke_now(client, 100, &error), LAPSE_DEADLINE_EXCEEDED);
@@ -485,7 +485,7 @@ static void make_many_calls(struct lapse_client *client, struct outcome *outcome
         wait_for(is_done, &outcomes[i]);
 }
 
-/* Twice, so that a place taken by the first thousand and not given back would show. */
+/* Runs twice, to detect a slot that the first thousand calls did not release. */
 Test(client, a_thousand_calls_at_once_all_end_once)
 {
     struct fake_cluster *cluster = fake_cluster_new();
@@ -613,7 +613,7 @@ Test(client, bad_options_are_refused_with_what_to_do)
 
 /* ---- The codec */
 
-/* The bytes of the public struct must be those of the generated codec, and the other way round. */
+/* The public struct must encode to the same bytes as the generated codec produces, and decode from them. */
 Test(client, a_request_has_the_bytes_that_the_generated_codec_reads_and_writes)
 {
     static lapse_v1_RequestRequest generated;
@@ -717,7 +717,7 @@ Test(client, an_encoded_grant_decodes_to_the_same_and_so_does_its_copy)
     expect(lapse_is_ok(codec_decode(&schema_grant, buf_slice(&first), &decoded, NULL)));
     lapse_grant_copy(&decoded, &copy);
     lapse_grant_free(&decoded);
-    lapse_grant_free(&decoded); /* zeroed by the first */
+    lapse_grant_free(&decoded); /* The first call zeroed it. */
     expect(lapse_is_ok(codec_encode(&schema_grant, &copy, &second)));
     expect(slice_equal(buf_slice(&first), buf_slice(&second)));
     lapse_grant_free(&copy);

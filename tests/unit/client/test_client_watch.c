@@ -1,5 +1,5 @@
-/* lapse_watch_* against nodes that die, lag, lie and are restored (fake_node.h): every event exactly once and in order,
- * or a resync (G7). */
+/* Tests lapse_watch_* against nodes that crash, lag, send invalid data or are restored (fake_node.h). A watch must
+ * deliver every event exactly once and in order, or resync (G7). */
 #include <pthread.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -11,14 +11,14 @@
 
 #define SEEN_MAX 8192
 
-/* What the callbacks saw. */
+/* Values recorded by the callbacks. */
 struct seen {
     pthread_mutex_t lock;
-    uint64_t epoch, revision; /* the last point */
+    uint64_t epoch, revision; /* The last position. */
     uint64_t revisions[SEEN_MAX];
     uint32_t n_events, n_resyncs, n_grants, n_snapshots, n_progress, n_ends, n_connects, n_failures;
     enum lapse_code end;
-    char failure[400]; /* the last status's message */
+    char failure[400]; /* Message of the last status. */
 };
 
 static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *event)
@@ -235,8 +235,8 @@ Test(watch, leaves_a_node_that_sends_events_out_of_order)
     fake_node_set_mode(f.cluster->nodes[0], FAKE_DISORDERS);
     fake_cluster_publish(f.cluster, 2);
     WAIT_FOR(&f.seen, f.seen.n_failures > 0);
-    /* The event that came too early was delivered, in order; the one after it broke the rule. Nothing is delivered
-     * twice. */
+    /* The early event was delivered, because it was still in order. The next one violated the order. No event is
+     * delivered twice. */
     expect_eq(f.seen.revision, 2);
     expect_not_null(strstr(f.seen.failure, "out of order"), "%s", f.seen.failure);
     fake_node_set_mode(f.cluster->nodes[0], FAKE_SERVES);
@@ -315,7 +315,7 @@ Test(watch, a_restored_cluster_is_not_mistaken_for_the_old_one)
     fake_cluster_publish(f.cluster, 10);
     WAIT_FOR(&f.seen, f.seen.revision == 10);
     fake_node_stop(node);
-    fake_cluster_set(f.cluster, 2, 4, 0, 3); /* an older state, another epoch */
+    fake_cluster_set(f.cluster, 2, 4, 0, 3); /* An older state in a new epoch. */
     fake_node_start(f.cluster, port);
     WAIT_FOR(&f.seen, f.seen.n_snapshots > 0);
     expect_eq(f.seen.n_resyncs, 1);

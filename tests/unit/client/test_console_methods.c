@@ -1,11 +1,12 @@
-/* What a page asks for becomes what liblapse may repeat: with a request_id, wherever a method has it. */
+/* Tests that console requests become calls that liblapse can retry: every method that supports a request_id gets
+ * one. */
 
 #include "base/limits.h"
 #include "client/console/methods.h"
 #include "proto/api/json.h"
 #include "tests/unit/unit.h"
 
-/* The arguments as the node gets them, in JSON again; `request_id` is what liblapse is told. */
+/* The arguments that the node would receive, converted back to JSON, and the `request_id` passed to liblapse. */
 struct read {
     lapse_result result;
     struct lapse_error error;

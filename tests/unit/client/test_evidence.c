@@ -1,5 +1,5 @@
-/* Evidence from records that contradict each other, overlap, or are too many: what is called complete must be so. The
- * records are made by hand; those of a real store are in test_report.c. */
+/* Tests evidence from records that are contradictory, overlapping or too numerous. Evidence that is reported as
+ * complete must be complete. The records are built by hand; test_report.c uses those of a real store. */
 
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/reports/audit_evidence.h"
@@ -25,7 +25,7 @@ static void must_stand(const json_t *document, const char *what, const char *as)
     expect_str_eq(standing(document, what), as, "%s is %s", what, standing(document, what));
 }
 
-/* A record as a store would write it, of which only what is set matters. */
+/* Adds a record in the store's format. Only the fields that are set matter. */
 static void tell(struct evidence *evidence, uint64_t revision, json_t *event)
 {
     static const uint8_t hash[LAPSE_AUDIT_HASH_BYTES];
@@ -54,7 +54,8 @@ static void must_be_enforced(struct evidence *evidence, const char *as)
     json_decref(document);
 }
 
-/* The record of an end that says who has to confirm it; `points` -1: not yet. */
+/* Returns a revocation event with its barrier and the number of points that must confirm it. `points` is -1 if that is
+ * not known yet. */
 static json_t *named_end(const char *reason, int barrier, int points)
 {
     json_t *end = grant_event("EVENT_REVOKED", reason);
@@ -70,7 +71,7 @@ static json_t *receipts_event(int barrier, const char *point, const char *level)
                      point, "level", level);
 }
 
-/* Whose grant was derived from another person's may not read that one's records, ENFORCED among them. */
+/* A user whose grant derives from another person's grant cannot read the parent's records, which include ENFORCED. */
 Test(evidence, receipts_without_the_event_enforced_need_the_outcome_from_a_node)
 {
     struct evidence *evidence = evidence_new("g1", false);
@@ -86,7 +87,8 @@ Test(evidence, receipts_without_the_event_enforced_need_the_outcome_from_a_node)
     evidence_free(evidence);
 }
 
-/* A command ends so many below a grant; the others follow, when the barrier may be done already. */
+/* One command ends a limited number of descendants. The others are ended later, possibly after the barrier has
+ * completed. */
 Test(evidence, what_ended_later_than_the_grant_above_has_that_ones_barrier)
 {
     struct evidence *evidence = evidence_new("g1", false);
@@ -217,7 +219,7 @@ Test(evidence, statements_that_are_not_all_written_down_are_missing)
     }
 }
 
-/* Points choose the ids of their sessions. */
+/* Points choose their own session IDs. */
 Test(evidence, a_point_can_not_end_the_session_of_another)
 {
     struct evidence *evidence = evidence_new("g1", true);
@@ -253,7 +255,7 @@ Test(evidence, of_more_records_than_it_shows_it_says_so)
     evidence_free(evidence);
 }
 
-/* snprintf cuts bytes, JSON takes characters. */
+/* snprintf truncates at a byte, but JSON requires complete characters. */
 Test(evidence, a_name_that_is_cut_in_a_character_loses_no_step)
 {
     char long_name[1200] = "x";

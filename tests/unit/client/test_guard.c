@@ -1,10 +1,10 @@
-/* lapse_guard_*: an enforcement point against nodes that revoke, lag, lie, fall silent and die (fake_enforcement.h).
- * What must hold in each case: it never permits what ended, it confirms only what it enforces, and it comes back by
- * itself. */
+/* Tests lapse_guard_* against nodes that revoke grants, lag, send invalid data, stop responding or crash
+ * (fake_enforcement.h). In every case, the guard must never permit access that has ended, must confirm only what it
+ * enforces, and must recover automatically. */
 #include "net/tls/tls_internal.h"
 #include "tests/unit/client/guard_fixture.h"
 
-/* ---- Beginning */
+/* ---- Startup */
 
 Test(guard, denies_everything_until_its_cache_is_complete_and_promised)
 {
@@ -44,7 +44,7 @@ Test(guard, decides_as_the_nodes_do_and_says_how_long_it_holds)
     expect_not(lapse_guard_check(f.guard, &other, &decision));
     expect_str_eq(decision.verdict, "NO_GRANT");
     expect_str_eq(decision.grant, "");
-    other.resource = "host/web1"; /* its scope is below db */
+    other.resource = "host/web1"; /* The guard's scope covers only db. */
     expect_not(lapse_guard_check(f.guard, &other, &decision));
     expect_str_eq(decision.verdict, "OUT_OF_SCOPE");
     end(&f);
@@ -78,7 +78,7 @@ Test(guard, grants_that_are_there_at_the_start_are_told_and_those_that_went_unse
     fake_edge_resync(f.edge, 1, 500);
     WAIT_FOR(&f.seen, f.seen.n_gone == 1);
     expect_str_eq(f.seen.gone_grant, fake_edge_id(2));
-    /* A new instance begins with nothing, and yet knows what it had told. */
+    /* A new instance starts with an empty cache, but still knows which grants it has reported. */
     fake_edge_put_silently(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_EXPIRED});
     fake_edge_end(f.edge, GUARD_END_LEASE_EXPIRED, LAPSE_OK);
     WAIT_FOR(&f.seen, f.seen.n_gone == 2);
@@ -107,11 +107,11 @@ Test(guard, refuses_options_that_no_cluster_would_take)
     bad = f.options;
     bad.client.endpoints = "nowhere";
     expect_eq(lapse_guard_open(&bad, NULL, NULL, &f.guard, &error).code, LAPSE_INVALID_ARGUMENT);
-    open_guard(&f); /* at once closed again */
+    open_guard(&f); /* Closed again immediately. */
     end(&f);
 }
 
-/* ---- Ends */
+/* ---- Revocation and expiry */
 
 Test(guard, a_revocation_is_denied_before_it_is_confirmed)
 {
@@ -337,7 +337,7 @@ static int64_t registered_ms(struct fixture *f, uint32_t n)
     return clock_boot_ms();
 }
 
-/* With a fresh promise of a minute its turn is in the last quarter of the window. */
+/* Opens a guard with a fresh one-minute lease, so that it reconnects in the last quarter of the window. */
 static void begin_in_a_crowd(struct fixture *f, uint32_t reconnect_window_ms)
 {
     prepare(f);
@@ -395,7 +395,7 @@ Test(guard, does_not_leave_its_node_for_having_been_late_itself)
 {
     struct fixture f;
     begin(&f);
-    pthread_mutex_lock(&f.guard->lock); /* its thread stands still */
+    pthread_mutex_lock(&f.guard->lock); /* Blocks the guard's thread. */
     usleep(3100000);
     pthread_mutex_unlock(&f.guard->lock);
     ready(&f);
@@ -437,14 +437,14 @@ Test(guard, a_suspended_machine_wakes_up_denying)
     begin(&f);
     expect(permits(&f));
     atomic_fetch_add(&f.guard->clock_shift_us, 3600LL * 1000000);
-    expect_str_eq(verdict(&f), "STALE"); /* the first check, before anything else has run */
+    expect_str_eq(verdict(&f), "STALE"); /* The very first check must already deny. */
     guard_wake(f.guard);
     ready(&f);
     expect(permits(&f));
     end(&f);
 }
 
-/* ---- The cluster's word about the instance */
+/* ---- The cluster's decisions about the instance */
 
 Test(guard, an_instance_that_was_waited_out_begins_anew_with_nothing)
 {
@@ -527,7 +527,7 @@ Test(guard, a_history_that_the_cluster_lost_is_begun_anew)
 
 /* ---- Hostile nodes */
 
-/* After what the test does, the stream is left, and grant 1 is still what the cache knows. */
+/* Waits until the guard has abandoned the stream, and checks that its cache still does not permit writes. */
 static void expect_left(struct fixture *f)
 {
     WAIT_FOR(f->edge, f->edge->messages.n_registrations >= 2);
@@ -643,7 +643,7 @@ Test(guard, keeps_the_certificate_that_it_has_when_the_renewed_one_is_none)
     fake_edge_progress(f.edge, 5000);
     WAIT_FOR(f.edge, f.edge->messages.enforced == 5000);
     expect_eq(f.edge->messages.n_registrations, 1, "the stream is still the first");
-    fake_edge_cut(f.node); /* also a new connection goes by the one that was good */
+    fake_edge_cut(f.node); /* A new connection also uses the last valid certificate. */
     WAIT_FOR(f.edge, f.edge->messages.n_registrations == 2);
     ready(&f);
     expect(permits(&f));

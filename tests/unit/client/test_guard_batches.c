@@ -1,4 +1,4 @@
-/* Batches of use against a node that doesn't answer, refuses, or goes away (guard_fixture.h). */
+/* Tests use batches against a node that does not respond, rejects them, or goes down (guard_fixture.h). */
 #include "tests/unit/client/guard_fixture.h"
 
 static void use(struct fixture *f)

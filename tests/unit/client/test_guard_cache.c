@@ -1,5 +1,5 @@
-/* The guard's cache alone: what it finds is what grant_allows says of all grants, whatever order they come in, and
- * while they come and go under its readers. */
+/* Tests the guard's cache in isolation. A lookup must agree with grant_allows applied to all grants, for any insertion
+ * order and while grants are added and removed concurrently with readers. */
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -39,7 +39,7 @@ static const char *id_of(uint32_t number)
     return text;
 }
 
-/* A grant with everything that a public struct must have. */
+/* Returns a grant with all required fields of the public struct. */
 static struct lapse_grant make(uint32_t number, enum lapse_grant_state state)
 {
     return (struct lapse_grant){.id = id_of(number),
@@ -74,7 +74,7 @@ static void put(struct guard_cache *cache, const struct lapse_grant *grant)
     expect(guard_cache_put(cache, grant, NULL, NULL));
 }
 
-/* ---- Against the one decision function */
+/* ---- Comparison with grant_allows */
 
 struct model {
     struct lapse_grant grants[MODEL];
@@ -119,7 +119,8 @@ static enum grant_verdict judge(const struct lapse_grant *from, const struct gra
     return grant_allows(&grant, query, now_ms);
 }
 
-/* The nearest of all grants, as the cache orders them: plainly allowed, allowed by its uses, the latest test failed. */
+/* Returns the rank of the best matching grant. The cache prefers an unconditional allow, then an allow with a use
+ * limit, then the grant that failed the latest check. */
 static int best_rank(const struct model *model, const struct grant_query *query, int64_t now_ms)
 {
     int best = -1;
@@ -376,7 +377,7 @@ Test(guard_cache, a_token_comes_with_a_change_of_its_grant_and_goes_with_its_fam
     expect_eq(found->uses, 3);
     expect_eq(atomic_load(guard_entry_share(found)), 2, "a share is the grant's");
     guard_read_end();
-    for (uint32_t i = 10; i < 4000; i++) { /* it grows */
+    for (uint32_t i = 10; i < 4000; i++) { /* Make the cache grow. */
         struct lapse_grant more = make(i, LAPSE_STATE_ACTIVE);
         put(cache, &more);
     }
@@ -399,7 +400,7 @@ struct readers {
     _Atomic bool stop;
 };
 
-/* Grant 0 is always there. */
+/* Grant 0 always exists. */
 static void *reader_main(void *arg)
 {
     struct readers *readers = arg;

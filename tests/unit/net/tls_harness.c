@@ -6,7 +6,7 @@
 uv_loop_t loop;
 char *dir;
 struct tls_listener *listener;
-struct end server; /* the last accepted */
+struct end server; /* The most recently accepted connection. */
 unsigned accepted;
 struct tls_options options;
 bool refuse_all;
@@ -46,7 +46,6 @@ static void on_data(struct stream *stream, struct slice bytes)
         stream_close(stream, NULL);
 }
 
-/* Writes what is left until the stream has enough. */
 void send_more(struct end *end)
 {
     static uint8_t block[50000];
@@ -123,7 +122,7 @@ void set_up(void)
     dir = fixture_authority("example.org");
     fixture_issue(dir, "lapse/node/1", "node");
     fixture_issue(dir, "user/dev1", "user");
-    /* On a busy machine a second is short. */
+    /* Long timeouts, because the machine may be busy. */
     options = (struct tls_options){.alpn = ALPN, .connect_timeout_ms = 60000, .handshake_timeout_ms = 60000};
 }
 
@@ -219,7 +218,7 @@ static void raw_talk(struct raw *raw, SSL *ssl)
     for (unsigned i = 0; i < raw->key_updates; i++)
         if (SSL_key_update(ssl, SSL_KEY_UPDATE_NOT_REQUESTED) != 1 || SSL_do_handshake(ssl) != 1)
             break;
-    (void)pthread_mutex_lock(&raw->lock); /* held by the test while `hold` */
+    (void)pthread_mutex_lock(&raw->lock); /* The test holds the lock while `hold` is set. */
     while (SSL_read(ssl, &byte, 1) > 0)
         ;
     (void)pthread_mutex_unlock(&raw->lock);

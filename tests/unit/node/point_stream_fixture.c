@@ -33,7 +33,7 @@ static const struct admission_limits admission_limits = {.connections_max = 3,
 static const struct stream_peer point_peer = {.principal = "spiffe://example.org/workload/proxy1"};
 static const struct stream_peer node_peer = {.principal = "spiffe://example.org/lapse/node/1"};
 
-/* --- in place of the clock, the edge's connections and the core --------------------------------------------------- */
+/* --- replacements for the clock, the edge's connections and the core ---------------------------------------------- */
 
 int64_t clock_boot_ms(void)
 {
@@ -98,7 +98,7 @@ void core_refusals_tell(struct core *core, const struct refusal *refusal)
 const struct store *core_call_store(const struct core_call *call)
 {
     (void)call;
-    return NULL; /* roles are looked up by the core, which the test plays */
+    return NULL; /* Only the core looks up roles, and the test acts as the core. */
 }
 
 static void tell_history(struct core_call *call)

@@ -7,12 +7,11 @@
 #include "store/store.h"
 #include "tests/unit/client/watch_event.h"
 
-/* --- plain data as generated structs
- * ---------------------------------------------------------------------------------- */
+/* --- conversion of plain structs to generated structs ------------------------------------------------------------- */
 
-/* Collects the first failure, so that a message is filled straight and checked once. */
+/* Records the first failure, so that a message can be filled completely and checked once. */
 struct filler {
-    const char *too_long; /* the first field that didn't fit */
+    const char *too_long; /* The first field that did not fit. */
 };
 
 static void put_text(struct filler *filler, const char *field, struct slice value, char *out, size_t size)
@@ -111,7 +110,7 @@ static void fill_texts(struct filler *filler, const struct grant *grant, lapse_v
     put_hash(filler, grant->token_sha256, out->token_sha256.bytes, &out->token_sha256.size);
 }
 
-/* The members that are plain numbers on both sides, under the same names. */
+/* Copies the numeric members that have the same name in both structs. */
 #define COPY_NUMBERS(from, to)                                                                                         \
     do {                                                                                                               \
         (to)->policy_version = (from)->policy_version;                                                                 \
@@ -178,9 +177,9 @@ lapse_result filter_fill(const struct store_filter *filter, lapse_v1_Filter *out
     return filled(&filler, error);
 }
 
-/* --- grants to try ------------------------------------------------------------------------------------------------ */
+/* --- test grants -------------------------------------------------------------------------------------------------- */
 
-/* Reproducible: every run tries the same grants. */
+/* The seed is fixed, so every run tests the same grants. */
 static uint64_t seed = 1;
 
 uint64_t any(uint64_t below)
@@ -189,7 +188,7 @@ uint64_t any(uint64_t below)
     return (seed >> 33) % below;
 }
 
-/* Text of up to `max` bytes from a pool that lives as long as the test: empty, one character, full, or between. */
+/* Returns a random position in a static pool of characters, from which test strings are taken. */
 static const char *pool(void)
 {
     static char characters[4096];
@@ -286,7 +285,7 @@ struct grant some_grant(void)
     return grant;
 }
 
-/* Every field set and of full length. */
+/* Returns a grant with the maximum number of actions, a justification of maximum length, and no empty list. */
 struct grant full_grant(void)
 {
     struct grant grant = {0};
@@ -334,7 +333,7 @@ void fill(const struct grant *grant, lapse_v1_Grant *message)
     expect(lapse_is_ok(grant_fill(grant, message, &error)), "%s", error.message);
 }
 
-/* --- points and what is said about them --------------------------------------------------------------------------- */
+/* --- points and related messages ---------------------------------------------------------------------------------- */
 
 struct random_id random_id(void)
 {
@@ -367,7 +366,7 @@ void fill_text(struct slice value, char *out, size_t size)
     expect(slice_to_cstr(value, out, size));
 }
 
-/* Uses strtok, so that it doesn't share the encoder's own walk. */
+/* Uses strtok, so that it shares no parsing code with the encoder. */
 static pb_size_t fill_scope(struct slice text, char out[8][LIMIT_RESOURCE + 1])
 {
     char copy[LIMIT_SCOPE + 1];
@@ -493,7 +492,7 @@ static void fill_bulk_revocation(const struct bulk_revocation *bulk_revocation, 
     message->id = bulk_revocation->id;
 }
 
-/* The members of an event beside its grant or roles. */
+/* Fills the members of an event other than its grant and roles. */
 static void fill_others(const struct event_message *event, lapse_v1_Event *message)
 {
     message->has_point = event->point != NULL;

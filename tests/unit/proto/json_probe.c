@@ -1,5 +1,5 @@
-/* The converter on a pipe, for test_json_mapping.py. A line in is "to-json MESSAGE HEX" or "to-bytes MESSAGE JSON"; the
- * answer's line is JSON, hex, or "refused: " with the reason. */
+/* Runs the JSON converter on a pipe, for test_json_mapping.py. Each input line is "to-json MESSAGE HEX" or "to-bytes
+ * MESSAGE JSON". Each output line is JSON, hex, or "refused: " followed by the reason. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -8,7 +8,7 @@
 #include "tests/sim/virtual_disk.h"
 #include "tests/unit/unit.h"
 
-/* --- What the replica is given --- */
+/* --- Callbacks for the replica ------------------------------------------------------------------------------------ */
 
 static void on_clock(void *arg, struct replica_time *now)
 {
@@ -134,7 +134,7 @@ static const struct replica_observer observer = {.on_event = on_event,
                                                  .on_round_trip = on_round_trip,
                                                  .on_warning = on_warning};
 
-/* --- Life --- */
+/* --- Setup and teardown ------------------------------------------------------------------------------------------- */
 
 static const char *const addresses[FIXTURE_NODES] = {"n1:1", "n2:1", "n3:1", "n4:1", "n5:1"};
 
@@ -167,7 +167,7 @@ struct fixture *fixture_new(uint32_t n, uint32_t voters)
     return fixture;
 }
 
-/* A newcomer is told whom to answer. */
+/* Gives a joining node the members that it may respond to. */
 static void join(struct fixture_node *node)
 {
     struct members members = {.n = 0};
@@ -279,7 +279,7 @@ static bool deliver(struct fixture *fixture)
 {
     bool any = false;
     struct fixture_frame **end = fixture->frames_end;
-    /* Only what was there at the beginning. */
+    /* Deliver only the frames that were queued before this call. */
     for (bool last = false; fixture->frames != NULL && fixture->frames->due_us <= fixture->now_us && !last;) {
         any = true;
         struct fixture_frame *frame = fixture->frames;

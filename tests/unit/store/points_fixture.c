@@ -60,7 +60,6 @@ void points_activate(struct store *store, uint64_t number)
     points_activate_on(store, number, "db/prod/orders");
 }
 
-/* The barrier's id. */
 uint64_t points_revoke(struct store *store, uint64_t number)
 {
     return fixture_must(store, fixture_about(COMMAND_REVOKE, number, "user:ops"), T0 + 1).revision;

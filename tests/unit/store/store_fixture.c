@@ -342,7 +342,7 @@ static struct change_item roles_item(const struct store *store, const struct com
     return item;
 }
 
-/* Empty where the message has no such field. */
+/* Returns the field `number`, or an empty field if the message does not have it. */
 static struct wire_field field_of(struct slice message, uint32_t number)
 {
     struct wire_reader reader = wire_reader(message);

@@ -111,7 +111,7 @@ static bool same_id(struct grant_id a, struct grant_id b)
     return memcmp(&a, &b, sizeof a) == 0;
 }
 
-/* Finds the live grant that extends it. */
+/* Returns the live grant that extends `grant`, or NULL. */
 static struct model_grant *extension_of(struct model *model, struct model_grant *grant)
 {
     for (uint32_t i = 0; i < model->n_grants; i++)
@@ -121,7 +121,7 @@ static struct model_grant *extension_of(struct model *model, struct model_grant 
     return NULL;
 }
 
-/* Finds the live grant that it extends. */
+/* Returns the live grant that `grant` extends, or NULL. */
 static struct model_grant *extended(struct model *model, struct model_grant *grant)
 {
     struct model_grant *old = grant_id_is_zero(grant->extends) ? NULL : model_find(model, grant->extends);
@@ -294,7 +294,8 @@ static bool inherit_text(const char *parent, char *child)
     return fine;
 }
 
-/* By numbers: network 0 holds 0 to 2, network 1 holds 1 and 2, the last only itself. */
+/* Compares networks by index: network 0 contains 0 to 2, network 1 contains 1 and 2, and the others contain only
+ * themselves. */
 static bool inherit_networks(uint32_t parent, uint32_t *child)
 {
     static const uint32_t within[MODEL_NETWORKS] = {1 | 2 | 4, 2 | 4, 4, 8};
@@ -306,7 +307,7 @@ static bool inherit_networks(uint32_t parent, uint32_t *child)
     return fine;
 }
 
-/* One to whom a bound grant is passed on shows their own identity, which is their name. */
+/* When a bound grant is delegated, the child must be bound to the identity of its own subject. */
 static bool pass_on(const struct model_grant *parent, struct model_grant *child)
 {
     bool has_certificate = parent->certificate[0] == '\0' || child->certificate[0] != '\0';
@@ -325,7 +326,7 @@ static bool inherit(const struct model_grant *parent, struct model_grant *child)
     return inherit_networks(parent->networks, &child->networks) && spiffe_id && certificate;
 }
 
-/* False when no rule allows it. */
+/* Selects the grant's rule. Returns false if no rule allows the grant. */
 static bool choose_rule(struct model *model, struct model_grant *grant)
 {
     if (!model->governed)
@@ -339,7 +340,8 @@ static bool choose_rule(struct model *model, struct model_grant *grant)
     return grant->rule != MODEL_BUILT_IN;
 }
 
-/* Whether enough principals could approve it; `first`: for the first of the rule's steps. */
+/* Returns true if `n` principals could approve the grant. With `first`, counts only approvers of the rule's first
+ * step. */
 static bool are_there(const struct model *model, const struct model_grant *grant, uint32_t n, bool first)
 {
     for (uint32_t i = 0; i < model->n_roles && n > 0; i++) {
@@ -363,7 +365,7 @@ static bool can_be_approved(const struct model *model, const struct model_grant 
            (grant->rule != MODEL_STEPS || are_there(model, grant, 1, true));
 }
 
-/* Whether every rule above allows this many generations. */
+/* Returns true if the rule of every ancestor allows this delegation depth. */
 static bool deep_enough(struct model *model, struct model_grant *grant)
 {
     uint32_t distance = 1;
@@ -373,7 +375,7 @@ static bool deep_enough(struct model *model, struct model_grant *grant)
     return enough;
 }
 
-/* Its start and deadline if it were decided now; false when its parent leaves no time. */
+/* Computes the start and deadline for a decision made now. Returns false if the parent's period leaves no time. */
 static bool times(struct model *model, struct model_grant *grant, int64_t *start, int64_t *deadline)
 {
     struct model_grant *parent = parent_of(model, grant);
@@ -394,7 +396,8 @@ static struct model_role *bound(struct model *model, const char *member)
     return NULL;
 }
 
-/* Nobody logs in to this world, so only a certificate makes somebody known. */
+/* Returns true if the grant must wait for an unknown subject. The model has no logins, so only a certificate makes a
+ * subject known. */
 static bool waits(struct model *model, const struct model_grant *grant)
 {
     const struct model_role *role = bound(model, grant->subject);
@@ -415,7 +418,7 @@ static void decide(struct model *model, struct model_grant *grant, int64_t start
         event(model, grant, GRANT_ACTIVE);
 }
 
-/* A request for more of what is there already. */
+/* Applies a request to extend an existing grant. */
 static enum lapse_code extend(struct model *model, const struct grant *terms, struct model_grant *grant)
 {
     struct model_grant *old = model_find(model, terms->extends);
@@ -569,7 +572,7 @@ static enum lapse_code use(struct model *model, struct model_grant *grant, uint3
     return LAPSE_OK;
 }
 
-/* When an access is given up or taken away, nothing of it remains. */
+/* Ends the whole chain of extensions, so that no access remains after it is given up or revoked. */
 static void end_others(struct model *model, struct model_grant *grant, int state, const char *who)
 {
     struct model_grant *others[LIMIT_EXTENSIONS], *other = grant;
@@ -708,7 +711,7 @@ static enum lapse_code set_roles(struct model *model, const struct command *comm
     return LAPSE_OK;
 }
 
-/* The grants that waited for them begin, in the order of their requests, unless their time is over. */
+/* Starts the grants that waited for `who`, in request order, unless their period has passed. */
 static void arrive(struct model *model, const char *who)
 {
     for (uint64_t revision = 1, last = model->revision; revision <= last; revision++)
@@ -762,7 +765,7 @@ static enum lapse_code govern(struct model *model, const struct command *command
     text_of(command->principal, who);
     if ((roles_of(model, who) & ROLE_OPERATOR) == 0)
         return LAPSE_PERMISSION_DENIED;
-    model->repeated = model->governed; /* applying it again changes nothing */
+    model->repeated = model->governed; /* Applying the policy again changes nothing. */
     model->revision += !model->governed;
     model->n_events += !model->governed;
     model->governed = true;

@@ -102,7 +102,7 @@ void audit_world_free(struct audit_world *world)
     free(world);
 }
 
-/* One letter of what people wrote becomes another. */
+/* Changes one character of the user-supplied text in a frame. */
 static void falsify(uint8_t *bytes, size_t len)
 {
     static const char word[] = "4711";
@@ -201,7 +201,7 @@ void audit_nap(void)
     (void)usleep(1000);
 }
 
-/* --- questions ---------------------------------------------------------------------------------------------------- */
+/* --- queries ------------------------------------------------------------------------------------------------------ */
 
 static void on_answer(struct mail *mail)
 {
@@ -227,7 +227,7 @@ void audit_node_ask(struct audit_node *node, struct audit_job *job)
 
 /* --- the file ----------------------------------------------------------------------------------------------------- */
 
-/* NULL: it isn't there yet. */
+/* Opens a segment or the catalog. Returns NULL if the file does not exist yet. */
 static sqlite3 *open_file(const struct audit_node *node, uint64_t revision)
 {
     uint64_t size = node->world->segment_records;

@@ -16,7 +16,7 @@
 #define NOTES ".undo"
 #define NAME_SIZE 256
 
-/* One change: the file had `size` bytes, and `len` of them at `offset` were these. */
+/* An undo record. Before the write, the file had `size` bytes. The `len` old bytes at `offset` follow this struct. */
 struct change {
     sqlite3_int64 size, offset;
     uint32_t len;
@@ -24,7 +24,7 @@ struct change {
 
 struct file {
     sqlite3_file base;
-    int notes; /* -1: this kind of file is not kept over a loss of power */
+    int notes; /* Undo log, or -1 if this type of file does not survive a power failure. */
     sqlite3_file *real;
 };
 
@@ -72,7 +72,7 @@ static int on_truncate(sqlite3_file *file, sqlite3_int64 size)
 
 static int on_sync(sqlite3_file *file, int flags)
 {
-    (void)flags; /* the machine goes on: nothing has to reach its disk */
+    (void)flags; /* The failure is only simulated, so no real sync is needed. */
     const struct file *mine = (const struct file *)file;
     CHECK(mine->notes < 0 || ftruncate(mine->notes, 0) == 0);
     return SQLITE_OK;
@@ -116,7 +116,7 @@ static int on_sector(sqlite3_file *file)
 static int on_traits(sqlite3_file *file)
 {
     (void)file;
-    return 0; /* promises nothing */
+    return 0; /* No device guarantees. */
 }
 
 static int on_shm_map(sqlite3_file *file, int page, int size, int extend, void volatile **out)
@@ -191,7 +191,7 @@ void forgetful_disk_use(void)
     CHECK(sqlite3_vfs_register(&vfs, 1) == SQLITE_OK);
 }
 
-/* --- after the loss of power -------------------------------------------------------------------------------------- */
+/* --- recovery after a power failure ------------------------------------------------------------------------------- */
 
 static size_t find_changes(const uint8_t *notes, size_t len, size_t *starts)
 {
@@ -200,7 +200,7 @@ static size_t find_changes(const uint8_t *notes, size_t len, size_t *starts)
     for (size_t at = 0; at + sizeof change <= len; at += sizeof change + change.len) {
         memcpy(&change, notes + at, sizeof change);
         if (at + sizeof change + change.len > len)
-            break; /* the process was killed while it noted this, and has not written */
+            break; /* The process was killed while logging this record, before the write. */
         starts[n++] = at;
     }
     return n;
@@ -249,7 +249,7 @@ void forgetful_disk_forget(const char *dir, unsigned kept)
         if (len > strlen(NOTES) && strcmp(entry->d_name + len - strlen(NOTES), NOTES) == 0)
             undo_file(path, kept);
         else if (len > 4 && strcmp(entry->d_name + len - 4, "-shm") == 0)
-            (void)unlink(path); /* memory */
+            (void)unlink(path); /* Shared memory does not survive. */
     }
     if (open_dir != NULL)
         (void)closedir(open_dir);

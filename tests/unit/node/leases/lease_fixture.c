@@ -75,7 +75,7 @@ static void deliver(struct world *world, struct world_frame *frame)
 {
     struct world_node *to = &world->nodes[frame->to - 1];
     bool passes = frame->from == frame->to || !(to->cut_off || world->nodes[frame->from - 1].cut_off);
-    /* As the replica has it: only frames of our own term. */
+    /* Like the replica, deliver only frames of the receiver's term. */
     if (!passes || frame->term != to->term)
         return;
     struct slice bytes = buf_slice(&frame->bytes);
@@ -129,7 +129,7 @@ static void violate(struct world *world, const struct world_point *point, const 
 static void check_over(struct world *world, const struct random_id *instance)
 {
     const struct world_point *point = point_of(world, instance);
-    if (point != NULL && point->promise_until_us > world->now_us) /* others: what a restore registers */
+    if (point != NULL && point->promise_until_us > world->now_us) /* NULL for instances that a restore registers. */
         violate(world, point, "is declared over");
 }
 
@@ -197,7 +197,7 @@ static void on_propose(void *arg, const struct command *command)
     struct world_node *node = arg;
     struct world *world = node->world;
     world->proposals++;
-    /* Of a term that is over: it never enters the log, and may say what it likes. */
+    /* A proposal from an earlier term never enters the log, so it is not checked. */
     if (node->term != world->term)
         return;
     check_proposal(world, command);
@@ -218,20 +218,20 @@ void world_release(struct world *world)
     for (uint32_t i = 0; i < world->n_held; i++) {
         struct command command;
         expect(lapse_is_ok(command_decode(buf_slice(&world->held[i]), &command)));
-        check_proposal(world, &command); /* it must be as true now as it was */
+        check_proposal(world, &command); /* It must still be correct when it commits. */
         append(world, &world->held[i]);
     }
     world->n_held = 0;
 }
 
-/* Points hear what their node applies. */
+/* Delivers the revisions that the node has applied to its points. */
 static void tell_points(struct world *world, const struct world_node *node)
 {
     for (uint32_t i = 0; i < world->n_points; i++) {
         struct world_point *point = &world->points[i];
         if (point->node != node->id - 1 || point->stream == NULL || point->deaf || point->silent)
             continue;
-        /* A cache never goes back, also on a node that is behind. */
+        /* A point's cache never regresses, even on a lagging node. */
         if (store_revision(node->store) > point->received)
             point->received = store_revision(node->store);
         if (!point->busy)
@@ -258,7 +258,7 @@ static void apply(struct world *world, struct world_node *node)
 struct barrier world_barrier(const struct world *world, uint64_t id)
 {
     struct barrier barrier = {.id = 0};
-    /* Whoever has applied most knows. */
+    /* Query the node that has applied the most entries. */
     const struct world_node *best = &world->nodes[0];
     for (uint32_t i = 1; i < WORLD_NODES; i++)
         best = world->nodes[i].applied > best->applied ? &world->nodes[i] : best;
@@ -302,7 +302,7 @@ static void on_admitted(void *arg, void *owner, uint64_t revision, bool again)
     struct world_point *point = owner;
     (void)revision, (void)again;
     node->admitted++;
-    /* Served: it hears what there is, the old news too. */
+    /* An admitted point receives the current state, including earlier changes. */
     tell_points(node->world, node);
     expect(point->stream != NULL);
 }
@@ -417,7 +417,7 @@ void world_restart(struct world *world, uint32_t index)
     start(world, node);
 }
 
-/* A majority answers it as long as nobody else leads. */
+/* Records contact with a majority if most nodes are reachable and in the leader's term. */
 static void hear_majority(struct world *world, struct world_node *node)
 {
     uint32_t heard = 0;
@@ -448,7 +448,7 @@ static void ping(struct world *world, struct world_point *point)
     struct world_node *node = &world->nodes[point->node];
     uint32_t ttl_ms = lease_node_promise(node->node, point->stream, world_clock(node));
     point->ping_due_us = world->now_us + PING_US;
-    /* Counted from the ping, on its own clock: sent just now. */
+    /* The point counts the lease on its own clock from the ping, which it has just sent. */
     int64_t until_us = world->now_us + ttl_ms * MS * 1000 / (1000 + point->drift);
     if (ttl_ms > 0 && until_us > point->promise_until_us)
         point->promise_until_us = until_us;
@@ -501,12 +501,12 @@ struct world_point *world_point(struct world *world, uint32_t index)
     return point;
 }
 
-/* --- Life --- */
+/* --- Running, setup and teardown ---------------------------------------------------------------------------------- */
 
 void world_run(struct world *world, int64_t ms)
 {
     for (int64_t end_us = world->now_us + ms * MS; world->now_us < end_us; world->now_us += MS) {
-        /* What is sent without delay arrives in the same millisecond, as often as it takes. */
+        /* Frames without delay arrive in the same millisecond, so repeat until none is left. */
         do {
             for (uint32_t i = 0; i < WORLD_NODES; i++)
                 flush_node(world, &world->nodes[i]);
@@ -538,7 +538,7 @@ struct world *world_new(uint64_t seed, enum lease_broken broken)
         buf_init(&node->gone, LEASE_FRAME_MAX);
         start(world, node);
     }
-    /* Long enough after the start of all processes that earlier lives play no part. */
+    /* Advance far enough past the start of all processes that earlier incarnations have no effect. */
     world->now_us += 100000 * MS;
     world_elect(world, 0);
     world_run(world, 200);

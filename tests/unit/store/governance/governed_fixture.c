@@ -4,7 +4,7 @@
 
 #define PATTERNS_MAX 16384
 
-/* Texts that tests make live until their program ends. */
+/* Splits a list of patterns. The result is valid until the program exits. */
 static struct policy_patterns patterns(const char *texts)
 {
     static struct slice items[PATTERNS_MAX];

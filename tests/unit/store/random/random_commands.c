@@ -88,7 +88,7 @@ static void decide(struct random_commands *world, struct command *command)
     fixture_set_comment(command, "seen");
 }
 
-/* One that has been given, if there is any. */
+/* Generates an extension request, for an active grant if there is one. */
 static void extend(struct random_commands *world, struct command *command)
 {
     struct grant old;
@@ -198,7 +198,7 @@ static void bulk_revoke(struct random_commands *world, struct command *command)
     }
 }
 
-/* Picks one of the latest. */
+/* Picks one of the most recent instances. */
 static uint32_t some_instance(struct random_commands *world)
 {
     uint32_t back = random_pick(world, 6);
@@ -282,7 +282,7 @@ static void about_point(struct random_commands *world, struct command *command)
     }
 }
 
-/* One in four is a node's. */
+/* Generates RECORD_USE. One in four comes from a node. */
 static void record_use(struct random_commands *world, struct command *command)
 {
     const struct use_batch batch = {.sequence = 1 + (uint64_t)(world->now_ms - T0) / 500,
@@ -308,7 +308,7 @@ static void give_receipt(struct random_commands *world, struct command *command)
 
 /* --- governance --------------------------------------------------------------------------------------------------- */
 
-static struct policy_patterns everybody, approvers, all, databases, owners; /* of one item each */
+static struct policy_patterns everybody, approvers, all, databases, owners; /* Each has one pattern. */
 
 static struct policy_patterns one(struct slice *item, const char *text)
 {
@@ -398,7 +398,7 @@ static void lock(struct random_commands *world, struct command *command)
     command->lock.lock = buf_slice(&world->value);
 }
 
-/* Most locks are lifted soon, or nothing else would happen. */
+/* Generates UNLOCK. Most locks must be lifted soon, or they would block all other commands. */
 static void unlock(struct random_commands *world, struct command *command)
 {
     static char name[LOCK_NAME_SIZE];
@@ -522,7 +522,7 @@ static void govern(struct random_commands *world, struct command *command)
     }
 }
 
-/* Mostly by who may: see set_roles(). */
+/* Generates a probe result, usually from a principal with the required role (see set_roles). */
 static void report_door(struct random_commands *world, struct command *command)
 {
     const struct probe_report report = {.target = PICK(world, names),
@@ -547,7 +547,7 @@ static void set_catalog(struct random_commands *world, struct command *command)
     command->set_catalog.catalog = buf_slice(&world->value);
 }
 
-/* Few findings, so that they come, change and go again. */
+/* Uses few distinct findings, so that they appear, change and disappear. */
 static void report_standing(struct random_commands *world, struct command *command)
 {
     struct buf changes;
@@ -573,7 +573,7 @@ static void report_standing(struct random_commands *world, struct command *comma
     command->report_standing_access.scan = buf_slice(&world->value);
 }
 
-/* Low limits, so that holds open in this small world. */
+/* Sets low limits, so that holds open despite the small number of users. */
 static void lifecycle(struct random_commands *world, struct command *command)
 {
     const struct object *hold = store_object_at(world->store, OBJECT_HOLD, 0);
@@ -588,7 +588,7 @@ static void lifecycle(struct random_commands *world, struct command *command)
     command->set_lifecycle.settings = buf_slice(&world->value);
 }
 
-/* Mostly brief ones, which end within the run. */
+/* Most expiries are short, so that they are reached during the run. */
 static void set_role_expiry(struct random_commands *world, struct command *command)
 {
     command->principal = caller(world);
@@ -601,7 +601,7 @@ static void set_role_expiry(struct random_commands *world, struct command *comma
 
 static void fill(struct random_commands *world, struct command *command);
 
-/* Some of these kinds, each at most once. */
+/* Generates a change set with at most one command of each of these types. */
 static void apply_changes(struct random_commands *world, struct command *command)
 {
     static const enum command_type types[] = {COMMAND_SET_LOCAL_DOMAIN,   COMMAND_PUT_ISSUER,   COMMAND_APPLY_POLICY,
@@ -661,7 +661,7 @@ static void fill(struct random_commands *world, struct command *command)
     case COMMAND_PREFER_LEADER:
         command->principal = caller(world);
         command->prefer_leader.preference =
-            slice_of("\n\2\10\2\n\2\10\1", 4 * random_pick(world, 3)); /* none; 2; 2 and 1 */
+            slice_of("\n\2\10\2\n\2\10\1", 4 * random_pick(world, 3)); /* No node, node 2, or nodes 2 and 1. */
         break;
     case COMMAND_REPORT_EXPOSURES:
         report_exposures(world, command);
@@ -699,7 +699,7 @@ static void fill(struct random_commands *world, struct command *command)
     }
 }
 
-/* How often each occurs, of a thousand. */
+/* Picks a command type. The shares are per thousand. */
 static enum command_type some_type(struct random_commands *world)
 {
     static const struct {
@@ -788,7 +788,7 @@ static bool takes_a_key(enum command_type type)
            type != COMMAND_REPORT_EXPOSURES;
 }
 
-/* --- what tests see ----------------------------------------------------------------------------------------------- */
+/* --- public functions --------------------------------------------------------------------------------------------- */
 
 void random_commands_init(struct random_commands *world, uint64_t seed)
 {

@@ -11,7 +11,7 @@ static struct slice some_issuer(struct random_commands *world)
     return slice_str(issuers[random_pick(world, ARRAY_LEN(issuers))]);
 }
 
-/* SHA-256 of a key, or of a token, as far as the store can tell. */
+/* Returns 32 bytes that the store treats as the SHA-256 of a key or token. */
 static struct slice some_key(struct random_commands *world)
 {
     static uint8_t keys[64][LOGIN_KEY_BYTES];
@@ -20,7 +20,7 @@ static struct slice some_key(struct random_commands *world)
     return slice_of(keys[number], LOGIN_KEY_BYTES);
 }
 
-/* One that is in the store; false when it has none. Valid until the store changes. */
+/* Picks a login from the store, or returns false if there is none. The login is valid until the store changes. */
 static bool some_login(struct random_commands *world, struct login *login)
 {
     uint32_t n = 0;
@@ -64,7 +64,7 @@ static void log_in(struct random_commands *world, struct command *command)
     end_value(world, command, login_encode(&login, random_value(world)));
 }
 
-/* By an operator, the issuer or themselves. */
+/* Generates a logout by an operator, the issuer or the user. */
 static void log_out(struct random_commands *world, struct command *command)
 {
     struct login login;
@@ -79,7 +79,7 @@ static void log_out(struct random_commands *world, struct command *command)
     command->log_out.reason = slice_str(random_chance(world, 50) ? "a laptop is gone" : "");
 }
 
-/* Mostly in the place of the one that is there. */
+/* Generates an issuer, which usually replaces the existing one. */
 static void put_issuer(struct random_commands *world, struct command *command)
 {
     struct issuer issuer = {.name = some_issuer(world),
@@ -97,7 +97,7 @@ static void put_issuer(struct random_commands *world, struct command *command)
     end_value(world, command, issuer_encode(&issuer, random_value(world)));
 }
 
-/* Of somebody, known or not; or a key by which they will be known. */
+/* Generates an account of a known or unknown user, or registers a key that will identify the user. */
 static void add_account(struct random_commands *world, struct command *command)
 {
     struct account account = {.person = random_person(world)};
@@ -112,7 +112,7 @@ static void add_account(struct random_commands *world, struct command *command)
     end_value(world, command, account_encode(&account, random_value(world)));
 }
 
-/* The name of one that is in the store, or `otherwise`. */
+/* Returns the name of a random object of this kind, or `otherwise` if there is none. */
 static struct slice some_name(struct random_commands *world, enum object_kind kind, const char *otherwise)
 {
     uint32_t n = 0;
@@ -134,7 +134,7 @@ static void put_sender(struct random_commands *world, struct command *command)
     command->put_scim_client.client = buf_slice(&world->value);
 }
 
-/* About three users and two groups. */
+/* Generates a SCIM client's command about one of three users and two groups. */
 static void word_of_sender(struct random_commands *world, struct command *command)
 {
     static const char *const names[] = {
