@@ -1,10 +1,10 @@
-/* A guard's process forks: the child has the cache and the promise, but nobody who hears of revocations. Whatever it
- * does with them, it must permit nothing; and its parent must not notice. */
+/* Tests a guard whose process forks. The child inherits the cache and the lease, but no thread that receives
+ * revocations. The child must therefore permit nothing, and the parent must not be affected. */
 #include <sys/wait.h>
 
 #include "tests/unit/client/guard_fixture.h"
 
-/* Runs in a child; its result is the exit code. */
+/* Runs `child` in a forked process and returns its exit code. */
 static int in_child(struct fixture *f, int (*child)(struct fixture *f))
 {
     int status = 0;
@@ -107,8 +107,8 @@ static int reaper_in_child(struct fixture *f)
     return lapse_is_ok(guard_reaper_new(&reaper, NULL)) && reaper != f->guard->reaper ? DENIED : NO_ERROR;
 }
 
-/* A sanitizer's allocator is not made for forks: its locks may be held by threads that the child doesn't have, and a
- * new thread allocates. Then the child checks on the thread that it has. */
+/* The sanitizer's allocator is not fork-safe: its locks may be held by threads that the child does not have, and
+ * creating a thread allocates memory. Under a sanitizer, the child therefore checks on its existing thread. */
 #if defined(__SANITIZE_ADDRESS__)
 #define SANITIZED 1
 #elif defined(__has_feature)
@@ -137,7 +137,7 @@ static void *check_in_thread(void *arg)
     return check_in_child(arg) == DENIED ? arg : NULL;
 }
 
-/* A thread's first check tells liburcu of it, under a lock of liburcu's. */
+/* A thread's first check registers it with liburcu, which takes one of liburcu's locks. */
 static int check_in_thread_of_child(struct fixture *f)
 {
     pthread_t thread;
@@ -162,7 +162,7 @@ static void *read_for_good(void *arg)
     return NULL;
 }
 
-/* Threads of the parent are in the middle of a check then, and the reaper in the middle of a grace period. */
+/* At the fork, the parent's threads are inside a check and the reaper is inside a grace period. */
 Test(guard_fork, a_child_of_a_busy_process_is_denied_at_once)
 {
     struct fixture f;

@@ -1,17 +1,18 @@
-/* Which histories a guard believes: a cluster that was put back to an earlier state may permit what was revoked (G5). */
+/* Tests which histories a guard accepts. A cluster that was rolled back may permit access that had been revoked
+ * (G5). */
 #include "net/pki/recovery_key.h"
 #include "tests/unit/client/guard_fixture.h"
 
 static void assert_refuses(struct fixture *f, const char *why)
 {
-    /* Decisions follow what the status says by one turn of the loop. */
+    /* Decisions lag behind the status by one loop iteration. */
     WAIT_UNTIL(status_of(f).history_rejected && status_of(f).state == LAPSE_GUARD_FAILED);
     expect_not(permits(f));
     expect_str_eq(verdict(f), "FAILED");
     expect_not_null(strstr(status_of(f).message, why), "%s", status_of(f).message);
 }
 
-/* Grant 1 is revoked, and then the cluster doesn't know that any more. */
+/* Revokes grant 1, then rolls the cluster back to before the revocation. */
 static void revoke_and_forget(struct fixture *f, uint64_t epoch, const char *key)
 {
     uint64_t revoked = fake_edge_put(f->edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
@@ -27,7 +28,8 @@ Test(guard_history, g5_a_revoked_grant_does_not_come_back_with_an_earlier_state)
     begin(&f);
     revoke_and_forget(&f, 1, NULL);
     WAIT_FOR(f.edge, f.edge->messages.n_registrations == 2);
-    fake_edge_end(f.edge, GUARD_END_LEASE_EXPIRED, LAPSE_ABORTED); /* a new instance has no cache, but remembers */
+    /* A new instance has no cache, but remembers the history. */
+    fake_edge_end(f.edge, GUARD_END_LEASE_EXPIRED, LAPSE_ABORTED);
     WAIT_FOR(f.edge, f.edge->messages.n_registrations > 3);
     expect_not(permits(&f));
     fake_edge_put_silently(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
@@ -59,7 +61,7 @@ Test(guard_history, g5_another_clusters_recovery_key_signs_nothing)
     (void)snprintf(other, sizeof other, "%s/other", f.edge->pki);
     expect(lapse_is_ok(recovery_key_make(other, NULL, NULL)));
     revoke_and_forget(&f, 2, "other/recovery.key");
-    SET(f.edge, recovery_key[0], f.edge->recovery_key[0] ^ 1); /* and says that it was always that one */
+    SET(f.edge, recovery_key[0], f.edge->recovery_key[0] ^ 1); /* The node also reports a different recovery key. */
     assert_refuses(&f, "has not signed");
     end(&f);
 }

@@ -1,9 +1,9 @@
-/* Locks at a guard: which they are, what they deny, what of it is confirmed and when. First the set alone, then a whole
- * guard (guard_fixture.h). */
+/* Tests locks in a guard: which are stored, what they deny, and when they are confirmed. The first tests use the lock
+ * set in isolation, and the others use a complete guard (guard_fixture.h). */
 #include "client/lib/guard/guard_locks.h"
 #include "tests/unit/client/guard_fixture.h"
 
-/* ---- The set alone */
+/* ---- The lock set in isolation */
 
 static struct lapse_lock make(enum lapse_lock_kind kind, const char *target, uint64_t revision)
 {
@@ -38,7 +38,7 @@ static uint32_t next_random(uint64_t *state)
     return (uint32_t)(*state >> 32);
 }
 
-/* Each lock by itself says whether it denies: lock_denies(). */
+/* Reference implementation that calls lock_denies() for each lock. */
 static bool any_denies(const struct lapse_lock *from, size_t n, const struct grant_query *query)
 {
     bool denied = false;
@@ -153,7 +153,7 @@ Test(guard_locks, a_locked_subject_is_denied_before_it_is_confirmed_and_allowed_
     end(&f);
 }
 
-/* Who asked for a grant on somebody's behalf may have taken its token. */
+/* A user who requested a grant on another user's behalf may have its token. */
 Test(guard_locks, G5_a_locked_requester_is_denied_by_the_token_and_its_sessions_end_but_not_the_subjects)
 {
     static const uint8_t token[32] = {7};

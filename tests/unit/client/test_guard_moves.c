@@ -1,5 +1,5 @@
-/* Sessions whose grant's time is over: which go on under another one, which don't, and what decides about those that moved
- * before the cluster had spoken (guard_fixture.h). */
+/* Tests sessions whose grant expires: which of them move to another grant, and what happens to a session that moved
+ * before the cluster reported how its grant ended (guard_fixture.h). */
 #include "tests/unit/client/guard_fixture.h"
 
 #define SOON_MS 400
@@ -19,7 +19,7 @@ static uint64_t end_grant(struct fixture *f, uint32_t number, enum grant_state s
     return fake_edge_put(f->edge, &(struct fake_grant){.number = number, .state = state, .action = "write"});
 }
 
-/* A session under grant 2, which ends soon, with grant 3 beside it for as long as it has. */
+/* Starts a session under grant 2, which expires soon, and adds grant 3 with the deadline `other_deadline_ms`. */
 static struct lapse_guard_session *begin_soon_over(struct fixture *f, int64_t other_deadline_ms)
 {
     struct lapse_guard_decision decision;
@@ -70,7 +70,7 @@ Test(guard_moves, a_completed_grant_lets_its_sessions_go_on_under_another)
     uint64_t revision = end_grant(&f, 2, GRANT_COMPLETED);
     wait_moved(&f, 1, 3);
     WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
-    fake_edge_resync(f.edge, 1, 500); /* its end is known: no snapshot has to tell */
+    fake_edge_resync(f.edge, 1, 500); /* The guard already knows how the grant ended. */
     WAIT_FOR(f.edge, f.edge->messages.enforced == 500);
     expect_eq(f.seen.n_ends, 0);
     finish(&f, session);
@@ -126,7 +126,7 @@ Test(guard_moves, a_session_that_shall_stay_under_its_grant_ends_with_it)
     finish(&f, session);
 }
 
-/* The revocation was committed just before the deadline, and its event comes after it. */
+/* The revocation is committed just before the deadline, but its event arrives after the deadline. */
 Test(guard_moves, G5_a_late_revocation_reaches_a_session_that_has_moved)
 {
     struct fixture f;

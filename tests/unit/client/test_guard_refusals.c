@@ -1,4 +1,4 @@
-/* What a guard has refused, until it has told the cluster. */
+/* Tests how a guard buffers refusals until it has reported them to the cluster. */
 #include <stdio.h>
 
 #include "client/lib/guard/guard_refusals.h"
@@ -43,7 +43,7 @@ Test(guard_refusals, G8_one_subject_pushes_out_nobody_else)
     struct guard_refusal refusal;
     char text[32];
     uint32_t others = 0, n = 0;
-    /* Some of them share a set with the flood. */
+    /* Some of these subjects share a set with the flood of refusals. */
     for (uint32_t i = 0; i < LIMIT_GUARD_REFUSAL_SETS; i++) {
         (void)snprintf(text, sizeof text, "user:dev%u", i);
         refuse(refusals, text, "db/prod/orders", 1);

@@ -1,4 +1,4 @@
-/* What lasts, what is counted, and many threads at once: sessions, uses and crowds at a guard (guard_fixture.h). */
+/* Tests a guard's sessions, counted uses and concurrent checks (guard_fixture.h). */
 #include "tests/unit/client/guard_fixture.h"
 
 /* ---- Sessions */
@@ -11,7 +11,7 @@ static struct lapse_guard_session *enter_for(struct fixture *f, const char *acti
     return session;
 }
 
-/* Under grant 1, if there is no other for this. */
+/* Starts a read session, under grant 1 unless another grant matches. */
 static struct lapse_guard_session *enter(struct fixture *f)
 {
     return enter_for(f, "read");
@@ -166,7 +166,7 @@ Test(guard_sessions, what_the_application_says_at_the_end_goes_into_the_record)
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
     expect_str_eq(f.edge->messages.record, "3 statements\nsha256:4711");
     memset(longer, 'x', sizeof longer);
-    memcpy(longer + 511, "\xc3\xa4", 3); /* a character that lies across the end */
+    memcpy(longer + 511, "\xc3\xa4", 3); /* This character crosses the length limit. */
     lapse_guard_session_close(enter(&f), &(struct lapse_guard_session_result){.record = longer});
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 2);
     expect_eq(strlen(f.edge->messages.record), 511);
@@ -228,7 +228,7 @@ Test(guard_sessions, G5_nothing_passes_after_a_pause_that_was_longer_than_the_le
     ready(&f);
     struct lapse_guard_session *session = enter(&f);
     expect(lapse_guard_session_is_valid(session));
-    atomic_fetch_add(&f.guard->clock_shift_us, 3000000); /* the guard's thread sleeps on */
+    atomic_fetch_add(&f.guard->clock_shift_us, 3000000); /* The guard's thread is still asleep. */
     expect_not(lapse_guard_session_is_valid(session));
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_str_eq(f.seen.reason, "STALE");
@@ -275,7 +275,7 @@ Test(guard_sessions, stale_sessions_are_ended_if_asked_for)
     fake_edge_stop(f.node);
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_str_eq(f.seen.reason, "STALE");
-    lapse_guard_close(f.guard); /* with a session that is open: its handle goes, too */
+    lapse_guard_close(f.guard); /* Also frees the session that is still open. */
     fake_edge_free(f.edge);
 }
 
@@ -452,7 +452,7 @@ Test(guard_sessions, confirms_nothing_to_a_node_with_another_history)
     end(&f);
 }
 
-/* ---- Bounds and crowds */
+/* ---- Limits and concurrency */
 
 Test(guard_sessions, grants_beyond_its_bound_are_denied_and_it_says_so)
 {
@@ -470,11 +470,11 @@ Test(guard_sessions, grants_beyond_its_bound_are_denied_and_it_says_so)
 
 struct crowd {
     struct fixture *f;
-    _Atomic uint64_t revoked; /* grant 2 is revoked up to here, and that was confirmed */
+    _Atomic uint64_t revoked; /* Revision of grant 2's confirmed revocation. */
     _Atomic bool stop;
 };
 
-/* Whoever begins a check after a confirmation gets no permission (G5). */
+/* A check that starts after the confirmation must be denied (G5). */
 static void *crowd_main(void *arg)
 {
     struct crowd *crowd = arg;

@@ -1,5 +1,5 @@
-/* What an enforcement point may conclude from pongs and revisions, and that it errs to the safe side only (G3, G5, G6).
- */
+/* Tests what an enforcement point may conclude from pongs and revisions. Any error must be on the safe side (G3, G5,
+ * G6). */
 
 #include "client/lib/guard/guard_patience.h"
 #include "client/lib/guard/guard_state.h"
@@ -16,7 +16,7 @@ static struct guard_state fresh(void)
     return state;
 }
 
-/* Complete at `revision`, acknowledged, without a promise. */
+/* Returns a state that is complete and acknowledged at `revision`, but has no lease. */
 static struct guard_state complete_at(uint64_t revision)
 {
     struct guard_state state = fresh();
@@ -125,7 +125,7 @@ Test(guard_state, g3_without_a_word_on_cluster_time_every_deadline_has_passed)
     expect_eq(guard_state_time_ms(&state, SECOND), INT64_MAX);
 }
 
-/* The leader's clock is 1 % fast and ours 1 % slow: cluster time runs on by 99/101 more than we count. */
+/* If the leader's clock is 1 % fast and the point's is 1 % slow, cluster time advances by 101/99 of the local time. */
 Test(guard_state, g3_cluster_time_is_never_taken_for_earlier_than_it_is)
 {
     struct guard_state state = deciding_from(10 * SECOND, 3000);
@@ -289,7 +289,7 @@ Test(guard_state, g5_enforced_is_never_ahead_of_received_and_neither_goes_back)
     expect_eq(state.enforced, 12);
 }
 
-/* --- the end ------------------------------------------------------------------------------------------------------ */
+/* --- the end of an instance --------------------------------------------------------------------------------------- */
 
 Test(guard_state, a_new_instance_begins_with_nothing)
 {
@@ -313,7 +313,7 @@ Test(guard_state, a_fenced_point_denies_for_good)
     expect_eq(guard_state_valid_for_ms(&state, 11 * SECOND), 0);
 }
 
-/* --- Patience with nodes --- */
+/* --- timeouts and backoff ----------------------------------------------------------------------------------------- */
 
 Test(guard_patience, a_point_with_a_short_lease_gets_in_where_an_admission_takes_longer)
 {

@@ -1,5 +1,5 @@
-/* How a guard counts use: nothing is lost or counted twice while threads check and grants change, and a grant in constant
- * use costs few records. */
+/* Tests how a guard counts uses. No use may be lost or counted twice while threads run checks and grants change. A
+ * grant in constant use must produce few records. */
 #include <pthread.h>
 #include <sched.h>
 
@@ -19,7 +19,7 @@ static struct grant_id id_of(uint32_t number)
     return grant_id_make(1700000000000, (uint8_t[10]){[8] = (uint8_t)(number >> 8), [9] = (uint8_t)number});
 }
 
-/* The sum of the counts in `uses`, which is emptied. */
+/* Returns the sum of the counts in `uses`, and clears the buffer. */
 static uint64_t sum_of(struct buf *uses)
 {
     struct grant_use use;
@@ -147,7 +147,7 @@ Test(use_ledger, a_grant_in_constant_use_costs_few_records_and_its_end_is_due_at
         counted += sum_of(&uses);
         expect_gt(records, 0, "the first use waits");
     }
-    expect_eq(records, 10 + 83); /* the pause doubles nine times, and then stays */
+    expect_eq(records, 10 + 83); /* The interval doubles nine times, then stays constant. */
     expect_not(use_ledger_is_due(ledger, day_s * 1000));
     use_ledger_finish(ledger, id_of(1));
     expect_eq(use_ledger_take(ledger, day_s * 1000, &uses), 1);

@@ -1,4 +1,4 @@
-/* Issuers as files: patterns of claims. */
+/* Tests claim patterns in issuer files. */
 #include <stdio.h>
 #include <unistd.h>
 

@@ -1,4 +1,4 @@
-/* From a call to its resource: each thing has one, however it is written. */
+/* Tests the mapping from an MCP call to its resource. All spellings of a target must map to the same resource. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -8,7 +8,7 @@
 static const struct mcp_mappings mappings = {
     2, {{"query", "${database}/tables/${table_name}", "read"}, {"open", "${path:path}", "call"}}};
 
-/* Single quotes stand for double ones. */
+/* Parses JSON in which single quotes replace double quotes. */
 static json_t *parse(const char *text)
 {
     char copy[4096];
@@ -21,7 +21,7 @@ static json_t *parse(const char *text)
 }
 
 struct example {
-    const char *json, *below; /* what follows "mcp/s/"; NULL: refused */
+    const char *json, *below; /* The resource after "mcp/s/", or NULL if it is rejected. */
 };
 
 static void expect_all(enum mcp_kind kind, bool is_entry, const struct example *examples, size_t n)

@@ -5,7 +5,7 @@
 #include "client/enforce/mcp/message.h"
 #include "tests/unit/unit.h"
 
-/* `text` has ' for ". Returns the code of its refusal, or 0. */
+/* Returns the error code with which the message is rejected, or 0. In `text`, single quotes replace double quotes. */
 static int parse(const char *text, struct mcp_message *message)
 {
     char *copy = mem_strdup(text);

@@ -1,5 +1,5 @@
-/* Which node a client takes, and when it moves: client/lib/link_near.c. The test stands in for the kernel's measure of
- * round trips; tests/fault/test_distances.py has the real one. */
+/* Tests which node a client selects and when it switches (client/lib/link_near.c). This file replaces the kernel's
+ * round-trip measurement. tests/fault/test_distances.py uses the real one. */
 #include <netinet/in.h>
 #include <poll.h>
 
@@ -11,10 +11,10 @@
 
 #define NEAR_US 200
 #define FAR_US 80000
-/* Several surveys and a trial, with the backoff of these clients. */
+/* Long enough for several surveys and a trial, given the backoff of these clients. */
 #define SURVEYS_US 2000000
 
-static _Atomic int64_t trips_us[65536]; /* by port */
+static _Atomic int64_t trips_us[65536]; /* Indexed by port. */
 
 int64_t round_trip_us(int fd)
 {
@@ -60,7 +60,7 @@ static struct lapse_client *client_of(const struct site *site)
                                                  .key = files.key,
                                                  .ca_file = files.authorities,
                                                  .connect_timeout_ms = 60000,
-                                                 .keepalive_ms = 60000, /* no connection is lost on a busy machine */
+                                                 .keepalive_ms = 60000, /* Keeps connections on a busy machine. */
                                                  .backoff_min_ms = 5,
                                                  .backoff_max_ms = 10};
     struct lapse_client *client;
@@ -117,7 +117,7 @@ Test(nearest, an_idle_client_that_has_lost_its_connection_tries_the_near_node_ag
     site.nodes[0] = fake_node_start(site.cluster, site.ports[0]);
     usleep(SURVEYS_US);
     call(client);
-    lapse_client_free(client); /* before any survey */
+    lapse_client_free(client); /* Freed before any survey. */
     WAIT_UNTIL(fake_node_connections(site.nodes[0]) > 0);
     fake_cluster_free(site.cluster);
 }
@@ -275,7 +275,7 @@ Test(nearest, calls_and_watches_return_to_the_near_node_once_it_has_a_quorum_and
     expect(lapse_is_ok(lapse_watch_start(client, &(struct lapse_watch_options){.epoch = 1, .revision = 1},
                                          &(struct lapse_watch_callbacks){.on_event = on_event}, (void *)&revision,
                                          &watch, NULL)));
-    trips_us[site.ports[0]] = 0; /* unreachable until its mode is set */
+    trips_us[site.ports[0]] = 0; /* Unreachable until its mode is set. */
     struct fake_node *near = fake_node_start(site.cluster, site.ports[0]);
     for (enum fake_mode mode = FAKE_UNAVAILABLE; mode <= FAKE_FULL; mode++) {
         fake_node_set_mode(near, mode);
@@ -297,16 +297,16 @@ Test(nearest, calls_and_watches_return_to_the_near_node_once_it_has_a_quorum_and
     fake_cluster_free(site.cluster);
 }
 
-/* A guard at a far node, with promises of `ttl_ms`, and a near node that comes later. */
+/* Connects a guard to a far node that renews leases for `ttl_ms`, then starts and returns a near node. */
 static struct fake_edge_node *begin_far(struct fixture *f, int64_t far_us, uint32_t ttl_ms, bool mute)
 {
     prepare(f);
     struct fake_edge_node *near = fake_edge_start(f->edge, 0);
     uint16_t port = fake_edge_port(near);
     f->options.client.endpoints = fake_edge_endpoints(f->edge);
-    f->options.lease_ms = LIMIT_LEASE_MS_MIN; /* so it looks soon */
+    f->options.lease_ms = LIMIT_LEASE_MS_MIN; /* Makes the guard search for a nearer node soon. */
     SET(f->edge, ttl_ms, ttl_ms);
-    SET(f->edge, lease_ms, 12000); /* and is patient with a node that promises nothing: for 8 s */
+    SET(f->edge, lease_ms, 12000); /* The guard waits 8 s for a node that does not renew its lease. */
     trips_us[fake_edge_port(f->node)] = far_us;
     trips_us[port] = 0;
     fake_edge_stop(near);
@@ -385,7 +385,7 @@ Test(nearest, a_guard_gets_past_two_near_nodes_that_admit_it_and_promise_nothing
     }
     f.options.client.endpoints = fake_edge_endpoints(f.edge);
     f.options.lease_ms = LIMIT_LEASE_MS_MIN;
-    fake_edge_stop(f.node); /* or its handshake may win the race */
+    fake_edge_stop(f.node); /* Otherwise its handshake could win the race. */
     open_guard(&f);
     WAIT_UNTIL(status_of(&f).reconnects >= 1);
     f.node = fake_edge_start(f.edge, port);

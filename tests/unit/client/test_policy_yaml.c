@@ -1,4 +1,4 @@
-/* Policies as files: what they become, where faults are, what is written back, expected decisions, differences. */
+/* Tests policy files: parsing, error locations, writing, expected decisions and diffs. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -208,7 +208,7 @@ Test(policy_yaml, a_contradiction_is_told_with_line_and_column_in_the_words_of_t
         assert_refused(faults[i].text, faults[i].place, faults[i].words);
 }
 
-/* `head`, `n` times `each`, `tail`. */
+/* Returns `head`, then `each` repeated `n` times, then `tail`. */
 static char *repeated(const char *head, size_t n, const char *each, const char *tail)
 {
     char *text = NULL;
@@ -259,7 +259,7 @@ static struct buf encoded(const struct policy *policy)
     return bytes;
 }
 
-/* What was written reads as the same policy, and is written the same again. Returns the text. */
+/* Checks that the written policy parses to the same policy and is written identically again. Returns the YAML. */
 static char *assert_round_trip(const struct policy *policy)
 {
     struct buf text, again, bytes = encoded(policy), bytes_again;

@@ -1,4 +1,4 @@
-/* The file of profiles, and which settings a command takes from it. */
+/* Tests the profiles file, and which settings a command reads from it. */
 #include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -44,7 +44,7 @@ static void write_file(const char *text, mode_t mode)
 {
     struct profiles profiles;
     (void)unlink(path_of_file());
-    expect(lapse_is_ok(profiles_open(&profiles, true, NULL))); /* makes the directory */
+    expect(lapse_is_ok(profiles_open(&profiles, true, NULL))); /* Creates the directory. */
     profiles_close(&profiles);
     FILE *file = fopen(path_of_file(), "w");
     expect_not_null(file);
@@ -133,9 +133,9 @@ Test(profile, a_file_that_others_can_read_or_that_is_wrong_is_refused_with_what_
     }
 }
 
-/* ---- What a command takes from it */
+/* ---- Settings that a command reads from a profile */
 
-/* `lapse whoami` with these words behind it. */
+/* Parses `lapse whoami` followed by these arguments. */
 static void whoami(struct cli *cli, int n, char *const *words)
 {
     static char lapse[] = "lapse", command[] = "whoami";

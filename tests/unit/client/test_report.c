@@ -1,4 +1,4 @@
-/* Evidence of one grant, reports of many, and their pages: made of a real store's records. */
+/* Tests the evidence for one grant, reports on many grants, and their pages, using the records of a real store. */
 #include <math.h>
 #include <stdlib.h>
 
@@ -39,7 +39,7 @@ static const char *grant_text(uint64_t number)
     return text;
 }
 
-/* The records `from` to the newest one. */
+/* Gathers the evidence for grant `number` from the records starting at `from`. */
 static struct evidence *gather(uint64_t number, uint64_t from)
 {
     struct evidence *evidence = evidence_new(grant_text(number), from == 1);
@@ -77,7 +77,8 @@ static void must_stand(const json_t *document, const char *what, const char *as)
     expect_str_eq(standing(document, what), as, "%s is %s", what, standing(document, what));
 }
 
-/* Registers a point, revokes grant `number`, and has the point confirm after `ms`, if it is to. The barrier's id. */
+/* Registers a point and revokes grant `number`. Unless `level` is 0, the point confirms after `ms`. Returns the
+ * barrier's ID. */
 static uint64_t revoke_at_point(uint64_t number, uint64_t instance, int64_t ms, enum receipt_level level)
 {
     char id[32];
@@ -195,7 +196,8 @@ Test(evidence, needs_no_receipts_where_nobody_enforces)
     json_decref(document);
 }
 
-/* Who was registered stands in earlier records; how many had to confirm stands in the revocation's. */
+/* The registrations are in earlier records, but the revocation's record has the number of points that had to
+ * confirm. */
 Test(evidence, knows_who_had_to_confirm_when_the_records_begin_later)
 {
     export_fixture_grant(&fixture, 1);
@@ -225,7 +227,7 @@ static void must_stand_with(const struct lapse_barrier *barrier, uint64_t from, 
     evidence_free(evidence);
 }
 
-/* What a node says is not what the records prove. */
+/* A node's claim is no substitute for proof in the records. */
 Test(evidence, does_not_take_a_nodes_word_for_receipts)
 {
     export_fixture_grant(&fixture, 1);
@@ -303,7 +305,7 @@ Test(evidence, gives_a_point_its_lease_to_end_a_session)
     json_decref(document);
 }
 
-/* Nobody was there to record it for ten minutes. */
+/* Lets a grant expire during a ten-minute outage, so that the expiry is recorded late. */
 static void expire_in_an_outage(uint64_t number)
 {
     export_fixture_grant(&fixture, number);
@@ -326,7 +328,7 @@ Test(evidence, tells_the_deadline_as_the_end_and_when_it_was_recorded)
     json_decref(document);
 }
 
-/* Whoever had access by the child has lost it, and was not the one who completed the task. */
+/* The child's subject has lost access, but did not complete the task. */
 Test(evidence, of_a_child_is_complete_however_its_parent_ended)
 {
     static const struct {
@@ -497,7 +499,7 @@ Test(report, counts_what_happened_in_the_period)
     must_count(document, "activated", 2);
     must_count(document, "denied", 1);
     must_count(document, "revoked", 1);
-    must_count(document, "role_changes", 6); /* five bindings, and the expiry time of the first */
+    must_count(document, "role_changes", 6); /* Five bindings, plus the expiry of the first. */
     expect_eq(audit_number(json_array_get(audit_member(document, "by_resource"), 0), "requested"), 3);
     expect_str_eq(audit_text(json_array_get(audit_member(document, "by_resource"), 0), "name"), "db/prod/orders");
     expect_str_eq(audit_text(json_array_get(audit_member(document, "by_rule"), 0), "name"), "built-in rule");
@@ -553,7 +555,7 @@ Test(report, counts_an_end_when_it_was_not_when_it_was_recorded)
 
 Test(report, measures_how_long_access_lasts)
 {
-    export_fixture_grant(&fixture, 1); /* begins a second before */
+    export_fixture_grant(&fixture, 1); /* Starts one second earlier. */
     fixture.now_ms += 9000;
     export_fixture_do(&fixture, fixture_about(COMMAND_COMPLETE, 1, "user:dev1"));
     json_t *document = report_of(0, INT64_MAX, 1);
@@ -611,7 +613,7 @@ Test(report, names_sessions_that_outlived_their_grant)
     json_decref(document);
 }
 
-/* An event as a node would have encoded it, where the store itself would never let it come to that. */
+/* Adds an event that a real store would never produce, encoded as a node would encode it. */
 static void add_event(struct report *report, json_t *event)
 {
     struct buf bytes;
@@ -630,7 +632,7 @@ static void add_odd(struct report *report, const char *json)
     add_event(report, json_loads(json, 0, NULL));
 }
 
-/* Of records that begin with this revision. */
+/* Returns the report document for records that start at revision `first`. */
 static json_t *document_of_odd(struct report *report, uint64_t first, int64_t until_ms)
 {
     const struct record_range records = {
@@ -655,7 +657,7 @@ Test(report, counts_sessions_without_a_reason_or_an_owner)
     report_free(report);
 }
 
-/* What can't be known is no evidence: a share of 100 % must mean something. */
+/* Unknown facts do not count as evidence, or a share of 100 % would be meaningless. */
 Test(report, calls_nothing_complete_that_its_records_can_not_show)
 {
     export_fixture_grant(&fixture, 1);
@@ -703,7 +705,7 @@ Test(report, misses_a_break_glass_review_that_was_never_opened)
     report_free(report);
 }
 
-/* A parent that ended by itself opened no barrier: nobody was asked about the child. */
+/* A parent that ended without a revocation opened no barrier, so no point had to confirm the end of the child. */
 Test(report, takes_no_confirmation_from_a_parent_that_asked_for_none)
 {
     struct report *report = report_new(0, INT64_MAX);
@@ -748,7 +750,7 @@ Test(report, shows_standing_access)
     add_odd(report,
             "{\"type\":\"EVENT_REVIEW_CLOSED\",\"revision\":7,\"time_ms\":2,\"review\":{\"name\":\"H\",\"verdict\":"
             "\"REVIEW_MISUSED\",\"closed_ms\":2}}");
-    for (int i = 0; i < 3; i++) { /* three of an hour each, a minute apart, then one for nine hours */
+    for (int i = 0; i < 3; i++) { /* Three one-hour grants a minute apart, then one for nine hours. */
         snprintf(
             text, sizeof text,
             "{\"type\":\"EVENT_ACTIVATED\",\"revision\":1,\"time_ms\":%d,\"grant\":{\"id\":\"g%d\",\"subject\":\"user:"

@@ -1,4 +1,5 @@
-/* Reports of doors: faults come first, silence is told, and nobody's access hides behind a probe's. */
+/* Tests the report on probe targets. Violations are listed first, silent probes are reported, and real access cannot be
+ * hidden as probe traffic. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -33,7 +34,7 @@ static void teardown(void)
 
 TestSuite(report_doors, .init = setup, .fini = teardown);
 
-/* An hour without a fault. */
+/* Returns a probe report for one hour without violations. */
 static struct probe_report sound(const char *door)
 {
     return (struct probe_report){.target = slice_str(door),
@@ -49,7 +50,7 @@ static void report(const char *prober, struct probe_report report)
     export_fixture_do(&fixture, fixture_report_door(prober, &report));
 }
 
-/* A round's: somebody asks for themselves, for `duration_ms`. */
+/* Creates the grant of one probe round, which `who` requests for itself for `duration_ms`. */
 static void grant(uint64_t number, const char *who, const char *resource, int64_t duration_ms)
 {
     struct command request = fixture_request(number);
@@ -62,7 +63,7 @@ static void grant(uint64_t number, const char *who, const char *resource, int64_
     export_fixture_do(&fixture, fixture_about(COMMAND_COMPLETE, number, who));
 }
 
-/* `also`: one more grant, which no fixture has; NULL: none. */
+/* Returns the report document. `also` is an additional grant that is not in the fixture, or NULL. */
 static json_t *document_with(const struct lapse_grant *also, int64_t to_ms)
 {
     struct report *report = report_new(T0, to_ms);
@@ -113,7 +114,7 @@ Test(report_doors, names_faults_first)
     json_decref(document);
 }
 
-/* What another prober says of the same door neither mends a fault nor makes up for silence. */
+/* Another prober's reports on the same target neither clear a violation nor replace missing reports. */
 Test(report_doors, lets_nobody_speak_for_another_probe)
 {
     struct probe_report broken = sound("orders-db");
@@ -159,12 +160,12 @@ Test(report_doors, counts_a_probes_grants_apart)
     json_decref(document);
 }
 
-/* Whoever has a probe's certificate: none of this is a test. */
+/* These grants must not count as probe traffic, even though a prober's certificate requested them. */
 Test(report_doors, hides_no_access_behind_a_probe)
 {
-    grant(1, "user:probe", "db/prod/customers", MINUTE_MS);   /* it doesn't test that */
-    grant(2, "user:probe", "db/prod/orders", 20 * MINUTE_MS); /* too long */
-    grant(3, "user:other", "db/prod/orders", MINUTE_MS);      /* has the role, and reports nothing */
+    grant(1, "user:probe", "db/prod/customers", MINUTE_MS);   /* The probe does not test this resource. */
+    grant(2, "user:probe", "db/prod/orders", 20 * MINUTE_MS); /* The duration is too long. */
+    grant(3, "user:other", "db/prod/orders", MINUTE_MS);      /* Has the role, but sends no reports. */
     report("user:probe", sound("orders-db"));
     json_t *document = document_until(INT64_MAX);
     expect_eq(audit_number(document, "in_force.count"), 3);

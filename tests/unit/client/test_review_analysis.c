@@ -1,4 +1,4 @@
-/* What `lapse review` finds, from facts made up here. */
+/* Tests the findings of `lapse review` on synthetic data. */
 #include <string.h>
 
 #include "base/bytes.h"
@@ -20,7 +20,7 @@ static const struct review_limits limits = {.dormant_ms = 30 * DAY,
                                             .in_a_row = 3,
                                             .standing_share = 50};
 
-/* What there is of a kind: how many, and the last one. */
+/* Returns the number of findings of this kind, and stores the last one in `last`. */
 static size_t count(const struct review *review, enum review_kind kind, const struct review_finding **last)
 {
     size_t n = 0;
@@ -178,11 +178,11 @@ Test(review_analysis, grants_back_to_back_are_a_run_whatever_order_they_come_in)
 {
     const struct review_finding *found;
     struct review_span spans[] = {
-        span("user:dev1", "db/prod/orders", NOW - 5 * HOUR + 15 * MINUTE, HOUR), /* 10 min after the second */
+        span("user:dev1", "db/prod/orders", NOW - 5 * HOUR + 15 * MINUTE, HOUR), /* 10 minutes after the second. */
         span("user:dev1", "db/prod/orders", NOW - 7 * HOUR, HOUR),
         span("user:dev1", "db/prod/orders", NOW - 6 * HOUR + 5 * MINUTE, HOUR),
-        span("user:dev1", "db/prod/users", NOW - 4 * HOUR, HOUR),  /* for something else */
-        span("user:dev2", "db/prod/orders", NOW - 4 * HOUR, HOUR), /* somebody else */
+        span("user:dev1", "db/prod/users", NOW - 4 * HOUR, HOUR),  /* Another resource. */
+        span("user:dev2", "db/prod/orders", NOW - 4 * HOUR, HOUR), /* Another subject. */
     };
     struct review review = of_spans(spans, 5);
     expect_eq(count(&review, REVIEW_RENEWED, &found), 1);
@@ -211,9 +211,9 @@ Test(review_analysis, most_of_the_time_is_standing_access_and_overlaps_count_onc
 {
     const struct review_finding *found;
     struct review_span spans[] = {
-        span("user:dev1", "a", FROM - 5 * DAY, 8 * DAY), /* 3 days of it in the period */
-        span("user:dev1", "a", FROM + DAY, 3 * DAY),     /* 1 more */
-        span("user:dev1", "a", NOW - DAY, 5 * DAY),      /* 1 of it: 5 of 10 */
+        span("user:dev1", "a", FROM - 5 * DAY, 8 * DAY), /* 3 days are within the period. */
+        span("user:dev1", "a", FROM + DAY, 3 * DAY),     /* Adds 1 day. */
+        span("user:dev1", "a", NOW - DAY, 5 * DAY),      /* Adds 1 day, for a total of 5 out of 10. */
     };
     struct review review = of_spans(spans, 3);
     expect_eq(count(&review, REVIEW_STANDING, NULL), 0, "half is not more than half");
@@ -254,7 +254,7 @@ Test(review_analysis, everything_is_broad_too)
     review_free(&review);
 }
 
-/* Unless one of them is no test. */
+/* This does not apply if one of the grants is not a probe. */
 Test(review_analysis, a_probers_short_grants_are_one_finding)
 {
     static const char *const roles[] = {"requester", "prober"};

@@ -1,4 +1,4 @@
-/* Single records are proven by a node's signature of each. The test is the node. */
+/* Tests the verification of individual records that a node signs one by one. The test acts as the node. */
 #include <string.h>
 
 #include "base/check.h"
@@ -8,7 +8,7 @@
 #include "tests/unit/client/export_fixture.h"
 #include "tests/unit/unit.h"
 
-static const uint64_t wanted[] = {3, 4, 7}; /* also those of somebody's own grant */
+static const uint64_t wanted[] = {3, 4, 7}; /* Also used as the records of the caller's own grant. */
 
 static struct export_fixture fixture;
 static struct fixture_signer node;
@@ -16,7 +16,7 @@ static struct audit_keys *keys;
 static struct audit_proof proof;
 static struct lapse_error error;
 static bool signs_newest_only;
-static uint64_t forged; /* a record in whose place another one is sent */
+static uint64_t forged; /* Revision whose record is replaced by another one. */
 static uint64_t signatures, got[8], n_got;
 
 static void setup(void)
@@ -91,7 +91,7 @@ lapse_result record_source_previous(struct lapse_client *client, uint32_t timeou
     return lapse_ok();
 }
 
-/* ---- Whoever asks it */
+/* ---- The client */
 
 static void on_record(void *arg, const struct lapse_audit_record *record, const json_t *event)
 {

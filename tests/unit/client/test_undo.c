@@ -1,4 +1,4 @@
-/* What somebody has changed that is still so: from events made by hand, as records have them. */
+/* Tests which changes by a principal are still in effect, using hand-built events in the format of audit records. */
 
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/reports/undo.h"
@@ -22,7 +22,7 @@ static void teardown(void)
 
 TestSuite(undo, .init = setup, .fini = teardown);
 
-/* Takes over `object`. */
+/* Adds an event. Takes ownership of `object`. */
 static void happens(const char *actor, int64_t time_ms, const char *type, const char *member, json_t *object)
 {
     json_t *event = json_pack("{s:i, s:I, s:s, s:s, s:o}", "revision", ++revision, "time_ms", (json_int_t)time_ms,
@@ -37,7 +37,7 @@ static void sets_role(const char *actor, int64_t time_ms, const char *member, co
     happens(actor, time_ms, "EVENT_ROLES_CHANGED", "roles", json_pack("{s:s, s:o}", "member", member, "roles", roles));
 }
 
-/* The commands, the newest change first; ended by NULL. */
+/* Expects these undo commands, newest change first. The list ends with NULL. */
 static void expect_commands(const char *const *commands)
 {
     json_t *steps = undo_steps(undo);
@@ -77,7 +77,7 @@ Test(undo, what_others_have_changed_since_is_left_alone_and_so_is_what_they_took
     EXPECT_NOTHING();
 }
 
-/* The member is an auditor, owned by user:boss until this day of 1970. */
+/* Adds an event that makes the member an auditor, with the owner user:boss, until this day of 1970. */
 static void sets_term(const char *actor, int64_t time_ms, const char *member, int day)
 {
     json_t *event = json_pack("{s:i, s:I, s:s, s:s, s:{s:s, s:[s]}, s:{s:s, s:I}}", "revision", ++revision, "time_ms",
@@ -140,7 +140,7 @@ static json_t *issuer(const char *name, const char *url)
     return json_pack("{s:s, s:s}", "name", name, "url", url);
 }
 
-/* By one of their own they could come back as anybody. */
+/* With an issuer of their own, an attacker could log in again as any user. */
 Test(undo, who_can_log_in_is_as_before)
 {
     happens("user:thief", 1000, "EVENT_ISSUER_PUT", "issuer", issuer("mine", "https://thief.example"));
@@ -158,7 +158,7 @@ static json_t *account(const char *id, const char *person, const char *origin, c
                      "origin", origin, "bound_by", by);
 }
 
-/* Also one that is bound by a login, with the certificate that was stolen. */
+/* This includes an account that was bound by a login with the stolen certificate. */
 Test(undo, accounts_are_whose_they_were)
 {
     happens("", 900, "EVENT_ACCOUNT_BOUND", "account", account("1", "user:boss", "ACCOUNT_FIRST_LOGIN", "user:boss"));

@@ -1,4 +1,4 @@
-/* When it is known that a grant without a record was never used, and when it is not. */
+/* Tests when a grant without a use record is known to be unused, and when that is unknown. */
 #include <string.h>
 
 #include "client/audit/reports/unused.h"
@@ -7,7 +7,7 @@
 #define HOUR 3600000LL
 #define NOW (1000 * HOUR)
 
-/* It guards db/prod and below, since the first hour. */
+/* Returns a point that has guarded db/prod/... since the first hour. */
 static struct lapse_point point(int64_t through_ms)
 {
     static const char *const scope[] = {"db/prod/*"};
@@ -21,7 +21,7 @@ static struct lapse_point point(int64_t through_ms)
                                 .use_through_ms = through_ms};
 }
 
-/* `ended_ms` 0: the point is registered. */
+/* Returns the gaps for one point. If `ended_ms` is 0, the point is still registered. */
 static struct use_gaps *gaps_with(struct lapse_point point, int64_t ended_ms)
 {
     struct use_gaps *gaps = use_gaps_new();
@@ -34,7 +34,7 @@ static struct use_gaps *gaps_with(struct lapse_point point, int64_t ended_ms)
     return gaps;
 }
 
-/* Of a grant that ran out in hour 20, after ten. */
+/* The span of a ten-hour grant that expired in hour 20. */
 static const struct use_span expired = {"db/prod/orders", 10 * HOUR, 20 * HOUR, 20 * HOUR};
 static const struct use_span active = {"db/prod/orders", 10 * HOUR, NOW + HOUR, 0};
 

@@ -1,4 +1,4 @@
-/* Who had access to a resource in a period: the rules, with a real store's records. */
+/* Tests the rules for listing the subjects with access to a resource during a period, using a real store's records. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -21,7 +21,7 @@ static void teardown(void)
 
 TestSuite(who, .init = setup, .fini = teardown);
 
-/* The answer from the records `from` to the newest one. */
+/* Returns the result for the records starting at `from`. */
 static json_t *document_of(const char *resource, int64_t from_ms, int64_t to_ms, uint64_t from)
 {
     struct who *who = who_new(resource, from_ms, to_ms);
@@ -45,7 +45,7 @@ static const char *grant_text(uint64_t number)
     return text;
 }
 
-/* Asks for db/prod/orders. `numbers`: the grants that must be told, ended by 0. */
+/* Queries db/prod/orders and expects the grants `numbers`, a list that ends with 0. */
 static void must_tell(int64_t from_ms, int64_t to_ms, const uint64_t *numbers, const char *when)
 {
     json_t *document = document_of("db/prod/orders", from_ms, to_ms, 1);
@@ -78,7 +78,7 @@ Test(who, had_access_though_it_began_before_the_period_and_ended_after_it)
     must_tell(0, began + 10000, ONLY(1), "it began in the period");
 }
 
-/* At its beginning access is there, at its end it is not. */
+/* An access period includes its start and excludes its end. */
 Test(who, did_not_have_access_when_its_time_only_touches_the_period)
 {
     int64_t began = fixture.now_ms, ended = began + 30000;
@@ -188,7 +188,7 @@ Test(who, is_told_with_the_sessions_of_the_period_and_the_points_that_stopped)
     json_decref(document);
 }
 
-/* Nobody is left out silently. */
+/* No subject may be omitted without a warning. */
 Test(who, is_not_told_as_complete_when_records_are_missing)
 {
     int64_t began = fixture.now_ms;
@@ -210,7 +210,7 @@ Test(who, is_not_told_as_complete_when_records_are_missing)
     json_decref(document);
 }
 
-/* As where the nodes have dropped the beginnings: who still has access is asked for. */
+/* If the nodes have dropped the earliest records, the grants that are still in force are queried instead. */
 Test(who, is_complete_without_beginnings_when_those_in_force_are_known)
 {
     struct who *who = who_new("db/prod/orders", T0 + 1000, INT64_MAX);

@@ -1,5 +1,5 @@
-/* gRPC, both ends joined in memory: what a call may look like when both sides behave, and what happens to it when time
- * or a side ends it. What a hostile peer may try is in test_grpc_hostile.c. */
+/* Tests gRPC with a client and a server connected in memory: well-formed calls, deadlines, and termination by either
+ * side. test_grpc_hostile.c covers hostile peers. */
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,7 +16,7 @@
 #include "tests/e2e/grpc_echo/echo_service.h"
 #include "tests/unit/unit.h"
 
-/* --- two ends ----------------------------------------------------------------------------------------------------- */
+/* --- client and server -------------------------------------------------------------------------------------------- */
 
 static uv_loop_t loop;
 static struct grpc_channel *channel;
@@ -99,8 +99,8 @@ struct record {
     char text[LAPSE_ERROR_MESSAGE_SIZE];
     char id[LIMIT_REQUEST_ID + 1];
     bool sent;
-    unsigned pause_at;  /* pauses when so many messages have come; 0: never */
-    unsigned cancel_at; /* likewise cancels */
+    unsigned pause_at;  /* Pauses after this many messages; 0 means never. */
+    unsigned cancel_at; /* Cancels after this many messages; 0 means never. */
     unsigned writable;
 };
 
@@ -215,7 +215,7 @@ Test(grpc, a_message_of_the_largest_size_passes)
     run_until_ended(&record);
     expect_eq(record.code, LAPSE_OK);
     expect_eq(record.bytes, LIMIT_MESSAGE_IN);
-    /* Of the frame buffer only the beginning takes memory, also after that. */
+    /* Even after that message, only the start of the frame buffer is resident. */
     unsigned char resident[5] = {0};
     expect_gt(connection->h2.mapping_used, 16384);
     expect_eq(mincore(connection->h2.mapping, connection->h2.mapping_used, resident), 0);
@@ -248,7 +248,7 @@ Test(grpc, a_status_carries_its_message_in_any_script)
     end();
 }
 
-/* --- by which id it is known -------------------------------------------------------------------------------------- */
+/* --- call IDs ----------------------------------------------------------------------------------------------------- */
 
 static struct record traced(const char *trace, const char *message)
 {
@@ -347,7 +347,7 @@ Test(grpc, a_paused_reader_stops_the_sender_and_loses_nothing)
     call(&record, ECHO_COUNT, slice_str("1000000"), false, -1);
     while (record.n_messages < 10)
         (void)uv_run(&loop, UV_RUN_ONCE);
-    /* Another call of the connection is not held up; by its many round trips the sender has filled the window. */
+    /* Another call on the connection is not blocked. During its many round trips, the first sender fills its window. */
     call(&other, ECHO_COUNT, slice_str("200000"), false, -1);
     run_until_ended(&other);
     expect_eq(other.n_messages, 200000);
@@ -398,7 +398,7 @@ Test(grpc, a_streaming_client_is_told_when_to_wait)
     end();
 }
 
-/* --- endings ------------------------------------------------------------------------------------------------------ */
+/* --- call termination --------------------------------------------------------------------------------------------- */
 
 Test(grpc, a_deadline_ends_the_call_on_both_sides)
 {
@@ -478,7 +478,7 @@ Test(grpc, a_server_that_shuts_down_finishes_open_calls_and_takes_no_new_ones)
     while (chat.n_messages == 0)
         (void)uv_run(&loop, UV_RUN_ONCE);
     grpc_connection_shutdown(connection, 60000);
-    /* On its way before the GOAWAY is known here: refused, and known not to have been done. */
+    /* This call is sent before the client receives GOAWAY. It is refused, and is known not to have been executed. */
     call(&late, ECHO_UNARY, slice_str("late"), false, -1);
     while (!goaway_seen)
         (void)uv_run(&loop, UV_RUN_ONCE);
@@ -564,7 +564,7 @@ Test(grpc, a_connection_that_the_application_refuses_is_closed)
     end();
 }
 
-/* A server that never speaks: the other end of the pair has no handler. */
+/* The server never sends anything, because its side of the pair has no handler. */
 Test(grpc, a_silent_server_is_given_up)
 {
     static const struct grpc_channel_handler client = {.on_close = on_channel_close};
@@ -588,7 +588,7 @@ Test(grpc_wire, timeouts_are_read_strictly_and_rounded_up)
 {
     static const struct {
         const char *text;
-        int64_t ms; /* -1: refused */
+        int64_t ms; /* -1 if it is rejected. */
     } cases[] = {
         {"1S", 1000},
         {"250m", 250},

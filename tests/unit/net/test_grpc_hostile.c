@@ -1,6 +1,6 @@
-/* What a hostile or broken peer may try on the gRPC port, made of raw frames, and what stops it. The table of SECURITY:
- * floods of frames that carry nothing, header bombs, resets, requests that never get complete, and everything that
- * isn't quite gRPC. Then the other way round: answers that aren't. */
+/* Tests the gRPC port against hostile or broken peers, using raw frames. Covers the table in SECURITY: floods of empty
+ * frames, header bombs, resets, incomplete requests, and traffic that is not valid gRPC. The last section tests the
+ * client against invalid responses. */
 #include <stdatomic.h>
 
 #include "net/grpc/grpc_client.h"
@@ -28,7 +28,7 @@ static void turn(void)
     (void)uv_run(&loop, UV_RUN_NOWAIT);
 }
 
-/* A server, and the raw client's preface and SETTINGS. */
+/* Starts a server and opens a raw client connection to it. */
 static void begin_server(const struct grpc_server_limits *limits)
 {
     static const struct grpc_server_handler handler = {.on_close = on_server_close};
@@ -92,7 +92,7 @@ static void expect_calm_down(void)
     expect_eq(why.code, LAPSE_RESOURCE_EXHAUSTED, "%s", why.message);
 }
 
-/* The connection still serves. */
+/* Checks that the connection still serves calls. */
 static void expect_alive(uint32_t stream_id)
 {
     unsigned ends = raw.ends;
@@ -266,7 +266,7 @@ Test(grpc_hostile, a_streamed_message_cut_short_is_an_invalid_argument)
 
 #define FLOOD 100000
 
-/* Until the other side has seen all that was sent. Ends without a limit of time: either it was read or it hung up. */
+/* Waits until the peer has read everything that was sent, or has closed the connection. There is no timeout. */
 static void settle(void)
 {
     while (raw.stream != NULL && stream_pending(raw.stream) > 0)
@@ -275,7 +275,7 @@ static void settle(void)
         turn();
 }
 
-/* Sends `frames` in batches while reading, so that nothing but the budget can be what stops it. */
+/* Sends `frames` frames in batches while reading, so that only the flood budget can stop it. */
 static void flood(unsigned frames, void (*send)(unsigned i))
 {
     uint64_t before = atomic_load(&grpc_server_counters.refused_floods);
@@ -393,7 +393,7 @@ Test(grpc_hostile, rapid_resets_are_stopped)
     flood(FLOOD, send_rapid_reset);
 }
 
-/* A field that HTTP/2 forbids: the server resets, not the client. */
+/* Sends a field that HTTP/2 forbids, so that the server, not the client, resets the stream. */
 static void send_what_must_be_reset(unsigned i)
 {
     const char *const fields[] = {REQUEST_FIELDS(ECHO_CHAT), "connection", "close", NULL};
@@ -423,7 +423,7 @@ Test(grpc_hostile, answers_earn_window_updates_back)
 {
     begin_server(&(struct grpc_server_limits){.frames_per_second = 20});
     greet();
-    /* More WINDOW_UPDATEs than the budget alone holds, each after an answer. */
+    /* Send more WINDOW_UPDATE frames than the budget alone allows, each after a response. */
     for (unsigned i = 0; i < 200; i++) {
         expect_alive(1 + 2 * i);
         send_window_update(0);
@@ -489,7 +489,7 @@ Test(grpc_hostile, trailers_of_a_request_are_bounded_too)
     end_server();
 }
 
-/* --- slow ones ---------------------------------------------------------------------------------------------------- */
+/* --- slow peers --------------------------------------------------------------------------------------------------- */
 
 Test(grpc_hostile, half_a_request_does_not_stay)
 {
@@ -604,7 +604,7 @@ Test(grpc_hostile, answers_that_wait_on_a_connection_are_bounded)
     end_server();
 }
 
-/* --- a client and a server that isn't quite gRPC ------------------------------------------------------------------ */
+/* --- invalid responses from a server ------------------------------------------------------------------------------ */
 
 static struct grpc_channel *channel;
 static bool channel_closed;
@@ -635,7 +635,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     (void)snprintf(end_text, sizeof end_text, "%s", text);
 }
 
-/* A client with one call under way (stream 1). */
+/* Starts a client with one call in progress (stream 1). */
 static void begin_client(void)
 {
     static const struct grpc_channel_handler handler = {.on_close = on_channel_close};

@@ -1,4 +1,4 @@
-/* Certificates of logins: what signers sign, what is let in with it, and what a stolen signer can't do. */
+/* Tests login certificates: what signers sign, which connections are accepted, and the limits of a stolen signer. */
 #include "net/pki/login_certificate.h"
 #include "net/tls/login_uri.h"
 #include "tests/unit/net/tls_harness.h"
@@ -8,7 +8,7 @@
 
 static struct login_signer *signer;
 
-/* The node trusts both authorities. */
+/* Makes the node trust both CAs. */
 static void set_up_logins(void)
 {
     struct lapse_error error = {0};
@@ -31,14 +31,14 @@ TestSuite(login_certificate, .init = set_up_logins, .fini = tear_down_logins, .t
 
 /* ---- Signing ---- */
 
-/* Of static memory. Signed with `by`, which should be `key`. */
+/* Returns a certificate request in static memory. It is signed with `by`, which equals `key` in a valid request. */
 static struct slice request_for(EVP_PKEY *key, EVP_PKEY *by)
 {
     static uint8_t der[4096];
     unsigned char *at = der;
     X509_REQ *request = X509_REQ_new();
     X509_NAME *name = X509_REQ_get_subject_name(request);
-    /* Whom it says it is for counts for nothing. */
+    /* The name in the request is ignored. */
     expect_eq(X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC, (const unsigned char *)"root", -1, -1, 0), 1);
     expect(X509_REQ_set_pubkey(request, key) == 1 &&
            X509_REQ_sign(request, by, EVP_PKEY_is_a(by, "ED25519") ? NULL : EVP_sha256()) > 0);
@@ -54,7 +54,7 @@ static struct login_terms terms_for(const char *principal, struct slice request)
     return (struct login_terms){request, slice_str(principal), now_ms + HOUR_MS, now_ms + 8 * HOUR_MS};
 }
 
-/* DIR/NAME.{pem,key}, as a client that has logged in keeps them. */
+/* Writes DIR/NAME.{pem,key}, as a client stores them after a login. */
 static void log_in(const char *name, struct login_terms terms, EVP_PKEY *key)
 {
     struct buf chain;
@@ -63,7 +63,7 @@ static void log_in(const char *name, struct login_terms terms, EVP_PKEY *key)
     char file[100];
     buf_init(&chain, 65536);
     expect(lapse_is_ok(login_sign(signer, &terms, &chain, &error)), "%s", error.message);
-    fixture_write(dir, name, unused, key); /* for the key; the certificate is written over */
+    fixture_write(dir, name, unused, key); /* Writes the key; the certificate is overwritten below. */
     (void)snprintf(file, sizeof file, "%s.pem", name);
     FILE *out = fopen(fixture_path(dir, file), "w");
     expect(out != NULL && fwrite(chain.data, 1, chain.len, out) == chain.len);
@@ -359,7 +359,8 @@ Test(login_certificate, another_authority_makes_no_names_of_logins)
     refuse_crafted((struct fixture_leaf){.signer = "ca", .names = "URI:lapse:user:a%40b"}, "only a login CA");
 }
 
-/* An authority of somebody else's making, without all that `lapse pki` puts in for other programs: the rules hold anyway. */
+/* Creates a third-party CA without the extensions that `lapse pki` adds for other programs. The rules must still
+ * hold. */
 static void craft_bare_authority(const char *name, bool marked)
 {
     const struct fixture_leaf wanted = {

@@ -1,4 +1,4 @@
-/* Who is at the other end of a connection within this machine. */
+/* Tests identifying the user at the other end of a local connection. */
 #include <arpa/inet.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -11,7 +11,8 @@
 
 #define SOMEBODY 65534
 
-/* Connects as `uid`, and closes at once when `closes`; otherwise it stays until it is told to end. */
+/* Forks a child that connects as `uid` and runs until it is killed. With `closes`, it closes the connection
+ * immediately. */
 static pid_t connect_as(uid_t uid, const struct sockaddr *address, socklen_t len, bool closes)
 {
     pid_t child = fork();
@@ -27,7 +28,7 @@ static pid_t connect_as(uid_t uid, const struct sockaddr *address, socklen_t len
         (void)pause();
 }
 
-/* False: it isn't known. */
+/* Looks up the user of such a connection. Returns false if the user is unknown. */
 static bool find(int family, uid_t uid, bool closes, uid_t *found)
 {
     struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_addr = in6addr_loopback};
@@ -78,7 +79,7 @@ static int bound_to(struct sockaddr_in *address)
     return fd;
 }
 
-/* Whoever connects chooses a port, closes it, and has the kernel forget it after a second. */
+/* The peer chooses its port, closes the socket, and makes the kernel discard it after a second. */
 Test(peer_user, is_not_who_listens_where_the_peer_has_been)
 {
     const int forget_s = 1;

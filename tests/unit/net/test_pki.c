@@ -1,4 +1,4 @@
-/* The small authority: what it writes verifies, and what it refuses. */
+/* Tests the built-in CA: its certificates must verify, and it must reject invalid requests. */
 #include <arpa/inet.h>
 #include <sys/stat.h>
 
@@ -119,7 +119,7 @@ Test(pki, nothing_is_overwritten)
     expect_eq(pki_init(dir, "example.org", 10, NULL, &error).code, LAPSE_ALREADY_EXISTS);
     fixture_issue(dir, "user/dev1", "dev1");
     expect_refused("user/dev1", "dev1", NULL, 1, LAPSE_ALREADY_EXISTS, "dev1.pem already exists");
-    /* One file of a pair is enough, and the other is not left behind. */
+    /* One existing file of the pair causes the failure, and the other file is not created. */
     expect_eq(remove(fixture_path(dir, "dev1.pem")), 0);
     expect_refused("user/dev1", "dev1", NULL, 1, LAPSE_ALREADY_EXISTS, "dev1.key already exists");
     expect_neq(access(fixture_path(dir, "dev1.pem"), F_OK), 0);

@@ -1,4 +1,4 @@
-/* The recovery key: who can sign a new epoch, and what a signature is worth. */
+/* Tests the recovery key: which key can sign a new epoch, and what a signature proves. */
 #include <sys/stat.h>
 
 #include "net/pki/recovery_key.h"

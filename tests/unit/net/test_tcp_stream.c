@@ -1,4 +1,4 @@
-/* Plain streams over real sockets of this machine, TCP and unix. */
+/* Tests plain streams over real local TCP and Unix sockets. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -10,7 +10,7 @@
 static uv_loop_t loop;
 static struct tcp_listener *listener;
 
-/* One end. The server's echoes what it reads, and stops reading while its echo waits. */
+/* One side of a connection. The server echoes what it reads, and stops reading while its output is queued. */
 struct end {
     struct stream *stream;
     bool open, closed, echoes, paused;
@@ -109,7 +109,7 @@ static size_t send_some(size_t sent, size_t len)
     return sent + len;
 }
 
-/* Every other piece on its way at once, so that it meets pieces that wait. */
+/* Sends every second chunk immediately, so that immediate and queued writes interleave. */
 static size_t send_some_at_once(size_t sent, size_t len)
 {
     uint8_t bytes[65536];
