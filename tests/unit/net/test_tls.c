@@ -1,4 +1,4 @@
-/* Who is let in: handshakes, refusals, reloads, files. Real sockets on a real loop. */
+/* Tests which peers TLS accepts: handshakes, rejections, reloads and files. Uses real sockets and a real event loop. */
 #include <arpa/inet.h>
 
 #include "net/tls/limits.h"
@@ -28,7 +28,7 @@ Test(tls, a_name_is_resolved_and_its_addresses_are_tried)
     struct end client = {0};
     struct lapse_error error = {0};
     struct tls_identity *identity = fixture_identity(dir, "user");
-    listen_as("node", NULL); /* on 127.0.0.1 only; "localhost" may mean ::1 first */
+    listen_as("node", NULL); /* Listens on 127.0.0.1 only, but "localhost" may resolve to ::1 first. */
     expect(lapse_is_ok(tls_connect(&loop, "localhost", tls_listener_port(listener), NULL, identity, &options, handler,
                                    &client, &client.stream, &error)));
     tls_identity_unref(identity);
@@ -280,7 +280,7 @@ Test(tls, a_crowd_is_let_in_a_few_a_turn)
         (void)uv_run(&loop, UV_RUN_ONCE);
         most = crowd_opened - before > most ? crowd_opened - before : most;
     }
-    /* Those served in a turn's prepare and in its poll draw from two budgets. */
+    /* The prepare phase and the poll phase of an iteration have separate budgets. */
     expect_leq(most, 2 * LIMIT_HANDSHAKE_STEPS);
     for (size_t i = 0; i < CROWD; i++)
         stream_close(clients[i].stream, NULL);
@@ -292,14 +292,14 @@ Test(tls, a_loop_that_was_busy_before_a_connect_does_not_shorten_its_deadline)
     struct end client = {0};
     options.connect_timeout_ms = 100;
     listen_as("node", NULL);
-    (void)usleep(300 * 1000); /* the loop's clock stands meanwhile */
+    (void)usleep(300 * 1000); /* The loop's clock does not advance meanwhile. */
     connect_as("user", NULL, &client);
     RUN_UNTIL((client.opened && server.opened) || client.closed);
     expect(client.opened, "%s", client.why.message);
     close_both(&client);
 }
 
-/* ---- what a client checks of its server ---- */
+/* ---- server verification by the client ---- */
 
 Test(tls, a_server_that_is_not_the_expected_one_is_refused)
 {
@@ -426,7 +426,7 @@ Test(tls, the_root_is_not_sent_but_an_intermediate_among_the_authorities_is)
     EVP_PKEY *key = fixture_read_key(fixture_path(dir, "middle.key"));
     fixture_sign(dir, "below", &(struct fixture_leaf){.names = "URI:spiffe://example.org/user/dev2"}, middle, key);
     listen_as("node", NULL);
-    fixture_append(dir, "ca.pem", "middle.pem"); /* the server has read it without */
+    fixture_append(dir, "ca.pem", "middle.pem"); /* The server has loaded the file without it. */
     connect_as("below", NULL, &client);
     RUN_UNTIL(client.opened && (server.opened || server.closed));
     expect(server.opened, "%s", server.why.message);
@@ -460,7 +460,7 @@ Test(tls, files_are_parsed_again_only_when_they_have_changed)
     tls_identity_unref(mine);
 }
 
-/* It may be in the chain that is sent, and its successor in the same file. */
+/* The expired CA may be in the chain that is sent, and its successor may be in the same file. */
 Test(tls, files_are_parsed_again_once_when_an_authority_has_expired)
 {
     fixture_craft_root(dir, "brief", &(struct fixture_leaf){.constraints = "critical,CA:TRUE", .usage = ""});
@@ -529,11 +529,11 @@ Test(tls, a_taken_port_is_an_error_and_a_shared_one_is_not)
     tls_identity_unref(identity);
 }
 
-/* --- strangers ---------------------------------------------------------------------------------------------------- */
+/* --- unauthenticated connections ---------------------------------------------------------------------------------- */
 
 #define STRANGERS 8
 
-/* A connection from 127.0.0.`host` that says nothing. */
+/* Opens a connection from 127.0.0.`host` that sends nothing. */
 static int connect_silently(uint8_t host)
 {
     struct sockaddr_in from = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK - 1 + host)};
@@ -610,7 +610,8 @@ Test(tls, of_two_strangers_from_one_address_the_one_with_a_certificate_stays)
     struct end client = {0};
     int silent[2 * STRANGERS];
     options.pending_max = STRANGERS;
-    options.pending_grace_ms = 1; /* all have had their moment: what they have shown decides, not when they came */
+    /* All grace periods have expired, so eviction depends on progress, not on arrival time. */
+    options.pending_grace_ms = 1;
     listen_as("node", NULL);
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
@@ -629,7 +630,7 @@ Test(tls, clients_that_come_all_at_once_do_not_push_each_other_out)
 {
     static struct end clients[6 * STRANGERS];
     options.pending_max = STRANGERS;
-    /* However long all of them take on a busy machine. */
+    /* Long enough for all handshakes on a busy machine. */
     options.handshake_timeout_ms = options.connect_timeout_ms = options.pending_grace_ms = 100000;
     listen_as("node", NULL);
     crowded = true;
@@ -649,7 +650,7 @@ Test(tls, in_a_crowd_slow_clients_have_more_time_and_no_client_makes_it_last)
     struct end client = {0};
     int silent[STRANGERS + 1];
     options.pending_max = STRANGERS;
-    options.pending_grace_ms = 600; /* a silent one has 50 ms, and 400 in a crowd */
+    options.pending_grace_ms = 600; /* A silent connection gets 50 ms, or 400 ms during a reconnect burst. */
     listen_as("node", NULL);
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);

@@ -1,4 +1,4 @@
-/* What a TLS stream does with bytes, and how it ends. Real sockets on a real loop. */
+/* Tests data transfer and closing of TLS streams. Uses real sockets and a real event loop. */
 #include <netinet/tcp.h>
 
 #include "net/tls/limits.h"
@@ -15,7 +15,7 @@ Test(tls_stream, fifty_megabytes_are_echoed_under_backpressure)
     struct end client = {.to_send = 50u << 20};
     uint64_t sum = 0;
     for (size_t left = client.to_send; left > 0; left--) {
-        /* as send_more fills its blocks */
+        /* The same pattern as in send_more. */
         uint8_t byte = (uint8_t)(left % 251);
         sum = sum * 31 + byte;
     }
@@ -83,7 +83,7 @@ static void on_late_timer(uv_timer_t *timer)
 
 static uint64_t polls_to_arrive(void)
 {
-    /* No timers are due soon and no sockets are busy: a write that waited for the next event would wait for ever. */
+    /* No timer is due soon and no socket is busy, so a write that waited for the next event would wait forever. */
     uint64_t turns = 0;
     for (size_t before = server.received; server.received == before; turns++)
         (void)uv_run(&loop, UV_RUN_ONCE);
@@ -126,7 +126,7 @@ Test(tls_stream, what_was_queued_before_an_orderly_close_arrives)
 Test(tls_stream, what_the_other_side_sends_meanwhile_does_not_reset_an_orderly_close)
 {
     struct end client = {0};
-    static uint8_t block[400000]; /* more than the idle reader's window, less than a socket's send buffer */
+    static uint8_t block[400000]; /* Larger than the idle reader's window, but smaller than a socket's send buffer. */
     listen_as("node", NULL);
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
@@ -134,8 +134,8 @@ Test(tls_stream, what_the_other_side_sends_meanwhile_does_not_reset_an_orderly_c
     expect(lapse_is_ok(stream_write(client.stream, slice_of(block, sizeof block))));
     stream_close(client.stream, NULL);
     RUN_UNTIL(client.closed || ((struct tls_stream *)client.stream)->state == TLS_LINGERING);
-    /* Had the client's socket closed by now, these bytes would be answered with a reset, which loses what is in flight.
-     */
+    /* If the client's socket were already closed, these bytes would trigger a reset, which discards the data in
+     * flight. */
     expect(lapse_is_ok(stream_write(server.stream, slice_str("meanwhile"))));
     for (int i = 0; i < 5; i++)
         (void)uv_run(&loop, UV_RUN_NOWAIT);
@@ -215,11 +215,11 @@ Test(tls_stream, a_pause_from_on_data_holds_back_the_records_that_came_with_it)
         stream_pause_reading(server.stream, false);
         RUN_UNTIL(server.data_calls > calls);
     }
-    stream_pause_reading(server.stream, false); /* or it would not notice the end */
+    stream_pause_reading(server.stream, false); /* Otherwise it would not detect the close. */
     close_both(&client);
 }
 
-/* The most records that one turn has delivered, until all bytes are there. */
+/* Runs until `bytes` have arrived. Returns the largest number of records delivered in one loop iteration. */
 static size_t most_records_in_a_turn(const struct end *end, size_t bytes)
 {
     size_t most = 0;
@@ -255,7 +255,7 @@ Test(tls_stream, G8_a_principal_has_its_turn_however_many_connections_another_on
     static uint8_t block[400000];
     struct end modest = {0};
     unsigned turns = 0;
-    options.stall_timeout_ms = 10 * 60 * 1000; /* who waits long for its turn on a busy machine has not stalled */
+    options.stall_timeout_ms = 10 * 60 * 1000; /* A long wait on a busy machine must not count as a stall. */
     listen_as("node", NULL);
     for (int i = 0; i < N; i++) {
         connect_as("user", NULL, &clients[i]);
@@ -271,7 +271,7 @@ Test(tls_stream, G8_a_principal_has_its_turn_however_many_connections_another_on
         expect(lapse_is_ok(stream_write(clients[i].stream, slice_of(block, sizeof block))));
     for (int i = 0; i < N; i++)
         RUN_UNTIL(greedy[i].received > 0);
-    for (int i = 0; i < 3; i++) /* by then a whole record of each waits again */
+    for (int i = 0; i < 3; i++) /* Until each has a complete record pending again. */
         (void)uv_run(&loop, UV_RUN_ONCE);
     expect(lapse_is_ok(stream_write(modest.stream, slice_str("x"))));
     for (; server.received == 0; turns++)
@@ -296,7 +296,7 @@ Test(tls_stream, those_who_are_in_go_before_a_crowd_of_handshakes_which_still_ge
     RUN_UNTIL(client.opened && server.opened);
     server.busy_ns = LIMIT_TURN_NS;
     expect(lapse_is_ok(stream_write(client.stream, slice_of(block, sizeof block))));
-    /* Nobody uses the steps up yet. A long turn has earned them all, and shows nothing. */
+    /* Nothing consumes the steps yet. A long iteration earns all of them, so it proves nothing. */
     const struct tls_stream *served = (const struct tls_stream *)server.stream;
     for (unsigned shown = 0; shown < 3 && server.received < sizeof block / 4;) {
         uint64_t started_ms = served->loop->turn_at;
@@ -347,7 +347,7 @@ Test(tls_stream, a_close_while_its_input_waits_for_a_turn_calls_back_once)
     close_both(&client);
 }
 
-/* ---- ends ---- */
+/* ---- closing ---- */
 
 Test(tls_stream, connections_that_end_at_once_are_ended_over_many_turns)
 {
@@ -436,7 +436,7 @@ Test(tls_stream, a_peer_that_reads_nothing_is_cut_off)
     raw.port = tls_listener_port(listener);
     raw_start(&raw);
     RUN_UNTIL(server.opened);
-    /* Without the kernel's own timeout, which would often be first. */
+    /* Disable the kernel's timeout, which would often fire first. */
     expect_eq(uv_fileno((uv_handle_t *)&((struct tls_stream *)server.stream)->tcp, &fd), 0);
     expect_eq(setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(unsigned){0}, sizeof(unsigned)), 0);
     for (int i = 0; i < 32; i++)
@@ -497,9 +497,9 @@ Test(tls_stream, a_stream_that_is_closing_when_its_certificate_expires_does_not_
                   &(struct fixture_leaf){.names = "URI:spiffe://example.org/user/a", .from_s = -60, .until_s = 2});
     connect_as("short", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
-    for (int i = 0; i < 10; i++) /* until it is known when to look at the certificate again */
+    for (int i = 0; i < 10; i++) /* Until the next certificate check is scheduled. */
         (void)uv_run(&loop, UV_RUN_NOWAIT);
-    (void)usleep(2500000); /* the loop is late */
+    (void)usleep(2500000); /* Delays the loop. */
     stream_close(server.stream, NULL);
     RUN_UNTIL(client.closed && server.closed);
     expect_eq(server.why.code, LAPSE_OK, "%s", server.why.message);

@@ -1,4 +1,4 @@
-/* Files of certificates are looked at, whatever happens to the settings that name them. */
+/* Tests that certificate files are still polled after changes to the settings that name them. */
 #include <stdio.h>
 #include <unistd.h>
 
@@ -21,7 +21,7 @@ static bool on_read(void *arg, bool again)
     return true;
 }
 
-/* Changes before the first look is over aren't seen: there is always another one. */
+/* Changes the file. This repeats, because changes before the first poll has completed are not detected. */
 static void change(uv_timer_t *timer)
 {
     const struct watched *watched = timer->data;
@@ -31,7 +31,7 @@ static void change(uv_timer_t *timer)
     expect_eq(fclose(file), 0);
 }
 
-/* The first look is under way when the files are set again: libuv must not go on with the old one. */
+/* The first poll is in progress when the files are set again. libuv must not continue the old poll. */
 Test(tls_watch, files_that_are_set_again_at_once_are_looked_at, .timeout = 60)
 {
     struct watched watched = {0};

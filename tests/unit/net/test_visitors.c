@@ -1,4 +1,5 @@
-/* Who makes place at a server that isn't ours: the silent ones of the network that has most of them, never who is at work. */
+/* Tests which connection is evicted from a server that Lapse does not implement itself. It must be a silent connection
+ * from the network that has the most of them, and never an active one. */
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <sys/socket.h>
@@ -16,7 +17,7 @@ struct client {
     struct visitor *visitor;
 };
 
-/* From 127.0.0.`last`. */
+/* Connects from 127.0.0.`last`. */
 static struct client come(uint8_t last)
 {
     static int listener = -1;

@@ -12,7 +12,7 @@ static const struct admission_limits limits = {.connections_max = 800,
                                                .requests_per_second = 10,
                                                .writes_per_second = 10};
 
-/* Connects as often as `principal` can, at most `n` times. */
+/* Makes up to `n` connections as `principal`, and returns how many were admitted. */
 static uint32_t fill(struct admission *admission, const char *principal, enum place kind, uint32_t n)
 {
     struct lapse_error error;

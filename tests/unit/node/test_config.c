@@ -393,7 +393,7 @@ Test(config, the_example_file_holds_every_setting)
     free(example);
 }
 
-/* ---- what a running node takes over ---- */
+/* ---- live reload ---- */
 
 Test(config, only_live_settings_are_taken_over_and_the_others_are_named)
 {
@@ -418,7 +418,7 @@ Test(config, only_live_settings_are_taken_over_and_the_others_are_named)
     buf_free(&held);
 }
 
-/* ---- what must hold together ---- */
+/* ---- consistency checks ---- */
 
 static void make_checked(struct config *config)
 {

@@ -1,5 +1,4 @@
-/* Calls that wait for a barrier: the waiting itself, over a real store, with a clock, an edge and a leader that the
- * test plays. */
+/* Tests calls that wait for a barrier, using a real store. The test simulates the clock, the edge and the leader. */
 #include <pb_decode.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,7 +19,7 @@
 #define RECEIVED lapse_v1_WaitLevel_RECEIVED
 #define ENFORCED lapse_v1_WaitLevel_ENFORCED
 
-/* --- what the core would be --------------------------------------------------------------------------------------- */
+/* --- replacements for the core ------------------------------------------------------------------------------------ */
 
 static struct core core;
 static struct store *store;
@@ -231,7 +230,7 @@ static struct core_call *new_call(enum core_op op, uint32_t wait, int64_t wait_m
     return call;
 }
 
-/* A Revoke that waits up to a second. */
+/* Submits a Revoke call that waits up to a second. */
 static struct core_call *ask(struct store_outcome outcome, uint32_t wait, bool *answered)
 {
     struct core_call *call = new_call(CORE_WRITE, wait, 1000, answered);
@@ -467,7 +466,7 @@ Test(core_barrier, a_replayed_waits_for_the_first_ones_barrier)
 
 Test(core_barrier, of_a_barrier_that_is_no_longer_known_nothing_is_claimed)
 {
-    const struct store_outcome outcome = {.revision = 1, .repeated = true}; /* no revocation has this revision */
+    const struct store_outcome outcome = {.revision = 1, .repeated = true}; /* No revocation has this revision. */
     bool answered;
     struct core_call *call = ask(outcome, ENFORCED, &answered);
     expect(answered);
@@ -482,7 +481,7 @@ Test(core_barrier, another_store_may_hold_the_end_of_a_wait)
     bool answered;
     struct core_call *call = ask(outcome, ENFORCED, &answered);
     store_free(store);
-    store = fixture_store(NULL); /* in which that barrier has left */
+    store = fixture_store(NULL); /* This store does not contain the barrier. */
     core_barriers_replaced(&core);
     flush();
     expect(answered);
@@ -523,7 +522,7 @@ Test(core_barrier, a_revocation_of_many_is_done_when_its_bulk_revocation_and_its
 
 struct counted {
     uint32_t n;
-    uint32_t left_ms; /* of the first */
+    uint32_t left_ms; /* From the first receipt. */
 };
 
 static bool count_receipt(pb_istream_t *stream, const pb_field_t *field, void **arg)
@@ -602,7 +601,7 @@ Test(core_barrier, a_follower_that_is_slow_gets_the_latest_state_and_a_fast_one_
     tell(outcome.revision, points, 1, 0);
     expect(answered);
 
-    /* It does not ask for a while: what is told meanwhile is kept once. */
+    /* The client does not poll for a while. The updates that arrive meanwhile are merged into one. */
     for (uint32_t left = 2900; left >= 2500; left -= 100) {
         points[0].left_ms = left;
         tell(outcome.revision, points, 1, 0);
@@ -630,7 +629,7 @@ Test(core_barrier, a_follower_that_is_slow_gets_the_latest_state_and_a_fast_one_
     core_call_free(call);
 }
 
-/* --- bounds and ends ---------------------------------------------------------------------------------------------- */
+/* --- limits and cancellation -------------------------------------------------------------------------------------- */
 
 Test(core_barrier, a_client_that_goes_away_frees_its_wait)
 {

@@ -1,5 +1,5 @@
-/* The mails between a point's stream on its edge and the core, with a lease_node and a store that the test plays. Both
- * mailboxes are on one loop, which runs what each side has sent when the test says so. */
+/* Tests the mail between a point's stream on the edge and the core. The test simulates lease_node and the store. Both
+ * mailboxes use one loop, which delivers mail only when the test runs it. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -10,15 +10,15 @@
 
 #define CORE_MAILBOX_MAX 8u
 
-/* --- what the core would be --------------------------------------------------------------------------------------- */
+/* --- replacements for the core ------------------------------------------------------------------------------------ */
 
 static uv_loop_t loop;
 static struct core core;
 static struct mailbox edge;
-static uint64_t applied;   /* the store's revision */
-static void *stream_owner; /* NULL: no stream is open */
+static uint64_t applied;   /* The store's revision. */
+static void *stream_owner; /* NULL if no stream is open. */
 static int64_t now_us = 1;
-static char said[256]; /* to lease_node */
+static char said[256]; /* Log of the calls to lease_node. */
 
 int64_t clock_boot_us(void)
 {
@@ -177,7 +177,7 @@ static void finish(void)
 
 TestSuite(core_point, .init = begin, .fini = finish);
 
-/* All mail that is under way. */
+/* Delivers all pending mail. */
 static void deliver(void)
 {
     core_points_wake(&core);
@@ -252,7 +252,7 @@ Test(core_point, a_later_admission_replaces_one_that_still_waits)
     applied = 20;
     core_points_applied(&core);
     deliver();
-    heard_is("admitted 20; "); /* its first word of it, so not "again" */
+    heard_is("admitted 20; "); /* The first notification, so not "again". */
     closed(point);
 }
 
@@ -325,7 +325,7 @@ Test(core_point, an_ended_stream_is_told_once_and_its_words_are_dropped)
     deliver();
     heard_is("ended 2; ");
     closed(point);
-    said_is(""); /* lease_node has forgotten it: no close either */
+    said_is(""); /* lease_node has dropped the stream, so no close is sent. */
 }
 
 Test(core_point, a_core_with_too_much_waiting_refuses_words_but_not_a_close)
@@ -367,7 +367,7 @@ Test(core_point, each_of_many_that_wait_is_told)
     deliver();
     heard_is("admitted 20; admitted 20; admitted 20; ");
     for (size_t i = 0; i < ARRAY_LEN(points); i++) {
-        stream_owner = points[i]; /* one stream is played for all */
+        stream_owner = points[i]; /* One fake stream serves all points. */
         if (i != 2)
             closed(points[i]);
     }

@@ -1,4 +1,5 @@
-/* What a new deny list does to open connections. A real edge and real TLS; no core, so nobody gets a place. */
+/* Tests the effect of a new deny list on open connections. Uses a real edge and real TLS. There is no core, so no
+ * connection is assigned a quota slot. */
 #include <signal.h>
 
 #include "net/grpc/grpc_client.h"
@@ -11,8 +12,8 @@
     (void)uv_run(&loop, UV_RUN_ONCE)
 
 struct client {
-    struct grpc_channel *channel; /* NULL: it is closed */
-    bool ended;                   /* its call, with: */
+    struct grpc_channel *channel; /* NULL once closed. */
+    bool ended;                   /* Its call has completed with `code`. */
     enum lapse_code code;
 };
 
@@ -21,18 +22,18 @@ static char *dir;
 static struct edge *edge;
 static struct admission *admission;
 static struct tls_identity *denying;
-static struct client denied, others[2]; /* from the oldest to the newest */
+static struct client denied, others[2]; /* Oldest first. */
 static unsigned opened;
 static bool is_slow, is_drained;
 
-/* In place of libuv's. While `is_slow`, a slice has time for one connection. */
+/* Replaces libuv's function. While `is_slow` is set, a slice has time for only one connection. */
 uint64_t uv_hrtime(void)
 {
     static uint64_t now_ns;
     return now_ns += is_slow ? SUBSCRIPTION_TICK_MS * 1000000ull / 5 : 1;
 }
 
-/* In place of edge_places.c. */
+/* These functions replace edge_places.c. */
 void edge_place_open(struct edge_connection *connection)
 {
     tls_stream_welcome(grpc_connection_stream(connection->grpc));
@@ -120,7 +121,7 @@ static enum lapse_code call(struct client *client)
     return client->code;
 }
 
-/* Only a reload runs a slice: the edge doesn't tick. */
+/* The edge does not tick, so only a reload runs a slice. */
 static void set_up(void)
 {
     static struct config config = {.client.host = "127.0.0.1"};

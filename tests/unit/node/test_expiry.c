@@ -1,11 +1,11 @@
-/* When it is time to renew a certificate. */
+/* Tests when a certificate is due for renewal. */
 
 #include "node/shared/expiry.h"
 #include "tests/unit/unit.h"
 
 #define DAY_S (24 * 60 * 60)
 
-/* Of a certificate that began at 0. */
+/* Calls expiry_is_near for a certificate that is valid from time 0. */
 static bool is_near(int64_t life_s, int64_t now_s)
 {
     return expiry_is_near((struct validity){.from_s = 0, .until_s = life_s}, now_s);
@@ -35,12 +35,12 @@ Test(expiry, the_client_whose_certificate_ends_first_is_known_and_none_is_0)
     expect(left_s - expiry_clients_left_s() >= 10000000000);
 }
 
-/* ---- by which clock ---- */
+/* ---- choice of clock ---- */
 
 #define YEAR_MS (365LL * DAY_S * 1000)
 #define NOW_MS (50 * YEAR_MS)
 
-/* Six months old, of a year. */
+/* A one-year certificate that is six months old. */
 static const struct validity own = {.from_s = NOW_MS / 1000 - 180 * DAY_S, .until_s = NOW_MS / 1000 + 185 * DAY_S};
 
 Test(expiry, a_wall_clock_that_was_stepped_by_years_ends_no_certificate)

@@ -1,4 +1,4 @@
-/* Processes whose threads don't come back. */
+/* Tests the forced exit of a process whose threads hang. */
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <sysexits.h>
@@ -10,7 +10,7 @@
 Test(forced_exit, a_process_that_hangs_ends_in_time_with_the_code_for_disk_faults, .exit_code = EX_IOERR, .timeout = 60)
 {
     forced_exit_after(20);
-    forced_exit_after(3600 * 1000); /* changes nothing */
+    forced_exit_after(3600 * 1000); /* Has no effect. */
     for (;;)
         (void)pause();
 }

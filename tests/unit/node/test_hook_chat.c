@@ -1,4 +1,5 @@
-/* What people in a chat are told, as Slack and Teams take it. Events are written as programs read them. */
+/* Tests chat notifications in the formats of Slack and Teams. The input events use the JSON form that programs
+ * receive. */
 #include <jansson.h>
 #include <stdio.h>
 
@@ -40,7 +41,7 @@ static void add(const struct hook_options *hook, const char *event)
     buf_free(&bytes);
 }
 
-/* The message of all that was added. */
+/* Returns the message for all events that were added. */
 static json_t *message(const struct hook_options *hook)
 {
     json_error_t error;
@@ -57,7 +58,7 @@ static void expect_text(const struct hook_options *hook, const char *expected)
     json_decref(value);
 }
 
-/* An event about a grant, with `more` members of the grant. */
+/* Returns an event about a grant. `more` has additional members of the grant. */
 static const char *of_grant(const char *type, const char *actor, const char *more)
 {
     static char text[8192];
@@ -104,7 +105,7 @@ Test(hook_chat, who_can_approve_is_the_step_whose_turn_it_is)
                 "<https://lapse.example.com/#/request/" GRANT "|Open in the console>");
 }
 
-/* What others wrote, in each place where somebody can write. */
+/* Hostile input for the user-supplied fields. */
 #define HOSTILE "<!channel> <@U123> *b* _i_ `c` <http://evil.example|click> [x](http://evil.example) @all & \\n\\u202e!"
 #define SHOWN "<!channel> <@U123> *b* _i_ `c` <http://evil.example|click> [x](http://evil.example) @all & <U+202E>!"
 
@@ -218,7 +219,7 @@ Test(hook_chat, what_nobody_needs_to_know_is_not_told)
         "{\"revision\":9,\"barrier_id\":5,\"type\":\"EVENT_REVOKED\",\"grant\":{}}"); /* BULK_REVOCATION_COMPLETED follows */
     add(&slack, "{\"revision\":9,\"type\":\"EVENT_LOCKED\",\"lock\":{\"kind\":\"LOCK_LOGIN\"}}");
     add(&slack, "{\"revision\":9,\"type\":\"EVENT_BULK_REVOCATION_COMPLETED\",\"bulk_revocation\":{\"by\":\"user:hr\"}"
-                "}"); /* of no grant */
+                "}"); /* It revoked no grant. */
     add(&slack, "{\"revision\":9,\"type\":\"EVENT_LEVEL_RAISED\"}");
     expect_eq(digest.n, 0);
     expect_not(hook_digest_add(&digest, &slack, slice_str("\x0A")), "no event");
@@ -245,7 +246,7 @@ Test(hook_chat, a_thousand_events_are_one_message_and_only_what_there_is_to_do_h
     json_decref(value);
 }
 
-/* Each text as long as it may be, of characters that take the most room. */
+/* Each string has its maximum length and consists of the characters with the longest encoding. */
 Test(hook_chat, a_message_is_never_longer_than_a_chat_takes)
 {
     char long_text[6 * 320 + 1] = "", more[3 * sizeof long_text + 256];

@@ -1,4 +1,4 @@
-/* One webhook's thread against receivers that misbehave: real sockets, real libcurl. */
+/* Tests one webhook's thread against misbehaving receivers, with real sockets and real libcurl. */
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <pthread.h>
@@ -11,13 +11,14 @@
 #include "node/webhooks/hook_deliver.h"
 #include "tests/unit/unit.h"
 
-/* --- a name server that is silent --------------------------------------------------------------------------------- */
+/* --- an unresponsive name server ---------------------------------------------------------------------------------- */
 
 static pthread_mutex_t names = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t names_changed = PTHREAD_COND_INITIALIZER;
 static bool asked, released;
 
-/* libcurl's, too: the program's own symbol comes first. Addresses are no names. */
+/* Also replaces the function for libcurl, because the program's symbol takes precedence. Numeric addresses need no
+ * lookup. */
 int getaddrinfo(const char *restrict name, const char *restrict service, const struct addrinfo *restrict hints,
                 struct addrinfo **restrict result)
 {
@@ -52,11 +53,11 @@ struct receiver {
     int listener;
     uint16_t port;
     pthread_t thread;
-    const char *answer; /* then `more`, again and again while the other side takes it */
+    const char *answer; /* Sent first. `more` then repeats for as long as the client reads. */
     const char *more;
-    bool hangs; /* keeps the connection instead of closing it */
+    bool hangs; /* Keeps the connection open instead of closing it. */
     _Atomic(int) connections;
-    char request[4096]; /* the last one's beginning */
+    char request[4096]; /* Start of the last request. */
 };
 
 static void send_all(int fd, const char *text)
@@ -105,7 +106,7 @@ static void receiver_stop(struct receiver *receiver)
     (void)close(receiver->listener);
 }
 
-/* --- the asker ---------------------------------------------------------------------------------------------------- */
+/* --- the sender --------------------------------------------------------------------------------------------------- */
 
 struct asker {
     uv_loop_t loop;
@@ -142,7 +143,7 @@ static void asker_stop(struct asker *asker)
     hook_thread_stop(asker->thread);
     mailbox_close(&asker->mailbox);
     while (uv_run(&asker->loop, UV_RUN_DEFAULT) != 0)
-        continue; /* on_answer stops it */
+        continue; /* on_answer stops the loop. */
     expect_eq(uv_loop_close(&asker->loop), 0);
     buf_free(&asker->delivery.headers);
     buf_free(&asker->delivery.body);
@@ -171,7 +172,7 @@ static void end(struct receiver *receiver, struct asker *asker)
     receiver_stop(receiver);
 }
 
-/* --- */
+/* --- tests -------------------------------------------------------------------------------------------------------- */
 
 Test(hook_deliver, a_2xx_is_the_receivers_word_whatever_becomes_of_its_body)
 {
@@ -193,7 +194,8 @@ Test(hook_deliver, a_2xx_is_the_receivers_word_whatever_becomes_of_its_body)
     }
 }
 
-/* To where nobody listens, once; `url` is all that differs. */
+/* Makes one delivery to `url`, where no server listens. Checks the number of connections to the proxy and the error
+ * message. */
 static void expect_way(struct receiver *proxy, const char *url, int connections, const char *words)
 {
     struct asker asker;
@@ -307,7 +309,7 @@ Test(hook_deliver, a_receiver_that_hangs_does_not_hold_up_the_end)
     receiver_stop(&receiver);
 }
 
-/* Ends only when hook_thread_stop does: the name server is released after it. */
+/* The test completes only if hook_thread_stop returns, because the name server is released afterwards. */
 Test(hook_deliver, a_name_server_that_is_silent_does_not_hold_up_the_end, .timeout = 120)
 {
     struct asker asker;
@@ -317,5 +319,5 @@ Test(hook_deliver, a_name_server_that_is_silent_does_not_hold_up_the_end, .timeo
     asker_stop(&asker);
     expect_not(asker.delivery.taken);
     release_names();
-    (void)usleep(200000); /* libcurl's thread goes its way */
+    (void)usleep(200000); /* Lets libcurl's thread finish. */
 }

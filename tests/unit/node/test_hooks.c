@@ -1,4 +1,4 @@
-/* Webhooks: their settings, and what they are sent. */
+/* Tests the settings of webhooks and the requests that they receive. */
 #include <jansson.h>
 #include <openssl/hmac.h>
 #include <openssl/pem.h>
@@ -45,7 +45,7 @@ static void write_file(const char *name, const char *text, mode_t mode)
     expect_eq(chmod(name, mode), 0);
 }
 
-/* RFC 8410's example key. */
+/* Writes the secret files. The key is the example from RFC 8410. */
 static void write_files(void)
 {
     write_file("secret", "0123456789abcdef01234567\n", 0600);
@@ -175,7 +175,7 @@ Test(hooks, a_delivery_is_signed_over_id_time_and_body)
     "[idp]\nkind = caep\nurl = https://idp.example.org/events\nissuer = https://lapse.example.org\n"                   \
     "audience = https://idp.example.org\nsigning-key-file = key.pem\n"
 
-/* One of a token's three parts, decoded. */
+/* Decodes one of a token's three parts into `out`. */
 static size_t part(struct slice token, int which, uint8_t *out)
 {
     char text[4096], *rest = NULL, *piece;
@@ -217,7 +217,7 @@ Test(hooks, a_caep_delivery_is_a_signed_security_event_token)
     expect_eq(json_integer_value(json_object_get(revoked, "event_timestamp")), 1767225600);
     expect_str_eq(text_at(revoked, "initiating_entity"), "admin");
     json_decref(value);
-    /* Over the first two parts as they stand. */
+    /* The signature covers the first two parts in their encoded form. */
     const uint8_t *dot = memrchr(token.data, '.', token.len);
     EVP_MD_CTX *context = EVP_MD_CTX_new();
     expect_eq(EVP_DigestVerifyInit(context, NULL, NULL, NULL, config.hooks[0].signing_key), 1);
@@ -245,17 +245,16 @@ Test(hooks, a_lock_is_told_as_caep_only_when_it_is_somebodys)
     buf_free(&value);
 }
 
-/* What a record says is the store's, but a damaged or newer one must not stop the node that leads, and then the next.
- */
+/* Records come from the store, but a damaged or newer one must not crash the leader and then each of its successors. */
 Test(hooks, a_record_that_is_no_event_is_impossible_not_fatal)
 {
     static const struct {
         const char *bytes;
         size_t len;
     } cases[] = {
-        {"\x0A", 1},             /* cut off */
-        {"\x0A\x01x", 3},        /* a revision that is text */
-        {"\x22\x02\x0A\x05", 4}, /* a grant whose id is cut off */
+        {"\x0A", 1},             /* truncated */
+        {"\x0A\x01x", 3},        /* a revision that is a string */
+        {"\x22\x02\x0A\x05", 4}, /* a grant with a truncated ID */
         {"\x08\x01\x08\x02", 4}, /* two revisions */
         {"\x22\x00\x22\x00", 4}, /* two grants */
     };

@@ -49,7 +49,7 @@ static void read_all(int fd)
     reply[len] = '\0';
 }
 
-/* Sends a request as it stands and returns everything that came back until the server closed. */
+/* Sends a request verbatim and returns everything received until the server closed the connection. */
 static const char *ask(const char *request)
 {
     int fd = dial();
@@ -189,8 +189,8 @@ Test(http, G8_silent_connections_keep_nobody_out)
         silent[i] = dial();
         if (i % 16 != 0)
             continue;
-        assert_status(request("GET", "/healthz"), "200"); /* so all before it have been accepted */
-        ask_again(scraper);                               /* who talks stays */
+        assert_status(request("GET", "/healthz"), "200"); /* Ensures that all earlier connections have been accepted. */
+        ask_again(scraper);                               /* An active connection is not evicted. */
     }
     assert_status(request("GET", "/healthz"), "200");
     ask_again(scraper);

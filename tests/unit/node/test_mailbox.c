@@ -1,4 +1,4 @@
-/* Mail between loops: in order, and never for so long that the loop has no time for anything else. */
+/* Tests mail between loops. It must be delivered in order and must not starve the loop's other work. */
 
 #include "base/check.h"
 #include "base/limits.h"
@@ -15,7 +15,7 @@ static struct numbered {
 } mails[MAILS];
 static uint32_t run;
 
-/* Each takes half of a turn. */
+/* Each mail takes half of an iteration's time budget. */
 static void on_mail(struct mail *mail)
 {
     expect_eq(CONTAINER_OF(mail, struct numbered, mail)->number, run, "in order");
@@ -57,7 +57,7 @@ Test(mailbox, mail_that_takes_long_is_spread_over_many_turns)
     }
 }
 
-/* The loop sleeps when nobody wakes it: this would wait for ever. */
+/* The loop sleeps unless it is woken, so a missing wake-up would make this test hang. */
 Test(mailbox, what_is_posted_behind_mail_that_is_left_is_not_forgotten)
 {
     post(0, 3);

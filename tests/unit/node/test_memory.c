@@ -1,4 +1,4 @@
-/* The bounds on this process' memory, as the kernel tells them in files: here a tree of our own. */
+/* Tests reading the process's memory limits from the kernel's files, using a fake directory tree. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -104,7 +104,7 @@ Test(memory, version_1_and_a_container_that_sees_only_its_own_part)
 
 /* --- malloc itself ------------------------------------------------------------------------------------------------- */
 
-#if defined LAPSE_JEMALLOC /* a sanitizer's gives nothing back */
+#if defined LAPSE_JEMALLOC /* A sanitizer's allocator releases no memory. */
 
 #define PIECES 65536u
 #define PIECE 1024u

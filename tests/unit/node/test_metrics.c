@@ -16,7 +16,7 @@ static const char *render(struct buf *text)
     return (const char *)text->data;
 }
 
-/* What the table's types are called on the page. */
+/* Maps the types in the metrics table to the types on the page. */
 #define TYPE_gauge "gauge"
 #define TYPE_gauge_ms "gauge"
 #define TYPE_counter "counter"
@@ -51,7 +51,7 @@ Test(metrics, what_is_kept_in_milliseconds_is_shown_in_seconds)
 
 #define SECOND_NS (1000ull * 1000 * 1000)
 
-/* One iteration of `work_us` at `at_s`, between two sleeps. */
+/* Simulates one loop iteration that works for `work_us` at `at_s`, between two sleeps. */
 static void turn(struct loop_meter *meter, uint64_t at_s, uint64_t work_us)
 {
     uint64_t end_ns = at_s * SECOND_NS;
@@ -96,7 +96,7 @@ Test(metrics, calls_are_counted_by_method_and_code)
     buf_free(&text);
 }
 
-/* However many methods are called, with whatever codes, the page has room. */
+/* The page must be large enough for all combinations of method and status code. */
 Test(metrics, all_methods_fit_on_the_page)
 {
     struct buf text;

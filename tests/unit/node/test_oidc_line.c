@@ -1,4 +1,4 @@
-/* Whose question a provider is asked next, and that no refresh token is lost on the way. */
+/* Tests the order in which requests are sent to an identity provider, and that no refresh token is lost. */
 
 #include "node/identity/login/limits.h"
 #include "node/identity/login/oidc_line.h"

@@ -1,5 +1,5 @@
-/* Heads of the audit log on a point's stream: what it has kept is asked about before it is served, and what is new is
- * sent, with an audit that the test plays. */
+/* Tests audit log heads on a point's stream, with a simulated audit log. The point's stored head is checked before the
+ * point is served, and new heads are sent to it. */
 #include <string.h>
 
 #include "base/check.h"
@@ -133,7 +133,7 @@ Test(point_heads, a_malformed_head_is_refused_before_the_core_hears_of_it)
     expect_eq(f.n_guard, 0);
 }
 
-/* ---- New ones */
+/* ---- New heads */
 
 static void make_head(uint64_t revision)
 {

@@ -1,4 +1,4 @@
-/* What a point reports: sessions and uses, which the store decides. */
+/* Tests a point's reports of sessions and uses, which the store decides on. */
 #include <stdio.h>
 #include <string.h>
 
@@ -99,7 +99,7 @@ Test(point_reports, a_session_that_is_not_recorded_is_counted_and_the_stream_goe
     send_session(true, 1);
     expect_eq(metric_get(METRIC_POINT_REPORTS_REFUSED), refused + 1);
     expect_not(f.ended);
-    /* Nor does one that no store would take. */
+    /* A report that the store would reject does not close the stream either. */
     lapse_v1_SubscribeRequest odd = {.which_kind = SAYS(session_started),
                                      .kind.session_started = {.session.size = 16, .grant_id = "no id"}};
     odd.kind.session_started.session.bytes[0] = 1;
@@ -140,7 +140,7 @@ Test(point_reports, G8_bounded_reports_of_all_streams_share_the_core_and_each_ha
     other.kind.registration.instance.bytes[0] = 9;
     be_served();
     f.holds_writes = true;
-    f.edge.reports.asked = LIMIT_EDGE_POINT_WRITES - 2; /* as if other streams had them */
+    f.edge.reports.asked = LIMIT_EDGE_POINT_WRITES - 2; /* As if other streams held the slots. */
     for (unsigned i = 1; i <= 5; i++)
         send_session(true, i);
     expect_eq(f.n_asked, 2);
@@ -157,7 +157,7 @@ Test(point_reports, G8_bounded_reports_of_all_streams_share_the_core_and_each_ha
 
 Test(point_reports, a_point_that_returns_waits_for_nobodys_reports)
 {
-    f.edge.reports.asked = LIMIT_EDGE_POINT_WRITES; /* as if other streams had them */
+    f.edge.reports.asked = LIMIT_EDGE_POINT_WRITES; /* As if other streams held the slots. */
     f.registered = true;
     be_served();
     expect_eq(f.edge.reports.asked, LIMIT_EDGE_POINT_WRITES);
@@ -176,7 +176,7 @@ Test(point_reports, a_pong_tells_how_long_all_points_of_the_node_take_to_return)
     expect_eq(last_seen(KIND(pong))->reconnect_window_ms, 16750);
 }
 
-/* The fixture's principal has 1000 requests a second. */
+/* The fixture's principal is limited to 1000 requests per second. */
 Test(point_reports, G8_bounded_reports_are_requests_of_their_principal)
 {
     be_served();
@@ -240,7 +240,7 @@ Test(point_reports, G8_bounded_results_that_nobody_reads_stop_the_line)
     char request_id[LIMIT_REQUEST_ID + 1];
     be_served();
     grpc_request_pause(f.request, true);
-    first_subscription()->writable = false; /* as if 64 KiB were on their way */
+    first_subscription()->writable = false; /* As if 64 KiB were in flight. */
     for (int i = 0; i < 100; i++) {
         (void)snprintf(request_id, sizeof request_id, "u-%d", i);
         send_use(request_id, grant_text(), 1);
@@ -248,8 +248,8 @@ Test(point_reports, G8_bounded_results_that_nobody_reads_stop_the_line)
     expect_eq(f.n_written, 1 + LIMIT_POINT_WRITES, "no more than may be answered");
     grpc_request_pause(f.request, false);
     first_subscription()->writable = true;
-    point_writes_go_on(
-        CONTAINER_OF(first_subscription(), struct point_stream, subscription)); /* as when the connection has room */
+    /* As when the connection becomes writable. */
+    point_writes_go_on(CONTAINER_OF(first_subscription(), struct point_stream, subscription));
     fixture_run();
     expect_eq(f.n_written, 1 + 100, "until they are read");
 }

@@ -1,5 +1,5 @@
-/* A point's stream on its edge: in which order things happen, what the point gets, what it may say, and how it ends.
- * What a core and a cluster make of it is in tests/e2e/test_enforcement.py. */
+/* Tests a point's stream on the edge: the order of steps, the messages that the point receives and may send, and how
+ * the stream closes. tests/e2e/test_enforcement.py covers the core and the cluster. */
 #include <stdio.h>
 #include <string.h>
 
@@ -278,7 +278,7 @@ Test(point_stream, a_cursor_of_another_epoch_gets_resync_and_a_snapshot)
     expect_not_null(strstr(f.seen[1].text, "epoch"));
     expect_eq(f.seen[2].kind, KIND(snapshot_end));
     send_ack(101, 0);
-    assert_ended(LAPSE_INVALID_ARGUMENT, "101"); /* what it held elsewhere counts for nothing here */
+    assert_ended(LAPSE_INVALID_ARGUMENT, "101"); /* State that it received from another node does not count here. */
 }
 
 Test(point_stream, a_cursor_that_fell_off_gets_resync_and_a_snapshot)
@@ -309,7 +309,7 @@ Test(point_stream, a_revision_that_no_quorum_knows_of_is_refused_counted_and_not
     expect_eq(f.n_written, 0);
 }
 
-/* A new instance, which has no cache to go on with. */
+/* Subscribes as a new instance, which knows a history but has no cache to resume from. */
 static void subscribe_knowing(uint64_t epoch, uint64_t revision, const struct chain_head *head)
 {
     lapse_v1_SubscribeRequest first = registration();
@@ -365,7 +365,7 @@ Test(point_stream, a_point_of_a_later_epoch_is_sent_on)
     assert_ended(LAPSE_UNAVAILABLE, "stop this one");
 }
 
-/* --- what it gets ------------------------------------------------------------------------------------------------- */
+/* --- messages to the point ---------------------------------------------------------------------------------------- */
 
 Test(point_stream, it_gets_what_happens_to_usable_grants_in_its_scope_and_nothing_else)
 {
@@ -614,7 +614,7 @@ Test(point_stream, a_point_at_rest_costs_the_core_nothing_and_gets_its_marks_in_
         fixture_run();
     }
     expect(f.n_told == 0 && f.n_woken == 0 && count_seen(KIND(progress)) == 0);
-    /* A revocation may wait for just that. */
+    /* A revocation may be waiting for this confirmation. */
     f.promise.ttl_ms = 0;
     ping_confirming(6, newest() - 1);
     expect(f.n_told == 2 && f.told[0].word == POINT_ACK && f.told[1].word == POINT_PING);
@@ -670,7 +670,7 @@ Test(point_stream, G8_bounded_pings_past_the_rate_end_the_stream)
     expect_eq(f.n_told, 2 * LIMIT_POINT_PINGS_PER_SECOND);
 }
 
-/* Paused, and so much on its way that the stream is not writable. */
+/* Pauses the reader and queues events until the stream is not writable. */
 static void stop_reading(void)
 {
     static const char prose[LIMIT_JUSTIFICATION];
@@ -703,7 +703,7 @@ Test(point_stream, G7_gapless_a_point_that_does_not_read_falls_off_and_resyncs)
 {
     be_served();
     stop_reading();
-    for (int i = 0; i < 100; i++) /* over a ring of 64 */
+    for (int i = 0; i < 100; i++) /* Overflows the ring of 64 events. */
         (void)append_event(STORE_EVENT_ACTIVATED, GRANT_ACTIVE, "db/prod/b");
     grpc_request_pause(f.request, false);
     fixture_run();
@@ -711,8 +711,8 @@ Test(point_stream, G7_gapless_a_point_that_does_not_read_falls_off_and_resyncs)
     expect_eq(last_seen(KIND(snapshot_end))->revision, newest());
 }
 
-/* Were each of thousands woken by what each of the others does, a start of all of them would take their number squared.
- */
+/* If each of thousands of streams were woken by the events of all others, a simultaneous start would take quadratic
+ * time. */
 Test(point_stream, what_other_points_do_is_read_at_the_next_look_and_a_revocation_at_once)
 {
     be_served();
@@ -753,7 +753,7 @@ Test(point_stream, G5_an_ack_of_what_was_never_sent_ends_the_stream)
 {
     int64_t lies = metric_get(METRIC_POINT_INVALID_ACKS);
     be_served();
-    (void)append_event(STORE_EVENT_REQUESTED, GRANT_PENDING, "db/prod/a"); /* passes by */
+    (void)append_event(STORE_EVENT_REQUESTED, GRANT_PENDING, "db/prod/a"); /* Not sent to the point. */
     send_ack(101, 0);
     assert_ended(LAPSE_INVALID_ARGUMENT, "101");
     expect_eq(f.n_told, 0);
@@ -871,7 +871,7 @@ Test(point_stream, G8_bounded_messages_past_the_rate_end_the_stream)
     assert_ended(LAPSE_RESOURCE_EXHAUSTED, "messages");
 }
 
-/* --- how it ends -------------------------------------------------------------------------------------------------- */
+/* --- closing ------------------------------------------------------------------------------------------------------ */
 
 static const struct ending {
     enum lease_end why;

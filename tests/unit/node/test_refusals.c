@@ -1,4 +1,4 @@
-/* What was refused, kept within bounds (G8). */
+/* Tests that the storage for refusals is bounded (G8). */
 #include <stdio.h>
 
 #include "node/limits.h"
@@ -25,7 +25,7 @@ static void refuse(struct refusals *refusals, const char *caller, const char *re
     refusals_count(refusals, &refusal);
 }
 
-/* A different resource each time. */
+/* Adds `n` refusals, each for a different resource. */
 static void flood(struct refusals *refusals, const char *caller, uint32_t n, int64_t time_ms)
 {
     char resource[32];

@@ -1,4 +1,4 @@
-/* The event ring: what G7 (gapless) rests on between the store and a subscriber. */
+/* Tests the event ring, on which G7 (gapless) depends between the store and a subscriber. */
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -29,7 +29,7 @@ static struct ring *ring_with(uint32_t events_max, uint64_t newest)
     return ring;
 }
 
-/* Reads all that is there in batches of 3 and checks that revisions ascend by one. */
+/* Reads all events in batches of 3 and checks that their revisions are consecutive. */
 static uint64_t read_all(struct ring *ring, uint64_t cursor)
 {
     struct ring_event *events[3];
@@ -131,7 +131,7 @@ struct reader {
     bool failed;
 };
 
-/* Sees each revision once, or is told to resync and goes on at the oldest. */
+/* The reader must see each revision once, or get a resync and continue from the oldest revision. */
 static void *read_while_written(void *arg)
 {
     struct reader *reader = arg;

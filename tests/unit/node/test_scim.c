@@ -1,4 +1,4 @@
-/* SCIM's messages as providers send them: what a PATCH or a PUT makes of a user or a group, and what a filter matches. */
+/* Tests SCIM messages as providers send them: the effect of PATCH and PUT on users and groups, and filter matching. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -32,7 +32,7 @@ static void expect_json(const json_t *json, const char *text)
     json_decref(expected);
 }
 
-/* The user dev1, who is inactive, or the group of that name, after a PATCH or a PUT. */
+/* Applies a PATCH or PUT to the inactive user dev1, or to the group of that name, and returns the result. */
 static struct scim_draft after(enum scim_type type, const char *text, struct scim_error *error)
 {
     const struct scim_resource was = {

@@ -1,4 +1,4 @@
-/* How long a revocation waits, and what it may be asked for. */
+/* Tests how long a revocation waits, and which waits a caller may request. */
 
 #include "base/check.h"
 #include "base/clock.h"
@@ -17,7 +17,7 @@ Test(service_revoke, a_wait_ends_a_little_before_the_calls_deadline)
         {60000, 0, 59500},                                       /* 500 ms at most */
         {2000, 0, 1900},                                         /* 5 % */
         {100, 0, 80},                                            /* 20 ms at least */
-        {15, 0, 0},        {2000, 700, 700}, {2000, 1999, 1900}, /* not beyond it, whatever is asked for */
+        {15, 0, 0},        {2000, 700, 700}, {2000, 1999, 1900}, /* a longer requested wait is capped */
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++)
         expect_eq(revoke_wait_ms(cases[i].timeout_ms, false, cases[i].asked_ms), cases[i].expected_ms, "case %zu", i);

@@ -1,5 +1,5 @@
-/* Subscriptions take turns (node/edge/subscription_scheduler.h): watches over real gRPC, a real ring and real
- * subscriptions, more of them than one slice tells; the test plays the core and turns the loop, turn by turn. */
+/* Tests fair scheduling of subscriptions (node/edge/subscription_scheduler.h). Uses real gRPC, a real ring, and more
+ * real subscriptions than one slice can serve. The test acts as the core and runs the loop one iteration at a time. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -18,7 +18,7 @@
 #include "tests/unit/unit.h"
 
 #define EPOCH 7
-#define FIRST 100 /* the ring's revision at the beginning */
+#define FIRST 100 /* The ring's initial revision. */
 #define WATCHES 200
 #define TURNS_MAX 1000
 
@@ -27,8 +27,8 @@ struct watcher {
     struct grpc_channel *channel;
     struct grpc_request *request;
     bool closed, opened;
-    uint64_t newest;  /* the last event's revision; each is one more than the one before */
-    uint32_t told_at; /* the turn in which it came */
+    uint64_t newest;  /* Revision of the last event. Revisions must be consecutive. */
+    uint32_t told_at; /* Loop iteration in which that event arrived. */
 };
 
 static struct {
@@ -36,14 +36,14 @@ static struct {
     struct edge edge;
     struct ring *ring;
     struct watcher watchers[WATCHES];
-    struct watcher asker; /* has no watch, but a question: */
+    struct watcher asker; /* Has no watch, but makes the call `question`. */
     struct grpc_call *question;
     struct mail mail;
     bool answered;
     uint32_t turn;
 } f;
 
-/* --- in place of the edge's connections and the core -------------------------------------------------------------- */
+/* --- replacements for the edge's connections and the core --------------------------------------------------------- */
 
 struct edge_connection *edge_connection_of(const struct grpc_call *call)
 {
@@ -101,7 +101,7 @@ bool core_ask(struct core *core, struct core_call *call)
     return true;
 }
 
-/* An event of about `bytes`; its revision is the next one. */
+/* Appends an event of about `bytes` at the next revision. */
 static void append(size_t bytes)
 {
     uint8_t *text = mem_calloc(1, bytes + 1);
@@ -118,7 +118,7 @@ static void append(size_t bytes)
     subscription_scheduler_ring_grew(&f.edge);
 }
 
-/* --- the question ------------------------------------------------------------------------------------------------- */
+/* --- the unary call ----------------------------------------------------------------------------------------------- */
 
 static void on_question(struct grpc_call *call, struct slice message)
 {
@@ -132,7 +132,7 @@ static void on_answer_mail(struct mail *mail)
     grpc_call_reply(f.question, slice_of(NULL, 0));
 }
 
-/* As the core does, from another thread. */
+/* Responds through the mailbox, as the core does from its thread. */
 static void answer_question(void)
 {
     f.mail.run = on_answer_mail;
@@ -282,7 +282,7 @@ static uint32_t count_at(uint64_t revision)
     return n;
 }
 
-/* Returns how many turns it took. */
+/* Runs until all watchers are at `revision`, and returns the number of iterations. */
 static uint32_t until_all_are_at(uint64_t revision)
 {
     uint32_t before = f.turn;
@@ -334,7 +334,7 @@ Test(subscription_scheduler, nobody_starves_while_events_keep_coming)
     append(10);
     (void)until_all_are_at(FIRST + 1);
     for (int round = 0; round < 300; round++) {
-        append(10); /* in each turn, before anybody has had the one before */
+        append(10); /* One event per iteration, before the previous one is delivered. */
         turn();
         for (int i = 0; i < WATCHES; i++)
             gap_max = f.turn - f.watchers[i].told_at > gap_max ? f.turn - f.watchers[i].told_at : gap_max;

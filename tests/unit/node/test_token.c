@@ -1,4 +1,4 @@
-/* Identity tokens, signed with keys made here: what is good, and each way to forge, borrow or replay one. */
+/* Tests identity tokens with locally generated keys: valid tokens, and each way to forge, misuse or replay one. */
 #include <cjose/cjose.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -71,7 +71,7 @@ static void end(void)
 
 TestSuite(token, .init = begin, .fini = end);
 
-/* A header of text, then as cjose signs it. */
+/* Signs the claims with cjose, using the JSON header `header_text`. */
 static char *sign_with(const cjose_jwk_t *key, const char *header_text, const char *claims)
 {
     json_t *header = json_loads(header_text, 0, NULL);
@@ -94,7 +94,7 @@ static char *encode(const char *text)
     return encoded;
 }
 
-/* Signed by nobody. */
+/* Builds a token without signing it. */
 static char *unsigned_token(const char *header, const char *claims, const char *signature)
 {
     char *first = encode(header), *second = encode(claims);
@@ -116,7 +116,7 @@ static lapse_result verify(const char *token, struct lapse_error *error)
     return result;
 }
 
-/* Takes the token. */
+/* Verifies the token, checks the result, and frees the token. */
 static void expect_reading(char *token, enum lapse_code code, const char *words)
 {
     struct lapse_error error = {.message = ""};
@@ -178,7 +178,7 @@ Test(token, what_is_no_identity_token_is_refused)
                    LAPSE_UNAUTHENTICATED, "crit");
     expect_reading(mem_strdup("not a token"), LAPSE_UNAUTHENTICATED, "not a signed token");
     expect_reading(mem_strdup("AAAA.AAAA"), LAPSE_UNAUTHENTICATED, "three parts");
-    /* libcjose would end the process. */
+    /* libcjose would terminate the process on this input. */
     expect_reading(mem_strdup("AAAAA===.AAAA.AAAA"), LAPSE_UNAUTHENTICATED, "three parts");
     expect_reading(mem_strdup("eyJhbGciOiJFUzI1NiJ9.AAAAA===.AAAA"), LAPSE_UNAUTHENTICATED, "three parts");
     expect_reading(mem_strdup("a.b.c"), LAPSE_UNAUTHENTICATED, "not a signed token");
@@ -190,7 +190,7 @@ Test(token, what_is_no_identity_token_is_refused)
     expect_claims(CLAIMS(", \"sub\": \"8\""), LAPSE_UNAUTHENTICATED, "twice");
 }
 
-/* The token with another signature behind what is signed. Takes `signature`, in base64url. */
+/* Returns a copy of the token with its signature replaced by `signature`, which is in base64url. */
 static char *with_signature(const char *token, const char *signature)
 {
     size_t len = (size_t)(strrchr(token, '.') + 1 - token);
@@ -207,7 +207,7 @@ static char *encode_bytes(const uint8_t *bytes, size_t len)
     return encoded;
 }
 
-/* s becomes n - s, of P-256: whoever sees a signature can make this one. */
+/* Replaces s with n - s on P-256. Any observer of a signature can derive this second valid signature. */
 static void mirror(uint8_t signature[64])
 {
     static const uint8_t n[32] = {0xff, 0xff, 0xff, 0xff, 0,    0,    0,    0,    0xff, 0xff, 0xff,
@@ -238,7 +238,7 @@ Test(token, is_known_again_with_another_signature)
     expect_arr_eq(again, hash, SHA256_BYTES);
     expect_reading(mirrored, LAPSE_OK, "");
     expect_reading(with_signature(token, padded), LAPSE_NOT_FOUND, "not signed by a key");
-    text[strlen(text) - 1]++; /* a bit that means nothing */
+    text[strlen(text) - 1]++; /* Changes an unused padding bit. */
     expect_reading(token, LAPSE_UNAUTHENTICATED, "three parts");
     free(padded);
     free(other);

@@ -1,4 +1,4 @@
-/* Who sees what, by the store's own roles: what a scope limits, and what lifts the limit. */
+/* Tests visibility under the store's roles: what a scope restricts, and what lifts the restriction. */
 
 #include "node/core/core_internal.h"
 #include "tests/unit/store/store_fixture.h"
@@ -6,7 +6,7 @@
 
 static struct store *store;
 
-/* In place of the core. */
+/* These functions replace the core. */
 const struct store *core_call_store(const struct core_call *call)
 {
     (void)call;

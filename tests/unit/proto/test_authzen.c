@@ -1,4 +1,4 @@
-/* The question of POST /access/v1/evaluation, and a bearer token's text. */
+/* Tests the request of POST /access/v1/evaluation, and the format of bearer tokens. */
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -206,7 +206,7 @@ Test(convert, a_word_that_is_no_role_is_refused)
     expect_eq(roles, ROLE_APPROVER | ROLE_OPERATOR);
 }
 
-/* --- what isn't a message ----------------------------------------------------------------------------------------- */
+/* --- invalid messages --------------------------------------------------------------------------------------------- */
 
 Test(convert, text_that_is_not_utf8_is_refused_wherever_it_is)
 {

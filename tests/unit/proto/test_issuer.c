@@ -1,4 +1,4 @@
-/* Issuers: their documents, and how claims, including hostile ones, become names. */
+/* Tests issuer documents, and how claims, including hostile ones, are mapped to names. */
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -1,4 +1,5 @@
-/* JSON by descriptors, as programs receive it. test_json_mapping.py compares it with protobuf's own converter. */
+/* Tests the descriptor-based JSON that programs receive. test_json_mapping.py compares it with protobuf's own
+ * converter. */
 #include <jansson.h>
 
 #include "base/limits.h"

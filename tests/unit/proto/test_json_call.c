@@ -1,4 +1,4 @@
-/* Calls in JSON: the Connect protocol's unary form, and streams of events that resume where they were cut off. */
+/* Tests JSON calls: the Connect protocol's unary form, and event streams that resume after an interruption. */
 
 #include "base/limits.h"
 #include "base/wire.h"
@@ -37,7 +37,7 @@ static void expect_out(const char *wanted)
     buf_clear(&out);
 }
 
-/* The message so far, as JSON. */
+/* Checks the JSON form of the current message. */
 static void expect_message(const char *name, const char *wanted)
 {
     buf_clear(&out);
@@ -148,7 +148,7 @@ Test(json_call, an_event_has_the_id_behind_which_it_is_resumed)
                    "{\"scope\":{\"subject\":\"user:dev1\"},\"epoch\":\"2\",\"revision\":\"50\"}");
 }
 
-/* A browser's URL keeps the position where the stream began, not the present one. */
+/* A browser's URL keeps the position at which the stream started, not the current one. */
 Test(json_call, the_last_id_counts_more_than_the_requests_own_beginning)
 {
     expect(lapse_is_ok(open_stream("/lapse.v1.Grants/Watch", "{\"epoch\":1,\"revision\":7}", "2-50")));

@@ -1,5 +1,5 @@
-/* Calls as JSON on gRPC's port, made of raw frames: what is accepted, what is refused and with which answer, and that
- * no limit is wider than gRPC's. tests/e2e/test_json.py uses real services. */
+/* Tests JSON calls on the gRPC port, using raw frames: accepted requests, error responses, and that no limit is higher
+ * than for gRPC. tests/e2e/test_json.py uses real services. */
 
 #include "base/wire.h"
 #include "net/grpc/limits.h"
@@ -18,7 +18,7 @@ static void on_close(struct grpc_call *call)
     closed++;
 }
 
-/* The service answers with nothing; to "01" that it is not found; "02" waits. */
+/* Returns NOT_FOUND for the grant "01", never responds for "02", and returns an empty message otherwise. */
 static void on_get(struct grpc_call *call, struct slice message)
 {
     struct wire_reader reader = wire_reader(message);
@@ -31,8 +31,8 @@ static void on_get(struct grpc_call *call, struct slice message)
         grpc_call_reply(call, slice_of(NULL, 0));
 }
 
-/* Returns the request's `revision` as progress. With `snapshot` it refuses, or ends at once when nothing is
- * requested. */
+/* Returns the request's `revision` as progress. Rejects a request with `snapshot`, and completes an empty request
+ * immediately. */
 static void on_watch(struct grpc_call *call, struct slice message)
 {
     struct wire_reader reader = wire_reader(message);
@@ -136,7 +136,7 @@ static void expect_output(const char *header, const char *body)
            (const char *)raw.data.data, body);
 }
 
-/* The whole answer. */
+/* Sends a request and checks the complete response. */
 static void expect_answer(const char *const *fields, const char *request, const char *header, const char *body)
 {
     unsigned ends = raw.ends;
@@ -228,7 +228,7 @@ Test(json_transcoder, a_stream_that_never_begins_is_an_http_error)
                   "event: end\ndata: {\"code\":\"ok\",\"message\":\"\"}\n\n");
 }
 
-/* --- what is not taken -------------------------------------------------------------------------------------------- */
+/* --- rejected requests -------------------------------------------------------------------------------------------- */
 
 static void expect_refusal(const char *const *fields, const char *request, const char *header, const char *word)
 {
@@ -292,7 +292,7 @@ Test(json_transcoder, a_grpc_path_has_no_query)
 
 /* --- limits ------------------------------------------------------------------------------------------------------- */
 
-/* Sends as much of a body as the server's window accepts at once; true while it goes on. */
+/* Sends as much of a body as the server's window accepts at once. Returns true if the request is still open. */
 static bool send_piece(uint32_t stream_id)
 {
     static const char piece[16000];
@@ -314,7 +314,7 @@ Test(json_transcoder, a_body_that_is_too_large_is_refused_while_it_comes)
     expect(raw.reset == -1 && !raw.closed, "curl forgets the answer when it may not send the rest");
 }
 
-/* As with gRPC, whose messages are an eighth as long. */
+/* The same limit applies as for gRPC, whose messages are one eighth as long. */
 Test(json_transcoder, all_bodies_of_a_connection_together_are_bounded)
 {
     size_t bytes = 0;

@@ -1,4 +1,4 @@
-/* The meaning of patterns for principals and for texts. */
+/* Tests the patterns for principals and for strings. */
 #include <stdio.h>
 
 #include "base/limits.h"
@@ -55,7 +55,7 @@ Test(policy, any_of_several_patterns_is_enough)
     expect_not(principal_matches_any(patterns, S("user:c")));
 }
 
-/* --- texts -------------------------------------------------------------------------------------------------------- */
+/* --- strings ------------------------------------------------------------------------------------------------------ */
 
 Test(policy, text_patterns_match_the_whole_text)
 {
@@ -125,7 +125,7 @@ Test(policy, text_patterns_match_the_whole_text)
     }
 }
 
-/* A chain of items over the letters a, b, c, as text and with its meaning. */
+/* One item of a random pattern over the letters a, b and c, in the form that the reference matcher uses. */
 struct item {
     bool takes[3];
     uint32_t fewest, most; /* UINT32_MAX: any number */
@@ -157,7 +157,8 @@ static void draw_items(uint32_t *state, struct item items[ITEMS], char *pattern)
     }
 }
 
-/* Whether the items from `i` on match all of the text. Tries every count of each, place by place from the end. */
+/* Reference matcher. Returns true if the items match the whole string. Tries every repeat count at every position, from
+ * the last item to the first. */
 static bool naive_matches(const struct item *items, const char *text)
 {
     size_t len = strlen(text);
@@ -258,7 +259,7 @@ Test(policy, a_text_pattern_has_a_greatest_length)
     expect(lapse_is_ok(text_pattern_validate(S("a{200}b{56}"), NULL)));
 }
 
-/* A backtracking matcher would need longer for these than the universe exists. */
+/* A backtracking matcher would take exponential time on this pattern. */
 Test(policy, the_worst_pattern_takes_time_linear_in_the_text, .timeout = 20)
 {
     char text[LIMIT_JUSTIFICATION + 1];

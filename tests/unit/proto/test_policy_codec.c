@@ -1,4 +1,4 @@
-/* Policies as documents: each has one encoding, and none contradicts itself. */
+/* Tests policy documents: each has exactly one encoding, and contradictory ones are rejected. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -7,7 +7,7 @@
 #include "tests/unit/proto/policy_fixture.h"
 #include "tests/unit/unit.h"
 
-/* Every member of every message. */
+/* Returns rules that set every member of every message. */
 static const struct policy_rule *full_rules(void)
 {
     static struct slice requesters[] = {{(const uint8_t *)"user:dev*", 9}, {(const uint8_t *)"user:ops1", 9}};
@@ -144,7 +144,7 @@ Test(policy_codec, what_is_cut_short_is_refused_at_any_place)
 {
     struct policy policy = full(), *decoded = NULL;
     struct buf bytes = encode(&policy);
-    /* After the last rule, and after each field of the store, the bytes so far are a whole policy, too. */
+    /* A prefix that ends after the last rule, or after one of the store's fields, is also a complete policy. */
     uint32_t whole = 0;
     for (size_t len = 0; len < bytes.len; len++) {
         uint8_t *copy = malloc(len + 1);
@@ -170,7 +170,7 @@ static void expect_bad_bytes(const void *data, size_t len, const char *says)
 }
 
 #define BAD_BYTES(bytes, says) expect_bad_bytes(bytes, sizeof(bytes) - 1, says)
-/* A rule "r" for everybody and everything. */
+/* An encoded rule "r" for all requesters and all resources. */
 #define RULE "\x3A\x09\x0A\x01r\x22\x01*\x32\x01*"
 
 Test(policy_codec, a_policy_has_one_encoding_only)
@@ -180,12 +180,12 @@ Test(policy_codec, a_policy_has_one_encoding_only)
     expect(lapse_is_ok(policy_decode(slice_of(good, sizeof good - 1), &decoded, NULL)));
     policy_free(decoded);
     BAD_BYTES("", "missing");
-    BAD_BYTES("\x0A\x01p\x10\x00" RULE, "canonical");     /* a zero that should be left out */
-    BAD_BYTES("\x0A\x81\x00p" RULE, "canonical");         /* a length that is longer than it need be */
-    BAD_BYTES("\x0A\x01q\x0A\x01p" RULE, "canonical");    /* a field that comes twice */
-    BAD_BYTES("\x0A\x01p\x1A\x00" RULE, "canonical");     /* an empty text */
-    BAD_BYTES("\x0A\x01p\x28\x02" RULE, "canonical");     /* a flag that is neither */
-    BAD_BYTES("\x0A\x01p\x28\x00" RULE, "canonical");     /* a flag that is written though it is not set */
+    BAD_BYTES("\x0A\x01p\x10\x00" RULE, "canonical");     /* a zero that must be omitted */
+    BAD_BYTES("\x0A\x81\x00p" RULE, "canonical");         /* a non-minimal length */
+    BAD_BYTES("\x0A\x01q\x0A\x01p" RULE, "canonical");    /* a duplicate field */
+    BAD_BYTES("\x0A\x01p\x1A\x00" RULE, "canonical");     /* an empty string */
+    BAD_BYTES("\x0A\x01p\x28\x02" RULE, "canonical");     /* a flag that is neither 0 nor 1 */
+    BAD_BYTES("\x0A\x01p\x28\x00" RULE, "canonical");     /* a false flag that must be omitted */
     BAD_BYTES(RULE "\x0A\x01p", "canonical");             /* out of order */
     BAD_BYTES("\x0A\x01p" RULE "\x62\x01x", "canonical"); /* a field of another version */
     BAD_BYTES("\x0A\x01p\x3A\x0B\x0A\x01r\x22\x01*\x32\x01*\x72\x00", "canonical");     /* an empty message */
@@ -425,7 +425,7 @@ Test(policy_validate, a_step_with_a_pattern_may_have_anybody)
     expect(lapse_is_ok(policy_validate(&policy, NULL, NULL)));
 }
 
-/* --- rules among one another -------------------------------------------------------------------------------------- */
+/* --- conflicts between rules -------------------------------------------------------------------------------------- */
 
 static struct policy pair(struct policy_rule first, struct policy_rule second)
 {
@@ -451,7 +451,7 @@ Test(policy_validate, a_rule_that_never_decides_is_refused)
     expect_refused(&policy, 1, "name", -1, "rule part: name: never decides: rule r takes all");
     policy = pair(part, all);
     expect(lapse_is_ok(policy_validate(&policy, NULL, NULL)));
-    /* The deny rule may stand anywhere. */
+    /* The position of the deny rule does not matter. */
     all.deny = true;
     policy = pair(part, all);
     expect_refused(&policy, 0, "name", -1, "rule r denies all");
@@ -468,7 +468,7 @@ Test(policy_validate, a_rule_for_a_role_behind_a_pattern_is_told_to_go_first)
     expect_refused(&policy, 1, "name", -1, "names a role: put it before rule r");
 }
 
-/* Each of these lets the second rule decide something. */
+/* In each of these cases, the second rule decides some request. */
 Test(policy_validate, a_rule_with_less_demands_or_more_reach_is_not_hidden)
 {
     struct policy_rule base = simple().rules[0];

@@ -5,7 +5,7 @@
 
 #define NOW 1767225600000LL
 
-/* The facts that a store would know. */
+/* Facts that a store would provide. */
 struct known {
     bool eligible;
     struct policy_usage usage;
@@ -77,7 +77,7 @@ static void expect_refusal(struct outcome outcome, enum lapse_code code, const c
     expect_null(outcome.decision.rule);
 }
 
-/* --- who and what ------------------------------------------------------------------------------------------------- */
+/* --- principals, resources and actions ---------------------------------------------------------------------------- */
 
 static const struct policy developers = {
     .name = {(const uint8_t *)"dev", 3},
@@ -501,7 +501,7 @@ Test(policy_decide, a_standing_grant_is_still_allowed_while_some_rule_covers_it)
     good.policy = S("p");
     good.state = GRANT_ACTIVE;
     good.requested_ms = NOW;
-    good.deadline_ms = NOW + HOURS(50); /* approved late: its duration is what counts */
+    good.deadline_ms = NOW + HOURS(50); /* Approved late; only its duration counts. */
     expect(policy_still_allows(&policy, &good));
 #define EXPECT_ENDED(change)                                                                                           \
     do {                                                                                                               \
@@ -579,7 +579,7 @@ Test(policy_decide, a_fallback_rule_never_gives_what_another_rule_names)
         expect_not(policy_allows_part(orders[i], 2, &held), "nor does a preview promise a part");
         grant.resource = S("db/*");
         expect(policy_allows_part(orders[i], 2, &held));
-        grant.resource = S("db/test/orders"); /* which only the deny rule names */
+        grant.resource = S("db/test/orders"); /* Only the deny rule names this resource. */
         expect_rule(decide_among(orders[i], 2, "user:dev2", &grant, NULL), "one-resource-for-an-hour");
         expect(policy_keeps(orders[i], 2, &held, NULL, true));
     }

@@ -1,4 +1,4 @@
-/* One person, one name: canonical names, and what belongs to a domain. */
+/* Tests canonical names, which give each person exactly one name, and which names belong to a domain. */
 
 #include "base/check.h"
 #include "proto/grant/grant.h"
@@ -57,7 +57,7 @@ Test(principal, composed_and_decomposed_letters_are_one_name)
     becomes("user:stra\xC3\x9F"
             "e",
             "user:stra\xC3\x9F"
-            "e"); /* not the one who is called strasse */
+            "e"); /* A different user than "strasse". */
 }
 
 Test(principal, a_group_has_one_name_however_it_is_typed)
@@ -68,7 +68,7 @@ Test(principal, a_group_has_one_name_however_it_is_typed)
     becomes("group:CORP%5cdba", "group:CORP%5Cdba");
     becomes("group:Database *", "group:Database%20*");
     becomes("group:100%", "group:100%");
-    becomes("group:a%2520b", "group:a%2520b"); /* which is called "a%20b" */
+    becomes("group:a%2520b", "group:a%2520b"); /* The group named "a%20b". */
     becomes("group:dba", "group:dba");
 }
 
@@ -103,7 +103,7 @@ Test(principal, others_keep_their_names)
                                        "*"};
     for (size_t i = 0; i < ARRAY_LEN(kept); i++)
         becomes(kept[i], kept[i]);
-    becomes("user:Dev1@Partner.example", "user:dev1@partner.example"); /* a person still: in lower case */
+    becomes("user:Dev1@Partner.example", "user:dev1@partner.example"); /* Still a person, so in lower case. */
 }
 
 Test(principal, patterns_of_people_have_one_form_too)
@@ -132,7 +132,7 @@ Test(principal, a_logins_certificate_names_the_same_person)
     becomes("lapse:user:a%252fb", "user:a%2fb");
     becomes("lapse:user:..", "user:..");
     refused("lapse:user:", "names nobody");
-    refused("lapse:user:%40corp.example", "names nobody"); /* whether corp.example is an own domain or not */
+    refused("lapse:user:%40corp.example", "names nobody"); /* Whether or not corp.example is a local domain. */
     refused("lapse:user:%40partner.example", "names nobody");
     refused("lapse:user:a%40b%40c", "two domains");
     refused("lapse:user:%FF", "unprintable");
@@ -155,9 +155,9 @@ Test(principal, what_could_mean_somebody_else_is_refused_aloud)
     refused("user:\xFF", "letters that Unicode knows");
     memset(longest + 5, 'a', LIMIT_PRINCIPAL - 5);
     becomes(longest, longest);
-    longest[LIMIT_PRINCIPAL - 1] = '\xC3'; /* the last letter, torn */
+    longest[LIMIT_PRINCIPAL - 1] = '\xC3'; /* A truncated last character. */
     refused(longest, "letters that Unicode knows");
-    memmove(longest, longest + 5, LIMIT_PRINCIPAL - 5); /* without "user:", which is then put before it */
+    memmove(longest, longest + 5, LIMIT_PRINCIPAL - 5); /* Removes "user:", which is then added back. */
     longest[LIMIT_PRINCIPAL - 6] = 'a';
     refused(longest, "longer than");
 }

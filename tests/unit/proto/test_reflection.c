@@ -1,4 +1,4 @@
-/* Reflection and health, which tools ask of any gRPC server. */
+/* Tests the reflection and health services, which tools expect from any gRPC server. */
 #include <stdatomic.h>
 
 #include "base/check.h"
@@ -49,7 +49,7 @@ Test(reflection, services_are_known_by_their_full_name_only)
     expect_not(descriptor_has_service(slice_str("lapse.v1.Grants.Get")));
 }
 
-/* --- answers ------------------------------------------------------------------------------------------------------ */
+/* --- responses ---------------------------------------------------------------------------------------------------- */
 
 static struct buf answer;
 
@@ -80,7 +80,7 @@ static void ask(uint32_t field, const char *argument)
     buf_free(&request);
 }
 
-/* Occurrence `i` of a field at `path[0]` / `path[1]` / ...; counts them when `value` is NULL. */
+/* Finds occurrence `i` of the field `number` in `message`. Returns false if there is none. */
 static bool nested(struct slice message, uint32_t number, size_t i, struct wire_field *value)
 {
     struct wire_reader reader = wire_reader(message);

@@ -53,11 +53,11 @@ Test(pg_message, what_is_not_postgresql_is_refused)
 {
     static const char *const wrong[] = {
         "GET / HTTP/1.1\r\n",             /* a length of a gigabyte */
-        "\0\0\0\x07\0\3\0\0",             /* shorter than its own head */
+        "\0\0\0\x07\0\3\0\0",             /* shorter than its own header */
         "\0\0\0\x09\0\2\0\0\0",           /* version 2 */
         "\0\0\0\x0c\0\3\0\0user",         /* no NUL */
         "\0\0\0\x0e\0\3\0\0user\0\0",     /* a name without its value */
-        "\0\0\0\x0c\x04\xd2\x16\x2f....", /* a request for TLS with something behind it */
+        "\0\0\0\x0c\x04\xd2\x16\x2f....", /* a TLS request with trailing data */
     };
     static const size_t lengths[] = {16, 8, 9, 12, 14, 12};
     for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {

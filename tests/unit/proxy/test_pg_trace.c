@@ -5,7 +5,7 @@
 #include "client/enforce/db/postgres/pg_trace.h"
 #include "tests/unit/unit.h"
 
-/* What was told, a line each: "text -> result" or "text !! result". */
+/* The reported statements, one per line: "text -> result" or "text !! result". */
 struct fixture {
     struct pg_trace *trace;
     struct pg_frames client, server;
@@ -51,7 +51,7 @@ static void close_fixture(struct fixture *fixture)
     buf_free(&fixture->told);
 }
 
-/* Bytes with "|" for NUL. */
+/* Appends a message. In `body`, "|" represents NUL. */
 static void add(struct fixture *fixture, char type, const char *body)
 {
     char bytes[256];
@@ -67,7 +67,7 @@ static void on_client_frame(void *arg, char type, struct slice front, uint32_t l
     pg_trace_client(fixture->trace, type, front, len, ++fixture->now_us);
 }
 
-/* In pieces of `piece` bytes. Whether all of them can be followed. */
+/* Feeds the client's messages in chunks of `piece` bytes. Returns true if the trace can follow all of them. */
 static bool client_tries(struct fixture *fixture, size_t piece)
 {
     bool good = true;
@@ -166,7 +166,7 @@ Test(pg_trace, after_an_error_what_was_sent_ahead_did_not_run)
     close_fixture(&fixture);
 }
 
-/* Somebody prepares one statement, and then another one by the same name in a way that fails: the first one runs. */
+/* A client prepares a statement, then fails to prepare another one under the same name. The first statement runs. */
 Test(pg_trace, a_step_that_failed_or_was_skipped_changes_no_name)
 {
     struct fixture fixture;
@@ -190,7 +190,7 @@ Test(pg_trace, a_step_that_failed_or_was_skipped_changes_no_name)
     close_fixture(&fixture);
 }
 
-/* Likewise, with what the server skips after a question about a name that there isn't. */
+/* The same applies to messages that the server skips after a Describe of an unknown name. */
 Test(pg_trace, an_error_with_nothing_under_way_is_one_of_a_step_too)
 {
     struct fixture fixture;
@@ -277,7 +277,7 @@ Test(pg_trace, what_comes_beside_a_text_is_counted)
     close_fixture(&fixture);
 }
 
-/* pg_prepared_statements has its text, for a DO that runs it. */
+/* A DO block could read its text from pg_prepared_statements and run it. */
 Test(pg_trace, what_is_prepared_and_never_executed_is_told_in_the_end)
 {
     struct fixture fixture;
@@ -322,7 +322,7 @@ Test(pg_trace, copy_ignores_what_libpq_sends_ahead)
     close_fixture(&fixture);
 }
 
-/* After the bad row the first Sync counts, and what follows runs. */
+/* After the bad row, the first Sync takes effect and later statements run. */
 Test(pg_trace, nothing_hides_behind_a_copy_that_fails)
 {
     struct fixture fixture;
@@ -372,7 +372,7 @@ Test(pg_trace, who_is_far_ahead_has_to_wait)
     close_fixture(&fixture);
 }
 
-/* PostgreSQL cuts a name, and takes the text behind it, which would not be seen here. */
+/* PostgreSQL truncates a long name and accepts the statement after it, which the trace would not see. */
 Test(pg_trace, a_name_that_would_hide_its_statement_is_refused)
 {
     struct buf message;
@@ -411,7 +411,7 @@ Test(pg_trace, passwords_are_left_out_and_nothing_else)
         {"alter /* a */ user a password -- b\n 'c'", "alter /* a */ user a password -- b\n '...'"},
         {"select 1; create role a password $b$ $$ $b$", "select 1; create role a password '...'"},
         {"do $$begin alter role a password 'b'; end$$", "do $$begin alter role a password '...'; end$$"},
-        /* Nobody can hide a statement. */
+        /* A client must not be able to hide a statement. */
         {"/* password ' */ delete from t /* ' */", "/* password ' */ delete from t /* ' */"},
         {"alter role a; -- password '\ndelete from t -- '", "alter role a; -- password '\ndelete from t -- '"},
         {"select run(password 'delete from t')", "select run(password 'delete from t')"},
@@ -427,8 +427,7 @@ Test(pg_trace, passwords_are_left_out_and_nothing_else)
     }
 }
 
-/* As the server reads them with other settings, in other encodings, and with a type of that name, SQL stands in these strings
- * or between them. */
+/* With other settings, other encodings or a type of that name, the server may find SQL in or between these strings. */
 Test(pg_trace, what_may_be_no_password_is_not_hidden_in_silence)
 {
     static const char *const cases[] = {

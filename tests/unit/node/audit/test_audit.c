@@ -1,4 +1,5 @@
-/* The audit database: what is told is there, whatever happens to the node, the file, the disk or the other nodes. */
+/* Tests that the audit database keeps every submitted record despite failures of the node, a file, the disk or other
+ * nodes. */
 
 #include <sched.h>
 #include <stdio.h>
@@ -15,7 +16,7 @@
 #include "tests/unit/node/audit/audit_fixture.h"
 #include "tests/unit/unit.h"
 
-/* Files that were put aside, or all of them at once. */
+/* Returns the number of quarantined files. A quarantined directory counts once. */
 static int count_aside(const struct audit_node *node)
 {
     char command[256];
@@ -35,7 +36,7 @@ static void expect_equal(const struct audit_node *a, const struct audit_node *b)
     expect_str_eq(first, second);
 }
 
-/* --- what is told is there ---------------------------------------------------------------------------------------- */
+/* --- durability --------------------------------------------------------------------------------------------------- */
 
 Test(audit, what_is_told_is_written_and_is_there_after_a_restart)
 {
@@ -46,7 +47,7 @@ Test(audit, what_is_told_is_written_and_is_there_after_a_restart)
     AUDIT_EVENTUALLY(has_all(node, 5000));
     audit_node_stop(node);
     expect_eq(audit_count(node), 5000);
-    /* The store begins at its snapshot, and the log brings the rest again. */
+    /* The store starts from its snapshot, and the log replays the rest. */
     audit_node_start(world, 0, 3000);
     audit_node_tell(node, 5000);
     AUDIT_EVENTUALLY(has_all(node, 5000) && audit_head_revision(node->audit) > 0);
@@ -71,12 +72,12 @@ Test(audit, the_log_may_be_dropped_once_everything_is_on_the_disk)
     audit_world_free(world);
 }
 
-/* --- records gather ----------------------------------------------------------------------------------------------- */
+/* --- batching ----------------------------------------------------------------------------------------------------- */
 
 #define AN_HOUR_US (3600ll * 1000 * 1000)
 #define NAP_US 50000
 
-/* One record is there, and what is told now gathers for an hour, unless something ends that. */
+/* Returns a world with one record written. Further records are batched for an hour unless a flush is triggered. */
 static struct audit_world *gathering_world(void)
 {
     struct audit_world *world = world_with(5000);
@@ -181,7 +182,7 @@ Test(audit, a_new_node_gets_everything_from_the_others)
         audit_node_tell(&world->nodes[i], 6000);
         AUDIT_EVENTUALLY(has_all(&world->nodes[i], 6000));
     }
-    audit_node_start(world, 2, 5500); /* a snapshot from the leader */
+    audit_node_start(world, 2, 5500); /* As after a snapshot from the leader. */
     audit_connect(world);
     audit_node_tell(&world->nodes[2], 6000);
     AUDIT_EVENTUALLY(has_all(&world->nodes[2], 6000));
@@ -266,7 +267,7 @@ Test(audit, what_the_queue_has_no_room_for_is_a_gap_and_never_waited_for)
 {
     struct audit_world *world = audit_world_new();
     struct audit_node *node = &world->nodes[0];
-    /* The thread gets nothing before a flush: so the queue fills up whatever the disk does. */
+    /* The thread receives nothing before a flush, so the queue fills up regardless of disk speed. */
     const uint32_t n = LIMIT_AUDIT_QUEUE_BYTES / 1000 + 10;
     char reason[1000];
     memset(reason, 'r', sizeof reason);
@@ -277,7 +278,7 @@ Test(audit, what_the_queue_has_no_room_for_is_a_gap_and_never_waited_for)
         chain_add(&world->chain, &words);
     audit_node_start(world, 0, 0);
     audit_node_start(world, 1, 0);
-    for (uint32_t told = 0; told < n;) { /* the other one has time */
+    for (uint32_t told = 0; told < n;) { /* Feed the other node slowly. */
         told = n - told > 10000 ? told + 10000 : n;
         audit_node_tell(&world->nodes[1], told);
         AUDIT_EVENTUALLY(has_all(&world->nodes[1], told));
@@ -360,7 +361,8 @@ Test(audit, a_file_that_is_no_database_is_put_aside)
     audit_world_free(world);
 }
 
-/* Sound in itself, but not what the log says: `start` is where the store's snapshot is. */
+/* Creates a database that is self-consistent but contradicts the log. `start` is the revision of the store's
+ * snapshot. */
 static void expect_other_history_put_aside(uint64_t start)
 {
     struct audit_world *world = world_with(300), *fork = audit_world_new();
@@ -402,7 +404,7 @@ static int64_t n_closed(const struct audit_node *node)
     return audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM segments WHERE is_closed");
 }
 
-/* Segments of 1,000 records: three are full. */
+/* Returns a world in which each node has three full segments of 1,000 records. */
 static struct audit_world *world_with_closed(uint32_t nodes)
 {
     struct audit_world *world = world_with(3500);
@@ -429,7 +431,7 @@ Test(audit, a_full_segment_is_closed_with_its_indexes_and_is_one_file)
     audit_world_free(world);
 }
 
-/* Looked through once after it was closed. */
+/* A segment is verified once after it is closed. */
 Test(audit, a_closed_segment_that_was_verified_is_not_hashed_again)
 {
     struct audit_world *world = world_with_closed(1);
@@ -483,7 +485,7 @@ Test(audit, a_closed_segment_that_is_gone_is_fetched_anew)
     expect_one_fetched("rm %s/audit/000000001001.db");
 }
 
-/* Changed together with what the catalog says of it: what follows shows it. */
+/* The segment and its catalog entry are changed together. The following segment reveals the change. */
 Test(audit, a_closed_segment_whose_hashes_were_all_made_anew_does_not_verify)
 {
     struct audit_world *world = world_with_closed(2);
@@ -503,7 +505,7 @@ Test(audit, a_closed_segment_whose_hashes_were_all_made_anew_does_not_verify)
 Test(audit, what_is_older_than_is_kept_is_removed_and_nobody_asks_for_it_again)
 {
     struct audit_world *world = world_with(3500);
-    world->keep_ms = 1499 * 1000; /* there is a record each second */
+    world->keep_ms = 1499 * 1000; /* There is one record per second. */
     for (uint32_t i = 0; i < 2; i++) {
         audit_node_start(world, i, 0);
         audit_set_time(world->nodes[i].audit, AUDIT_TIME_MS + 3500 * 1000);
@@ -526,7 +528,7 @@ Test(audit, what_is_older_than_is_kept_is_removed_and_nobody_asks_for_it_again)
     expect_eq(job.error.code, LAPSE_OK, "an export begins with the hash before it: %s", job.error.message);
     expect(job.response.len > 0 && job.cursor == 2001);
     audit_job_clear(&job);
-    audit_node_start(world, 2, 3500); /* has nothing, and gets what the others still have */
+    audit_node_start(world, 2, 3500); /* Starts empty and fetches what the others retain. */
     audit_connect(world);
     AUDIT_EVENTUALLY(has_all(&world->nodes[2], 3500));
     for (uint32_t i = 0; i < 3; i++)
@@ -567,25 +569,26 @@ Test(audit, on_a_full_disk_the_reserve_takes_what_still_happens_and_room_mends_i
         audit_world_free(world);
         unit_skip("no mount namespaces here");
     }
-    /* The fewer records come at a time, the more SQLite's log grows: the reserve has room for them one by one. */
+    /* SQLite's log grows more with smaller batches. The reserve is large enough for one record at a time. */
     world->reserve_bytes = 4 * 1024 * 1024;
     audit_node_start(world, 0, 0);
     audit_node_tell(node, 100);
     AUDIT_EVENTUALLY(has_all(node, 100));
-    AUDIT_EVENTUALLY(has_reserve(node->dir, world->reserve_bytes)); /* it is made behind the first records */
+    /* The reserve is created after the first records. */
+    AUDIT_EVENTUALLY(has_reserve(node->dir, world->reserve_bytes));
     expect_not(audit_now(node).full);
     fill_disk(node->dir);
-    if (audit_now(node).full) { /* the reserve was given up meanwhile, and filled, too */
+    if (audit_now(node).full) { /* The reserve was released meanwhile, and that space was filled too. */
         (void)snprintf(filler, sizeof filler, "truncate -s -4M %s/filler", node->dir);
         expect_eq(system(filler), 0);
     }
-    /* What SQLite has written may have left room in its files: then it takes more to need the reserve. */
+    /* SQLite's files may contain free space, so more records may be needed before the reserve is used. */
     for (uint64_t told = 300; !audit_now(node).full; told += 200) {
         audit_node_tell(node, told);
         AUDIT_EVENTUALLY(has_all(node, told));
     }
     fill_disk(node->dir);
-    audit_node_tell(node, 20000); /* nowhere: it waits */
+    audit_node_tell(node, 20000); /* There is no space, so the records wait. */
     expect_lt(audit_now(node).revision, 20000);
     expect_not(audit_is_durable(node->audit, 20000));
     (void)snprintf(filler, sizeof filler, "mount -o remount,size=128m %s", node->dir);

@@ -1,4 +1,4 @@
-/* What nodes say to each other about the audit, and what a record is found by: bytes from outside. */
+/* Tests the parsing of untrusted bytes: audit frames between nodes, and the indexed fields of a record. */
 
 #include <stdlib.h>
 
@@ -56,7 +56,7 @@ Test(audit_frame, what_is_cut_or_changed_is_refused_or_another_frame_and_never_a
     chain_grow(&chain, 3);
     struct buf bytes = records_frame(&chain, 1, 3);
     for (size_t len = 0; len < bytes.len; len++)
-        /* Its beginning alone is an answer of "none". */
+        /* The start of the frame alone is a valid response without records. */
         if (lapse_is_ok(audit_frame_decode(slice_of(bytes.data, len), &frame, NULL)))
             expect_eq(frame.records.last, 0, "a cut frame was taken at %zu of %zu", len, bytes.len);
     for (size_t i = 0; i < bytes.len * 8; i++) {
@@ -235,7 +235,8 @@ Test(audit_frame, an_eligibility_is_found_by_whom_it_is_for)
     buf_free(&value);
 }
 
-/* Whose grant was among many learns who had to confirm that, and nothing of the others. */
+/* A user whose grant was part of a bulk revocation may see which points had to confirm it, but nothing about other
+ * users. */
 Test(audit_frame, a_revocation_of_many_is_hidden_where_it_names_somebody_else)
 {
     static const struct {

@@ -56,7 +56,7 @@ Test(audit, a_head_that_comes_back_is_compared_with_what_is_here)
     audit_world_free(world);
 }
 
-/* What a node would say after its disk, with the key, was put back to an older state and went another way. */
+/* Simulates a node whose disk, including its key, was rolled back and whose history then diverged. */
 Test(audit, a_head_of_another_history_is_a_rollback)
 {
     struct audit_world *world = world_with(300), *fork = audit_world_new();
@@ -73,7 +73,7 @@ Test(audit, a_head_of_another_history_is_a_rollback)
     audit_job_init(&job, AUDIT_HEAD);
     audit_node_ask(&world->nodes[0], &job);
     expect_eq(job.revision, 300);
-    /* The first field of a HeadResponse is the head: tag, length of two bytes. */
+    /* The head is the first field of a HeadResponse: a tag, then a two-byte length. */
     struct audit_claim claim;
     struct slice head =
         slice_of(job.response.data + 3, (job.response.data[1] & 0x7f) | (size_t)job.response.data[2] << 7);
@@ -102,7 +102,7 @@ Test(audit, nodes_learn_each_others_keys_and_accept_each_others_heads)
         AUDIT_EVENTUALLY(audit_head_revision(world->nodes[i].audit) > 0);
     }
     struct audit_claim claim = claim_of(&world->nodes[0]);
-    chain_grow(&world->chain, 300); /* a registration behind it */
+    chain_grow(&world->chain, 300); /* Adds a registration after the head. */
     for (uint32_t i = 0; i < 2; i++)
         audit_node_tell(&world->nodes[i], 300);
     expect_eq(check(&world->nodes[1], &claim, 300), AUDIT_UNKNOWN, "its key is not known yet");
@@ -113,7 +113,7 @@ Test(audit, nodes_learn_each_others_keys_and_accept_each_others_heads)
     audit_world_free(world);
 }
 
-/* Opens an audit in the first node's directory after a shell command with it as $D. */
+/* Runs `script` with $D set to the first node's directory, then opens the audit log there. */
 static lapse_result open_after(struct audit_world *world, const char *script, struct lapse_error *error)
 {
     struct audit *audit = NULL;
@@ -141,7 +141,7 @@ Test(audit, a_key_that_is_none_stops_the_start_and_says_why)
 {
     must_refuse_key("echo no key > $D/audit.key; chmod 600 $D/audit.key", "move it away");
     must_refuse_key("mkdir $D/audit.key", "is not a regular file");
-    /* Nobody is there to type it. */
+    /* No passphrase can be entered at startup. */
     must_refuse_key("openssl genpkey -algorithm ed25519 -aes256 -pass pass:x -out $D/audit.key; chmod 600 $D/audit.key",
                     "move it away");
 }
@@ -167,9 +167,9 @@ Test(audit, the_public_key_that_auditors_collect_is_that_of_the_key)
     audit_world_free(world);
 }
 
-/* ---- What must not be believed */
+/* ---- Untrusted data */
 
-/* The revision of the head that evidence ends with. */
+/* Returns the revision of the signed head at the end of an evidence response. */
 static uint64_t signed_now(struct audit_node *node)
 {
     struct audit_job job;
@@ -182,8 +182,8 @@ static uint64_t signed_now(struct audit_node *node)
     return job.revision;
 }
 
-/* Somebody with the disk of a node that is down puts a record behind the others. The log has never said it: the node
- * must not sign it. */
+/* An attacker with access to a stopped node's disk appends a record. The Raft log never contained it, so the node must
+ * not sign it. */
 Test(audit, signs_no_record_of_an_earlier_life_before_the_log_has_said_it)
 {
     struct audit_world *world = world_with(200);
@@ -228,7 +228,8 @@ Test(audit, a_node_that_makes_ever_new_keys_does_not_push_out_those_of_others)
     audit_world_free(world);
 }
 
-/* An older copy of the file, as of a backup: what is missing comes from the others, what is there is compared. */
+/* The file is replaced by an older copy, as from a backup. Missing records are fetched from other nodes, and existing
+ * ones are compared. */
 Test(audit, a_file_that_was_set_back_is_filled_again)
 {
     struct audit_world *world = world_with(400);
@@ -257,7 +258,7 @@ Test(audit, a_file_that_was_set_back_is_filled_again)
     audit_world_free(world);
 }
 
-/* Something else stands where the file must: what happens goes on, and is written when it is gone. */
+/* A directory occupies the file's path. Events continue to be accepted, and are written once it is removed. */
 Test(audit, a_directory_in_the_place_of_the_file_is_waited_out)
 {
     struct audit_world *world = world_with(100);

@@ -1,5 +1,5 @@
-/* What one node, one disk or one program beside the node can't do to the audit: make a node end, forget what it has, or
- * keep silent about what it lacks. */
+/* Tests that no single peer, disk or other program on the host can make a node exit, lose audit records, or fail to
+ * report missing records. */
 
 #include <sqlite3.h>
 #include <stdio.h>
@@ -19,7 +19,7 @@ static void start_with(struct audit_world *world, uint32_t i, uint64_t revision)
     AUDIT_EVENTUALLY(has_all(&world->nodes[i], revision));
 }
 
-/* The store was replaced by a snapshot. */
+/* Simulates the replacement of the store by a snapshot at `revision`. */
 static void jump(struct audit_node *node, uint64_t revision)
 {
     audit_replaced(node->audit, &node->world->chain.places[revision]);
@@ -69,7 +69,7 @@ static void send_nothing(struct audit_node *asker, uint64_t from, uint64_t seque
     buf_free(&frame);
 }
 
-/* True records, but more than were asked for. */
+/* Responds with valid records, but more than were requested. */
 static void send_too_much(struct audit_node *asker, uint64_t asked_id, const struct audit_frame_range *asked)
 {
     send_records(asker, asked_id, asked->sequence, asked->first > 100 ? asked->first - 100 : 1, asked->last);
@@ -88,7 +88,7 @@ Test(audit_hostile, a_piece_that_reaches_into_another_segment_is_refused)
     audit_world_free(world);
 }
 
-/* Node 2 says that nobody needs to remember anything; node 3 lacks the records itself, for now. */
+/* Node 2 claims that no records need to be retained. Node 3 does not have the records yet. */
 static void one_forgets(struct audit_node *asker, uint64_t asked_id, const struct audit_frame_range *asked)
 {
     send_nothing(asker, asked_id, asked->sequence, asked_id == 2 ? UINT64_C(1000000000000000) : 0);
@@ -112,7 +112,7 @@ Test(audit_hostile, one_node_that_keeps_nothing_makes_no_other_forget)
     audit_world_free(world);
 }
 
-/* The last other node is removed while its answer is on the way. */
+/* The last peer is removed while its response is in flight. */
 static void leaves_and_answers(struct audit_node *asker, uint64_t asked_id, const struct audit_frame_range *asked)
 {
     audit_set_peers(asker->audit, (const uint64_t[]){0}, 0);
@@ -132,7 +132,7 @@ Test(audit_hostile, an_answer_that_comes_after_its_node_has_left_is_taken)
     audit_world_free(world);
 }
 
-/* Also where it is the only other one: what only this node has is put aside, not removed. */
+/* Even if that peer is the only one, records that only this node has are quarantined, not deleted. */
 Test(audit_hostile, what_only_this_node_has_is_not_removed_on_the_word_of_others)
 {
     struct audit_world *world = world_with(3500);
@@ -156,7 +156,7 @@ Test(audit_hostile, what_only_this_node_has_is_not_removed_on_the_word_of_others
     audit_world_free(world);
 }
 
-/* Node 3 got what node 1 still had: it hands that on like node 1. */
+/* Node 3 fetched the records that node 1 still had, and serves them as node 1 would. */
 Test(audit_hostile, what_others_keep_no_more_can_be_learned_from_who_has_learned_it)
 {
     struct audit_world *world = world_with(2500);
@@ -168,7 +168,7 @@ Test(audit_hostile, what_others_keep_no_more_can_be_learned_from_who_has_learned
     AUDIT_EVENTUALLY(oldest(&world->nodes[0]) == 2001);
     audit_node_start(world, 2, 2500);
     AUDIT_EVENTUALLY(audit_now(&world->nodes[2]).newest == 2500);
-    audit_job_init(&job, AUDIT_QUERY); /* its reader has the catalog open from now on */
+    audit_job_init(&job, AUDIT_QUERY); /* From now on, its reader has the catalog open. */
     job.page = 1;
     audit_node_ask(&world->nodes[2], &job);
     expect_eq(job.error.code, LAPSE_UNAVAILABLE);
@@ -185,7 +185,7 @@ Test(audit_hostile, what_others_keep_no_more_can_be_learned_from_who_has_learned
 
 /* --- gaps --------------------------------------------------------------------------------------------------------- */
 
-/* Each record behind the first has a gap before it; then nothing happens any more. */
+/* A gap precedes each record after the first. No further events occur. */
 Test(audit_hostile, more_gaps_than_are_noted_are_all_closed_without_anything_new)
 {
     enum { GAPS = LIMIT_AUDIT_GAPS + 10, EVENTS = 10 * GAPS };
@@ -204,7 +204,7 @@ Test(audit_hostile, more_gaps_than_are_noted_are_all_closed_without_anything_new
     audit_world_free(world);
 }
 
-/* Neither has the record before what the other one lacks, but its hash. */
+/* Each node lacks the record that precedes the other's gap, but has its hash. */
 Test(audit_hostile, two_nodes_complete_each_other_though_their_gaps_touch)
 {
     struct audit_world *world = world_with(500);
@@ -224,7 +224,7 @@ Test(audit_hostile, two_nodes_complete_each_other_though_their_gaps_touch)
     audit_world_free(world);
 }
 
-/* Two snapshots of the leader, one right behind the other. */
+/* Two snapshots from the leader arrive in direct succession. */
 Test(audit_hostile, gaps_that_touch_are_one_and_no_damage)
 {
     struct audit_world *world = world_with(500);
@@ -243,7 +243,7 @@ Test(audit_hostile, gaps_that_touch_are_one_and_no_damage)
     audit_world_free(world);
 }
 
-/* A cursor that leads behind the gap; whether the grant had ended by then is in it. */
+/* The cursor points beyond the gap, which may contain the end of the grant. */
 Test(audit_hostile, what_was_in_force_is_not_told_when_its_end_may_lie_in_a_gap)
 {
     struct audit_world *world = world_with(200);
@@ -294,7 +294,7 @@ Test(audit_hostile, what_is_removed_between_two_pages_is_not_left_out_silently)
     audit_world_free(world);
 }
 
-/* Whose grant it is lies in the gap. */
+/* The record that names the grant's owner is in the gap. */
 Test(audit_hostile, who_sees_only_their_own_is_told_of_a_gap_too)
 {
     struct audit_world *world = world_with(200);
@@ -336,7 +336,7 @@ Test(audit_hostile, a_segment_that_the_catalog_does_not_know_is_fetched_anew_onc
 
 Test(audit_hostile, what_is_too_old_at_the_start_is_removed_and_is_no_damage)
 {
-    enum { SEGMENT = 5000, EVENTS = 3 * SEGMENT + 10 }; /* more than is verified at a time */
+    enum { SEGMENT = 5000, EVENTS = 3 * SEGMENT + 10 }; /* More than one verification batch. */
     struct audit_world *world = world_with(EVENTS);
     struct audit_node *node = &world->nodes[0];
     world->segment_records = SEGMENT;
@@ -371,7 +371,7 @@ Test(audit_hostile, of_segments_side_by_side_that_are_gone_only_themselves_are_f
     audit_world_free(world);
 }
 
-/* A cluster of one: nobody else has the records. */
+/* In a single-node cluster, no peer has the records. */
 static void expect_listed_again(const char *damage)
 {
     struct audit_world *world = world_with(3500);
@@ -399,7 +399,7 @@ Test(audit_hostile, a_catalog_that_is_damaged_is_made_anew_from_the_segments)
     expect_listed_again("head -c 9000 /dev/urandom > catalog.db");
 }
 
-/* Verified and closed, so that no start looks at it again: who reads it finds it. */
+/* The segment is closed and verified, so startup does not check it again. A reader must detect the damage. */
 static void expect_found_by_reader(const char *table)
 {
     struct audit_world *world = world_with(3500);
@@ -445,7 +445,7 @@ Test(audit_hostile, damage_of_an_index_that_a_reader_meets_is_mended)
     expect_found_by_reader("records_subject");
 }
 
-/* A node that has forgotten a gap begins in the middle of a segment. */
+/* A node that has discarded a gap starts in the middle of a segment. */
 Test(audit_hostile, a_segment_whose_beginning_is_forgotten_is_closed_and_removed_like_others)
 {
     struct audit_world *world = world_with(3500);
@@ -480,7 +480,7 @@ Test(audit_hostile, a_leader_whose_clock_is_years_ahead_makes_nobody_forget)
     audit_world_free(world);
 }
 
-/* What was put aside, or what somebody has put there, is not a reason to remove records. */
+/* Quarantined or unrelated files must not cause records to be deleted. */
 Test(audit_hostile, files_that_are_not_records_do_not_count_for_what_is_kept)
 {
     struct audit_world *world = world_with(3500);
@@ -500,7 +500,7 @@ Test(audit_hostile, files_that_are_not_records_do_not_count_for_what_is_kept)
     audit_world_free(world);
 }
 
-/* A backup, or somebody who looks. */
+/* For example, a backup or a manual inspection. */
 Test(audit_hostile, a_program_that_reads_a_full_segment_does_not_stop_what_is_written)
 {
     struct audit_world *world = world_with(3000);

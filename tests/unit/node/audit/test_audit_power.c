@@ -1,5 +1,6 @@
-/* Segments of a node that loses power, or is killed, at any moment: while records are written, while a segment gets its
- * indexes, is closed, or is noted. What the audit called durable is there, and what the log brings again fits. */
+/* Tests segments when the node loses power or is killed at any moment: while records are written, or while a segment is
+ * indexed, closed or cataloged. Records reported as durable must survive, and the records that the log replays must
+ * match. */
 
 #include <signal.h>
 #include <stdio.h>
@@ -18,12 +19,12 @@
 #define ROUNDS 40u
 
 struct shared {
-    _Atomic(uint64_t) durable; /* the log may have been dropped up to here */
+    _Atomic(uint64_t) durable; /* The log may be discarded up to this revision. */
     _Atomic(uint64_t) whole;
-    _Atomic(uint64_t) bad; /* databases that did not verify, and gaps: there must be none */
+    _Atomic(uint64_t) bad; /* Number of failed verifications and gaps, which must be 0. */
 };
 
-/* One life of the node, which begins with a store at what was durable, and ends when somebody kills it. */
+/* Runs one incarnation of the node, from the last durable revision until it is killed or has all records. */
 static void live(struct audit_world *world, struct shared *shared, bool forgetful)
 {
     struct audit_node *node = &world->nodes[0];
@@ -75,7 +76,7 @@ static void expect_nothing_lost(bool forgetful)
         expect_eq(atomic_load(&shared->bad), 0, "round %u, durable %llu", round,
                   (unsigned long long)atomic_load(&shared->durable));
     }
-    /* The last life goes on to the end, and another node was never disturbed. */
+    /* Let the last incarnation finish, and compare it with a node that was never interrupted. */
     live(world, shared, false);
     expect_eq(atomic_load(&shared->bad), 0);
     audit_node_start(world, 1, 0);

@@ -1,4 +1,4 @@
-/* Questions to the audit database: pages, waiting, gaps and time. */
+/* Tests queries of the audit database: paging, waiting, gaps and time ranges. */
 
 #include <stdlib.h>
 
@@ -18,7 +18,7 @@ static struct audit_world *running_world_with(uint32_t events)
     return world;
 }
 
-/* Revisions of the records in an answer; 0 behind the last. */
+/* Stores the revisions of a response's records in `out`, and returns their number. */
 static uint32_t revisions(const struct audit_job *job, uint64_t *out, uint32_t max)
 {
     struct wire_reader wire = wire_reader(buf_slice(&job->response));
@@ -49,7 +49,7 @@ static struct audit_job query(uint32_t page)
     return job;
 }
 
-/* Of all records (`of_one` false), or of every tenth. */
+/* Pages through all records or, with `of_one`, through every tenth. */
 static void expect_pages(struct audit_node *node, bool descending, bool of_one)
 {
     struct audit_job job = query(7);
@@ -79,7 +79,7 @@ Test(audit_query, pages_hold_every_record_that_matches_once_in_both_directions)
     audit_world_free(world);
 }
 
-/* A grant of user:dev1 (requested by user:req1) on "db/a" that begins with revision `chain->n + 1`. */
+/* Appends an event about a grant of `subject` on "db/a", requested by user:req1, at revision `chain->n + 1`. */
 static void add_event(struct made_chain *chain, uint32_t id, uint32_t type, const char *subject, int64_t deadline_ms)
 {
     const struct grant grant = {.id = made_grant_id(id),
@@ -99,12 +99,12 @@ static struct audit_world *world_of_grants(void)
     struct made_chain *chain = &world->chain;
     int64_t far = AUDIT_TIME_MS + 100000;
     add_event(chain, 50, 1, "user:dev1", 0);                        /* 2 */
-    add_event(chain, 50, 3, "user:dev1", far);                      /* 3: in force for long */
+    add_event(chain, 50, 3, "user:dev1", far);                      /* 3: in force for a long time */
     add_event(chain, 51, 3, "user:dev2", far);                      /* 4 */
-    add_event(chain, 51, 6, "user:dev2", far);                      /* 5: revoked before */
-    add_event(chain, 52, 3, "user:dev3", AUDIT_TIME_MS + 1000 * 7); /* 6: over, though nobody has recorded it */
+    add_event(chain, 51, 6, "user:dev2", far);                      /* 5: revoked earlier */
+    add_event(chain, 52, 3, "user:dev3", AUDIT_TIME_MS + 1000 * 7); /* 6: expired, but the expiry is not recorded */
     add_event(chain, 53, 3, "user:dev4", far);                      /* 7 */
-    chain_grow(chain, 20);                                          /* others */
+    chain_grow(chain, 20);                                          /* unrelated events */
     add_event(chain, 53, 6, "user:dev4", far);                      /* 21 */
     add_event(chain, 50, 6, "user:dev1", far);                      /* 22 */
     audit_node_start(world, 0, 0);
@@ -172,7 +172,7 @@ Test(audit_query, tells_those_who_see_only_their_own_grants_of_no_other)
     audit_world_free(world);
 }
 
-/* All that match, in pages of `page`; each tenth record is about the same. */
+/* Pages through all matches and expects every tenth record. */
 static void expect_each_tenth(struct audit_node *node, struct audit_filter filter, bool descending, uint64_t events)
 {
     struct audit_job job = query(LIMIT_PAGE);
@@ -219,7 +219,7 @@ Test(audit_query, all_that_a_filter_has_must_hold)
     job.filter.actor = slice_str("user:oncall");
     job.filter.types = (struct event_types){{1 << 3}};
     job.filter.from_ms = AUDIT_TIME_MS + 500 * 1000;
-    job.filter.to_ms = AUDIT_TIME_MS + 534 * 1000; /* revision 534 has this very time */
+    job.filter.to_ms = AUDIT_TIME_MS + 534 * 1000; /* Exactly the time of revision 534. */
     audit_node_ask(&world->nodes[0], &job);
     expect_eq(revisions(&job, got, 1000), 3);
     expect_eq(got[0], 504);
@@ -304,8 +304,8 @@ static uint64_t add_bulk_revocation(struct made_chain *chain)
     return id;
 }
 
-/* More revocations of many than can be at work at once, of the same person for the same reason, lie in the segments
- * before: the one that ended the grant is still found. */
+/* Earlier segments contain more bulk revocations than can run concurrently, all of the same person for the same reason.
+ * The one that revoked the grant must still be found. */
 Test(audit_query, evidence_has_the_bulk_revocation_that_was_at_work_and_not_the_first_ones)
 {
     struct audit_world *world = audit_world_new();

@@ -1,7 +1,6 @@
-/* Leases: no promise runs at the moment a LEASE_EXPIRED receipt is proposed, whatever the network, the clocks and the
- * processes do; and nobody is waited for longer than necessary. Each row of the table in
- * docs/design/leases.md has a scenario, which shows a violation when that row's wait is left out.
- */
+/* Tests leases. No lease may still be valid when a LEASE_EXPIRED receipt is proposed, regardless of network, clock and
+ * process faults. No point may be waited for longer than necessary. Each row of the table in docs/design/leases.md has
+ * a scenario that shows a violation if that row's wait is omitted. */
 
 #include "base/check.h"
 #include "node/leases/lease_leader_internal.h"
@@ -10,19 +9,19 @@
 #include "tests/unit/node/leases/lease_fixture.h"
 #include "tests/unit/unit.h"
 
-/* L, Ln + L and X + Ln + L with what drifting clocks and the steps of the fixture add. */
+/* L, Ln + L and X + Ln + L, plus a margin for clock drift and the fixture's step size. */
 #define LEASE_MS 3000
 #define LEASE_MS_MAX 3200
 #define NODE_MS_MAX 3800
 #define TERM_MS_MAX 3900
-#define FAR_MS_MAX 4500 /* where X + Ln is 600 ms more */
+#define FAR_MS_MAX 4500 /* With far nodes, X + Ln is 600 ms longer. */
 
 static struct world *quiet(enum lease_broken broken)
 {
     return world_new(7, broken);
 }
 
-/* Ends a scenario: it was sound, or it is a broken one and the oracle saw that. */
+/* Finishes a scenario. A correct variant must have no violations, and a deliberately broken one must have some. */
 static void finish(struct world *world)
 {
     if (world->broken == LEASE_BROKEN_NOTHING)
@@ -172,7 +171,7 @@ Test(lease, a_new_leader_waits_for_what_its_predecessor_may_have_granted)
     a_new_leader(LEASE_BROKEN_NOTHING, 0);
 }
 
-/* Where a round trip takes longer than X, all evidence is older. */
+/* If a round trip takes longer than X, all evidence is older than X. */
 Test(lease, far_nodes_may_promise_and_a_new_leader_waits_no_longer_for_them)
 {
     a_new_leader(LEASE_BROKEN_NOTHING, 450 * MS);
@@ -191,9 +190,9 @@ Test(lease, a_lease_and_its_evidence_last_as_long_together_at_any_distance)
     }
 }
 
-/* --- Far nodes: older evidence is enough once that is committed --- */
+/* --- Far nodes: older evidence suffices once the setting is committed --------------------------------------------- */
 
-/* Whatever a leader hears of the others is at least so old. */
+/* Returns a world in which a leader's contact with other nodes is always at least `round_trip_us` old. */
 static struct world *apart(enum lease_broken broken, int64_t round_trip_us)
 {
     struct world *world = quiet(broken);
@@ -265,14 +264,14 @@ Test(lease, a_node_that_is_behind_or_too_far_from_the_leader_knows_that)
     finish(world);
 }
 
-/* The old leader's own point, which only the old leader reaches, is promised until its evidence is too old. */
+/* The old leader renews the lease of a point that only it can reach, until its evidence is too old. */
 static void a_new_leader_far_away(enum lease_broken broken)
 {
     struct world *world = apart(broken, 250 * MS);
     world_run(world, LEASE_FAR_AFTER_US / MS);
     expect(store_has_far_nodes(world_leader(world)->store));
     expect_gt(world_point(world, 0)->promise_until_us, world->now_us);
-    world_run(world, 1700); /* so that it pings shortly before that */
+    world_run(world, 1700); /* Makes the point ping shortly before that. */
     world->nodes[0].cut_off = true;
     world_elect(world, 2);
     world_run(world, 20);
@@ -368,7 +367,7 @@ Test(lease, a_node_that_comes_back_does_not_promise_to_a_point_that_was_decided_
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
-    /* Stopped, so that no report of it is lost, which would make it begin anew; what it is told is lost. */
+    /* Pause the node, because a lost report would restart its session. Frames sent to it are lost. */
     point->deaf = true;
     world_run(world, 300);
     world->nodes[1].paused = world->nodes[1].cut_off = true;
@@ -376,8 +375,8 @@ Test(lease, a_node_that_comes_back_does_not_promise_to_a_point_that_was_decided_
     uint64_t barrier = world_revoke(world);
     world_run(world, 5000);
     expect_gt(world->n_held, 0);
-    /* Its admission is older than the decision, which is in no log yet. The point may have confirmed by then, but
-     * LEASE_EXPIRED will take it out of barriers that it knows nothing of. */
+    /* The admission predates the decision, which is not in any log yet. The point may have confirmed meanwhile, but
+     * LEASE_EXPIRED will also remove it from barriers that it does not know about. */
     point->deaf = false;
     world_heal(world, 1);
     world_run(world, 1000);
@@ -393,7 +392,7 @@ Test(lease, a_cut_point_that_answers_late_is_promised_to_again_only_after_anothe
     point->deaf = true;
     uint64_t first = world_revoke(world);
     world_run(world, 100);
-    /* Its word reaches the node, and the node's reaches nobody. */
+    /* The point's ack reaches the node, but the node's report is lost. */
     world->nodes[1].cut_off = true;
     point->received = point->enforced = store_revision(world->nodes[1].store);
     lease_node_ack(world->nodes[1].node, point->stream, point->received, point->enforced);
@@ -416,7 +415,7 @@ Test(lease, a_report_that_comes_twice_counts_once)
     world_connect(world, point, 1);
     world_run(world, 1000);
     expect_gt(point->promise_until_us, world->now_us);
-    /* That it is gone, again: it was true once. */
+    /* Replay the report that the stream is gone, which was true earlier. */
     expect_gt(from->gone.len, 0);
     lease_leader_receive(to->leader, from->id, from->life, from->term, buf_slice(&from->gone), world_clock(to));
     point->silent = true;
@@ -477,7 +476,7 @@ Test(lease, a_point_gets_no_promise_from_the_moment_its_node_has_applied_a_barri
     point->deaf = true;
     (void)world_revoke(world);
     expect_eq(lease_node_promise(node->node, point->stream, world_clock(node)), 0);
-    point->promise_until_us = world->now_us + 3100 * MS; /* the one that was taken by hand */
+    point->promise_until_us = world->now_us + 3100 * MS; /* Accounts for the manual lease renewal above. */
     finish(world);
 }
 
@@ -495,7 +494,7 @@ Test(lease, a_point_gets_no_promise_from_the_moment_its_node_has_applied_its_end
     finish(world);
 }
 
-/* --- Other ends --- */
+/* --- Other ways in which an instance ends ------------------------------------------------------------------------- */
 
 Test(lease, a_goodbye_ends_the_waiting_at_once)
 {
@@ -658,7 +657,7 @@ Test(lease, a_fenced_instance_ends_when_its_promise_has_run_out)
     finish(world);
 }
 
-/* No node reports it. With `others` many more points come and go before the leader looks. */
+/* No node reports the instance. With `others`, that many points register and leave before the leader checks. */
 static void fence_absent_instance(uint32_t others)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
@@ -766,7 +765,7 @@ static uint64_t open_barrier(const struct store *store)
     return 0;
 }
 
-/* Points that the restored state doesn't know may have promises of nodes that still run. */
+/* Points that are unknown to the restored state may hold leases from old nodes that are still running. */
 Test(lease, G10_restorable_nothing_is_confirmed_before_the_old_nodes_last_promises_have_run_out)
 {
     struct world *world = world_new(31, LEASE_BROKEN_NOTHING);
@@ -787,7 +786,7 @@ Test(lease, G10_restorable_nothing_is_confirmed_before_the_old_nodes_last_promis
     world_free(world);
 }
 
-/* The end of their promises isn't known yet, so nothing is decided about them. They wait all the same. */
+/* The expiry of their leases is not known yet, so no decision is made about them. They still count as pending. */
 Test(lease, G10_restorable_before_the_cluster_is_open_nobody_hears_that_all_have_received)
 {
     struct world *world = world_new(32, LEASE_BROKEN_NOTHING);
@@ -853,7 +852,7 @@ static void chaos_step(struct world *world, uint32_t *cut)
         break;
     case 2:
         if (node != *cut && prng_chance(prng, 50)) {
-            /* The old leader may sleep through it. */
+            /* The old leader may be paused during the election. */
             world->nodes[world->leader].paused = prng_chance(prng, 30);
             world_elect(world, node);
         }
@@ -876,7 +875,7 @@ static void chaos_step(struct world *world, uint32_t *cut)
         world_disconnect(world, point);
         break;
     case 9:
-        /* A process that wakes up acts on what it knew before it hears anything new. */
+        /* A resumed process acts on its old state before it receives any new frame. */
         if (node != world->leader && node != *cut && !world->nodes[node].paused)
             world->nodes[node].paused = true;
         else if (node != *cut) {
@@ -911,7 +910,7 @@ static void chaos(uint64_t seed)
         world_run(world, (int64_t)prng_below(&world->prng, 600));
     }
     expect_eq(world->violations, 0, "seed %llu", (unsigned long long)seed);
-    /* All is well again: nothing stays open. */
+    /* Remove all faults. No barrier may remain open. */
     world->lose = world->repeat = 0;
     if (cut != UINT32_MAX)
         world_heal(world, cut);

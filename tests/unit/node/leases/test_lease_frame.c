@@ -1,4 +1,4 @@
-/* Lease frames: what is written is read again, and nothing else is. */
+/* Tests that lease frames decode to what was encoded, and that other input is rejected. */
 
 #include "node/leases/lease_frame.h"
 #include "tests/sim/prng.h"
@@ -91,7 +91,8 @@ Test(lease_frame, a_piece_of_a_frame_is_none_unless_it_ends_where_a_list_item_do
     uint32_t taken = 0;
     for (size_t len = 0; len < out.len; len++)
         taken += lease_frame_decode(slice_of(out.data, len), &frame);
-    /* A ping ends behind each of its three fields; a report behind its sequence and each of the four list items. */
+    /* A prefix is valid after each of the ping's three fields, after the report's sequence, and after each of the four
+     * items. */
     expect_eq(taken, 3 + 1 + 4);
     buf_free(&out);
 }

@@ -1,4 +1,5 @@
-/* One node against a leader that says what the test wants: late, twice, of other lives and terms. */
+/* Tests one node against a scripted leader, whose responses may be late, duplicated, or from other incarnations and
+ * terms. */
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,12 +19,12 @@ struct desk {
     struct store *store;
     struct lease_node *node;
     struct lease_stream *stream;
-    struct lease_frame head; /* of the newest report */
-    struct lease_item item;  /* its first */
+    struct lease_frame head; /* Head of the latest report. */
+    struct lease_item item;  /* First item of that report. */
     uint32_t frames, admitted, ended;
     struct promise_source source;
     struct promise_gate gate;
-    _Atomic int64_t edge_us; /* the clock, as the edge reads it */
+    _Atomic int64_t edge_us; /* The clock as the edge reads it. */
 };
 
 static void on_send(void *arg, uint64_t to, struct slice bytes)
@@ -66,7 +67,7 @@ static int64_t on_clock(void *arg)
 
 static const struct lease_node_io io = {on_send, on_admitted, on_ended, on_progress, on_time};
 
-/* A node with one stream in session 1 of term 3, that has asked for its admission at START_US. */
+/* Returns a node with one stream in session 1 of term 3. It has requested the stream's admission at START_US. */
 static struct desk *desk_new(void)
 {
     struct desk *desk = mem_calloc(1, sizeof *desk);
@@ -117,7 +118,7 @@ static void say(struct desk *desk, struct answer answer, int64_t now_us)
     buf_free(&out);
 }
 
-/* The leader gives session 1, and hears the complete report. */
+/* The leader assigns session 1 and receives the complete report. */
 static struct desk *in_session(void)
 {
     struct desk *desk = desk_new();
@@ -177,7 +178,7 @@ Test(lease_node, an_answer_to_an_earlier_wish_admits_nothing)
 {
     struct desk *desk = in_session();
     struct answer late = good(desk);
-    /* It has told that the stream is gone; the leader counts on that. */
+    /* The node has reported the stream as gone, and the leader relies on that. */
     lease_node_close(desk->node, desk->stream, START_US);
     lease_node_flush(desk->node, START_US);
     expect_eq(desk->item.state, LEASE_GONE);
@@ -210,7 +211,7 @@ Test(lease_node, answers_of_other_lives_sessions_and_terms_are_ignored)
     other.term = 2;
     say(desk, other, START_US);
     expect_eq(promise(desk, START_US), 0);
-    /* Another session: everything is asked for anew, and what the older one grants is void. */
+    /* In a new session, all admissions are requested again, and responses for the old session are void. */
     struct answer older = good(desk);
     say(desk, (struct answer){LIFE, 3, 2, 0, 1, false, START_US}, START_US);
     say(desk, older, START_US);
@@ -260,7 +261,7 @@ Test(lease_node, a_stream_may_close_before_its_callback_comes)
 {
     struct desk *desk = in_session();
     struct lease_stream *newer = lease_node_open(desk->node, fixture_random_id(1), desk, START_US);
-    /* REPLACED is due for the older one. */
+    /* REPLACED is pending for the older stream. */
     lease_node_close(desk->node, desk->stream, START_US);
     lease_node_flush(desk->node, START_US);
     expect_eq(desk->ended, 0);
@@ -268,7 +269,7 @@ Test(lease_node, a_stream_may_close_before_its_callback_comes)
     desk_free(desk);
 }
 
-/* --- Promises on the edge --- */
+/* --- Lease renewals on the edge ----------------------------------------------------------------------------------- */
 
 static struct promise on_edge(struct desk *desk, int64_t now_us)
 {
@@ -345,7 +346,7 @@ Test(lease_node, G5_whatever_ends_an_admission_closes_the_gate)
         else if (way == 4)
             (void)lease_node_open(desk->node, fixture_random_id(1), desk, START_US);
         else
-            fixture_must(desk->store, fixture_register("p1", 2, "*"), T0); /* fences it */
+            fixture_must(desk->store, fixture_register("p1", 2, "*"), T0); /* Fences the point. */
         lease_node_applied(desk->node, START_US);
         promise_source_set(&desk->source, INT64_MAX, TIME_US, START_US);
         expect_eq(on_edge(desk, START_US).ttl_ms, 0, "way %d", way);
@@ -353,7 +354,7 @@ Test(lease_node, G5_whatever_ends_an_admission_closes_the_gate)
     }
 }
 
-/* Returns the moment of its last promise. */
+/* Returns the time of the last lease renewal, in allocated memory. */
 static void *ping_until_refused(void *arg)
 {
     struct desk *desk = arg;

@@ -1,5 +1,5 @@
-/* Words that come late, early, twice or in an odd order: what the leader makes of a node's reports one by one, and what
- * a node makes of barriers that it gets all at once. */
+/* Tests messages that arrive late, early, twice or out of order. Covers how the leader processes a node's reports one
+ * by one, and how a node processes barriers that arrive together. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -9,7 +9,7 @@
 #include "tests/unit/node/leases/lease_fixture.h"
 #include "tests/unit/unit.h"
 
-/* --- A leader that hears one node, frame by frame --- */
+/* --- A leader that receives one node's frames, one at a time ------------------------------------------------------ */
 
 #define NODE 2u
 #define LIFE 9u
@@ -19,9 +19,9 @@ struct desk {
     struct store *store;
     struct lease_leader *leader;
     int64_t now_us;
-    uint64_t session, sequence; /* as the node knows them */
-    uint64_t admitted;          /* the request that was admitted last */
-    bool leased;                /* by the newest answer */
+    uint64_t session, sequence; /* The node's view of them. */
+    uint64_t admitted;          /* The last request admitted. */
+    bool leased;                /* The latest response granted the node's lease. */
     uint32_t answers, progress;
     uint8_t first_level;
     uint32_t receipts[RECEIPT_LEFT + 1]; /* The end of an instance whose lease expired counts as LEASE_EXPIRED. */
@@ -79,7 +79,7 @@ static void run(struct desk *desk, int64_t ms)
     lease_leader_flush(desk->leader, desk->now_us);
 }
 
-/* One report with these items, and no turn of the leader's loop. */
+/* Delivers one report with these items, without running the leader's loop. */
 static void report(struct desk *desk, const struct lease_item *items, uint32_t n, uint64_t follow)
 {
     struct lease_frame head = {.kind = LEASE_REPORT,
@@ -120,7 +120,7 @@ static void report_one(struct desk *desk, struct lease_item item)
     report(desk, &item, 1, 0);
 }
 
-/* The leader has led for long, and the node has its first session. */
+/* Returns a long-established leader and a node in its first session. */
 static struct desk *desk_new(uint32_t points)
 {
     static const struct lease_leader_io io = {on_send, on_propose, evidence_us, time_ms};
@@ -166,7 +166,7 @@ Test(lease_races, a_wish_that_is_repeated_while_it_is_being_granted_takes_nothin
     report_one(desk, item_of(1, LEASE_REQUESTED, 5, 0));
     run(desk, 1);
     expect_eq(desk->admitted, 5);
-    /* With an acknowledgement, sent before the admission had arrived; behind it one that was sent after it had. */
+    /* The first acknowledgement was sent before the admission arrived, and the second one after it. */
     report_one(desk, item_of(1, LEASE_REQUESTED, 5, 1));
     report_one(desk, item_of(1, LEASE_ADMITTED, 0, 2));
     run(desk, 1);
@@ -186,7 +186,7 @@ Test(lease_races, a_wish_that_is_repeated_while_it_is_being_granted_takes_nothin
     desk_free(desk);
 }
 
-/* A node that never says that its report is complete gets no answer, and could fill the leader's memory. */
+/* A node that never marks its report as complete gets no response, and could otherwise fill the leader's memory. */
 Test(lease_races, a_wish_that_is_repeated_waits_once)
 {
     struct desk *desk = desk_new(2);
@@ -231,7 +231,8 @@ Test(lease_races, progress_is_not_told_before_all_points_were_looked_through)
     run(desk, 1);
     uint64_t first = revoke(desk, 1);
     run(desk, 30);
-    /* The first point ends its sessions slowly, and is looked at for that; nobody waits for the others any more. */
+    /* The first point terminates its sessions slowly and is rechecked for that reason. The others are no longer waited
+     * for. */
     for (uint32_t i = 0; i < POINTS; i++)
         items[i] = item_of(i + 1, LEASE_ADMITTED, 0, first);
     items[0].enforced = first - 1;
@@ -260,7 +261,7 @@ Test(lease_races, a_barrier_that_was_received_is_not_forgotten_when_a_newer_one_
     struct lease_item item = item_of(1, LEASE_CUT, 0, first);
     item.enforced = first - 1;
     report_one(desk, item);
-    /* By another leader's word, which had entered the log before ours. */
+    /* Another leader's receipt entered the log first. */
     fixture_must(desk->store, fixture_receipt(second, 1, RECEIPT_ENFORCED, T0), T0);
     for (uint32_t i = 0; i < 40; i++)
         run(desk, 100);
@@ -279,7 +280,7 @@ Test(lease_races, a_receipt_is_proposed_once_while_another_point_is_waited_for)
     uint64_t barrier = revoke(desk, 1);
     run(desk, 1);
     report_one(desk, item_of(1, LEASE_ADMITTED, 0, barrier));
-    /* The other one is waited for; nothing else happens, so the store's revision stays. */
+    /* The leader waits for the other point. Nothing else happens, so the store's revision does not change. */
     for (uint32_t i = 0; i < 30; i++)
         run(desk, 100);
     expect_eq(desk->receipts[RECEIPT_ENFORCED], 1);
@@ -287,7 +288,7 @@ Test(lease_races, a_receipt_is_proposed_once_while_another_point_is_waited_for)
     desk_free(desk);
 }
 
-/* Each end makes the store look through the open barriers: many ends in one entry would hold every core loop. */
+/* Each deregistration makes the store scan the open barriers. Many in one entry would stall every core loop. */
 Test(lease_races, many_points_that_are_waited_out_beside_many_barriers_are_ended_a_few_at_a_time)
 {
     enum { POINTS = 40, BARRIERS = 4000 };
@@ -317,7 +318,8 @@ Test(lease_races, a_leader_learns_of_promises_to_points_whose_registration_it_ha
     struct world_point *point = world_point(world, 1);
     expect_gt(point->promise_until_us, world->now_us);
     world_elect(world, 2);
-    /* The entries are in its log; that they are committed it learns only with one of its own term. */
+    /* The entries are in the new leader's log, but it learns that they are committed only through an entry of its own
+     * term. */
     heir->stuck = true;
     world_run(world, 150);
     heir->stuck = false;
@@ -333,7 +335,7 @@ Test(lease_races, a_node_that_comes_up_again_gets_its_points_admitted_at_once)
     struct world *world = world_new(3, LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     struct lease_node_status status;
-    /* The second life's number of the request is that of the first one's last. */
+    /* The second incarnation's request has the same number as the first incarnation's last request. */
     world_connect(world, point, 1);
     world_run(world, 300);
     world_restart(world, 1);
@@ -344,7 +346,7 @@ Test(lease_races, a_node_that_comes_up_again_gets_its_points_admitted_at_once)
     world_free(world);
 }
 
-/* --- Barriers that a node gets all at once --- */
+/* --- Barriers that reach a node together -------------------------------------------------------------------------- */
 
 static void begin_bulk_revocation(struct world *world)
 {
@@ -376,7 +378,7 @@ Test(lease_races, of_a_bulk_revocation_and_a_revocation_within_it_the_later_end_
     expect(store_barrier_get(world->nodes[0].store, revoked, &within) && swept.revision > within.revision);
     node->stuck = false;
     world_run(world, 5);
-    /* It has received the revocation, and not the bulk revocation's end. */
+    /* The point has received the revocation, but not the completion of the bulk revocation. */
     lease_node_ack(node->node, point->stream, within.revision, within.revision);
     expect_eq(lease_node_promise(node->node, point->stream, world_clock(node)), 0);
     world_free(world);
@@ -402,7 +404,8 @@ Test(lease_races, G5_a_session_that_is_reported_during_a_bulk_revocation_fails_i
     world_free(world);
 }
 
-/* Past the store's limit nobody counts who has confirmed. That nobody is waited for doesn't mean that all have received. */
+/* Beyond the store's limit, confirmations are not tracked. That no point is waited for does not mean that all have
+ * received it. */
 Test(lease_races, of_a_bulk_revocation_that_can_t_be_followed_nobody_hears_that_all_have_received)
 {
     struct world *world = world_new(4, LEASE_BROKEN_NOTHING);
@@ -420,7 +423,7 @@ Test(lease_races, of_a_bulk_revocation_that_can_t_be_followed_nobody_hears_that_
     expect_eq(barrier.revision, 0, "it is at work");
     lease_node_follow(node->node, id);
     world_run(world, 50);
-    node->stuck = true; /* it hears from the leader before it has seen the end itself */
+    node->stuck = true; /* The leader's frame arrives before the node has applied the completion. */
     for (uint32_t i = 0; i < 8; i++)
         world_commit(world, &advance);
     world_run(world, 100);
