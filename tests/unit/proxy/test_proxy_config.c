@@ -82,7 +82,7 @@ Test(proxy_config, a_running_proxy_takes_over_roles_and_settings_but_no_other_se
     buf_free(&held);
 }
 
-/* What an error says is accepted is all that there is. */
+/* Checks that the manual documents each accepted setting that the error for `wrong` lists. That list is complete. */
 static void assert_in_manual(const char *page, const char *wrong)
 {
     char entry[64];

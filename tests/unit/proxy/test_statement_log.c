@@ -57,7 +57,7 @@ static void end(struct statement_lines *lines, const char *more)
     expect_str_eq(digest + strlen("sha256=") + 64, more);
 }
 
-/* The last line of the file. */
+/* Returns the last line of the file. */
 static const char *last_line(const struct fixture *fixture)
 {
     static char text[4096];
@@ -71,7 +71,7 @@ static const char *last_line(const struct fixture *fixture)
     return newline == NULL ? text : newline + 1;
 }
 
-/* Control characters take six times their room. */
+/* A control character takes six bytes when it is escaped. */
 Test(statement_log, a_flood_of_one_statement_is_counted_and_leaves_room_for_others)
 {
     static char comment[8000];
@@ -88,7 +88,7 @@ Test(statement_log, a_flood_of_one_statement_is_counted_and_leaves_room_for_othe
     close_fixture(&fixture);
 }
 
-/* Of what isn't kept nobody knows whether it was the same. */
+/* Truncated statements cannot be treated as duplicates, because their omitted parts may differ. */
 Test(statement_log, a_flood_hides_no_statement_that_only_begins_like_the_last)
 {
     static char text[8000];
@@ -133,7 +133,7 @@ Test(statement_log, a_flood_of_many_statements_is_cut_and_called_incomplete)
     expect_not_null(strstr(record, " incomplete: "));
     expect_not_null(strstr(record, " not written"));
     expect_not_null(strstr(last_line(&fixture), "\"skipped\":"));
-    /* Who comes back has no new share. */
+    /* Reconnecting does not reset the user's quota. */
     lines = lines_of(&fixture, "user:dev1");
     off_t before = size_of(&fixture);
     for (int i = 0; i < 1000; i++) {
@@ -160,7 +160,7 @@ Test(statement_log, what_is_missing_is_named)
     expect(statement_lines_write(lines, "01J", &statement));
     expect_not_null(strstr(last_line(&fixture), "\"values\":[\"no\",\"\\\\xff\"]"), "%s", last_line(&fixture));
     expect_null(strstr(last_line(&fixture), "missing"));
-    statement.values = slice_of(bound, sizeof bound - 2); /* cut off */
+    statement.values = slice_of(bound, sizeof bound - 2); /* Truncated. */
     statement.len = 9000;
     statement.copied = 5;
     expect(statement_lines_write(lines, "01J", &statement));

@@ -1,4 +1,4 @@
-/* A backup is believed only when every byte of it is right, wherever it lies. */
+/* Tests that a backup is accepted only if every byte is correct, wherever the file is stored. */
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -39,7 +39,8 @@ static void place_free(struct place *place)
     blob_unref(place->bytes);
 }
 
-/* DATA_LOSS names the file, the place, and what to do; what the caller had stays. */
+/* Expects DATA_LOSS with a message that gives the file, the position and the next step. The output parameters must be
+ * unchanged. */
 static void expect_damaged(const struct place *place, const char *how, size_t at)
 {
     struct snapshot_meta meta = {0};

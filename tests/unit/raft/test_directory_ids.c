@@ -1,4 +1,4 @@
-/* Which data directory a member came with, and whether it was put back. */
+/* Tests tracking which data directory each member uses, and detecting that a directory was rolled back. */
 
 #include "base/check.h"
 #include "raft/log/small_file.h"
@@ -81,7 +81,7 @@ Test(directory_ids, a_member_that_comes_back_with_less_than_it_had_was_put_back)
     virtual_disk_free(disk);
 }
 
-/* Two of three nodes were put back, and have gone on for hours when the third one comes. */
+/* Two of three nodes were rolled back and have run for hours when the third one connects. */
 Test(directory_ids, a_member_that_was_put_back_shows_also_when_it_has_come_further_since)
 {
     struct disk *disk = virtual_disk_new();
@@ -152,7 +152,7 @@ static struct disk *sample(void)
     return disk;
 }
 
-/* Whichever bit it is: the spare is read, and nobody is accused. */
+/* After any bit flip, the spare copy is read and no member is reported as rolled back. */
 Test(directory_ids, no_flipped_bit_is_believed)
 {
     struct disk *whole = sample();
@@ -170,7 +170,7 @@ Test(directory_ids, no_flipped_bit_is_believed)
     virtual_disk_free(whole);
 }
 
-/* As `cp -a` does it: the same bytes in other files. */
+/* Copies a file like `cp -a`, so that a different file has the same bytes. */
 static void copy_file(struct disk *from, struct disk *to, const char *name)
 {
     uint8_t bytes[2048];
@@ -221,7 +221,7 @@ Test(directory_ids, an_older_copy_in_the_place_of_the_newest_knows_it_too)
 {
     struct disk *disk = sample(), *backup = virtual_disk_new();
     copy_file(disk, backup, "homes");
-    struct directory_ids ids = begun(disk); /* the next start */
+    struct directory_ids ids = begun(disk); /* Simulates the next start. */
     expect_not(ids.was_copied);
     copy_file(backup, disk, "homes");
     expect(opened(disk).was_copied);

@@ -1,4 +1,4 @@
-/* The two disk queues on real threads over a real directory. */
+/* Tests the two disk queues with real threads and a real directory. */
 #include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -84,7 +84,8 @@ static void on_closed(void *arg)
     rig->closed = true;
 }
 
-/* Keeps both disk queues busy: appends without end, a snapshot saved, committed and read again and again. */
+/* Keeps both disk queues busy with continuous appends and with snapshots that are repeatedly saved, committed and
+ * read. */
 static void on_done(void *arg, struct storage_job *job)
 {
     struct rig *rig = arg;
@@ -122,7 +123,7 @@ static void rig_open(struct rig *rig, uint64_t goal)
     expect(lapse_is_ok(disk_posix_open(rig->path, &rig->node.disk, NULL)));
     expect(lapse_is_ok(node_format(&rig->node, NULL, 0)));
     expect(lapse_is_ok(node_open(&rig->node)), "%s", rig->node.error.message);
-    /* Entries of term 1 come after the vote in it. */
+    /* Entries of term 1 require an earlier vote in that term. */
     expect(lapse_is_ok(node_vote(&rig->node, 1, 7)));
     rig->store = store_at(1);
     expect_eq(uv_loop_init(&rig->loop), 0);
@@ -181,7 +182,8 @@ static lapse_result sync_when_it_answers(struct disk *disk, struct disk_file *fi
     return real->sync(disk, file, error);
 }
 
-/* Else whoever makes a node vote faster than its disk writes would keep it silent long after. */
+/* Otherwise a peer that triggers votes faster than the disk can write them would keep the node unresponsive for a long
+ * time. */
 Test(disk_thread, of_many_votes_that_wait_only_the_last_is_written)
 {
     struct rig rig;
@@ -219,7 +221,7 @@ Test(disk_thread, after_a_failure_the_log_queue_answers_aborted)
     expect_eq(uv_run(&rig.loop, UV_RUN_DEFAULT), 0);
     rig.closed = false;
     expect(lapse_is_ok(disk_thread_start(&rig.loop, rig.node.log, on_failed, &rig, &rig.thread, NULL)));
-    submit(&rig, job_of(STORAGE_SNAPSHOT_COMMIT, 5)); /* nothing was saved */
+    submit(&rig, job_of(STORAGE_SNAPSHOT_COMMIT, 5)); /* Fails, because no snapshot was saved. */
     submit(&rig, job_vote(3, 3));
     submit_append(&rig);
     disk_thread_close(rig.thread, on_closed, &rig);
@@ -244,7 +246,7 @@ Test(disk_posix, a_directory_belongs_to_one_process_and_to_nobody_else)
     remove_directory(path);
 }
 
-/* Descriptors of this process whose file has no name any more. */
+/* Returns the number of this process's descriptors that refer to deleted files in `directory`. */
 static int count_removed(const char *directory)
 {
     DIR *stream = opendir("/proc/self/fd");
@@ -277,7 +279,7 @@ Test(disk_posix, a_removed_file_is_gone_at_once_and_nothing_holds_its_space)
         expect_eq(ops->open(disk, "a", false, &file, NULL).code, LAPSE_NOT_FOUND);
     }
     expect_eq(ops->unlink(disk, "a", NULL).code, LAPSE_NOT_FOUND);
-    while (count_removed(path) > 0) /* another thread closes them */
+    while (count_removed(path) > 0) /* Another thread closes them. */
         usleep(1000);
     ops->destroy(disk);
     remove_directory(path);

@@ -1,7 +1,8 @@
-/* What raft/consensus/ relies on in libraft although no documentation of libraft promises it, and the faults that it
- * works around: docs/libraft.md says where. A release of libraft that fails one of these tests needs a change there.
+/* Tests the undocumented libraft behaviour that raft/consensus/ relies on, and the libraft bugs that it works around.
+ * docs/libraft.md lists the places. A libraft release that fails one of these tests requires a change there.
  *
- * libraft gets its memory from here, so that a test sees what is still in use, and what is freed by the wrong one. */
+ * This file provides libraft's allocator, so that a test can detect leaked blocks and blocks freed by the wrong
+ * owner. */
 #include <dlfcn.h>
 #include <raft.h>
 
@@ -10,7 +11,7 @@
 
 #define ELECTION_MS 1000
 
-static void *blocks[256]; /* in use: libraft's, and what was made for it */
+static void *blocks[256]; /* Live blocks, allocated by or for libraft. */
 
 static bool is_in_use(const void *block)
 {
@@ -57,16 +58,19 @@ static void give_back(void *data, void *block)
     free(block);
 }
 
-/* --- One core, node 1, and its steps --- */
+/* --- One core (node 1) and its steps ------------------------------------------------------------------------------ */
 
 static struct raft raft;
-static struct raft_update update; /* of the latest step */
+static struct raft_update update; /* Result of the latest step. */
 static raft_time now_ms = 1000;
 
 static void watch_memory(void)
 {
-    static struct raft_heap heap = {
-        .malloc = take, .calloc = take_zeroed, .realloc = take_more, .free = give_back}; /* the core aligns nothing */
+    static struct raft_heap heap = {/* The core makes no aligned allocations. */
+                                    .malloc = take,
+                                    .calloc = take_zeroed,
+                                    .realloc = take_more,
+                                    .free = give_back};
     raft_heap_set(&heap);
 }
 
@@ -93,7 +97,7 @@ static int time_out(void)
     return step((struct raft_event){.type = RAFT_TIMEOUT});
 }
 
-/* Nodes 1 to `voters` vote, and one more is a spare. */
+/* Returns a configuration with the voters 1 to `voters` and one spare. */
 static struct raft_configuration configuration(unsigned voters)
 {
     struct raft_configuration made;
@@ -114,7 +118,8 @@ static struct raft_entry change(unsigned voters, raft_term term)
     return entry;
 }
 
-/* Entries of term 1, which share a batch: the first is `first`, if it has a type, the others are commands. */
+/* Returns `n` entries of term 1 that share a batch. The first is `first` if that has a type. The others are
+ * commands. */
 static struct raft_entry *entries_of(struct raft_entry first, unsigned n)
 {
     struct raft_entry *entries = raft_calloc(n, sizeof *entries);
@@ -132,7 +137,7 @@ static void begin(void)
     raft_set_election_timeout(&raft, ELECTION_MS);
 }
 
-/* With `n` entries on disk, the first of which is the configuration. */
+/* Starts the core with `n` entries on disk, the first of which is the configuration. */
 static void start(unsigned voters, unsigned n)
 {
     begin();
@@ -156,7 +161,7 @@ static void lead(void)
     expect_eq(raft.state, RAFT_LEADER);
 }
 
-/* Node 2 leads `term`, and has `n` entries behind `index`. */
+/* Delivers AppendEntries from node 2, the leader of `term`, with `n` entries after `index`. */
 static int append(raft_term term, raft_index index, struct raft_entry *entries, unsigned n, raft_index commit)
 {
     struct raft_message message = {.type = RAFT_APPEND_ENTRIES,
@@ -169,7 +174,7 @@ static int append(raft_term term, raft_index index, struct raft_entry *entries, 
     return receive(message);
 }
 
-/* All that libraft still has is freed with it; what is left then is a leak of it or of ours. */
+/* Closes libraft, which frees the blocks that it owns. Any remaining block is a leak in libraft or in the test. */
 static void end(void)
 {
     raft_close(&raft, NULL);
@@ -177,11 +182,11 @@ static void end(void)
         expect_null(blocks[i], "it is nobody's");
 }
 
-/* --- Only the libraft that was tested --- */
+/* --- Only the tested version of libraft is accepted --------------------------------------------------------------- */
 
 static bool copies;
 
-/* This program's own stands before the library's. */
+/* Overrides the library's function. */
 int raft_step(struct raft *core, struct raft_event *event, struct raft_update *out)
 {
     static struct raft_entry copy;
@@ -209,7 +214,7 @@ Test(libraft_release, one_with_other_rules_for_memory_is_refused_with_what_to_do
     consensus_free(core);
 }
 
-/* --- Who owns what --- */
+/* --- Memory ownership --------------------------------------------------------------------------------------------- */
 
 Test(libraft, entries_of_a_start_stay_ours)
 {
@@ -221,7 +226,7 @@ Test(libraft, entries_of_a_start_that_fails_are_freed)
 {
     begin();
     struct raft_entry *entries = entries_of(change(3, 1), 1);
-    *(uint8_t *)entries[0].buf.base = 0; /* no version of the encoding */
+    *(uint8_t *)entries[0].buf.base = 0; /* An invalid encoding version. */
     struct raft_event event = {.type = RAFT_START,
                                .start = {.term = 1, .start_index = 1, .entries = entries, .n_entries = 1}};
     expect_eq(step(event), RAFT_MALFORMED);
@@ -253,14 +258,14 @@ Test(libraft, a_new_leader_s_barrier_is_in_the_core_and_its_batch_is_ours)
 Test(libraft, entries_of_a_leader_are_ours_if_they_are_to_be_written_and_freed_otherwise)
 {
     start(3, 2);
-    /* The second of these it has. */
+    /* The first of these entries is already in the log. */
     struct raft_entry *entries = entries_of((struct raft_entry){0}, 2);
     void *batch = entries[0].batch;
     expect_eq(append(1, 1, entries, 2, 0), 0);
     expect(update.flags & RAFT_UPDATE_ENTRIES);
     expect(update.entries.batch == entries + 1 && update.entries.n == 1 && update.entries.index == 3);
     raft_free(batch);
-    /* All of these it has; then an entry is missing before them. */
+    /* First all entries are already in the log. Then an entry before them is missing. */
     entries[0].batch = entries[1].batch = raft_malloc(1);
     expect_eq(append(1, 1, entries, 2, 0), 0);
     expect(!(update.flags & RAFT_UPDATE_ENTRIES) && !is_in_use(entries[0].batch));
@@ -288,7 +293,7 @@ Test(libraft, the_configuration_of_a_snapshot_is_ours_if_it_is_to_be_written_and
     expect_eq(offer_snapshot(9), 0);
     expect((update.flags & RAFT_UPDATE_SNAPSHOT) && raft.snapshot.installing);
     raft_configuration_close(&update.snapshot.metadata.configuration);
-    /* The one that is handed in when it is written is libraft's. */
+    /* libraft takes ownership of the configuration in the RAFT_PERSISTED_SNAPSHOT event. */
     struct raft_event written = {.type = RAFT_PERSISTED_SNAPSHOT,
                                  .persisted_snapshot = {.last = true, .metadata = {9, 1, configuration(3), 1}}};
     expect_eq(step(written), 0);
@@ -315,7 +320,7 @@ Test(libraft, configurations_that_are_handed_in_are_libraft_s)
     end();
 }
 
-/* --- Fields that we read and write --- */
+/* --- Fields that Lapse reads and writes --------------------------------------------------------------------------- */
 
 static bool grants_a_vote(raft_term term, bool pre_vote)
 {
@@ -368,7 +373,7 @@ Test(libraft, the_bounds_of_waits_can_be_set_without_touching_the_one_under_way)
     expect_eq(raft_timeout(&raft), now_ms + 7);
     expect_eq(time_out(), 0);
     expect_geq(raft_timeout(&raft), now_ms + 5000);
-    /* Its own setter begins the wait anew. */
+    /* libraft's own setter restarts the timeout. */
     raft.candidate_state.randomized_election_timeout = 7;
     raft_set_election_timeout(&raft, 5000);
     expect_geq(raft_timeout(&raft), now_ms + 5000);
@@ -388,7 +393,7 @@ Test(libraft, a_leader_says_whom_it_brings_up_to_date_and_to_whom_it_hands_over)
     end();
 }
 
-/* --- Faults that we work around. One that is mended fails its test: then the way around it can go. --- */
+/* --- Bugs that Lapse works around. If a fix makes a test fail, remove the workaround. ----------------------------- */
 
 Test(libraft, fault_a_sole_voter_leads_without_a_new_term)
 {
@@ -522,7 +527,8 @@ Test(libraft, fault_entries_that_a_snapshot_stands_for_are_taken_for_new_ones)
     struct raft_event written = {.type = RAFT_PERSISTED_SNAPSHOT,
                                  .persisted_snapshot = {.last = true, .metadata = {9, 1, configuration(3), 1}}};
     expect_eq(step(written), 0);
-    struct raft_entry *entries = entries_of((struct raft_entry){0}, 16); /* it reads more than it is given */
+    /* libraft reads past the entries that it is given. */
+    struct raft_entry *entries = entries_of((struct raft_entry){0}, 16);
     expect_eq(append(1, 0, entries, 1, 0), 0);
     expect((update.flags & RAFT_UPDATE_ENTRIES) && update.entries.index == 1);
     raft_free(entries[0].batch);
@@ -575,7 +581,7 @@ Test(libraft, fault_a_leader_believes_who_takes_back_what_it_has_acknowledged)
     lead();
     raft_free(raft.barrier.batch);
     expect_eq(answer(2, 0, 2), 0);
-    /* Node 2 is silent until the leader writes to it with care. */
+    /* Node 2 stays silent until the leader falls back to probing it. */
     for (raft_time until = now_ms + 3 * ELECTION_MS; now_ms < until;) {
         expect_eq(answer(3, 0, 2), 0);
         expect_eq(time_out(), 0);

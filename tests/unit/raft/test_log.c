@@ -1,4 +1,5 @@
-/* What the log does when all is well, what it refuses, and how it stops. Damage and crashes have files of their own. */
+/* Tests the log's normal operation, rejected requests, and how it stops after a failure. Damage and crashes are tested
+ * in separate files. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -193,7 +194,7 @@ Test(log, a_failed_sync_fails_its_whole_group_and_everything_after)
         expect_eq(jobs[i]->error.code, expected[i], "job %d", i);
         storage_job_free(jobs[i]);
     }
-    /* The disk is well again, and yet nothing is tried any more. */
+    /* The disk works again, but the log must not attempt any further operation. */
     expect_eq(node_vote(&node, 9, 1).code, LAPSE_ABORTED);
     expect_eq(virtual_disk_counts(node.disk).syncs, syncs);
     node_free(&node);
@@ -257,7 +258,7 @@ Test(log, low_space_is_told_before_the_disk_is_full)
     node_free(&node);
 }
 
-/* As the audit database and snapshots do. */
+/* Fills the disk, as the audit database and snapshots can. */
 static void fill_disk(struct disk *disk)
 {
     struct disk_file *file;
@@ -419,7 +420,7 @@ Test(log, a_snapshot_being_read_outlives_its_replacement)
     node_free(&node);
 }
 
-/* The state at `index`, as a backup that may be so long. */
+/* Saves the state at `index` as a backup of at most `size` bytes. */
 static lapse_result backup_save(struct node *node, uint64_t index, uint64_t size)
 {
     struct store *store = store_at((int64_t)index);
@@ -525,7 +526,7 @@ Test(log, a_torn_last_write_is_cut_and_reported)
     char name[LOG_NAME_SIZE];
     memcpy(name, node.log->tail.name, sizeof name);
     node_close(&node);
-    /* What a write of the next entry leaves when its first sector did not arrive. */
+    /* Simulate a torn write of the next entry, whose first sector was lost. */
     expect(virtual_disk_flip(node.disk, name, end + 700, 0xFF));
     expect(lapse_is_ok(node_open(&node)));
     expect(node.state.torn_tail_cut);

@@ -1,8 +1,8 @@
-/* The log against a simple model, with crashes everywhere: whatever was acknowledged is there afterwards, and what was
- * not is there as a clean prefix or not at all.
+/* Compares the log with a simple model, with crashes at every point. Acknowledged data must survive. Unacknowledged
+ * data must survive as a clean prefix or not at all.
  *
- * The model keeps what is acknowledged (`now`) and, for the one operation under way, what it would lead to (`next`).
- * After a crash the log must be one of the states between the two. A failure prints the seed. */
+ * The model keeps the acknowledged state (`now`) and the state that the operation in progress would produce (`next`).
+ * After a crash, the log must be in a state between the two. A failure prints the seed. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -15,9 +15,9 @@
 struct model_state {
     uint64_t term, voted_for;
     uint64_t snapshot_index, snapshot_term;
-    uint64_t base; /* index before the first entry that must be there */
+    uint64_t base; /* Index before the first entry that must be present. */
     uint64_t last;
-    uint64_t terms[MODEL_ENTRIES]; /* by index */
+    uint64_t terms[MODEL_ENTRIES]; /* Indexed by log index. */
     uint64_t nonces[MODEL_ENTRIES];
 };
 
@@ -28,7 +28,7 @@ struct model {
     bool formatted;
     struct model_state now;
     struct model_state next;
-    uint64_t append_at; /* the operation under way replaces entries from here on; 0: no APPEND */
+    uint64_t append_at; /* First index that the APPEND in progress replaces, or 0. */
 };
 
 /* ---- what the log must hold ---- */
@@ -55,7 +55,8 @@ static bool rest_matches(const struct log_state *state, const struct model_state
            slice_equal(blob_slice(state->snapshot.configuration), slice_str("configuration"));
 }
 
-/* True when the log is in a state that the operation under way may have left; makes that the acknowledged one. */
+/* Returns true if the operation in progress could have left the log in its current state. That state then becomes the
+ * acknowledged one. */
 static bool model_accepts(struct model *model)
 {
     const struct log_state *state = &model->node.state;
@@ -109,7 +110,7 @@ static bool op_vote(struct model *model)
     return lapse_is_ok(node_vote(&model->node, model->next.term, model->next.voted_for));
 }
 
-/* Up to three jobs in one run, replacing entries from `at` on. */
+/* Runs up to three append jobs together, which replace the entries from index `at`. */
 static bool op_append(struct model *model, uint64_t at)
 {
     struct storage_job *jobs[3] = {0};
@@ -208,7 +209,7 @@ static void model_check(struct model *model, const char *what, uint64_t step)
     model->next = model->now;
 }
 
-/* Opens after a stop; sometimes that is interrupted, too. */
+/* Reopens the log after a stop. The reopening itself is sometimes interrupted. */
 static void model_reopen(struct model *model, bool power, const char *what, uint64_t step)
 {
     node_close(&model->node);
@@ -274,9 +275,9 @@ Test(log_crash, acknowledged_entries_and_votes_survive_random_crashes, .timeout 
     expect(steps >= wanted);
 }
 
-/* ---- a crash at every operation of a fixed story ---- */
+/* ---- a crash at every operation of a fixed scenario ---- */
 
-/* Runs the story until something is not acknowledged; true when it came to its end. */
+/* Runs the scenario until an operation is not acknowledged. Returns true if the scenario completed. */
 static bool run_story(struct model *model)
 {
     if (!op_format(model) || !op_open(model))
@@ -298,7 +299,7 @@ static bool run_story(struct model *model)
     return true;
 }
 
-/* A crash inside log_format leaves nothing that was promised: formatting again must work. */
+/* A crash inside log_format loses no acknowledged data, so formatting again must succeed. */
 static void reformat(struct model *model)
 {
     node_close(&model->node);
@@ -326,7 +327,7 @@ static void crash_story_at(uint64_t stop, uint64_t seed)
                model->node.error.message);
     model->seed = seed;
     model_check(model, "a crash in the story", stop);
-    /* And it goes on. */
+    /* The log must still accept appends. */
     expect(op_append(model, model->now.last + 1));
     node_free(&model->node);
     free(model);

@@ -1,5 +1,5 @@
-/* Damage to a data directory at rest: each byte, each file, each length. Nothing acknowledged may go missing in
- * silence. */
+/* Tests damage to a closed data directory, for each byte, file and length. No acknowledged data may be lost without an
+ * error. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +12,8 @@
 
 static uint64_t nonces[LAST + 1];
 
-/* A small directory with everything in it: several segments, a vote, a snapshot, unsynced watermarks. */
+/* Returns a small directory with every kind of content: several segments, a vote, a snapshot and unsynced
+ * watermarks. */
 static struct node sample(void)
 {
     struct node node = {.disk = virtual_disk_new(), .segment_bytes = 1024};
@@ -35,7 +36,7 @@ static bool whole(const struct node *node)
         store_time_ms(state->store) != 12 || strcmp(state->identity.cluster, FIXTURE_CLUSTER) != 0 ||
         state->identity.node_id != 7)
         return false;
-    /* What the snapshot covers may be absent from the log's front: nothing is lost with it. */
+    /* Entries that the snapshot covers may be missing from the start of the log without any loss. */
     if (state->first_index > 13 || state->first_index + state->n_entries != LAST + 1)
         return false;
     for (uint64_t i = state->first_index; i <= LAST; i++) {
@@ -45,7 +46,8 @@ static bool whole(const struct node *node)
     return true;
 }
 
-/* Opens a damaged copy: whole, or refused with a message that names the file and the way out, and nothing changed. */
+/* Opens a damaged copy. It must either be intact, or be left unchanged and rejected with a message that names the file
+ * and the recovery step. */
 static bool judge(struct node *node, const char *file, const char *how, uint64_t at)
 {
     struct disk *before = virtual_disk_clone(node->disk);
@@ -80,13 +82,13 @@ struct damage_counts {
     uint64_t refused, opened;
 };
 
-/* From one tried byte to the next. */
+/* Returns the distance between tested bytes. */
 static uint64_t stride(void)
 {
     return getenv("LAPSE_FEW") == NULL ? 1 : 5;
 }
 
-/* One flipped bit in each byte: also refused under the file's own name. */
+/* Flips one bit in each byte of the file. A rejection must name this file. */
 static void flip_file(const struct node *intact, const char *file, struct damage_counts *counts)
 {
     uint64_t size = virtual_disk_size(intact->disk, file);
@@ -111,7 +113,7 @@ Test(log_damage, any_flipped_byte_is_refused_or_harmless, .timeout = 0)
     for (size_t i = 0; (file = virtual_disk_name(node.disk, i)) != NULL; i++) {
         struct damage_counts one = {0};
         flip_file(&node, file, &one);
-        /* Not one byte of a snapshot or of the identity is free to change. */
+        /* Any change to a snapshot or to the identity file must be rejected. */
         if (strstr(file, ".snapshot") != NULL || strcmp(file, "identity") == 0)
             expect_eq(one.opened, 0, "%s", file);
         segments += strstr(file, ".segment") != NULL;
@@ -123,7 +125,7 @@ Test(log_damage, any_flipped_byte_is_refused_or_harmless, .timeout = 0)
     node_free(&node);
 }
 
-/* The end of the last record in a segment file. */
+/* Returns the offset of the end of the last record in a segment file. */
 static uint64_t used_bytes(struct disk *disk, const char *file)
 {
     struct segment_scan scan;
@@ -157,7 +159,7 @@ Test(log_damage, any_missing_file_is_refused)
         bool snapshot = strstr(file, ".snapshot") != NULL;
         expect(virtual_disk_remove(node.disk, file));
         if (snapshot) {
-            /* The log reaches back to entry 1 here: nothing is lost with the snapshot. */
+            /* The log starts at entry 1 here, so losing the snapshot loses no data. */
             expect(lapse_is_ok(node_open(&node)), "%s", node.error.message);
             expect_eq(node.state.n_entries, LAST);
         } else {
@@ -231,7 +233,7 @@ Test(log_damage, a_vote_survives_damage_to_one_copy_and_not_to_both)
         expect(lapse_is_ok(node_open(&node)), "%s", node.error.message);
         expect(node.state.term == 2 && node.state.voted_for == 3);
         node_close(&node);
-        /* The open repaired it: now the other copy may go. */
+        /* Opening repaired the first copy, so the other copy may now be damaged. */
         expect(virtual_disk_flip(node.disk, copy == 0 ? "vote-1" : "vote-0", 20, 1));
         expect(lapse_is_ok(node_open(&node)), "%s", node.error.message);
         expect(node.state.term == 2 && node.state.voted_for == 3);
@@ -266,8 +268,8 @@ Test(log_damage, a_vote_copy_from_the_past_is_refused)
     node_free(&node);
 }
 
-/* Adds one entry to a directory of its own segment and puts that segment back to what it was before, as a disk that
- * lied would. Returns the segment's name; the node is open and has acknowledged the entry. */
+/* Appends an entry in a new segment, then reverts the segment to its previous contents, like a disk that lost an
+ * acknowledged write. Stores the segment's name in `name`. */
 static void lose_last_entry(struct node *node, bool restart, char name[LOG_NAME_SIZE])
 {
     uint64_t more[1] = {77}, index = LAST + 1;
@@ -298,7 +300,8 @@ Test(log_damage, less_log_than_was_acknowledged_is_refused)
     node_free(&node);
 }
 
-/* Without any unsynced watermark, too: the watermark that the next start writes knows what the log held. */
+/* This also holds without any unsynced watermark, because the watermark written at the next start records the log's
+ * extent. */
 Test(log_damage, less_log_than_the_durable_mark_knows_is_refused_without_hints)
 {
     struct node node = sample();
@@ -309,8 +312,7 @@ Test(log_damage, less_log_than_the_durable_mark_knows_is_refused_without_hints)
     node_free(&node);
 }
 
-/* Damage inside a run of entries that were synced, with no watermark to tell: the later records are the witnesses.
- */
+/* A synced entry is damaged and no watermark covers it. The later records prove that it had been written. */
 Test(log_damage, a_later_record_is_witness_against_a_bad_one)
 {
     struct node node = sample();
@@ -338,8 +340,8 @@ static size_t payload_size(uint64_t nonce)
     return size;
 }
 
-/* A disk that forgets the zeroing of a replaced suffix: the old record of the right index stands right behind the new
- * ones, whole and with a later term than theirs. Only the chain of checksums tells that it does not belong there. */
+/* The disk loses the zeroing of a replaced suffix. An intact old record with the next index and a later term then
+ * directly follows the new records. Only the checksum chain shows that it is stale. */
 Test(log_damage, a_replaced_record_never_comes_back_behind_its_successor)
 {
     struct node node = {.disk = virtual_disk_new(), .segment_bytes = 1 << 14};
@@ -356,7 +358,7 @@ Test(log_damage, a_replaced_record_never_comes_back_behind_its_successor)
         expect(lapse_is_ok(node_append(&node, 1 + i, i == 0 ? 1 : 3, &old[i], 1)));
     memcpy(name, node.log->tail.name, sizeof name);
     expect(lapse_is_ok(file_load(node.disk, name, &before, &len, NULL)));
-    /* A later leader of term 5 brings an entry of term 2, as Raft allows. */
+    /* A later leader, of term 5, sends an entry of term 2, as Raft allows. */
     expect(lapse_is_ok(node_append(&node, 2, 2, new_one, 1)));
     uint64_t end = node.log->tail.offset;
     node_close(&node);

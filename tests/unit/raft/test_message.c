@@ -1,4 +1,4 @@
-/* Frames between nodes: what is written is read again, and nothing else is. */
+/* Tests that frames between nodes decode to what was encoded, and that other input is rejected. */
 
 #include "base/limits.h"
 #include "base/wire.h"
@@ -49,7 +49,7 @@ static bool accepted(struct slice frame)
     return lapse_is_ok(result);
 }
 
-/* A message of each type with all its fields set. */
+/* Returns a message of the given type with all its fields set. */
 static struct message full(enum message_type type, struct buf *list)
 {
     struct message message = sample(type);

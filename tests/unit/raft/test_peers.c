@@ -1,4 +1,4 @@
-/* Whole sets of peers on one loop, over real sockets and certificates. */
+/* Tests several peer sets on one loop, with real sockets and certificates. */
 #include <signal.h>
 
 #include "raft/limits.h"
@@ -23,9 +23,9 @@ struct node {
     bool last_outgoing;
     bool closed;
     bool close_on_frame;
-    struct log_position heard; /* of another node's log */
-    bool suspects;             /* whoever comes: its directory was put back */
-    char members[24];          /* that another node says it knows */
+    struct log_position heard; /* Log position that another node reported. */
+    bool suspects;             /* Treats every peer's directory as rolled back. */
+    char members[24];          /* Membership that another node reported. */
     unsigned accused;
 };
 
@@ -234,7 +234,7 @@ Test(peers, nodes_tell_those_they_know_who_belongs_to_the_cluster)
 {
     start(1, "lab-1");
     start(2, "lab-1");
-    set_peer(&nodes[1], &nodes[2], 2); /* 2 doesn't know 1 */
+    set_peer(&nodes[1], &nodes[2], 2); /* Node 2 does not know node 1. */
     RUN_UNTIL(linked(1, 2));
     expect_str_eq(nodes[2].members, "a configuration");
     expect_str_eq(nodes[1].members, "");
@@ -252,7 +252,7 @@ Test(peers, a_frame_that_no_correct_node_sends_ends_its_link)
     peers_send(nodes[1].peers, 2, slice_str("nonsense"));
     RUN_UNTIL(nodes[2].downs == 1);
     expect_str_eq(nodes[2].last_error.message, "it sent nonsense");
-    RUN_UNTIL(linked(1, 2)); /* and it may try again */
+    RUN_UNTIL(linked(1, 2)); /* The peer may reconnect. */
 }
 
 Test(peers, a_node_that_was_put_back_is_told_so)
@@ -303,7 +303,7 @@ Test(peers, a_full_queue_and_a_missing_link_drop_whole_frames_and_count_them)
     expect_eq(nodes[2].last_len, 17);
 }
 
-/* ---- links come and go ---- */
+/* ---- disconnects and reconnects ---- */
 
 Test(peers, a_restarted_peer_is_found_again)
 {
@@ -361,7 +361,7 @@ Test(peers, a_moved_peer_is_dialled_at_its_new_address)
 {
     start(1, "lab-1");
     start(2, "lab-1");
-    start_as(&nodes[3], 2, "n2", "lab-1", 0); /* node 2's new place */
+    start_as(&nodes[3], 2, "n2", "lab-1", 0); /* Node 2 at its new address. */
     set_peer(&nodes[1], &nodes[2], 2);
     RUN_UNTIL(linked(1, 2));
     set_peer(&nodes[1], &nodes[3], 2);
@@ -384,7 +384,7 @@ Test(peers, a_set_may_be_closed_from_its_own_callback)
     expect_eq(nodes[2].frames, 1);
 }
 
-/* ---- a process is gone ---- */
+/* ---- detecting that a process has exited ---- */
 
 static void turn(unsigned times)
 {
@@ -405,7 +405,7 @@ Test(peers, a_process_that_ended_is_found_gone_once_each_time)
         close_node(&nodes[2]);
         RUN_UNTIL(nodes[1].gone == times);
         expect_eq(nodes[1].last_gone, 2);
-        turn(20); /* further attempts say nothing new */
+        turn(20); /* Further attempts are not reported. */
         expect_eq(nodes[1].gone, times);
         struct peers_options options = {2, "lab-1", "127.0.0.1", port, 0, 50, 7};
         struct tls_identity *identity = fixture_identity(dir, "n2");
@@ -422,7 +422,7 @@ Test(peers, a_process_that_still_holds_a_link_to_us_is_not_gone)
     start_as(&nodes[3], 3, "n3", "lab-1", 0);
     introduce(1, 2);
     RUN_UNTIL(linked(1, 2) && linked(2, 1));
-    set_peer(&nodes[1], &nodes[3], 2); /* a port that is about to refuse */
+    set_peer(&nodes[1], &nodes[3], 2); /* This port is about to refuse connections. */
     close_node(&nodes[3]);
     RUN_UNTIL(strstr(nodes[1].last_error.message, "refused") != NULL);
     turn(20);
@@ -498,7 +498,7 @@ Test(peers, a_second_process_with_the_same_identity_is_refused_while_the_first_l
                     nodes[3].last_error.message);
     expect(linked(2, 1));
     close_node(&nodes[2]);
-    RUN_UNTIL(peers_is_up(nodes[3].peers, 1, true)); /* the first one is gone: now the second may */
+    RUN_UNTIL(peers_is_up(nodes[3].peers, 1, true)); /* Accepted once the first process is gone. */
 }
 
 Test(peers, a_node_that_dials_itself_under_another_address_is_told_so)

@@ -1,4 +1,4 @@
-/* The replica's behaviour, told in short scenarios. What goes wrong by chance is the simulator's (tests/sim). */
+/* Tests the replica in short scenarios. The simulator (tests/sim) covers random faults. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -69,7 +69,7 @@ Test(replica, nothing_leaves_before_the_vote_is_durable)
     for (uint32_t i = 0; i < 3; i++)
         fixture->nodes[i].hold_disk = true;
     fixture_run(fixture, 2000);
-    /* Pre-votes bind nobody and may leave; no term can begin. */
+    /* Pre-votes are not binding, so they may be sent. No new term can start. */
     for (uint32_t i = 0; i < 3; i++)
         expect_neq(fixture_status(&fixture->nodes[i]).state, REPLICA_LEADER);
     for (uint32_t i = 0; i < 3; i++)
@@ -180,7 +180,7 @@ Test(replica, a_write_with_a_key_survives_the_leader_that_it_was_sent_to)
     fixture_free(fixture);
 }
 
-/* A role that is given once more might have been taken away since. */
+/* Otherwise a retry could assign a role again that has been removed in the meantime. */
 Test(replica, a_write_is_not_sent_again_when_its_key_may_be_forgotten)
 {
     struct fixture *fixture = three();
@@ -193,7 +193,7 @@ Test(replica, a_write_is_not_sent_again_when_its_key_may_be_forgotten)
     fixture->way_us = 10000;
     fixture_write(follower, &given, 1, 77, LIMIT_CALL_MS);
     fixture_run(fixture, 15);
-    follower->cut_off = true; /* the leader has it; what becomes of it nobody can tell the follower */
+    follower->cut_off = true; /* The leader has the write, but the follower cannot learn the result. */
     fixture_run(fixture, 100);
     const struct store *store = replica_store(fixture_leader(fixture)->replica);
     expect_eq(store_roles_of(store, slice_str("user:dev1")), ROLE_REQUESTER);
@@ -224,7 +224,7 @@ Test(replica, a_refusal_by_the_store_reaches_the_caller_on_a_follower)
     fixture_free(fixture);
 }
 
-/* By somebody without a role. */
+/* A command by a principal without any role. */
 static const struct command no_right = {
     .type = COMMAND_SET_ROLES,
     .principal = {(const uint8_t *)"user:nobody", 11},
@@ -447,7 +447,7 @@ Test(replica, G8_when_memory_gets_tight_whoever_holds_much_is_refused_first)
 
 #define CROWD 1000u
 
-/* Takes away the role that fixture_fill() gave to this principal. */
+/* Removes the role that fixture_fill() assigned to this principal. */
 static void end_role(struct fixture_node *node, struct fixture_write *write, uint32_t principal)
 {
     char member[32];

@@ -1,4 +1,4 @@
-/* A backup is the state of one moment, whatever goes on while it is read, and disturbs nothing that goes on. */
+/* Tests that a backup captures the state at one moment despite concurrent writes, and does not disturb them. */
 
 #include "base/check.h"
 #include "raft/log/backup_file.h"
@@ -57,7 +57,7 @@ static void end(struct taken *taken)
     free(taken);
 }
 
-/* What was read can be restored, to the state at `revision` with that digest. */
+/* Checks that the backup restores to the state with this revision and digest. */
 static void expect_restored(struct taken *taken, uint64_t revision, struct store_digest digest)
 {
     struct snapshot_meta meta;
@@ -115,9 +115,9 @@ Test(replica_backup, a_second_one_waits_for_the_end_of_the_first_whenever_that_c
     struct lapse_error error;
     node->hold_disk = true;
     struct taken *first = take(node, true);
-    fixture_run(fixture, 1); /* its file is being written */
+    fixture_run(fixture, 1); /* Its file is being written. */
     expect_eq(replica_backup_begin(node->replica, &other, &error).code, LAPSE_UNAVAILABLE);
-    replica_backup_end(node->replica, &other); /* never began: ends nothing */
+    replica_backup_end(node->replica, &other); /* It never began, so this has no effect. */
     expect_eq(replica_backup_begin(node->replica, &other, &error).code, LAPSE_UNAVAILABLE);
     end(first);
     struct taken *second = take(node, true);

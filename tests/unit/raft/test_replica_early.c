@@ -1,10 +1,11 @@
-/* Elections that begin before the timeout: when a follower is told that its leader's process is gone, and when a
- * majority hears nothing of the leader. Soon when that is so, and at the cost of an election at most when it isn't. */
+/* Tests elections that start before the election timeout: when a follower learns that the leader's process has exited,
+ * or when a majority receives nothing from the leader. A real failure must lead to a quick election, and a false alarm
+ * must cost at most one election. */
 
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
 
-/* Everybody who runs finds `gone` gone. */
+/* Notifies all running nodes that the process of `gone` has exited. */
 static void tell_all(struct fixture *fixture, const struct fixture_node *gone)
 {
     for (uint32_t i = 0; i < fixture->n; i++)
@@ -25,7 +26,7 @@ static uint64_t begun(const struct fixture *fixture)
     return sum;
 }
 
-/* A running follower beside `other`. */
+/* Returns a follower other than `other`. */
 static struct fixture_node *another_follower(struct fixture *fixture, const struct fixture_node *other)
 {
     const struct fixture_node *leader = fixture_leader(fixture);
@@ -49,7 +50,7 @@ Test(replica_early, the_others_elect_within_milliseconds_when_the_leaders_proces
         struct fixture_node *leader = fixture_leader(fixture);
         expect_leq(fixture->now_us - from_us, 10000);
         expect_eq(fixture_status(leader).term, term + 1);
-        expect_eq(leader->id, old->id == 1 ? 2 : 1); /* the least id begins, the others wait for it */
+        expect_eq(leader->id, old->id == 1 ? 2 : 1); /* The lowest ID starts first, and the others wait for it. */
         expect_eq(begun(fixture), 1);
         fixture_fill(leader, 10, 1);
         fixture_free(fixture);
@@ -152,7 +153,7 @@ Test(replica_early, who_has_granted_a_vote_waits_before_it_begins_itself)
     fixture_kill(old);
     a->hold_disk = b->hold_disk = true;
     tell_all(fixture, old);
-    fixture_run(fixture, 17); /* the first's vote is being written: the second's turn was at 15 ms */
+    fixture_run(fixture, 17); /* The first vote is still being written; the second node was due at 15 ms. */
     expect_eq(begun(fixture), 1);
     a->hold_disk = b->hold_disk = false;
     fixture_run(fixture, 5);
@@ -166,7 +167,7 @@ Test(replica_early, who_was_not_heard_asks_again_soon)
     struct fixture_node *old = fixture_leader(fixture);
     struct fixture_node *a = fixture_follower(fixture), *b = another_follower(fixture, a);
     b->cut_off = true;
-    fixture_fill(old, 5, 1); /* only the other one can lead */
+    fixture_fill(old, 5, 1); /* Only `a` can become leader. */
     fixture_kill(old);
     b->cut_off = false;
     a->cut_off = true;
@@ -201,7 +202,7 @@ Test(replica_early, after_a_wrong_hint_a_follower_is_as_patient_as_before)
     replica_peer_gone(misled->replica, leader->id);
     fixture_run(fixture, 50);
     for (int i = 0; i < 5; i++) {
-        leader->cut_off = true; /* shorter than anybody's patience */
+        leader->cut_off = true; /* Shorter than any node's timeout. */
         fixture_run(fixture, 40);
         expect_eq(fixture_status(misled).state, REPLICA_FOLLOWER);
         expect_eq(fixture_status(misled).leader, leader->id);
@@ -240,7 +241,7 @@ Test(replica_early, wrong_hints_to_all_cost_no_more_than_an_election_and_become_
     }
     for (uint32_t i = 0; i < 3; i++)
         hints += taken(&fixture->nodes[i]);
-    /* One in an election timeout of 150 ms on each node, and a few at the start. */
+    /* Each node takes at most one hint per election timeout of 150 ms, plus a few at the start. */
     expect_leq(hints, 3 * (10000 / 150 + 5));
     expect_leq(fixture_status(fixture_leader(fixture)).term - term, 2 * (10000 / 150 + 5));
     fixture_free(fixture);
@@ -255,7 +256,7 @@ Test(replica_early, a_follower_that_is_misled_again_and_again_stops_listening)
         replica_peer_gone(misled->replica, leader->id);
         fixture_run(fixture, 30);
     }
-    /* 30 s: at 0, 1, 3, 7 and 15 s. */
+    /* Within 30 s, hints are taken at 0, 1, 3, 7 and 15 s. */
     expect_leq(taken(misled), 5);
     expect_eq(fixture_status(misled).hints.wrong, taken(misled));
     expect_eq(fixture_status(leader).term, term);
@@ -309,7 +310,7 @@ Test(replica_early, a_write_on_a_follower_survives_the_death_of_the_leader)
 
 /* --- far nodes --- */
 
-/* 100 ms one way, and an election timeout of ten round trips. */
+/* Returns a cluster with a one-way latency of 100 ms and an election timeout of ten round trips. */
 static struct fixture *far_apart(uint32_t n)
 {
     struct fixture *fixture = fixture_new(n, n);
@@ -320,7 +321,8 @@ static struct fixture *far_apart(uint32_t n)
     return fixture;
 }
 
-/* The others learn of it when their connections end, and the next ones are refused: behind all that it had sent. */
+/* Kills a far node. The others detect this when their connections close and new ones are refused, which is after all
+ * its frames have arrived. */
 static void kill_far(struct fixture_node *node)
 {
     fixture_kill(node);
@@ -345,7 +347,7 @@ Test(replica_early, between_far_nodes_one_election_is_enough_too)
     }
 }
 
-/* Near nodes find out at once whether it is gone. */
+/* Near nodes can determine immediately whether the leader's process has exited. */
 Test(replica_early, a_leader_that_lost_its_links_is_given_up_if_it_is_far)
 {
     struct fixture *near = three(), *far = far_apart(3);
@@ -375,7 +377,7 @@ Test(replica_early, what_a_far_node_writes_is_in_the_log_once)
     fixture_free(fixture);
 }
 
-/* The timeout is the default one, 150 ms: shorter than a round trip. */
+/* The default timeout of 150 ms is shorter than a round trip. */
 Test(replica_early, an_election_timeout_that_is_too_short_for_the_distance_is_lengthened)
 {
     struct fixture *fixture = fixture_new(3, 3);
@@ -393,7 +395,7 @@ Test(replica_early, an_election_timeout_that_is_too_short_for_the_distance_is_le
     fixture_free(fixture);
 }
 
-/* Likewise for how old a command may be that was under way: it is never younger than a round trip. */
+/* The same applies to the maximum age of a command in flight, which is always at least one round trip old. */
 Test(replica_early, a_write_on_a_far_follower_takes_effect_whatever_the_election_timeout)
 {
     struct fixture *fixture = fixture_new(3, 3);
@@ -410,9 +412,9 @@ Test(replica_early, a_write_on_a_far_follower_takes_effect_whatever_the_election
     fixture_free(fixture);
 }
 
-/* --- a leader that says nothing --- */
+/* --- a silent leader ---------------------------------------------------------------------------------------------- */
 
-/* A node that has just begun to follow is as patient as the election timeout. */
+/* Learning period. A node that has just become a follower waits for the full election timeout. */
 #define LEARNING_MS 61000
 
 Test(replica_early, a_leader_that_falls_silent_is_replaced_within_100_ms)
@@ -460,7 +462,7 @@ Test(replica_early, a_leader_given_up_by_mistake_is_given_longer)
         fixture_run(fixture, LEARNING_MS);
         leader = fixture_leader(fixture);
     }
-    /* Each of the others may make the mistake once. */
+    /* Each of the other nodes may suspect the leader wrongly once. */
     expect_leq(fixture_status(leader).term, term + 3);
     fixture_free(fixture);
 }
@@ -488,7 +490,7 @@ Test(replica_early, what_a_node_sleeps_through_is_no_silence)
     const struct fixture_node *leader = fixture_leader(fixture);
     uint64_t term = fixture_status(leader).term;
     for (int i = 0; i < 20; i++) {
-        fixture->now_us += 120000; /* nobody ran */
+        fixture->now_us += 120000; /* All processes were paused. */
         fixture_run(fixture, 30);
     }
     expect_eq(fixture_status(leader).term, term);
@@ -507,7 +509,7 @@ Test(replica_early, a_leader_that_is_often_silent_for_a_while_is_given_longer)
         leader->cut_off = true;
         fixture_run(fixture, silence_ms);
         leader->cut_off = false;
-        fixture_run(fixture, 5000); /* no hint is forgotten for being too soon after another */
+        fixture_run(fixture, 5000); /* Keeps the next hint from being rate-limited. */
         expect_eq(fixture_status(leader).term, term, "after %d ms", silence_ms);
     }
     fixture_free(fixture);
@@ -519,7 +521,7 @@ Test(replica_early, a_leader_of_far_nodes_is_heard_thirty_times_a_second_by_each
     fixture_leader(fixture);
     uint64_t before = fixture->frames_sent;
     fixture_run(fixture, 1000);
-    /* To two nodes, and their answers. */
+    /* Heartbeats to two nodes, and their responses. */
     expect_geq(fixture->frames_sent - before, 4 * 25);
     expect_leq(fixture->frames_sent - before, 4 * 35);
     fixture_free(fixture);

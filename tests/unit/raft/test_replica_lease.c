@@ -1,5 +1,5 @@
-/* What leases need of a replica: frames bound to a term, evidence of it, and writes that are the leader's or nobody's.
- */
+/* Tests what leases need from a replica: frames bound to a term, evidence of leadership, and writes that only the
+ * current leader can commit. */
 
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
@@ -92,7 +92,7 @@ Test(replica_lease, leading_begins_after_the_votes)
     fixture_free(fixture);
 }
 
-/* --- Writes of the leader or nobody --- */
+/* --- Leader-only writes ------------------------------------------------------------------------------------------- */
 
 struct own_write {
     struct replica_write write;
@@ -147,7 +147,7 @@ Test(replica_lease, a_leadership_lost_before_the_flush_ends_the_write)
     struct own_write own;
     leader->cut_off = true;
     write_own(leader, &own);
-    /* Nobody has answered for longer than a leader may believe in itself. */
+    /* No peer responds for longer than a leader may keep its role. */
     for (int i = 0; i < 5; i++) {
         fixture->now_us += 200000;
         replica_tick(leader->replica);

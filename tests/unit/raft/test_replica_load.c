@@ -1,4 +1,5 @@
-/* Applied entries leave memory, and a follower that is far behind gets them from its leader's disk. */
+/* Tests that applied entries are evicted from memory, and that a lagging follower receives them from the leader's
+ * disk. */
 #include "raft/log/log_format.h"
 #include "raft/replica/replica_internal.h"
 #include "tests/unit/raft/replica_fixture.h"

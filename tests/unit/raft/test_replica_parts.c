@@ -15,13 +15,13 @@ static const uint64_t trio[] = {1, 2, 3}, alone = 3;
 
 /* --- Cluster time --- */
 
-/* As node 3, whose wall clock says `wall_us`; the other voters have a second to answer. */
+/* Establishes cluster time as node 3, whose wall clock reads `wall_us`. The other voters have one second to respond. */
 static bool establish(struct cluster_clock *clock, const uint64_t *voters, uint32_t n, int64_t now_us, int64_t wall_us)
 {
     return cluster_clock_establish(clock, &(struct clock_voters){3, voters, n, wall_us}, now_us, SECOND);
 }
 
-/* Whoever says a time here has exact bounds itself. */
+/* Delivers a clock sample from a sender whose own bounds are exact. */
 static void hear(struct cluster_clock *clock, uint64_t from, bool leader, uint64_t era, int64_t time_us,
                  int64_t wall_us, int64_t echo_us, int64_t now_us)
 {
@@ -34,7 +34,7 @@ Test(cluster_clock, a_follower_knows_two_bounds_and_the_truth_lies_between)
     struct cluster_clock clock;
     cluster_clock_init(&clock);
     expect_eq(cluster_clock_now(&clock, 5 * SECOND), 0);
-    /* True cluster time is boot time + 100 s; 3 ms there, 2 ms back. */
+    /* True cluster time is boot time + 100 s. The request takes 3 ms and the response 2 ms. */
     hear(&clock, 1, true, 1, 105 * SECOND + 3000, 0, 5 * SECOND, 5 * SECOND + 5000);
     int64_t truth = 105 * SECOND + 5000;
     expect_eq(cluster_clock_now(&clock, 5 * SECOND + 5000), truth - 2000);
@@ -165,8 +165,8 @@ Test(cluster_clock, from_vague_bounds_a_leader_goes_on_early_and_never_late)
     expect_eq(cluster_clock_now(&clock, 7 * SECOND), 107 * SECOND);
 }
 
-/* Bounds are a round trip apart there, whatever happens. If each leader went on from the upper one, time would run ahead
- * with every election, for good. */
+/* Between far nodes, the bounds are always a round trip apart. If each leader continued from the upper bound, every
+ * election would permanently advance cluster time. */
 Test(cluster_clock, between_far_nodes_a_new_leader_goes_on_from_where_the_last_one_was)
 {
     for (int64_t way_us = 1000; way_us <= 240000; way_us += 1000) {
@@ -187,7 +187,7 @@ Test(cluster_clock, between_far_nodes_a_new_leader_goes_on_from_where_the_last_o
     }
 }
 
-/* Half a second beyond what the way takes, in a process that stood still. */
+/* The frame is delayed half a second beyond the network latency, because the process was paused. */
 Test(cluster_clock, G3_a_long_way_is_no_excuse_for_a_frame_that_was_held_up)
 {
     struct cluster_clock clock;
@@ -199,7 +199,7 @@ Test(cluster_clock, G3_a_long_way_is_no_excuse_for_a_frame_that_was_held_up)
     expect_geq(cluster_clock_now(&clock, 6 * SECOND), 106 * SECOND);
 }
 
-/* The answer lay in a socket for 3 s: the way doesn't take half of that. */
+/* The response waited in a socket for 3 s, so half of the measured round trip overstates the latency. */
 Test(cluster_clock, a_round_trip_measured_wrong_moves_time_no_further_than_its_bounds)
 {
     struct cluster_clock clock;
@@ -223,8 +223,8 @@ Test(cluster_clock, a_voter_that_knows_better_sharpens_vague_bounds)
     expect_eq(cluster_clock_now(&clock, 7 * SECOND), 106 * SECOND);
 }
 
-/* A connection was made, and the frame lay in its socket while this process stood still. Meanwhile all others were
- * started anew. */
+/* The frame of a new connection waited in its socket while this process was paused. Meanwhile, all other nodes were
+ * restarted. */
 Test(cluster_clock, G3_a_frame_that_echoes_nothing_may_be_of_any_time_ago)
 {
     const int64_t now_us = 3607 * SECOND;
@@ -333,7 +333,7 @@ Test(cluster_clock, only_what_delay_cannot_explain_is_a_difference_of_wall_clock
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
-    /* Theirs was read 2 s ago on the way here: no difference. */
+    /* The peer's clock was read 2 s ago and the frame was in transit, so no offset is detected. */
     struct clock_sample slow = {1, false, 0, 0, WALL + 8 * SECOND, 7 * SECOND, 0};
     expect_eq(cluster_clock_observe(&clock, &slow, 10 * SECOND, WALL + 10 * SECOND), 0);
     struct clock_sample ahead = {1, false, 0, 0, WALL + 11 * SECOND, 7 * SECOND, 0};
@@ -503,7 +503,7 @@ static struct flow flow_of(uint32_t entries, size_t bytes)
     return flow;
 }
 
-/* Sends all that may be sent; returns how many entries that were. */
+/* Sends everything that flow control allows, and returns the number of entries sent. */
 static uint32_t pump(struct flow *flow, uint64_t match, uint32_t *pieces)
 {
     struct sender_piece piece;

@@ -1,22 +1,22 @@
-/* Where the leader is, when operators prefer some nodes: raft/replica/replica_prefer.c. */
+/* Tests leader placement when operators prefer certain nodes (raft/replica/replica_prefer.c). */
 #include <stdlib.h>
 
 #include "proto/model.h"
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
 
-/* Longer than it takes to find a node fit, and to hand over. */
+/* Longer than it takes to find a node eligible and transfer leadership to it. */
 #define ENOUGH_MS 4500
 
 struct three {
     struct fixture *fixture;
-    struct fixture_node *first, *b, *c; /* `first` leads at the beginning */
+    struct fixture_node *first, *b, *c; /* `first` is the initial leader. */
 };
 
 static struct three begin(void)
 {
     struct fixture *fixture = fixture_new(3, 3);
-    fixture->options.heartbeat_ms = 50; /* minutes pass here */
+    fixture->options.heartbeat_ms = 50; /* These tests simulate minutes. */
     fixture->options.election_timeout_ms = 300;
     fixture_start_all(fixture);
     struct fixture_node *first = fixture_leader(fixture);

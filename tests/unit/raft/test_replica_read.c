@@ -1,4 +1,4 @@
-/* How many round trips a read takes, and when a follower's question is not enough. */
+/* Tests how many round trips a read takes, and when a follower's request alone is not sufficient. */
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -14,7 +14,7 @@ static struct fixture *apart(uint32_t n, uint32_t voters)
     return fixture;
 }
 
-/* 0: the read has failed. */
+/* Returns the number of round trips that a read takes, or 0 if it fails. */
 static int64_t round_trips_of_a_read(struct fixture_node *node)
 {
     struct fixture_read read;
@@ -117,12 +117,13 @@ Test(replica_read, a_new_leader_keeps_a_question_until_it_knows_what_is_committe
     expect(fixture_status(old).leader == next->id && read.done == 0);
     for (uint32_t i = 0; i < 3; i++)
         fixture->nodes[i].hold_disk = false;
-    fixture_run(fixture, 4 * WAY_MS); /* too soon to have asked again */
+    fixture_run(fixture, 4 * WAY_MS); /* Too short for a second request. */
     expect(read.done == 1 && lapse_is_ok(read.result));
     fixture_free(fixture);
 }
 
-/* Or the caller hears that the first attempt was refused, and the second takes effect after that. */
+/* Otherwise the caller could get a rejection for the first attempt, and the second attempt could take effect
+ * afterwards. */
 Test(replica_read, the_whole_log_includes_an_attempt_that_comes_together_with_the_question)
 {
     struct fixture *fixture = three();

@@ -56,7 +56,7 @@ Test(replica, a_follower_that_fell_behind_gets_a_snapshot)
     expect_eq(behind->stores, 1);
     expect_eq(fixture_status(behind).snapshots_installed, 1);
     assert_equal_stores(fixture);
-    /* And it holds across a restart of that node. */
+    /* The state also survives a restart of that node. */
     fixture_kill(behind);
     fixture_start(behind);
     fixture_run(fixture, 300);
@@ -97,7 +97,7 @@ static struct fixture *with_snapshots_by_length(void)
     return fixture;
 }
 
-/* The entries of snapshots are small here, and so is what may be held back. */
+/* The snapshot threshold is small here, and so is the amount of log that may be held back. */
 Test(replica, the_log_is_held_back_while_the_driver_says_so_but_not_beyond_its_limit)
 {
     struct fixture *fixture = with_snapshots_by_length();
@@ -116,7 +116,7 @@ Test(replica, the_log_is_held_back_while_the_driver_says_so_but_not_beyond_its_l
     fixture_free(fixture);
 }
 
-/* 2,000 grants are some 300 KB of log: by its length alone it would be a snapshot every 4 KB. */
+/* 2,000 grants produce about 300 KB of log. By log size alone, there would be a snapshot every 4 KB. */
 Test(replica, a_large_state_is_written_less_often)
 {
     struct fixture *fixture = with_snapshots_by_length();
@@ -161,7 +161,7 @@ Test(replica, a_failed_write_of_the_log_stops_the_node)
     expect_eq(leader->fatals, 1);
     expect_eq(fixture_status(leader).state, REPLICA_STOPPED);
     expect_eq(write.done, 1);
-    /* The others may have it, and may not. */
+    /* The other nodes may or may not have received the entry. */
     expect(write.outcome.error.code == LAPSE_UNKNOWN || write.outcome.error.code == LAPSE_OK);
     fixture_kill(leader);
     virtual_disk_heal(leader->disk);

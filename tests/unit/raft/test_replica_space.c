@@ -1,11 +1,11 @@
-/* Disks that get full: who leads, and whether new access is for anybody. */
+/* Tests full disks: which node leads, and whether writes that grant new access are accepted. */
 #include <stdio.h>
 
 #include "store/state/internal.h"
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
 
-#define ROUND_MS 100 /* of housekeeping */
+#define ROUND_MS 100 /* Housekeeping interval. */
 
 static struct fixture *three_with_a_past(void)
 {
@@ -28,7 +28,7 @@ static void run_full(struct fixture *fixture, int64_t ms, const struct fixture_n
     }
 }
 
-/* Of a role for somebody new. */
+/* Submits a write that assigns a role to a new principal, and returns its result. */
 static struct lapse_error answer_to(struct fixture *fixture, struct fixture_node *node, uint32_t principal)
 {
     struct fixture_write write;
@@ -87,7 +87,7 @@ Test(replica_space, nearly_full_disks_do_not_send_leadership_to_and_fro)
 {
     struct fixture *fixture = three_with_a_past();
     uint64_t term = fixture_status(fixture_leader(fixture)).term;
-    for (uint32_t i = 0; i < 20; i++) /* whoever leads has just no room, and the other one just has some */
+    for (uint32_t i = 0; i < 20; i++) /* The disk of the current leader is always the full one. */
         run_full(fixture, 3000, fixture_leader(fixture), NULL);
     expect_leq(fixture_status(fixture_leader(fixture)).term, term + 2);
     fixture_free(fixture);

@@ -47,7 +47,7 @@ Test(replica, a_grant_expires_on_every_node_at_its_deadline)
     fixture_free(fixture);
 }
 
-/* What is derived from the log has fallen behind: the leader waits for it, but not for ever. */
+/* A consumer of the log is lagging. The leader waits for it, but not indefinitely. */
 Test(replica, under_pressure_a_leader_goes_on_slowly)
 {
     struct fixture *fixture = three();
@@ -95,7 +95,8 @@ Test(replica, a_change_of_leader_and_stepped_wall_clocks_do_not_move_a_deadline)
     fixture_free(fixture);
 }
 
-/* Followers take a leader's time for what cluster time is, so for an upper bound too: a point would permit too long. */
+/* Followers treat the leader's time as cluster time, and thus as an upper bound. A premature value would let a point
+ * permit access for too long. */
 Test(replica, a_new_leader_tells_no_time_before_it_has_established_it)
 {
     struct fixture *fixture = three();
@@ -146,7 +147,7 @@ Test(replica, after_a_cold_start_the_median_of_the_wall_clocks_decides_and_never
     int64_t before = store_time_ms(replica_store(fixture_leader(fixture)->replica));
     for (uint32_t i = 0; i < 3; i++)
         fixture_kill(&fixture->nodes[i]);
-    /* Two are right, half an hour later; one is a day ahead. */
+    /* Half an hour later, two wall clocks are correct and one is a day ahead. */
     fixture->now_us += 1800ll * 1000000;
     fixture->nodes[0].wall_offset_ms = 86400000;
     fixture_start_all(fixture);
@@ -158,7 +159,7 @@ Test(replica, after_a_cold_start_the_median_of_the_wall_clocks_decides_and_never
     expect_lt(read.time_ms, before + 1802 * 1000);
     for (uint32_t i = 0; i < 3; i++)
         fixture_kill(&fixture->nodes[i]);
-    /* All of them a week back: time goes on from where it was. */
+    /* All wall clocks are a week behind. Cluster time continues from its last value. */
     for (uint32_t i = 0; i < 3; i++)
         fixture->nodes[i].wall_offset_ms = -7 * 86400000ll;
     fixture_start_all(fixture);
@@ -174,7 +175,7 @@ static bool in_doubt(struct fixture *fixture)
     return store_cluster_time(replica_store(fixture_leader(fixture)->replica))->unverified;
 }
 
-/* A machine's clock has a minute to be set. */
+/* A machine's clock has one minute to become synchronized. */
 Test(replica, after_a_cold_start_time_is_in_doubt_until_the_wall_clocks_are_set)
 {
     struct fixture *fixture = three();
@@ -188,7 +189,7 @@ Test(replica, after_a_cold_start_time_is_in_doubt_until_the_wall_clocks_are_set)
     fixture_start_all(fixture);
     fixture_run(fixture, 1000);
     expect(in_doubt(fixture));
-    fixture_fill(fixture_leader(fixture), 3, 1); /* writes go on */
+    fixture_fill(fixture_leader(fixture), 3, 1); /* Writes still succeed. */
     expect_lt(store_time_ms(replica_store(fixture_leader(fixture)->replica)), before_ms + 60000);
     for (uint32_t i = 0; i < 3; i++) {
         fixture->nodes[i].wall_is_unset = false;
@@ -215,8 +216,8 @@ static int64_t time_by_leader(struct fixture *fixture)
     return read.time_ms;
 }
 
-/* The machines start 20 s later, and nobody knows how late it is. Within their first minute no clock counts that is not
- * set. */
+/* Reboots all machines 20 s later with unsynchronized clocks. Such clocks are ignored for the first minute, so cluster
+ * time is unverified. */
 static void reboot_into_doubt(struct fixture *fixture)
 {
     for (uint32_t i = 0; i < fixture->n; i++)
@@ -228,7 +229,7 @@ static void reboot_into_doubt(struct fixture *fixture)
     expect(in_doubt(fixture));
 }
 
-/* The file `clock` is not written at each moment: what it says may be of the time before. */
+/* The file `clock` is not written continuously, so its contents may be outdated. */
 Test(replica, G3_what_nodes_remember_of_a_time_in_doubt_does_not_outlive_the_doubt)
 {
     struct fixture *fixture = three();
@@ -288,7 +289,7 @@ Test(replica, G3_nobody_says_a_time_that_the_wall_clocks_contradict)
                   wrong[] = {1, FIXTURE_WALL_MS - 2 * day_ms, FIXTURE_WALL_MS + 2 * day_ms, LIMIT_TIME_MS_MAX};
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture);
-    leader->wall_offset_ms = -7 * day_ms; /* one wrong clock decides nothing, the leader's neither */
+    leader->wall_offset_ms = -7 * day_ms; /* One wrong clock has no effect, even on the leader. */
     fixture_run(fixture, 1000);
     for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {
         struct fixture_write write = say_time(leader, wrong[i]);
@@ -310,7 +311,7 @@ Test(replica, only_the_leader_is_told_what_time_it_is)
     fixture_free(fixture);
 }
 
-/* All processes were down, their machines weren't: boot clocks count on, and wall clocks are not asked. */
+/* All processes were down, but their machines were not. Boot clocks kept counting, so wall clocks are not consulted. */
 Test(replica, after_a_restart_within_the_same_boot_wall_clocks_play_no_part)
 {
     struct fixture *fixture = three();
@@ -338,7 +339,7 @@ Test(replica, after_a_restart_within_the_same_boot_wall_clocks_play_no_part)
     fixture_free(fixture);
 }
 
-/* --- Who is not one of us --- */
+/* --- Warnings about wall clocks ----------------------------------------------------------------------------------- */
 
 Test(replica, a_cold_start_on_impossible_wall_clocks_is_a_warning)
 {
@@ -357,5 +358,3 @@ Test(replica, a_cold_start_on_impossible_wall_clocks_is_a_warning)
         fixture_free(fixture);
     }
 }
-
-/* --- Homes --- */
